@@ -2,6 +2,7 @@
 
 use crate::digest;
 use crate::event::{Event, FORMAT};
+use crate::progress::Progress;
 use crate::puts::{Outcome, Puts};
 use crate::reads::{Answer, Reads};
 use crate::shard::{Place, Shard};
@@ -45,6 +46,8 @@ pub struct Report {
     pub stored: u64,
     /// Records that readers were answered.
     pub read: u64,
+    /// The longest that a probe went unacknowledged while a majority was well.
+    pub longest_wait_ms: u64,
 }
 
 /// Judges one history.
@@ -52,6 +55,7 @@ pub struct Report {
 pub struct Checker {
     puts: Puts,
     reads: Reads,
+    progress: Progress,
     shards: BTreeMap<u32, Shard>,
     /// By group and newest command, the hash that was told first.
     replicas: BTreeMap<(u32, u64), u64>,
@@ -88,6 +92,9 @@ impl Checker {
             }
             Event::Stored { op, shard, sequence } => {
                 self.puts.end(line, op, Outcome::Stored { shard, sequence }, &mut self.shards, findings);
+                if let Some(client) = self.puts.client(op) {
+                    self.progress.acknowledge(client);
+                }
             }
             Event::Refused { op } => self.puts.end(line, op, Outcome::Refused, &mut self.shards, findings),
             Event::Unknown { op } => self.puts.end(line, op, Outcome::Unknown, &mut self.shards, findings),
@@ -102,6 +109,8 @@ impl Checker {
                 self.reads.end(line, op, answer, &mut self.puts, &mut self.shards, findings);
             }
             Event::Open { shards } => tiling::check(line, shards, findings),
+            Event::Probe { client } => self.progress.begin(client),
+            Event::Clock { now_ms, majority_is_well } => self.progress.tick(line, now_ms, majority_is_well, findings),
             Event::Final => self.reads.is_final = true,
             Event::Replica { group, applied, hash } => {
                 let first = *self.replicas.entry((group, applied)).or_insert(hash);
@@ -126,7 +135,7 @@ impl Checker {
                 shard.lost(*number, self.lines, &mut self.findings);
             }
         }
-        let (stored, read) = (self.puts.stored, self.reads.answered);
-        Report { findings: self.findings, lines: self.lines, stored, read }
+        let (stored, read, longest_wait_ms) = (self.puts.stored, self.reads.answered, self.progress.longest_wait_ms);
+        Report { findings: self.findings, lines: self.lines, stored, read, longest_wait_ms }
     }
 }

@@ -88,6 +88,18 @@ pub enum Event {
         /// Their hash key ranges.
         shards: Vec<OpenShard>,
     },
+    /// From here on a client tries one node after the other until a put of its own is acknowledged.
+    Probe {
+        /// Who.
+        client: u64,
+    },
+    /// What time it is. How long probes wait is known as finely as this is told.
+    Clock {
+        /// In milliseconds since any moment, the same for the whole history.
+        now_ms: u64,
+        /// Most replicas of every group run, reach each other and have disks that work.
+        majority_is_well: bool,
+    },
     /// From here on until the end, reads that begin at the oldest record say what there is.
     Final,
     /// What a replica had applied, and the hash of its state (I9).

@@ -2,11 +2,13 @@
 //! that a mistake in one is not made in the other as well.
 //!
 //! A history is a file of JSON lines ([`Event`]); [`Checker`] reads it once, and keeps some hundred
-//! bytes for each record. What it does not judge: leases, limits, retention, and how long clients were not served.
+//! bytes for each record. What it does not judge: leases and limits. No history lasts as long as a retention, so a
+//! record that expires early (I11) is told as lost (I1).
 
 mod checker;
 mod digest;
 mod event;
+mod progress;
 mod puts;
 mod reads;
 mod sequence;
@@ -16,5 +18,6 @@ mod violation;
 
 pub use checker::{Checker, Report, Unreadable};
 pub use event::{Event, FORMAT, OpenShard, Record};
+pub use progress::WAIT_MS_MAX;
 pub use sequence::{NoSequence, Sequence};
 pub use violation::{FINDINGS_MAX, Findings, Invariant, Violation};

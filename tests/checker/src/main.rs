@@ -32,6 +32,10 @@ fn tell(report: &Report) -> io::Result<ExitCode> {
         writeln!(out, "{violation}")?;
     }
     let (lines, stored, read, count) = (report.lines, report.stored, report.read, report.findings.count);
-    writeln!(out, "{lines} lines, {stored} records acknowledged, {read} read: {count} violations")?;
+    write!(out, "{lines} lines, {stored} records acknowledged, {read} read")?;
+    if report.longest_wait_ms > 0 {
+        write!(out, ", probes waited up to {} ms", report.longest_wait_ms)?;
+    }
+    writeln!(out, ": {count} violations")?;
     Ok(if count == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

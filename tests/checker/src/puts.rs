@@ -54,6 +54,11 @@ impl Puts {
         }
     }
 
+    /// Who began the put.
+    pub fn client(&self, op: u64) -> Option<u64> {
+        self.puts.get(&op).map(|put| put.client)
+    }
+
     /// Notes the end of a put; where it was stored, in the shard as well.
     pub fn end(
         &mut self,

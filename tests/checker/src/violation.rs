@@ -21,6 +21,8 @@ pub enum Invariant {
     I9,
     /// A put is applied at most once, and not at all when it was refused.
     I12,
+    /// Faults of a minority of the nodes keep no shard from taking records.
+    Progress,
     /// The history breaks the rules of its format: whoever wrote it is wrong.
     Format,
 }

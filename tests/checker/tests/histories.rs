@@ -1,6 +1,6 @@
 //! Each invariant, broken in one place of a history that keeps all of them otherwise.
 
-use anabranch_checker::{Checker, Event, Invariant, OpenShard, Record, Sequence};
+use anabranch_checker::{Checker, Event, Invariant, OpenShard, Record, Sequence, WAIT_MS_MAX};
 use proptest::prelude::*;
 
 /// A history in the making: puts of one client into two shards, each acknowledged before the next begins.
@@ -335,4 +335,44 @@ fn i4_a_put_of_a_key_that_overtakes_one_in_another_shard_is_found() {
         history.events.push(Event::Stored { op, shard, sequence: sequence.into() });
     }
     assert_eq!(history.judged(), [Invariant::I4]);
+}
+
+/// The client of `History::put` begins to probe, and these times are told, with whether a majority is well.
+fn probing(clocks: &[(u64, bool)]) -> History {
+    let mut history = History::new();
+    history.events.push(Event::Probe { client: 1 });
+    history.events.extend(clocks.iter().map(|&(now_ms, majority_is_well)| Event::Clock { now_ms, majority_is_well }));
+    history
+}
+
+#[test]
+fn a_probe_that_waits_too_long_while_a_majority_is_well_is_found() {
+    assert_eq!(probing(&[(7, true), (7 + WAIT_MS_MAX, true)]).judged(), []);
+    assert_eq!(probing(&[(7, true), (8 + WAIT_MS_MAX, true)]).judged(), [Invariant::Progress]);
+}
+
+#[test]
+fn a_wait_counts_anew_once_a_majority_is_well_again() {
+    let clocks = [(0, true), (WAIT_MS_MAX, false), (2 * WAIT_MS_MAX, true), (3 * WAIT_MS_MAX, true)];
+    assert_eq!(probing(&clocks).judged(), []);
+    assert_eq!(probing(&[&clocks[..], &[(4 * WAIT_MS_MAX, true)]].concat()).judged(), [Invariant::Progress]);
+}
+
+#[test]
+fn only_its_own_acknowledgement_ends_the_wait_of_a_probe() {
+    let judged = |client, is_stored| {
+        let mut history = History::new();
+        history.events.extend([Event::Probe { client }, Event::Clock { now_ms: 0, majority_is_well: true }]);
+        if is_stored {
+            history.stored(0);
+        } else {
+            let op = history.put(0);
+            history.events.push(Event::Refused { op });
+        }
+        history.events.push(Event::Clock { now_ms: 2 * WAIT_MS_MAX, majority_is_well: true });
+        history.judged()
+    };
+    assert_eq!(judged(1, true), []);
+    assert_eq!(judged(1, false), [Invariant::Progress]);
+    assert_eq!(judged(2, true), [Invariant::Progress]);
 }
