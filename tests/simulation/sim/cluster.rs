@@ -15,6 +15,7 @@ use crate::plan::{Plan, START};
 use crate::trace::Trace;
 use anabranch_catalog::NodeState;
 use anyhow::{anyhow, ensure};
+use futures::FutureExt;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -93,10 +94,7 @@ impl Cluster {
         let world = World { plan: Arc::clone(plan), doors, history: history.clone() };
         let wishes = Wishes::default();
         let play = play(world, Arc::clone(&wishes), phases, Arc::clone(&progress));
-        sim.client(CLIENTS, async move {
-            play.await;
-            Ok(())
-        });
+        sim.client(CLIENTS, play.map(Ok));
         let to_come = plan.faults.iter().rev().cloned().collect();
         let (plan, mortality, watched) = (Arc::clone(plan), BTreeMap::new(), Watched::default());
         Cluster {
@@ -179,6 +177,18 @@ impl Cluster {
         }
     }
 
+    /// A fault that is in no plan, and that only [`Cluster::heal`] ends.
+    pub fn begin_until_healed(&mut self, kind: Kind) {
+        tracing::info!(?kind, "begins, and stays");
+        self.begin(&kind, Duration::MAX);
+        self.open.push(Fault { from: Duration::ZERO, to: Duration::MAX, kind });
+    }
+
+    /// Lets `clients` run on a host of their own, which no fault cuts off.
+    pub fn add_clients(&mut self, host: &str, clients: impl Future<Output = ()> + 'static) {
+        self.sim.client(host, clients.map(Ok));
+    }
+
     /// The node ends now, and comes back after `span`.
     pub fn crash(&mut self, number: usize, span: Duration) {
         let now = self.elapsed();
@@ -205,7 +215,7 @@ impl Cluster {
             self.sim.repair(host(one), CLIENTS);
         }
         for mortality in self.mortality.values_mut() {
-            if let Mortality::Down { back_at } = mortality {
+            if let Mortality::Down { back_at } | Mortality::Doomed { back_at, .. } = mortality {
                 *back_at = Duration::ZERO;
             }
         }
@@ -230,6 +240,7 @@ impl Cluster {
             Kind::DamagedLog { node } => self.fail_disk(*node, Disk::IsDamaged, until),
             Kind::Bridge { sides } => self.across(sides, |sim, one, other| sim.partition(one, other)),
             Kind::SlowDisk { node, latency } => self.nodes[*node - 1].trouble.lock().disk_latency = *latency,
+            Kind::HungDisk { node } => self.nodes[*node - 1].trouble.lock().is_paused = true,
             Kind::FullDisk { node } => self.nodes[*node - 1].directory.disk.set_full(true),
             Kind::ClockJump { node, by_ms } => self.nodes[*node - 1].trouble.lock().wall_ms += *by_ms,
             Kind::Join { node } => {
@@ -261,6 +272,7 @@ impl Cluster {
             Kind::ClockJump { .. } => {}
             Kind::Drain { node } => drop(self.wishes.lock().insert(*node, NodeState::Active)),
             Kind::SlowDisk { node, .. } => self.nodes[*node - 1].trouble.lock().disk_latency = Duration::ZERO,
+            Kind::HungDisk { node } => self.nodes[*node - 1].trouble.lock().is_paused = false,
             Kind::FullDisk { node } => self.nodes[*node - 1].directory.disk.set_full(false),
             Kind::Bridge { sides } => self.across(sides, |sim, one, other| sim.repair(one, other)),
             Kind::Partition { apart } => self.between(apart, |sim, one, other| sim.repair(one, other)),

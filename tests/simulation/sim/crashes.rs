@@ -5,9 +5,8 @@
 
 use crate::client::stream_name;
 use crate::cluster::Cluster;
-use crate::node::{Serving, SimulatedNode};
 use crate::run::until;
-use anabranch_catalog::{Round, RoundStage, Shard, ShardMap, StreamMap};
+use anabranch_catalog::{Round, RoundStage, Shard, StreamMap};
 use anabranch_shard::ShardState;
 use anabranch_types::{AccountId, GroupId, ShardId};
 use anyhow::{Context, bail, ensure};
@@ -131,17 +130,6 @@ pub fn check_nothing_is_left(cluster: &mut Cluster) -> anyhow::Result<()> {
 }
 
 impl Cluster {
-    /// The stream, by the newest catalog that can be seen.
-    fn stream(&self) -> Option<Arc<StreamMap>> {
-        self.newest_map()?.stream_named(AccountId::DEFAULT, &stream_name()).cloned()
-    }
-
-    fn newest_map(&self) -> Option<Arc<ShardMap>> {
-        let serving = self.nodes.iter().filter_map(|node| node.serving.lock().clone());
-        let maps = serving.map(|node| Arc::clone(&node.metadata.view().load().map));
-        maps.max_by_key(|map| map.version())
-    }
-
     fn step_of(&self, map: &StreamMap, round: &Round) -> Step {
         // By whichever replicas have applied it: the leader is the first.
         let states = |shard: &Shard| -> Vec<ShardState> {
@@ -171,14 +159,6 @@ impl Cluster {
         };
         let leader = *leaders.get(&group)?;
         self.number_of(|serving| serving.node == leader)
-    }
-
-    fn number_of(&self, wanted: impl Fn(&Serving) -> bool) -> Option<usize> {
-        let is_wanted = |node: &&SimulatedNode| {
-            let serving = node.serving.lock().clone();
-            serving.is_some_and(|serving| wanted(&serving))
-        };
-        self.nodes.iter().find(is_wanted).map(|node| node.number)
     }
 
     /// Whether the parents are closed and the children took their place; they may have had children since.

@@ -49,6 +49,8 @@ pub enum Kind {
     Slow { one: usize, other: usize, latency: Duration },
     /// Each write of a node takes so much longer.
     SlowDisk { node: usize, latency: Duration },
+    /// A node's log is written no more, without an error, and all else of it goes on.
+    HungDisk { node: usize },
     /// No file of a node grows.
     FullDisk { node: usize },
     /// A node's wall clock jumps, and stays where it is.

@@ -1,13 +1,14 @@
 //! What can be seen of a cluster from outside, between two ticks.
 
+use crate::client::stream_name;
 use crate::cluster::Cluster;
 use crate::history::History;
 use crate::node::{Serving, SimulatedNode};
 use crate::operator::member_at;
-use anabranch_catalog::{PlacementOptions, ShardMap, plan};
+use anabranch_catalog::{PlacementOptions, ShardMap, StreamMap, plan};
 use anabranch_checker::Event;
 use anabranch_cluster::{GroupReport, StateHash, StorageNode, leaders_of};
-use anabranch_types::{GroupId, NodeId, ReplicaId};
+use anabranch_types::{AccountId, GroupId, HashKey, NodeId, ReplicaId};
 use futures::FutureExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -21,6 +22,15 @@ pub struct Watched {
     pub at: Duration,
     /// Who led, by group and term.
     leaders: BTreeMap<(GroupId, u64), ReplicaId>,
+}
+
+/// A shard that takes records.
+#[derive(Debug, Clone, Copy)]
+pub struct OpenShard {
+    /// Its lowest hash key.
+    pub start: HashKey,
+    /// The number of the node that leads its group.
+    pub leader: usize,
 }
 
 /// Tells `history` what each replica has applied (I9), and answers what is wrong with who leads.
@@ -58,6 +68,37 @@ impl Cluster {
         let reports = reports(&self.all_serving()?);
         let leaders = leaders_of(&reports).into_iter().map(|(group, (node, _))| (group, node)).collect();
         Some(leaders)
+    }
+
+    /// The stream, by the newest catalog that can be seen.
+    pub fn stream(&self) -> Option<Arc<StreamMap>> {
+        self.newest_map()?.stream_named(AccountId::DEFAULT, &stream_name()).cloned()
+    }
+
+    /// The newest catalog that can be seen.
+    pub fn newest_map(&self) -> Option<Arc<ShardMap>> {
+        let serving = self.nodes.iter().filter_map(|node| node.serving.lock().clone());
+        let maps = serving.map(|node| Arc::clone(&node.metadata.view().load().map));
+        maps.max_by_key(|map| map.version())
+    }
+
+    /// The number of a node that serves and is `wanted`.
+    pub fn number_of(&self, wanted: impl Fn(&Serving) -> bool) -> Option<usize> {
+        let is_wanted = |node: &&SimulatedNode| {
+            let serving = node.serving.lock().clone();
+            serving.is_some_and(|serving| wanted(&serving))
+        };
+        self.nodes.iter().find(is_wanted).map(|node| node.number)
+    }
+
+    /// The open shards of the stream; none while a node does not serve or one of them has no leader.
+    pub fn open_shards(&self) -> Option<Vec<OpenShard>> {
+        let (stream, leaders) = (self.stream()?, self.leaders()?);
+        let shards = stream.open_shards().map(|shard| {
+            let leader = *leaders.get(&shard.group)?;
+            Some(OpenShard { start: shard.range.start(), leader: self.number_of(|serving| serving.node == leader)? })
+        });
+        shards.collect()
     }
 
     /// Whether the cluster has let a node go, as the newest catalog says of those that can be seen.

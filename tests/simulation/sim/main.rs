@@ -19,6 +19,7 @@ mod look;
 mod network;
 mod node;
 mod operator;
+mod outage;
 mod owner;
 mod parts;
 mod phases;

@@ -1,9 +1,10 @@
 //! A run from its beginning to its verdict: the cluster grows, is written to and read while things go
-//! wrong, is healed, and then has to serve again within a bounded time.
+//! wrong, is healed, and then has to serve again within a bounded time, without one of its nodes and with all.
 
 use crate::cluster::Cluster;
 use crate::crashes::{check_nothing_is_left, crash_at_each_step};
 use crate::node::KEY_FILE;
+use crate::outage::serve_without_one_node;
 use crate::phases::Phase;
 use crate::plan::Plan;
 use crate::replicas::differences;
@@ -29,14 +30,16 @@ pub struct Report {
     pub stored: u64,
     /// Records that readers were answered.
     pub read: u64,
+    /// How long the last shard took to serve without one node.
+    pub outage_ms: u64,
     /// Simulated time.
     pub elapsed: Duration,
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Report { stored, read, elapsed } = self;
-        write!(f, "{stored} records acknowledged, {read} read, {} s", elapsed.as_secs())
+        let Report { stored, read, outage_ms, elapsed } = self;
+        write!(f, "{stored} records acknowledged, {read} read, an outage of {outage_ms} ms, {} s", elapsed.as_secs())
     }
 }
 
@@ -59,10 +62,15 @@ pub fn run(plan: Plan, trace: &Trace, history: Option<Box<dyn Write + Send>>) ->
     // Nobody writes any more, so that replicas have applied the same.
     findings.extend(differences(cluster.staying().map(|node| (node.number, &node.directory))));
     ensure!(findings.is_empty(), "{}", findings.join("\n"));
-    Ok(Report { stored: report.stored, read: report.read, elapsed: cluster.elapsed() })
+    Ok(Report {
+        stored: report.stored,
+        read: report.read,
+        outage_ms: report.longest_wait_ms,
+        elapsed: cluster.elapsed(),
+    })
 }
 
-fn live(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
+fn live(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
     until(cluster, "the cluster has grown", GROWTH_MAX, Cluster::is_whole)?;
     cluster.enter(Phase::Safety);
     until(cluster, "the stream is made", GROWTH_MAX, |cluster| cluster.progress().serves)?;
@@ -81,6 +89,9 @@ fn live(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
     until(cluster, "the nodes that stay have all replicas, led and alike", plan.liveness, |cluster| {
         cluster.progress().is_quiet && cluster.is_whole()
     })?;
+    serve_without_one_node(cluster, plan)?;
+    cluster.heal();
+    until(cluster, "the node that failed has caught up", plan.liveness, Cluster::is_whole)?;
     cluster.enter(Phase::Converged);
     let all = "every shard is written to and read, and replicas are alike";
     until(cluster, all, plan.liveness, |cluster| cluster.progress().is_done)?;
