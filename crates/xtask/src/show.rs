@@ -1,4 +1,4 @@
-//! `cargo xtask show [NAME]`: the full-size shows. Only those that exist are listed.
+//! `cargo xtask show [NAME]`: the full-size shows.
 
 use crate::build::{self, Profile};
 use crate::house::{self, House};
@@ -11,8 +11,6 @@ struct Show {
     name: &'static str,
     about: &'static str,
     run: fn(&House) -> anyhow::Result<()>,
-    /// Whether what it shows is there.
-    exists: fn(&House) -> bool,
 }
 
 const SHOWS: &[Show] = &[
@@ -20,13 +18,11 @@ const SHOWS: &[Show] = &[
         name: "log-crashes",
         about: "the shared log through 10,000 seeds of crashes, torn writes and damaged disks",
         run: log_crashes,
-        exists: |house| house.root().join("crates/walog/tests/crashes.rs").is_file(),
     },
     Show {
         name: "real-input",
         about: "100,000 lines through boto3 and the AWS CLI while the node is killed and restarted",
         run: |house| aws(house, "test_real_input.py", &[("ANABRANCH_REAL_INPUT_LINES", "100000")]),
-        exists: |_| aws_clients::SERVED,
     },
     Show {
         name: "fire",
@@ -37,7 +33,6 @@ const SHOWS: &[Show] = &[
             let all = ("ANABRANCH_FIRE_ALL", "3");
             aws(house, "test_fire.py", &[lines, leaders, lost, all])
         },
-        exists: |_| aws_clients::SERVED,
     },
     Show {
         name: "failover",
@@ -47,7 +42,6 @@ const SHOWS: &[Show] = &[
             let (rounds, judge) = (("ANABRANCH_FAILOVER_ROUNDS", "3"), ("ANABRANCH_FAILOVER_JUDGE", "1"));
             aws(house, "test_failover.py", &[runs, kills, rounds, judge])
         },
-        exists: |_| aws_clients::SERVED,
     },
     Show {
         name: "availability",
@@ -56,13 +50,11 @@ const SHOWS: &[Show] = &[
             let (rounds, calls) = (("ANABRANCH_AVAILABILITY_ROUNDS", "5"), ("ANABRANCH_AVAILABILITY_CALLS", "500"));
             aws(house, "test_availability.py", &[rounds, calls, ("ANABRANCH_AVAILABILITY_JUDGE", "1")])
         },
-        exists: |_| aws_clients::SERVED,
     },
     Show {
         name: "growth",
         about: "a node with 1 GiB grows into three and five under load, loses its disk, and gives one up",
         run: |house| aws(house, "test_growth.py", &[("ANABRANCH_GROWTH_MIB", "1024")]),
-        exists: |_| aws_clients::SERVED,
     },
     Show {
         name: "leaders",
@@ -71,7 +63,6 @@ const SHOWS: &[Show] = &[
             aws(house, "test_limits_cluster.py", &[("ANABRANCH_LIMIT_SECONDS", "60")])?;
             aws(house, "test_stale_reads.py", &[("ANABRANCH_PAUSES", "30"), ("ANABRANCH_CUTS", "20")])
         },
-        exists: |_| aws_clients::SERVED,
     },
     Show {
         name: "reshards",
@@ -81,19 +72,16 @@ const SHOWS: &[Show] = &[
             let targets = ("ANABRANCH_RESHARDS_TARGETS", "2,4,8,16,32,64,32,16,8");
             aws(house, "test_reshards.py", &[targets, reshards, judge])
         },
-        exists: |_| aws_clients::SERVED,
     },
     Show {
         name: "many-shards",
         about: "one stream doubled from 1 to 1,000 shards: time and memory",
         run: |house| aws(house, "test_many_shards.py", &[("ANABRANCH_SHARDS", "1000")]),
-        exists: |_| aws_clients::SERVED,
     },
     Show {
         name: "on-demand",
         about: "a few keys with most of the load: shards that the cluster splits beside those split in the middle",
         run: |house| aws(house, "test_skewed_load.py", &[("ANABRANCH_SKEWED_PAIRS", "5")]),
-        exists: |_| aws_clients::SERVED,
     },
     Show {
         name: "subscribers",
@@ -102,7 +90,6 @@ const SHOWS: &[Show] = &[
             let (count, judge) = (("ANABRANCH_SUBSCRIBERS", "50"), ("ANABRANCH_SUBSCRIBERS_JUDGE", "1"));
             aws(house, "test_subscribers.py", &[count, judge, ("ANABRANCH_SUBSCRIBED_RECORDS", "300")])
         },
-        exists: |_| aws_clients::SERVED,
     },
     Show {
         name: "pressure",
@@ -111,7 +98,6 @@ const SHOWS: &[Show] = &[
             let sizes = [("ANABRANCH_GREEDY", "1000"), ("ANABRANCH_GREEDY_SECONDS", "30")];
             aws(house, "test_back_pressure.py", &sizes)
         },
-        exists: |_| aws_clients::SERVED,
     },
     Show {
         name: "bad-input",
@@ -119,31 +105,26 @@ const SHOWS: &[Show] = &[
         run: |house| {
             process(house, "bad_input", &[("ANABRANCH_BAD_REQUESTS", "20000"), ("ANABRANCH_EXPIRED_ITERATOR", "1")])
         },
-        exists: has_processes,
     },
     Show {
         name: "idle",
         about: "10,000 shards with a record each, five minutes of nothing: processor time and memory",
         run: |house| process(house, "idle", &[("ANABRANCH_IDLE_SHARDS", "10000"), ("ANABRANCH_IDLE_SECONDS", "300")]),
-        exists: has_processes,
     },
     Show {
         name: "disk-full",
         about: "a disk that fills up and gets room again; as root, who can mount a small one",
         run: |house| process(house, "disk_full", &[]),
-        exists: has_processes,
     },
     Show {
         name: "kills",
         about: "kill -9 under load, 100 times; every acknowledged record is read back",
         run: |house| process(house, "kills", &[("ANABRANCH_KILLS", "100")]),
-        exists: has_processes,
     },
     Show {
         name: "fresh-clone",
         about: "the last commit, cloned, through .ci/run with an empty target directory",
         run: fresh_clone,
-        exists: |_| true,
     },
 ];
 
@@ -152,13 +133,12 @@ const SHOWS: &[Show] = &[
 /// # Errors
 /// When the show fails, or there is none of this name.
 pub fn show(house: &House, name: Option<&str>) -> anyhow::Result<()> {
-    let shows = || SHOWS.iter().filter(|show| (show.exists)(house));
     let Some(name) = name else {
-        shows().for_each(|show| println!("{:<12} {}", show.name, show.about));
+        SHOWS.iter().for_each(|show| println!("{:<12} {}", show.name, show.about));
         return Ok(());
     };
-    let Some(show) = shows().find(|show| show.name == name) else {
-        let names: Vec<&str> = shows().map(|show| show.name).collect();
+    let Some(show) = SHOWS.iter().find(|show| show.name == name) else {
+        let names: Vec<&str> = SHOWS.iter().map(|show| show.name).collect();
         bail!("no show is called {name:?}; there are: {}", names.join(", "));
     };
     prerequisites::ensure_all(house)?;
@@ -180,10 +160,6 @@ fn log_crashes(house: &House) -> anyhow::Result<()> {
 /// is shipped.
 fn aws(house: &House, file: &str, variables: &[(&str, &str)]) -> anyhow::Result<()> {
     aws_clients::pytest(house, Profile::Release, &[&format!("tests/aws/{file}"), "-s"], variables)
-}
-
-fn has_processes(house: &House) -> bool {
-    house.root().join("tests/tests/process/main.rs").is_file()
 }
 
 /// Runs one file of the proofs about whole processes at the size that `variables` say, against
