@@ -221,6 +221,8 @@ class Cluster:
     def __init__(self, directory, groups=6):
         self.directory = Path(directory)
         self.directory.mkdir(parents=True, exist_ok=True)
+        # Of nodes at places: outside of their disks, which are lost now and then.
+        self.key_file = self.directory / "master-keys"
         self.groups = groups
         # None where a node does not know how to make them.
         self.groups_per_node = GROUPS_PER_NODE
@@ -290,8 +292,7 @@ class Cluster:
     def start_at(self, places, stream):
         """Starts a node without limits at each place, the first with `stream`; returns when all have settled."""
         first, *others = places
-        # Outside of their disks, which are lost now and then.
-        options = "--no-limits", "--key-file", str(self.directory / "master-keys")
+        options = "--no-limits", "--key-file", str(self.key_file)
         self.add(*options, "--stream", stream, first=True, place=first)
         for place in others:
             self.add(*options, place=place)

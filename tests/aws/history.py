@@ -17,6 +17,8 @@ from dataclasses import dataclass
 import clients
 
 FORMAT = 1
+# What a record's data is made of, behind its number.
+FILLER = b"x"
 CALL_SECONDS_MAX = 20
 # What a client waits after a call that failed, in seconds.
 BACKOFF_SECONDS = 0.05
@@ -130,7 +132,7 @@ class Writer:
         puts = []
         for _ in range(self.rng.randint(1, records_max)):
             key = f"{self.number}-{self.rng.randrange(keys)}"
-            puts.append(self._begin(key, b"x" * self.rng.randrange(record_bytes_max)))
+            puts.append(self._begin(key, FILLER * self.rng.randrange(record_bytes_max)))
         return self._put(puts)
 
     def write_at(self, hash_key):
@@ -153,12 +155,15 @@ class Writer:
             assert answer.status >= 500, answer.error()
         shards = {self._told(op, record) for (op, _), record in zip(puts, told)} - {None}
         if shards:
-            self.history.note_stored(began, shards)
+            self._note_stored(began, shards)
         acknowledged = all(record and "SequenceNumber" in record for record in told)
         if not acknowledged:
             self.connections.close()
             time.sleep(BACKOFF_SECONDS)
         return acknowledged
+
+    def _note_stored(self, began, shards):
+        self.history.note_stored(began, shards)
 
     def _told(self, op, record):
         """The shard that has stored the record, where one has."""

@@ -9,6 +9,7 @@ use crate::house::House;
 use crate::{prerequisites, probe};
 use anyhow::{Context, bail};
 
+const TESTS: &str = "tests/chaos";
 const MINUTES_DEFAULT: f64 = 5.0;
 /// Seconds that a node stands still at the most.
 const PAUSE_MAX: &str = "60";
@@ -25,7 +26,15 @@ pub fn chaos(house: &House, words: &[String]) -> anyhow::Result<()> {
     let mut variables = vec![("ANABRANCH_CHAOS_SECONDS", seconds.as_str()), ("ANABRANCH_CHAOS_PAUSE_MAX", PAUSE_MAX)];
     let seed = seed.map(|seed| seed.to_string());
     variables.extend(seed.as_deref().map(|seed| ("ANABRANCH_SEED", seed)));
-    aws_clients::pytest(house, Profile::Release, &["tests/aws/test_chaos.py", "-s"], &variables)
+    aws_clients::pytest(house, Profile::Release, &[TESTS, "-s"], &variables)
+}
+
+/// Runs the three minutes that belong to every test run.
+///
+/// # Errors
+/// When the build fails, or a promise is broken.
+pub fn test(house: &House) -> anyhow::Result<()> {
+    aws_clients::pytest(house, Profile::Optimised, &[TESTS], &[])
 }
 
 /// What the command line asks for.

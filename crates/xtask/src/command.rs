@@ -8,10 +8,10 @@ pub const USAGE: &str = "\
 usage: cargo xtask <command>
 
   run [-- ARGS]       build optimised and run `anabranch dev ARGS`
-  test [PART]         run every test, or one part: rust, aws or clients
+  test [PART]         run every test, or one part: rust, aws, chaos or clients
   build [--release]   build the binary; its path is the last line of stdout
   bench quick         speed and cost beside others, eight minutes; --as-built skips the build
-  bench compare       three replicas and one durable node beside rivals, twenty minutes
+  bench compare       three replicas and one durable node beside rivals, half an hour
   bench full          our own speed and cost over shards, record sizes, replicas and wires, half an hour
   show [NAME]         run one full-size show, or list them
   sim [--seeds A..B]  whole clusters in simulation; --seed N runs one and shows what it told
@@ -56,6 +56,7 @@ impl Command {
             ["test"] => Ok(Command::Test { part: None }),
             ["test", "rust"] => Ok(Command::Test { part: Some(test::Part::Rust) }),
             ["test", "aws"] => Ok(Command::Test { part: Some(test::Part::Aws) }),
+            ["test", "chaos"] => Ok(Command::Test { part: Some(test::Part::Chaos) }),
             ["test", "clients"] => Ok(Command::Test { part: Some(test::Part::Clients) }),
             ["build"] => Ok(Command::Build { release: false }),
             ["build", "--release"] => Ok(Command::Build { release: true }),

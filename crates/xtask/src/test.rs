@@ -1,9 +1,9 @@
-//! `cargo xtask test [rust|aws|clients]`: every test, or one part.
+//! `cargo xtask test [rust|aws|chaos|clients]`: every test, or one part.
 
 use crate::build::{self, Profile};
 use crate::house::{self, House};
 use crate::steps::Steps;
-use crate::{aws_clients, prerequisites};
+use crate::{aws_clients, chaos, prerequisites};
 
 /// A part of the tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,6 +12,8 @@ pub enum Part {
     Rust,
     /// The AWS SDK for Python and the AWS CLI against the real binary.
     Aws,
+    /// Three real nodes under faults.
+    Chaos,
     /// The examples and the programs of other languages' SDKs against the real binary.
     Clients,
 }
@@ -31,10 +33,14 @@ pub fn test(house: &House, part: Option<Part>) -> anyhow::Result<()> {
             house::run(cargo.args(["test", "--workspace", "--no-fail-fast"]).env("ANABRANCH_BIN", binary))
         });
     }
-    let aws = part == Some(Part::Aws) || part.is_none() && aws_clients::SERVED;
-    if aws && steps.all_passed() {
+    if part.is_none_or(|part| part == Part::Aws) && steps.all_passed() {
         steps.run("aws clients", "run one alone: cargo xtask test aws; the server's stderr is above", || {
             aws_clients::test(house)
+        });
+    }
+    if part.is_none_or(|part| part == Part::Chaos) && steps.all_passed() {
+        steps.run("chaos", "draw the same again: ANABRANCH_SEED=<the seed above> cargo xtask test chaos", || {
+            chaos::test(house)
         });
     }
     if part.is_none_or(|part| part == Part::Clients) && steps.all_passed() {

@@ -1,5 +1,5 @@
 """Which things are done to nodes in chaos, and when: one event after the other, now and then one while another
-fault lasts. `chaos_events.py` does them."""
+fault lasts. `events.py` does them."""
 
 import random
 import threading
@@ -9,12 +9,14 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 import places
-from chaos_events import Events
+from events import Events
 
 # Between two events, in seconds.
 CALM_SECONDS_MAX = 3
 # How often an event happens while another fault lasts.
 OVERLAP = 0.3
+# For so long an event counts as two with the one before, so that what each costs a client does not add up.
+BEGINS_SECONDS = 0.5
 # How long a fault lasts, in seconds.
 FAULT_SECONDS = 0.5, 8
 
@@ -87,6 +89,14 @@ class Chaos:
         self.done = Counter()
         self.overlaps = 0
         self.spans = []
+        self.lacks_a_copy = False
+
+    def majority_is_well(self):
+        """Whether what is done now concerns one node at the most."""
+        if not self.spans:
+            return True
+        span = self.spans[-1]
+        return span.single and time.monotonic() > span.began + BEGINS_SECONDS
 
     def calm(self):
         """Lets the cluster be, perhaps not long enough for it to recover."""
@@ -99,8 +109,9 @@ class Chaos:
             self.rng.shuffle(self.deck)
         kind = self.deck.pop()
         # What has just taken the place of a lost disk may have no data yet: then two nodes are concerned.
-        after_loss = bool(self.spans) and self.spans[-1].told.startswith("disk lost")
-        span = Span(time.monotonic(), kind.single and not after_loss)
+        self.lacks_a_copy = self.lacks_a_copy and bool(self.events.cluster.unsettled())
+        span = Span(time.monotonic(), kind.single and not self.lacks_a_copy)
+        self.lacks_a_copy |= kind.name == "disk lost"
         self.spans.append(span)
         self.done[kind.name] += 1
         if kind in self.faults:
@@ -117,7 +128,7 @@ class Chaos:
             if kind.name == "leader killed":
                 span.leader_of, span.killed_at = self.events.killed_leader
         span.told = told
-        print(f"  {told}; {time.monotonic() - span.began:.1f} s", flush=True)
+        print(f"  at {span.began * 1000:.0f} ms: {told}; {time.monotonic() - span.began:.1f} s", flush=True)
         self.events.check_none_has_ended()
 
     def _act(self, kind):

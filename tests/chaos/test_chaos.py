@@ -14,25 +14,33 @@ import threading
 import time
 import warnings
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
+import availability
 import chaos
 import clients
 import cluster as clusters
 import figures
 import history as histories
+import leftovers
 import operators
 import owner as owners
 import places
 import pytest
 import subscriber
+from probe import Probe
 
 SECONDS = float(os.environ.get("ANABRANCH_CHAOS_SECONDS", "180"))
 PAUSE_MAX_SECONDS = float(os.environ.get("ANABRANCH_CHAOS_PAUSE_MAX", "8"))
 SEED = int(os.environ.get("ANABRANCH_SEED", random.SystemRandom().randrange(2**32)))
 STREAM, SHARDS = "chaos", 6
 NODES = 3
-WRITERS, RECORDS_MAX, KEYS, RECORD_BYTES_MAX = 4, 20, 4, 1_000
+WRITERS, RECORDS_MAX, KEYS, RECORD_BYTES_MAX = 4, 50, 4, 1_000
 FOLLOWERS = 2
+# As many as shards are open at the most, evenly apart.
+PROBES = SHARDS + 2
+PROBE_EVERY_SECONDS = 0.25
+CLOCK_EVERY_SECONDS = 0.1
 # A stream of so many shards, and parents that still have an end to be read.
 THREADS_PER_FOLLOWER = 3 * (SHARDS + 2)
 # How long who has read all of a shard waits before it asks again: five calls a second are allowed.
@@ -78,15 +86,14 @@ def _skipped(lacking):
         warnings.warn(f"SKIPPED, no {what}: {', '.join(names)} ({why})", stacklevel=1)
 
 
-def _write_and_read_in_chaos(readers, writers, resharder, owner, harm):
-    """Lets clients write, read and change the stream while harm is done; when that began and ended, and who followed
-    the stream."""
+def _write_and_read_in_chaos(readers, writers, paced, harm):
+    """Lets clients write and read while harm is done, and calls each of `paced`, (seconds, what), that often; when
+    that began and ended, and who followed the stream."""
     stop = threading.Event()
-    with ThreadPoolExecutor(len(writers) + len(readers) * THREADS_PER_FOLLOWER + 2) as pool:
+    with ThreadPoolExecutor(len(writers) + len(readers) * THREADS_PER_FOLLOWER + len(paced)) as pool:
         acts = [functools.partial(writer.write, RECORDS_MAX, KEYS, RECORD_BYTES_MAX) for writer in writers]
         running = [pool.submit(_until, stop, act) for act in acts]
-        running.append(pool.submit(_every, RESHARD_EVERY_SECONDS, stop, resharder.step))
-        running.append(pool.submit(_every, CHANGE_EVERY_SECONDS, stop, owner.step))
+        running += [pool.submit(_every, seconds, stop, act) for seconds, act in paced]
         followers = [Follower(reader, stop, pool, running) for reader in readers]
         for follower in followers:
             follower.follow(range(SHARDS))
@@ -182,6 +189,25 @@ def _each_leading(cluster):
             operators.told(member.api, "node", "undrain", other)
 
 
+def _probing(history, cluster, harm):
+    """What tells the checker of progress, and how often."""
+
+    def tell_time():
+        history.tell(event="clock", now_ms=int(time.monotonic() * 1000), majority_is_well=harm.majority_is_well())
+
+    probes = [Probe(history, cluster, STREAM, WRITERS + nth, SEED, (nth + 0.5) / PROBES) for nth in range(PROBES)]
+    return [(CLOCK_EVERY_SECONDS, tell_time), *((PROBE_EVERY_SECONDS, probe.step) for probe in probes)]
+
+
+def _check_nothing_is_left(cluster):
+    def stray():
+        return {member.id: leftovers.stray_states(member.data, range(cluster.groups + 1)) for member in cluster.running()}
+
+    clusters.wait_until(lambda: not any(stray().values()), lambda: f"one state of each group on each node: {stray()}")
+    lines = leftovers.secrets_in(Path(cluster.log.name), cluster.key_file)
+    assert not lines, f"lines {lines} of {cluster.log.name} have a master key or data of a record"
+
+
 def clients_see_what_they_were_promised_in_chaos(chaotic_cluster, tmp_path):
     cluster, lacking = chaotic_cluster
     print(f"\nchaos for {SECONDS:.0f} s, seed {SEED}", flush=True)
@@ -201,7 +227,8 @@ def clients_see_what_they_were_promised_in_chaos(chaotic_cluster, tmp_path):
         return subscriber.Subscriber(history, cluster, consumer, number, shard, SEED)
 
     readers = [functools.partial(reads, number=nth) for nth in range(FOLLOWERS)]
-    began, ended, followers = _write_and_read_in_chaos([*readers, listens], writers, resharder, owner, harm)
+    paced = [(RESHARD_EVERY_SECONDS, resharder.step), (CHANGE_EVERY_SECONDS, owner.step), *_probing(history, cluster, harm)]
+    began, ended, followers = _write_and_read_in_chaos([*readers, listens], writers, paced, harm)
     cluster.wait_settled()
     calm_since = time.monotonic()
     for writer in writers:
@@ -223,14 +250,15 @@ def clients_see_what_they_were_promised_in_chaos(chaotic_cluster, tmp_path):
     rows += [("events", sum(harm.done.values())), ("of them while another fault lasted", harm.overlaps)]
     rows += [("reshards", resharder.begun), ("shards in the end", len(groups)), ("settings changed", owner.made)]
     rows += harm.events.counts.items()
-    availability = figures.Availability(history.stored_calls, harm.spans, began, ended)
-    rows += availability.rows()
-    rows += figures.after_killed_leaders(history.stored_calls, harm.spans, groups)
+    served = availability.Availability(history.stored_calls, harm.spans, began, ended)
+    rows += served.rows()
+    rows += availability.after_killed_leaders(history.stored_calls, harm.spans, groups)
     least, carried, strange = harm.events.proxy.carried() if harm.events.proxy else (None, None, None)
     rows += [("bytes through the proxy", carried), ("at least each way", least), ("of who had gone", strange)]
     rows += [("judged", judged)]
     print(figures.table(rows), flush=True)
-    assert availability.unserved_with_one_faulty() <= UNSERVED_MAX, "one node alone has kept the others from serving"
+    _check_nothing_is_left(cluster)
+    assert served.unserved_with_one_faulty() <= UNSERVED_MAX, "one node alone has kept the others from serving"
     if SECONDS >= RESHARDS_WITHIN_SECONDS:
         assert resharder.begun and max(groups) >= SHARDS, "no shard was split or merged"
     if harm.events.proxy:
