@@ -17,19 +17,22 @@ use std::time::{Duration, Instant};
 
 /// Keys of the records; the payload is random letters, which nobody compresses here.
 const KEYS: &str = "100000";
-/// Records of the first run, which shows how fast it is at all: so many are sent in the next that it
-/// lasts its time.
-const FIRST_RECORDS: u64 = 2_000;
-/// Runs that make the brokers warm before any of them counts.
-const ROUNDS: usize = 4;
-/// The first records of each run do not count: each is a Java that has yet to become fast.
-const WARM_UP_SECONDS: f64 = 2.0;
-/// As much may wait in the producer as 16 of our streams have on their way.
-const CLOSED: [&str; 3] = ["batch.size=65536", "linger.ms=5", "buffer.memory=67108864"];
+/// Records of the closed loop that do not count. Java compiles as it runs: on two cores, brokers and producer go on
+/// getting faster for some 40 seconds, in which they take about so many.
+const WARM_UP_RECORDS: u64 = 1_500_000;
+/// Those that count.
+const COUNTED_RECORDS: u64 = 500_000;
+/// What does not count of the open loop, whose producer is a new process.
+const OPEN_WARM_UP_SECONDS: u64 = 20;
+/// A trial has all three divided by this.
+const TRIAL_DIVISOR: u64 = 20;
+/// The buffer is several times what can be on its way, and no more: what waits in it at the end of the warm-up is
+/// sent in the time that counts.
+const CLOSED: [&str; 3] = ["batch.size=65536", "linger.ms=5", "buffer.memory=16777216"];
 /// Nothing waits for company when it is the time of a record that counts.
-const OPEN_LOOP: [&str; 3] = ["batch.size=65536", "linger.ms=0", "buffer.memory=67108864"];
-/// Records that are read at the most.
-const READ_MOST: u64 = 2_000_000;
+const OPEN_LOOP: [&str; 2] = ["batch.size=65536", "linger.ms=0"];
+/// How often the consumer tells how far it is.
+const TOLD_EVERY_MS: &str = "50";
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 const GIB: f64 = (1u64 << 30) as f64;
 
@@ -43,24 +46,20 @@ pub fn measure(setting: &Setting, flush: bool, results: &mut Results) -> anyhow:
     results.started(&me.name(), &brokers.command_line());
     let label =
         |title, way: &str| Label { title, contestant: me.name(), way: way.to_owned(), durability: me.durability() };
-    let options = setting.options;
-    let warm_up = |records_per_second: f64| (WARM_UP_SECONDS * records_per_second) as u64;
-    let run = |records_per_second: f64| (options.seconds() * records_per_second) as u64 + warm_up(records_per_second);
+    let divisor = if setting.options.trial { TRIAL_DIVISOR } else { 1 };
 
-    let (mut records, mut sent, mut rate) = (FIRST_RECORDS, 0, 0.0);
-    for _ in 0..ROUNDS {
-        let seen = produce(&brokers, &CLOSED, None, records, records / 3).context("warm-up")?.records_per_second;
-        sent += records;
-        rate = seen.max(rate);
-        records = run(rate);
-    }
-    let due = f64::from(OPEN_RECORDS_PER_SECOND);
-    let open = produce(&brokers, &OPEN_LOOP, Some(due), run(due), warm_up(due)).context("the open loop")?;
-    results.add(&label(OPEN, "ProducerPerformance, throughput 5,000, linger 0"), open);
-    let most = produce(&brokers, &CLOSED, None, run(rate), warm_up(rate)).context("as fast as it goes")?;
-    sent += run(due) + run(rate);
+    // The closed loop comes first: it makes the brokers warm for the others.
+    let (warm_up, records) = (WARM_UP_RECORDS / divisor, (WARM_UP_RECORDS + COUNTED_RECORDS) / divisor);
+    let most = produce(&brokers, &CLOSED, None, records, warm_up).context("as fast as it goes")?;
     results.add(&label(MOST, "ProducerPerformance, 1 producer, batches of 64 KiB, linger 5 ms"), most);
-    let read = consume(&brokers, sent.min(READ_MOST)).context("catch-up")?;
+
+    let due = f64::from(OPEN_RECORDS_PER_SECOND);
+    let open_warm_up = u64::from(OPEN_RECORDS_PER_SECOND) * OPEN_WARM_UP_SECONDS / divisor;
+    let open_records = open_warm_up + (due * setting.options.seconds()) as u64;
+    let open = produce(&brokers, &OPEN_LOOP, Some(due), open_records, open_warm_up).context("the open loop")?;
+    results.add(&label(OPEN, "ProducerPerformance, throughput 5,000, linger 0"), open);
+
+    let read = consume(&brokers, records).context("catch-up")?;
     results.add(&label(READ, "ConsumerPerformance, 1 consumer"), read);
     Ok(())
 }
@@ -91,6 +90,7 @@ fn consume(brokers: &Brokers, records: u64) -> anyhow::Result<Sample> {
     let mut command = brokers.tool("org.apache.kafka.tools.ConsumerPerformance");
     command.args(["--topic", TOPIC, "--bootstrap-server", &brokers.addresses(), "--hide-header"]);
     command.args(["--num-records", &records.to_string(), "--timeout", "20000"]);
+    command.args(["--show-detailed-stats", "--reporting-interval", TOLD_EVERY_MS]);
     let ran = run(brokers, command)?;
     let consumed = Consumed::parse(&ran.said)?;
     let mut sample = ran.sample(consumed.records, consumed.raw());

@@ -15,9 +15,10 @@ const MIB: f64 = (1u64 << 20) as f64;
 /// How the notes of Kafka's tools are to be read.
 const NOTES: &str = "\
 Records of 1 KiB that nothing compresses, of many keys. Three processes of each stand on this machine and share its \
-disk and cores with the client: where that takes most of a core, as Kafka's tools do, its row may be bound by the \
+disk and cores with the client: where that takes most of a core, its row may be bound by the \
 client and not by the servers. Log syncs are those of all three nodes together. Kafka is measured with its own tools, \
-one process of Java: its times count from the moment a record is handed over, not from when it was due, and its CPU \
+behind a warm-up of 1.5 million records in the same processes: \
+its times count from the moment a record is handed over, not from when it was due, and its CPU \
 time and bytes include the warm-up. JetStream is measured with `async-nats`: a record is a message, of 1,000 subjects \
 for each stream. Our time of a record counts from when it was due in an open loop, and else from handing its batch to \
 the connection.\n";

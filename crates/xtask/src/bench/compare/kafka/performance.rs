@@ -49,32 +49,34 @@ impl Produced {
     }
 }
 
-/// The line of ConsumerPerformance.
+/// What ConsumerPerformance tells as it goes.
 #[derive(Debug, PartialEq)]
 pub struct Consumed {
     /// Records that were read.
     pub records: f64,
-    /// While it was fetching: the time in which it joined its group does not count.
+    /// Of the second half of them: the first is the warm-up.
     pub records_per_second: f64,
     said: String,
 }
 
 impl Consumed {
-    /// Reads it: start and end, MB, MB/s, records, records/s, milliseconds until it had joined,
-    /// milliseconds of fetching, MB/s and records/s of these.
+    /// Reads its lines. Of their ten fields the fifth is the records so far, and the eighth the milliseconds of
+    /// fetching since the line before.
     ///
     /// # Errors
-    /// When there is no such line.
+    /// When they are too few to tell the halves apart.
     pub fn parse(said: &str) -> anyhow::Result<Consumed> {
-        let fields = |line: &str| line.split(',').map(|field| field.trim().to_owned()).collect::<Vec<_>>();
-        let line = said.lines().rev().find(|line| fields(line).len() == 10);
-        let line = line.with_context(|| format!("no summary in {said:?}"))?;
-        let fields = fields(line);
-        Ok(Consumed {
-            records: fields[4].parse().with_context(|| format!("records in {line:?}"))?,
-            records_per_second: fields[9].parse().with_context(|| format!("records per second in {line:?}"))?,
-            said: line.to_owned(),
-        })
+        let interval = |line: &str| match line.split(',').map(str::trim).collect::<Vec<_>>()[..] {
+            [_, _, _, _, records, _, _, fetch_ms, _, _] => records.parse().ok().zip(fetch_ms.parse().ok()),
+            _ => None,
+        };
+        let intervals: Vec<(f64, f64)> = said.lines().filter_map(interval).collect();
+        let records = intervals.last().map_or(0.0, |(records, _)| *records);
+        let (warm_up, counted) = intervals.split_at(intervals.partition_point(|(so_far, _)| *so_far <= records / 2.0));
+        let fetch_ms: f64 = counted.iter().map(|(_, fetch_ms)| fetch_ms).sum();
+        let (before, _) =
+            warm_up.last().filter(|_| fetch_ms > 0.0).with_context(|| format!("no progress in {said:?}"))?;
+        Ok(Consumed { records, records_per_second: (records - before) * 1000.0 / fetch_ms, said: said.to_owned() })
     }
 
     /// As it was said.
@@ -105,10 +107,15 @@ Warmup first 1000 records. Steady state results will print after the complete te
     }
 
     #[test]
-    fn reading_counts_from_the_first_fetch() {
-        let line = "2026-11-26 22:34:00:696, 2026-11-26 22:34:02:063, 5.8874, 4.3068, 6000, 4389.1734, 992, 375, 15.6997, 16000.0000\n";
-        let consumed = Consumed::parse(line).expect("a summary");
-        assert_eq!((consumed.records, consumed.records_per_second), (6000.0, 16000.0));
+    fn the_first_half_of_what_is_read_does_not_count() {
+        let said = "\
+2026-12-25 02:18:45:625, 0, 0.0010, 0.0005, 1, 0.4706, 1836, 289, 0.0034, 3.4602
+2026-12-25 02:18:46:127, 0, 38.0607, 75.8162, 38789, 77266.9323, 0, 502, 75.8162, 77266.9323
+2026-12-25 02:18:46:631, 0, 102.8333, 128.5170, 104801, 130976.1905, 0, 504, 128.5170, 130976.1905
+2026-12-25 02:18:47:135, 0, 182.4812, 158.0316, 185973, 161055.5556, 0, 504, 158.0316, 161055.5556
+";
+        let consumed = Consumed::parse(said).expect("two halves");
+        assert_eq!((consumed.records, consumed.records_per_second.round()), (185_973.0, 146_016.0));
     }
 
     #[test]
