@@ -31,7 +31,8 @@ TIP_SECONDS_MAX = 300
 READS_SINCE = 0.02
 # Told by a node that stood still while it read the request; SDKs send it again.
 TOO_SLOW = "RequestTimeoutException"
-NOT_WRITTEN = {"ProvisionedThroughputExceededException", "ServiceUnavailable"}
+THROTTLED = "ProvisionedThroughputExceededException"
+NOT_WRITTEN = {THROTTLED, "ServiceUnavailable"}
 
 
 def _digest(data):
@@ -135,16 +136,16 @@ class Writer:
             puts.append(self._begin(key, FILLER * self.rng.randrange(record_bytes_max)))
         return self._put(puts)
 
-    def write_at(self, hash_key):
-        """One record that goes where `hash_key` does; whether it was acknowledged."""
-        op, record = self._begin(f"{self.number}-at-{hash_key}", b"")
-        return self._put([(op, record | {"ExplicitHashKey": str(hash_key)})])
+    def write_at(self, hash_key, records=1, filler_bytes=0):
+        """One call of records that go where `hash_key` does; whether all of it was acknowledged."""
+        puts = [self._begin(f"{self.number}-at-{hash_key}", FILLER * filler_bytes) for _ in range(records)]
+        return self._put([(op, record | {"ExplicitHashKey": str(hash_key)}) for op, record in puts])
 
     def _begin(self, key, content):
         """A put's number, and its record."""
         op = self.history.next_op()
         data = f"{op} ".encode() + content
-        self.history.tell(event="put", op=op, client=self.number, key=key, digest=_digest(data))
+        self.history.tell(event="put", op=op, client=self.number, key=key, digest=_digest(data), bytes=len(data) + len(key))
         return op, {"Data": base64.b64encode(data).decode(), "PartitionKey": key}
 
     def _put(self, puts):
@@ -183,6 +184,9 @@ class Reader:
     """Follows one shard from its oldest record on, asking one node or another. `children` are those that took its
     place, once it has come to the shard's end."""
 
+    # What it may be told of its own call; it asks for another iterator then.
+    refusals = {"ExpiredIteratorException"}
+
     def __init__(self, history, cluster, stream, number, shard, seed):
         self.history, self.stream, self.number, self.shard = history, stream, number, shard
         self.rng = random.Random(f"reader {number} {shard} {seed}")
@@ -203,7 +207,7 @@ class Reader:
         answer = self.connections.call("GetRecords", {"ShardIterator": self.iterator})
         if answer is None or answer.status != 200:
             if answer is not None and answer.status < 500:
-                assert answer.error()[0] == "ExpiredIteratorException", answer.error()
+                assert answer.error()[0] in self.refusals, answer.error()
                 self.iterator = None
             return self._failed()
         body = answer.json()

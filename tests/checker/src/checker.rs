@@ -1,9 +1,11 @@
 //! Takes a history line by line.
 
+use crate::catalog::Catalog;
 use crate::digest;
-use crate::event::{Event, FORMAT};
+use crate::event::{Event, FORMAT, Limit};
+use crate::limits::{self, Limited};
 use crate::progress::Progress;
-use crate::puts::{Outcome, Puts};
+use crate::puts::{Outcome, Puts, Sent};
 use crate::reads::{Answer, Reads};
 use crate::shard::{Place, Shard};
 use crate::tiling;
@@ -48,6 +50,10 @@ pub struct Report {
     pub read: u64,
     /// The longest that a probe went unacknowledged while a majority was well.
     pub longest_wait_ms: u64,
+    /// Calls about streams whose answer told what was there.
+    pub calls: u64,
+    /// Where limits were told, the most that any shard needed of a burst, in per cent.
+    pub burst_percent: Option<u64>,
 }
 
 /// Judges one history.
@@ -56,6 +62,9 @@ pub struct Checker {
     puts: Puts,
     reads: Reads,
     progress: Progress,
+    catalog: Catalog,
+    /// Of records and of bytes.
+    limits: Option<(Limit, Limit)>,
     shards: BTreeMap<u32, Shard>,
     /// By group and newest command, the hash that was told first.
     replicas: BTreeMap<(u32, u64), u64>,
@@ -87,13 +96,13 @@ impl Checker {
         let (line, findings) = (self.lines, &mut self.findings);
         match event {
             Event::Begin { .. } => {}
-            Event::Put { op, client, key, digest } => {
-                self.puts.begin(line, op, (client, digest::of(&key), digest), findings);
+            Event::Put { op, client, key, digest, bytes } => {
+                self.puts.begin(line, op, Sent { client, key: digest::of(&key), digest, bytes }, findings);
             }
             Event::Stored { op, shard, sequence } => {
                 self.puts.end(line, op, Outcome::Stored { shard, sequence }, &mut self.shards, findings);
-                if let Some(client) = self.puts.client(op) {
-                    self.progress.acknowledge(client);
+                if let Some(sent) = self.puts.sent(op) {
+                    self.progress.acknowledge(sent.client);
                 }
             }
             Event::Refused { op } => self.puts.end(line, op, Outcome::Refused, &mut self.shards, findings),
@@ -109,6 +118,9 @@ impl Checker {
                 self.reads.end(line, op, answer, &mut self.puts, &mut self.shards, findings);
             }
             Event::Open { shards } => tiling::check(line, shards, findings),
+            Event::Limits { records, bytes } => self.limits = Some((records, bytes)),
+            Event::Call { op, stream, operation } => self.catalog.begin(line, op, stream, operation, findings),
+            Event::Answered { op, verdict } => self.catalog.end(line, op, verdict, findings),
             Event::Probe { client } => self.progress.begin(client),
             Event::Clock { now_ms, majority_is_well } => self.progress.tick(line, now_ms, majority_is_well, findings),
             Event::Final => self.reads.is_final = true,
@@ -135,7 +147,29 @@ impl Checker {
                 shard.lost(*number, self.lines, &mut self.findings);
             }
         }
-        let (stored, read, longest_wait_ms) = (self.puts.stored, self.reads.answered, self.progress.longest_wait_ms);
-        Report { findings: self.findings, lines: self.lines, stored, read, longest_wait_ms }
+        let burst_percent = self.limits.map(|(records, bytes)| self.check_limits(records, bytes));
+        Report {
+            findings: self.findings,
+            lines: self.lines,
+            stored: self.puts.stored,
+            read: self.reads.answered,
+            longest_wait_ms: self.progress.longest_wait_ms,
+            calls: self.catalog.decided,
+            burst_percent,
+        }
+    }
+
+    /// The most that any shard needed of a burst, in per cent.
+    fn check_limits(&mut self, records: Limit, bytes: Limit) -> u64 {
+        let mut most = 0;
+        for (&shard, known) in &self.shards {
+            let counted = known.arrived().map(|(at_ms, _)| (at_ms, 1));
+            let limited = Limited { shard, limit: records, unit: "records" };
+            most = most.max(limits::check(self.lines, limited, counted, &mut self.findings));
+            let weighed = known.arrived().filter_map(|(at_ms, op)| Some((at_ms, self.puts.sent(op)?.bytes)));
+            let limited = Limited { shard, limit: bytes, unit: "bytes" };
+            most = most.max(limits::check(self.lines, limited, weighed, &mut self.findings));
+        }
+        most
     }
 }

@@ -28,6 +28,9 @@ pub enum Event {
         key: String,
         /// Of the record's bytes.
         digest: u64,
+        /// Of its data and its partition key together, which is what a limit counts. Needed beside [`Event::Limits`].
+        #[serde(default)]
+        bytes: u64,
     },
     /// The put was acknowledged.
     Stored {
@@ -88,6 +91,29 @@ pub enum Event {
         /// Their hash key ranges.
         shards: Vec<OpenShard>,
     },
+    /// What every shard may take, throughout the history (I8). Only records that were read count.
+    Limits {
+        /// In records.
+        records: Limit,
+        /// In bytes.
+        bytes: Limit,
+    },
+    /// A call that changes the catalog begins. At the history's begin there is no stream of its name.
+    Call {
+        /// Which call; never used again.
+        op: u64,
+        /// The stream's name.
+        stream: String,
+        /// What is asked for.
+        operation: Operation,
+    },
+    /// The call has ended.
+    Answered {
+        /// Which.
+        op: u64,
+        /// How.
+        verdict: Verdict,
+    },
     /// From here on a client tries one node after the other until a put of its own is acknowledged.
     Probe {
         /// Who.
@@ -111,6 +137,44 @@ pub enum Event {
         /// Of its logical state.
         hash: u64,
     },
+}
+
+/// In any span of time at most `per_second` for each of its seconds, and `burst`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Limit {
+    /// The steady rate.
+    pub per_second: u64,
+    /// What may come beyond it.
+    pub burst: u64,
+}
+
+/// What a call asks of the catalog.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Operation {
+    /// CreateStream.
+    Create,
+    /// SplitShard of the stream's first shard.
+    Split,
+    /// DeleteStream.
+    Delete,
+}
+
+/// How a call has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// It was acknowledged.
+    Done,
+    /// CreateStream found the name taken.
+    Exists,
+    /// DeleteStream or SplitShard found no stream of the name.
+    NotFound,
+    /// Nothing was done, for any other reason.
+    Refused,
+    /// Nobody knows whether it has taken effect, or still will.
+    Unknown,
 }
 
 /// A shard of a listing.

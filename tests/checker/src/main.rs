@@ -36,6 +36,12 @@ fn tell(report: &Report) -> io::Result<ExitCode> {
     if report.longest_wait_ms > 0 {
         write!(out, ", probes waited up to {} ms", report.longest_wait_ms)?;
     }
+    if report.calls > 0 {
+        write!(out, ", {} calls about streams", report.calls)?;
+    }
+    if let Some(percent) = report.burst_percent {
+        write!(out, ", up to {percent} % of a burst")?;
+    }
     writeln!(out, ": {count} violations")?;
     Ok(if count == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

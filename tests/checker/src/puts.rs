@@ -18,11 +18,19 @@ pub(crate) enum Outcome {
     Unknown,
 }
 
+/// What a client has sent.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Sent {
+    pub client: u64,
+    /// Of the partition key.
+    pub key: u64,
+    pub digest: u64,
+    pub bytes: u64,
+}
+
 #[derive(Debug)]
 struct Put {
-    client: u64,
-    key: u64,
-    digest: u64,
+    sent: Sent,
     begun: u64,
     outcome: Outcome,
     /// Where the record was first seen, by a reader or in its acknowledgement.
@@ -47,16 +55,16 @@ pub(crate) struct Puts {
 }
 
 impl Puts {
-    pub fn begin(&mut self, line: u64, op: u64, (client, key, digest): (u64, u64, u64), findings: &mut Findings) {
-        let put = Put { client, key, digest, begun: line, outcome: Outcome::Open, seen: None };
+    pub fn begin(&mut self, line: u64, op: u64, sent: Sent, findings: &mut Findings) {
+        let put = Put { sent, begun: line, outcome: Outcome::Open, seen: None };
         if self.puts.insert(op, put).is_some() {
             findings.add(Invariant::Format, line, format!("put {op} begins a second time"));
         }
     }
 
-    /// Who began the put.
-    pub fn client(&self, op: u64) -> Option<u64> {
-        self.puts.get(&op).map(|put| put.client)
+    /// What the put was, if anybody began it.
+    pub fn sent(&self, op: u64) -> Option<Sent> {
+        self.puts.get(&op).map(|put| put.sent)
     }
 
     /// Notes the end of a put; where it was stored, in the shard as well.
@@ -82,8 +90,8 @@ impl Puts {
             Outcome::Open | Outcome::Unknown => {}
             Outcome::Stored { shard, sequence } => {
                 self.stored += 1;
-                let entry = Entry { op, key: put.key, digest: put.digest, arrival_ms: None };
-                let (begun, of_key) = (put.begun, (put.client, put.key));
+                let entry = Entry { op, key: put.sent.key, digest: put.sent.digest, arrival_ms: None };
+                let (begun, of_key) = (put.begun, (put.sent.client, put.sent.key));
                 self.place(line, shard, sequence, &entry, findings);
                 let places = shards.entry(shard).or_default();
                 places.note(line, shard, sequence, entry, findings);
@@ -114,7 +122,7 @@ impl Puts {
             let what = format!("shard {shard} has a record of put {op} at {sequence}, which nobody made");
             return findings.add(Invariant::I5, line, what);
         };
-        if (put.key, put.digest) != (entry.key, entry.digest) {
+        if (put.sent.key, put.sent.digest) != (entry.key, entry.digest) {
             let what = format!("the record of put {op} in shard {shard} at {sequence} is not the one that was put");
             findings.add(Invariant::I2, line, what);
         }

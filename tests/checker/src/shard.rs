@@ -132,6 +132,11 @@ impl Shard {
         before.checked_sub(1).map(|at| self.told[at].1)
     }
 
+    /// When each record arrived that somebody has read, in milliseconds, and of which put it is.
+    pub fn arrived(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.entries.values().filter_map(|entry| Some((entry.arrival_ms?, entry.op)))
+    }
+
     /// What only the whole history shows. Where final reads tell what there is, `is_final`, nothing has expired.
     pub fn finish(&self, shard: u32, line: u64, is_final: bool, findings: &mut Findings) {
         self.arrivals(shard, line, findings);

@@ -17,10 +17,14 @@ pub enum Invariant {
     I5,
     /// Open shards share the hash key space among them.
     I6,
+    /// A shard takes no more than its limits and its burst.
+    I8,
     /// Replicas agree.
     I9,
     /// A put is applied at most once, and not at all when it was refused.
     I12,
+    /// Calls that change the catalog take effect one after the other, each between its begin and its answer.
+    Linearizable,
     /// Faults of a minority of the nodes keep no shard from taking records.
     Progress,
     /// The history breaks the rules of its format: whoever wrote it is wrong.

@@ -1,6 +1,6 @@
 //! Each invariant, broken in one place of a history that keeps all of them otherwise.
 
-use anabranch_checker::{Checker, Event, Invariant, OpenShard, Record, Sequence, WAIT_MS_MAX};
+use anabranch_checker::{Checker, Event, Invariant, Limit, OpenShard, Record, Sequence, WAIT_MS_MAX};
 use proptest::prelude::*;
 
 /// A history in the making: puts of one client into two shards, each acknowledged before the next begins.
@@ -13,6 +13,7 @@ struct History {
 }
 
 const FINAL_READER: u64 = 99;
+const RECORD_BYTES: u64 = 100;
 
 impl History {
     fn new() -> History {
@@ -26,7 +27,7 @@ impl History {
 
     fn put(&mut self, key: u8) -> u64 {
         let op = self.op();
-        self.events.push(Event::Put { op, client: 1, key: format!("key {key}"), digest: op * 7 });
+        self.events.push(Event::Put { op, client: 1, key: format!("key {key}"), digest: op * 7, bytes: RECORD_BYTES });
         op
     }
 
@@ -375,4 +376,47 @@ fn only_its_own_acknowledgement_ends_the_wait_of_a_probe() {
     assert_eq!(judged(1, true), []);
     assert_eq!(judged(1, false), [Invariant::Progress]);
     assert_eq!(judged(2, true), [Invariant::Progress]);
+}
+
+const NO_LIMIT: Limit = Limit { per_second: u64::MAX, burst: u64::MAX };
+
+/// What is found where records arrive in shard 0 at these milliseconds.
+fn limited(records: Limit, bytes: Limit, arrivals_ms: &[u64]) -> Vec<Invariant> {
+    let mut history = History::new();
+    history.events.push(Event::Limits { records, bytes });
+    arrivals_ms.iter().for_each(|_| history.stored(0));
+    history.log[0].iter_mut().zip(arrivals_ms).for_each(|(record, at_ms)| record.arrival_ms = *at_ms);
+    history.end();
+    history.judged()
+}
+
+#[test]
+fn i8_a_second_burst_is_found_until_the_first_is_paid_off() {
+    let limit = Limit { per_second: 2, burst: 2 };
+    assert_eq!(limited(limit, NO_LIMIT, &[5_000, 5_000, 6_000, 6_000]), []);
+    assert_eq!(limited(limit, NO_LIMIT, &[5_000, 5_000, 5_999, 5_999]), [Invariant::I8]);
+}
+
+#[test]
+fn i8_too_many_bytes_are_found_however_long_the_shard_was_idle() {
+    let limit = Limit { per_second: RECORD_BYTES, burst: 2 * RECORD_BYTES };
+    assert_eq!(limited(NO_LIMIT, limit, &[1_000, 900_000, 900_000]), []);
+    assert_eq!(limited(NO_LIMIT, limit, &[1_000, 900_000, 900_000, 900_000]), [Invariant::I8]);
+}
+
+proptest! {
+    #[test]
+    fn i8_is_found_exactly_when_some_span_has_too_much(
+        mut arrivals_ms in prop::collection::vec(0u64..5_000, 0..30),
+        per_second in 1u64..10,
+        burst in 1u64..6,
+    ) {
+        arrivals_ms.sort_unstable();
+        let has_too_much = |first: usize, last: usize| {
+            (last - first + 1) as u64 * 1_000 > per_second * (arrivals_ms[last] - arrivals_ms[first]) + burst * 1_000
+        };
+        let is_broken = (0..arrivals_ms.len()).any(|last| (0..=last).any(|first| has_too_much(first, last)));
+        let found = limited(Limit { per_second, burst }, NO_LIMIT, &arrivals_ms);
+        prop_assert_eq!(found, Vec::from_iter(is_broken.then_some(Invariant::I8)));
+    }
 }

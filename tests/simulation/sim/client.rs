@@ -114,7 +114,8 @@ impl World {
         let records: Vec<Record> = keys.into_iter().map(|key| self.record(rng, key)).collect();
         for Record { op, key, text } in &records {
             let (client, key, digest) = (producer as u64, key.clone(), digest(text.as_bytes()));
-            self.history.tell(Event::Put { op: *op, client, key, digest });
+            let bytes = (key.len() + text.len()) as u64;
+            self.history.tell(Event::Put { op: *op, client, key, digest, bytes });
         }
         let entries: Vec<PutEntry> = records.iter().map(|record| entry(record, hash_key)).collect();
         let put = self.any_door(rng).call(ANSWER_PATIENCE, move |serving| async move {
