@@ -289,10 +289,10 @@ class Cluster:
         self.nodes[member.id] = member
         return member
 
-    def start_at(self, places, stream):
-        """Starts a node without limits at each place, the first with `stream`; returns when all have settled."""
+    def start_at(self, places, stream, *options):
+        """Starts a node with `options` at each place, the first with `stream`; returns when all have settled."""
         first, *others = places
-        options = "--no-limits", "--key-file", str(self.key_file)
+        options = *options, "--key-file", str(self.key_file)
         self.add(*options, "--stream", stream, first=True, place=first)
         for place in others:
             self.add(*options, place=place)

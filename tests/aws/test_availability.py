@@ -35,7 +35,7 @@ WARM_CALLS = 20
 def served(tmp_path, make_cluster):
     """A cluster whose nodes' syncs can be made slow, with a stream of one shard."""
     with places.places(tmp_path / "places", NODES, {places.SYNCS}) as (all_places, lacking):
-        yield make_cluster().start_at(all_places, f"{STREAM}:1"), lacking
+        yield make_cluster().start_at(all_places, f"{STREAM}:1", "--no-limits"), lacking
 
 
 def _milliseconds(api, calls):

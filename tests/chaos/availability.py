@@ -6,6 +6,8 @@ import statistics
 WINDOW_SECONDS = 5
 # How many of the longest times without a stored record are told, with what was done meanwhile.
 LONGEST = 3
+# A group that has stored nothing for so long may have no open shard that a key leads to.
+IN_USE_SECONDS = 1
 
 
 class Availability:
@@ -40,19 +42,16 @@ def _gap(spans, since, until, ended):
 
 
 def after_killed_leaders(calls, spans, groups):
-    """A row about the time from the kill of a leader until its group has stored what was sent afterwards; `groups`
-    by shard."""
+    """A row about the time from the kill of a leader until its group has stored what was sent afterwards, of groups
+    that were in use; `groups` by shard."""
     gaps = []
     killed = [span for span in spans if span.leader_of is not None]
     for span in killed:
-        later = [
-            at
-            for began, at, shards in calls
-            if began >= span.killed_at and any(groups.get(shard) == span.leader_of for shard in shards)
-        ]
-        if later:
+        of_group = [(began, at) for began, at, shards in calls if span.leader_of in map(groups.get, shards)]
+        later = [at for began, at in of_group if began >= span.killed_at]
+        if later and any(span.killed_at - IN_USE_SECONDS <= at <= span.killed_at for _, at in of_group):
             gaps.append(min(later) - span.killed_at)
-    told = "none was killed"
+    told = f"0 of {len(killed)}"
     if gaps:
         told = f"median {statistics.median(gaps):.2f} s, worst {max(gaps):.2f} s, {len(gaps)} of {len(killed)}"
     return [("until the group of a killed leader stores", told)]

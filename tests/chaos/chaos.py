@@ -1,6 +1,11 @@
 """Which things are done to nodes in chaos, and when: one event after the other, now and then one while another
-fault lasts. `events.py` does them."""
+fault lasts. `events.py` does them.
 
+ANABRANCH_CHAOS_SECONDS sets how long, ANABRANCH_SEED what happens, ANABRANCH_CHAOS_PAUSE_MAX how long a node stands still
+at the most, in seconds.
+"""
+
+import os
 import random
 import threading
 import time
@@ -11,6 +16,9 @@ from dataclasses import dataclass
 import places
 from events import Events
 
+SECONDS = float(os.environ.get("ANABRANCH_CHAOS_SECONDS", "180"))
+PAUSE_MAX_SECONDS = float(os.environ.get("ANABRANCH_CHAOS_PAUSE_MAX", "8"))
+SEED = int(os.environ.get("ANABRANCH_SEED", random.SystemRandom().randrange(2**32)))
 # Between two events, in seconds.
 CALM_SECONDS_MAX = 3
 # How often an event happens while another fault lasts.
@@ -33,7 +41,13 @@ class Kind:
     # Whether it may happen while another fault lasts.
     beside: bool = True
 
+    @property
+    def kills(self):
+        """Whether a process may end by it."""
+        return self not in FAULTS + PAUSES
 
+
+PAUSES = [Kind("node stopped", 4), Kind("leader stopped", 10)]
 # What happens, and then it is over.
 EVENTS = [
     Kind("one killed", 8),
@@ -41,8 +55,7 @@ EVENTS = [
     Kind("majority killed", 8, single=False),
     Kind("all killed", 9, single=False),
     Kind("killed again and again", 5),
-    Kind("node stopped", 4),
-    Kind("leader stopped", 10),
+    *PAUSES,
     Kind("restarted in turn", 2, beside=False),
     Kind("disk lost", 8, beside=False),
     Kind("power cut", 10, places.DISKS),
@@ -63,6 +76,7 @@ FAULTS = [
     Kind("connections stalled", 2, places.PROXY),
     Kind("connections reset", 2, places.PROXY, single=False),
 ]
+KINDS = EVENTS + FAULTS
 
 
 @dataclass
@@ -78,12 +92,12 @@ class Span:
 
 
 class Chaos:
-    """What is done to the cluster, as `seed` says. Each kind comes as often as it is to before any comes again."""
+    """What is done to the cluster, as `SEED` says. Each kind comes as often as it is to before any comes again."""
 
-    def __init__(self, cluster, seed, groups, lacking, pause_seconds_max):
-        self.rng = random.Random(seed)
-        self.events = Events(cluster, self.rng, groups, pause_seconds_max)
-        self.kinds = [kind for kind in EVENTS + FAULTS if kind.needs not in lacking]
+    def __init__(self, cluster, groups, lacking, kinds=KINDS):
+        self.rng = random.Random(SEED)
+        self.events = Events(cluster, self.rng, groups, PAUSE_MAX_SECONDS)
+        self.kinds = [kind for kind in kinds if kind.needs not in lacking]
         self.faults = [kind for kind in FAULTS if kind in self.kinds]
         self.deck = []
         self.done = Counter()
@@ -98,11 +112,28 @@ class Chaos:
         span = self.spans[-1]
         return span.single and time.monotonic() > span.began + BEGINS_SECONDS
 
-    def calm(self):
-        """Lets the cluster be, perhaps not long enough for it to recover."""
-        time.sleep(self.rng.uniform(0, CALM_SECONDS_MAX))
+    def run(self, seconds, clients, stop):
+        """Does harm for so long, or until one of `clients`, futures to which more may be added, has failed; then
+        tells them to `stop`, and waits for them. When the harm began and ended."""
+        try:
+            began = time.monotonic()
+            while time.monotonic() < began + seconds and not any(each.done() and each.exception() for each in clients):
+                self._step()
+                # Perhaps not long enough for the cluster to recover.
+                time.sleep(self.rng.uniform(0, CALM_SECONDS_MAX))
+            ended = time.monotonic()
+        finally:
+            stop.set()
+        for client in clients:
+            client.result()
+        return began, ended
 
-    def step(self):
+    def rows(self):
+        """What was done, and how often."""
+        totals = [("events", sum(self.done.values())), ("of them while another fault lasted", self.overlaps)]
+        return [*self.done.most_common(), *totals, *self.events.counts.items()]
+
+    def _step(self):
         """One event, from which the cluster has not recovered when this returns."""
         if not self.deck:
             self.deck = [kind for kind in self.kinds for _ in range(kind.often)]

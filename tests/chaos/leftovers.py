@@ -1,8 +1,13 @@
-"""What nodes must not leave behind, whatever was done to them: secrets in their log, and states that nobody uses."""
+"""What nodes must not leave behind, whatever was done to them: secrets in their log, states that nobody uses, and
+what they hold of the machine."""
 
 import base64
+import contextlib
+import os
 import re
 from collections import Counter
+from dataclasses import dataclass
+from pathlib import Path
 
 import history
 
@@ -32,3 +37,26 @@ def stray_states(data, groups):
     states = Counter(int(state["group"]) for state in found if state)
     states.subtract(groups)
     return {group: count for group, count in states.items() if count}
+
+
+@dataclass(frozen=True)
+class Held:
+    """What a process holds. `descriptors` are all but those of its data's files, which grow with the data."""
+
+    descriptors: int
+    resident_bytes: int
+
+    def __str__(self):
+        return f"{self.descriptors} descriptors and {self.resident_bytes >> 20} MiB"
+
+
+def held(pid, data):
+    """What the process holds whose data is in the directory `data`. Source: proc(5)."""
+    descriptors = 0
+    for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+        # It may have been closed since the listing.
+        with contextlib.suppress(FileNotFoundError):
+            target = descriptor.readlink()
+            descriptors += not target.is_relative_to(data.resolve()) or target.name.endswith(" (deleted)")
+    pages = int(Path(f"/proc/{pid}/statm").read_text().split()[1])
+    return Held(descriptors, pages * os.sysconf("SC_PAGE_SIZE"))

@@ -3,16 +3,13 @@
 Nodes are killed with -9, one, two or all at once, and again and again; stopped in their tracks; restarted one after
 the other. Disks lose their power, fill up, fail, get slow, are lost for good. What nodes say to each other is cut,
 stalled, reset, late. Shards are split and merged all the while, records are encrypted or not, and are to be kept for
-one time or another. `tests/checker` judges what clients saw. ANABRANCH_CHAOS_SECONDS sets how long, ANABRANCH_SEED what
-happens, ANABRANCH_CHAOS_PAUSE_MAX how long a node stands still at the most, in seconds.
+one time or another. `tests/checker` judges what clients saw. Beside that, streams are created, split and deleted by
+two clients at once. `chaos.py` says how a run is set.
 """
 
 import functools
-import os
-import random
 import threading
 import time
-import warnings
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -25,16 +22,12 @@ import history as histories
 import leftovers
 import operators
 import owner as owners
-import places
-import pytest
 import subscriber
+from chaos import SECONDS, SEED
 from probe import Probe
+from racers import Racers
 
-SECONDS = float(os.environ.get("ANABRANCH_CHAOS_SECONDS", "180"))
-PAUSE_MAX_SECONDS = float(os.environ.get("ANABRANCH_CHAOS_PAUSE_MAX", "8"))
-SEED = int(os.environ.get("ANABRANCH_SEED", random.SystemRandom().randrange(2**32)))
 STREAM, SHARDS = "chaos", 6
-NODES = 3
 WRITERS, RECORDS_MAX, KEYS, RECORD_BYTES_MAX = 4, 50, 4, 1_000
 FOLLOWERS = 2
 # As many as shards are open at the most, evenly apart.
@@ -47,6 +40,7 @@ THREADS_PER_FOLLOWER = 3 * (SHARDS + 2)
 AT_TIP_SECONDS = 0.2
 RESHARD_EVERY_SECONDS = 5
 CHANGE_EVERY_SECONDS = 7
+RACE_EVERY_SECONDS = 0.5
 # In so long one is carried out, whatever else happens.
 RESHARDS_WITHIN_SECONDS = 120
 # How long the calm cluster may take to take a record of every writer again.
@@ -59,31 +53,9 @@ FINAL_READERS = 8
 STRANGE_MAX = 0.02
 
 
-@pytest.fixture
-def prepared(tmp_path):
-    """Where nodes live, and what this machine lacks for it."""
-    with places.places(tmp_path / "places", NODES) as (all_places, lacking):
-        yield all_places, lacking
-
-
-@pytest.fixture
-def chaotic_cluster(prepared, make_cluster):
-    """A cluster with a node at each place, and what is lacking."""
-    all_places, lacking = prepared
-    return make_cluster().start_at(all_places, f"{STREAM}:{SHARDS}"), lacking
-
-
 def _until(stop, act):
     while not stop.is_set():
         act()
-
-
-def _skipped(lacking):
-    """What cannot happen here, and why."""
-    for what, why in lacking.items():
-        names = [kind.name for kind in chaos.EVENTS + chaos.FAULTS if kind.needs == what]
-        # Told in the end as well, where the output of a test that has passed is not.
-        warnings.warn(f"SKIPPED, no {what}: {', '.join(names)} ({why})", stacklevel=1)
 
 
 def _write_and_read_in_chaos(readers, writers, paced, harm):
@@ -97,21 +69,8 @@ def _write_and_read_in_chaos(readers, writers, paced, harm):
         followers = [Follower(reader, stop, pool, running) for reader in readers]
         for follower in followers:
             follower.follow(range(SHARDS))
-        try:
-            began = time.monotonic()
-            while time.monotonic() < began + SECONDS and not any(_has_failed(client) for client in running):
-                harm.step()
-                harm.calm()
-            ended = time.monotonic()
-        finally:
-            stop.set()
-    for client in running:
-        client.result()
+        began, ended = harm.run(SECONDS, running, stop)
     return began, ended, followers
-
-
-def _has_failed(client):
-    return client.done() and client.exception() is not None
 
 
 def _every(seconds, stop, act):
@@ -208,17 +167,17 @@ def _check_nothing_is_left(cluster):
     assert not lines, f"lines {lines} of {cluster.log.name} have a master key or data of a record"
 
 
-def clients_see_what_they_were_promised_in_chaos(chaotic_cluster, tmp_path):
-    cluster, lacking = chaotic_cluster
+def clients_see_what_they_were_promised_in_chaos(start_at_places, tmp_path):
+    cluster, lacking = start_at_places(f"{STREAM}:{SHARDS}", "--no-limits")
     print(f"\nchaos for {SECONDS:.0f} s, seed {SEED}", flush=True)
-    _skipped(lacking)
     groups = cluster.shard_groups(STREAM)
     groups = {int(shard.split("-")[1]): group for shard, group in groups.items()}
     history = histories.History(tmp_path / "history.jsonl")
     writers = [histories.Writer(history, cluster, STREAM, nth, SEED) for nth in range(WRITERS)]
-    harm = chaos.Chaos(cluster, SEED, sorted(set(groups.values())), lacking, PAUSE_MAX_SECONDS)
+    harm = chaos.Chaos(cluster, sorted(set(groups.values())), lacking)
     resharder = histories.Resharder(history, cluster, STREAM, SHARDS - 2, SHARDS + 2, SEED)
     owner, consumer = owners.Owner(cluster, STREAM, SEED, SECONDS), _consumer(cluster)
+    racers = Racers(history, cluster, SEED)
 
     def reads(shard, number):
         return histories.Reader(history, cluster, STREAM, number, shard, SEED)
@@ -227,7 +186,8 @@ def clients_see_what_they_were_promised_in_chaos(chaotic_cluster, tmp_path):
         return subscriber.Subscriber(history, cluster, consumer, number, shard, SEED)
 
     readers = [functools.partial(reads, number=nth) for nth in range(FOLLOWERS)]
-    paced = [(RESHARD_EVERY_SECONDS, resharder.step), (CHANGE_EVERY_SECONDS, owner.step), *_probing(history, cluster, harm)]
+    paced = [(RESHARD_EVERY_SECONDS, resharder.step), (CHANGE_EVERY_SECONDS, owner.step), (RACE_EVERY_SECONDS, racers.step)]
+    paced += _probing(history, cluster, harm)
     began, ended, followers = _write_and_read_in_chaos([*readers, listens], writers, paced, harm)
     cluster.wait_settled()
     calm_since = time.monotonic()
@@ -236,6 +196,7 @@ def clients_see_what_they_were_promised_in_chaos(chaotic_cluster, tmp_path):
         clusters.wait_until(writes, f"an acknowledgement for writer {writer.number}", SERVES_SECONDS_MAX)
     clusters.wait_until(lambda: _summary(cluster)["StreamStatus"] == "ACTIVE", f"{STREAM} to be ACTIVE", SERVES_SECONDS_MAX)
     owner.change_once_more(lambda: _summary(cluster), calm_since)
+    racers.delete_all()
     groups = {int(shard.split("-")[1]): group for shard, group in cluster.shard_groups(STREAM).items()}
     with ThreadPoolExecutor(FINAL_READERS) as pool:
         for follower in followers:
@@ -246,20 +207,20 @@ def clients_see_what_they_were_promised_in_chaos(chaotic_cluster, tmp_path):
             list(pool.map(lambda reader: reader.to_tip(), readers))
     history.close()
     judged = history.judged()
-    rows = [(name, count) for name, count in harm.done.most_common()]
-    rows += [("events", sum(harm.done.values())), ("of them while another fault lasted", harm.overlaps)]
+    rows = harm.rows()
     rows += [("reshards", resharder.begun), ("shards in the end", len(groups)), ("settings changed", owner.made)]
-    rows += harm.events.counts.items()
     served = availability.Availability(history.stored_calls, harm.spans, began, ended)
     rows += served.rows()
     rows += availability.after_killed_leaders(history.stored_calls, harm.spans, groups)
     least, carried, strange = harm.events.proxy.carried() if harm.events.proxy else (None, None, None)
     rows += [("bytes through the proxy", carried), ("at least each way", least), ("of who had gone", strange)]
+    rows += [(f"races to {operation} that were won", count) for operation, count in racers.won.items()]
     rows += [("judged", judged)]
     print(figures.table(rows), flush=True)
     _check_nothing_is_left(cluster)
     assert served.unserved_with_one_faulty() <= UNSERVED_MAX, "one node alone has kept the others from serving"
     if SECONDS >= RESHARDS_WITHIN_SECONDS:
         assert resharder.begun and max(groups) >= SHARDS, "no shard was split or merged"
+        assert all(racers.won.values()), f"not every kind of race was won: {racers.won}"
     if harm.events.proxy:
         assert least > 0 and strange < STRANGE_MAX * carried, "the proxy does not know who speaks"

@@ -1,6 +1,8 @@
 """What chaos looks for in the end is found where it is."""
 
 import base64
+import os
+import socket
 
 import leftovers
 
@@ -20,3 +22,10 @@ def a_second_state_a_missing_one_and_one_of_no_group_are_found(tmp_path):
     for name in ["00000", "00001.2", "00001.state", "00002", "00002.1", "00009"]:
         (tmp_path / "groups" / name).mkdir(parents=True)
     assert leftovers.stray_states(tmp_path, range(4)) == {2: 1, 3: -1, 9: 1}
+
+
+def sockets_and_deleted_files_count_as_held_and_files_of_the_data_do_not(tmp_path):
+    before = leftovers.held(os.getpid(), tmp_path).descriptors
+    with socket.socket(), (tmp_path / "kept").open("w"), (tmp_path / "deleted").open("w"):
+        (tmp_path / "deleted").unlink()
+        assert leftovers.held(os.getpid(), tmp_path).descriptors == before + 2
