@@ -14,7 +14,8 @@ const MINUTES_DEFAULT: f64 = 5.0;
 /// Seconds that a node stands still at the most.
 const PAUSE_MAX: &str = "60";
 
-/// Runs it for as long as `words` say, with the seed that they name or one that is drawn and told.
+/// Runs it for as long as `words` say, with the seed that they name or one that is drawn and told. A shorter run
+/// follows in which nobody is killed.
 ///
 /// # Errors
 /// When the build fails, words are not understood, or a promise is broken.
@@ -29,7 +30,7 @@ pub fn chaos(house: &House, words: &[String]) -> anyhow::Result<()> {
     aws_clients::pytest(house, Profile::Release, &[TESTS, "-s"], &variables)
 }
 
-/// Runs the three minutes that belong to every test run.
+/// Runs what belongs to every test run: three minutes, and half a minute in which nobody is killed.
 ///
 /// # Errors
 /// When the build fails, or a promise is broken.
