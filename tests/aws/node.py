@@ -21,6 +21,12 @@ def binary():
     return path
 
 
+def resident_bytes(pid):
+    """The memory of a process. Source: proc(5)."""
+    with open(f"/proc/{pid}/statm", encoding="ascii") as statm:
+        return int(statm.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
+
 def clean_environment():
     """This process's variables without those that would configure the node."""
     return {name: value for name, value in os.environ.items() if not name.startswith("ANABRANCH_")}

@@ -14,6 +14,7 @@ from collections import Counter
 
 import clients
 import ledger
+import node
 import reading
 from load import Load
 
@@ -74,12 +75,7 @@ class Sizes:
     def _look(self):
         while not self.stopping.wait(LOOK_EVERY_SECONDS):
             for pid in self.largest:
-                self.largest[pid] = max(self.largest[pid], _resident_bytes(pid))
-
-
-def _resident_bytes(pid):
-    with open(f"/proc/{pid}/statm", encoding="ascii") as statm:
-        return int(statm.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+                self.largest[pid] = max(self.largest[pid], node.resident_bytes(pid))
 
 
 def _rate(load, seconds):
@@ -113,7 +109,7 @@ def a_thousand_greedy_clients_take_neither_memory_nor_throughput_from_the_others
     stalled = cluster.leader(cluster.shard_groups(COVETED)[shard])
     members = [member for member in cluster.running() if member is not stalled]
     pids = {member.pid: member for member in members}
-    before = {pid: _resident_bytes(pid) for pid in pids}
+    before = {pid: node.resident_bytes(pid) for pid in pids}
     due = WRITERS * CALLS_PER_SECOND * BATCH
     stalled.signal(signal.SIGSTOP)
     try:

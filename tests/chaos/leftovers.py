@@ -3,13 +3,13 @@ what they hold of the machine."""
 
 import base64
 import contextlib
-import os
 import re
 from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
 import history
+import node
 
 # A directory with the state of a group. Source: docs/formats/store.md.
 STATE = re.compile(r"(?P<group>\d{5,})(\.\d+)?")
@@ -58,5 +58,4 @@ def held(pid, data):
         with contextlib.suppress(FileNotFoundError):
             target = descriptor.readlink()
             descriptors += not target.is_relative_to(data.resolve()) or target.name.endswith(" (deleted)")
-    pages = int(Path(f"/proc/{pid}/statm").read_text().split()[1])
-    return Held(descriptors, pages * os.sysconf("SC_PAGE_SIZE"))
+    return Held(descriptors, node.resident_bytes(pid))
