@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Where corpora are kept, from the root.
-const KEPT: &str = "tests/fuzz/corpus";
+const KEPT: &str = "tests/tooling/fuzz/corpus";
 /// How files begin that libFuzzer writes when a target failed.
 const FINDINGS: [&str; 4] = ["crash-", "timeout-", "oom-", "leak-"];
 /// The length of a name that libFuzzer gives: a SHA-1 in hexadecimal digits.
