@@ -1,4 +1,4 @@
-"""The operations that are served, as docs/compatibility.md lists them; `cargo xtask tidy` keeps its table true."""
+"""The operations that are served, as docs/reference/compatibility.md lists them; `cargo xtask tidy` keeps its table true."""
 
 import re
 from pathlib import Path

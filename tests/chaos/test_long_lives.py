@@ -26,7 +26,7 @@ WRITERS = 3
 RECORD_HEAD_BYTES = 60
 # Nodes connect to each other when they first have something to say.
 DESCRIPTORS_MORE_MAX = 8
-# The budget and the block cache of a node. Source: docs/adr/0008-memory.md.
+# The budget and the block cache of a node. Source: docs/internals/adr/0008-memory.md.
 GROWTH_BYTES_MAX = 448 * MIB
 
 
@@ -67,7 +67,7 @@ class Throttled(histories.Reader):
 
 def _limit(per_second, of_a_call):
     """A second's worth, and two calls of each writer: one that was admitted and has yet to get its time, and one that
-    a gateway repeats. Source: docs/INVARIANTS.md."""
+    a gateway repeats. Source: docs/internals/guarantees.md."""
     return {"per_second": per_second, "burst": per_second + 2 * WRITERS * of_a_call}
 
 

@@ -2,7 +2,7 @@
 //! and how many it has at least.
 //!
 //! The controllers that give it shards and take them propose splits and merges as clients do
-//! (docs/adr/0014-on-demand.md).
+//! (docs/internals/adr/0014-on-demand.md).
 
 use crate::call_times;
 use crate::codec::{fields, variants};

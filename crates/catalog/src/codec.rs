@@ -2,7 +2,7 @@
 //! texts and lists, a tag before alternatives.
 //!
 //! Nothing here knows a command or a row. The layouts are written out in
-//! `docs/formats/catalog.md`; a field added to a type changes its layout and needs a new
+//! `docs/internals/formats/catalog.md`; a field added to a type changes its layout and needs a new
 //! version.
 
 use anabranch_types::{

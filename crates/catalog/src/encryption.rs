@@ -2,7 +2,7 @@
 //!
 //! Its data keys are here as master keys have wrapped them: nothing in the catalog can open them, and no
 //! replica needs to. A stream keeps every data key until it is deleted, since nobody here knows whether
-//! records that a key has sealed are left (D8). How records are sealed: docs/adr/0013-encryption.md.
+//! records that a key has sealed are left (D8). How records are sealed: docs/internals/adr/0013-encryption.md.
 
 use crate::call_times;
 use crate::codec::fields;

@@ -5,7 +5,7 @@
 //! and what the catalog stores of it is never computed again. A plan is made anew from the map
 //! each time and remembers nothing: whoever carries it out may stop at any point.
 //!
-//! How many replicas a group gets, and why: docs/adr/0007-membership.md.
+//! How many replicas a group gets, and why: docs/internals/adr/0007-membership.md.
 
 mod balance;
 mod leaders;

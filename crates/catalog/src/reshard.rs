@@ -1,6 +1,6 @@
 //! What the catalog records of splitting and merging a stream's shards (D7).
 //!
-//! The stages, who takes which step, and what a crash leaves: docs/adr/0010-resharding.md.
+//! The stages, who takes which step, and what a crash leaves: docs/internals/adr/0010-resharding.md.
 
 use crate::call_times;
 use crate::codec::{fields, variants};

@@ -1,6 +1,6 @@
 //! What the catalog records of changes of a stream's retention.
 //!
-//! The order of the steps, and why nothing expires early by it: docs/adr/0011-retention.md.
+//! The order of the steps, and why nothing expires early by it: docs/internals/adr/0011-retention.md.
 
 use crate::codec::fields;
 use crate::limits::SETTING_CALLS_REMEMBERED;

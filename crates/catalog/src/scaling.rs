@@ -1,7 +1,7 @@
 //! UpdateShardCount as rounds of disjoint splits and merges.
 //!
 //! Pure: from the open ranges and the target to the next round. A plan is made anew from the map
-//! each time and remembers nothing. Why so: docs/adr/0010-resharding.md.
+//! each time and remembers nothing. Why so: docs/internals/adr/0010-resharding.md.
 
 use crate::reshard::ReshardStep;
 use crate::shard::Shard;

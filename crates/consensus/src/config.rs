@@ -10,7 +10,7 @@ use std::time::Duration;
 /// The log's default size of a segment.
 const SEGMENT_BYTES: u64 = 64 << 20;
 
-/// How a group behaves. The defaults are measured starting values (docs/adr/0003-consensus.md).
+/// How a group behaves. The defaults are measured starting values (docs/internals/adr/0003-consensus.md).
 #[derive(Debug, Clone)]
 pub struct GroupOptions {
     /// How often a leader shows that it lives.

@@ -1,4 +1,4 @@
-//! What replicas say to each other, in bytes. docs/formats/consensus.md describes the same.
+//! What replicas say to each other, in bytes. docs/internals/formats/consensus.md describes the same.
 //!
 //! All integers are little-endian. `log id` is term u64, index u64; `optional` is a byte, 0 or 1,
 //! and the value when it is 1; `vote` is term u64, voted for u64, committed u8.

@@ -1,4 +1,4 @@
-//! What consensus counts; docs/METRICS.md lists them.
+//! What consensus counts; docs/reference/metrics.md lists them.
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 

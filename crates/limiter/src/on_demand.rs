@@ -2,7 +2,7 @@
 //!
 //! Pure: from the open shards and their load to what is to become of them now. Who measures is
 //! `load_meter.rs`, who carries it out are the controllers of the catalog. Why so:
-//! docs/adr/0014-on-demand.md.
+//! docs/internals/adr/0014-on-demand.md.
 
 use crate::load_meter::QUIET_BELOW_PER_MILLE;
 use crate::shard_load::ShardLoad;

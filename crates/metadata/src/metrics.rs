@@ -1,4 +1,4 @@
-//! What the metadata service counts; docs/METRICS.md lists them.
+//! What the metadata service counts; docs/reference/metrics.md lists them.
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use std::time::Duration;

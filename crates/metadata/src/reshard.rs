@@ -2,7 +2,7 @@
 //!
 //! It works beside the leader of the metadata group, finds its work in the shard map and keeps nothing
 //! that another would need: each step may be repeated, so that a new leader goes on where the last one stopped
-//! (docs/adr/0010-resharding.md). What may be split is the catalog's to say, who waits meanwhile the
+//! (docs/internals/adr/0010-resharding.md). What may be split is the catalog's to say, who waits meanwhile the
 //! gateways'.
 
 use crate::create_stream::create_in_groups;

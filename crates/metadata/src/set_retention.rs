@@ -1,7 +1,7 @@
 //! Tells a stream's groups its new retention, then lets the catalog show it.
 //!
 //! Each step is idempotent and what is pending is in the catalog, so that a new leader goes on where
-//! the last one stopped ([`crate::reconcile`]). Why in this order: docs/adr/0011-retention.md.
+//! the last one stopped ([`crate::reconcile`]). Why in this order: docs/internals/adr/0011-retention.md.
 
 use crate::delete_stream::groups_of;
 use crate::metadata::MetadataService;

@@ -50,7 +50,7 @@ pub struct Bound {
 }
 
 impl Bound {
-    /// One line, which scripts wait for (docs/CLI.md): `anabranch ready api=http://127.0.0.1:4567
+    /// One line, which scripts wait for (docs/reference/cli.md): `anabranch ready api=http://127.0.0.1:4567
     /// tls=https://127.0.0.1:4568 node=1 data=./anabranch-data`. Without a TLS port there is no
     /// `tls=`. The directory comes last, so that one with spaces reads to the end of the line.
     pub fn ready_line(&self, node: NodeId, data_dir: &Path) -> String {

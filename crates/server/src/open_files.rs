@@ -8,7 +8,7 @@ use anabranch_store::StoreOptions;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Data groups that a node has in a cluster of three and more, whatever the first one was told. Source:
-/// docs/adr/0007-membership.md, two for each node, with three members each.
+/// docs/internals/adr/0007-membership.md, two for each node, with three members each.
 const GROUPS_MIN: u32 = 6;
 /// What a store has open beside its tables: its manifest, its own log, what it is writing.
 const STORE_FILES_BESIDE_TABLES: u64 = 16;

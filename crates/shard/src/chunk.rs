@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A chunk has records of one kind: those of version 2 were sealed before they came here, partition key
-//! and all, and are opened by others (docs/formats/shard.md, "Sealed records").
+//! and all, and are opened by others (docs/internals/formats/shard.md, "Sealed records").
 //! The checksum covers every other byte of the value. The same bytes lie in the log entry and
 //! in storage. An explicit hash key is checked at admission and not kept.
 

@@ -1,7 +1,7 @@
 //! Init: gives a new group its policy and generation. The first command of every group.
 //!
 //! ```text
-//! kind u8 = 1 | version u8 = 1 | generation u8 | policy (see docs/formats/shard.md)
+//! kind u8 = 1 | version u8 = 1 | generation u8 | policy (see docs/internals/formats/shard.md)
 //! ```
 
 use crate::codec::{Malformed, Reader};

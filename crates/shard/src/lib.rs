@@ -3,7 +3,7 @@
 //!
 //! [`GroupState::apply`] takes log entries and says what storage is to write; [`GroupState::load`]
 //! brings the state back from those rows. Nothing here does I/O, reads a clock or draws
-//! randomness. Every layout is in docs/formats/shard.md.
+//! randomness. Every layout is in docs/internals/formats/shard.md.
 
 mod bucket;
 mod chunk;

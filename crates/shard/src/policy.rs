@@ -42,7 +42,7 @@ impl Default for Policy {
 }
 
 /// Buckets of the longest retention, as long as none is full before its span is over: a retention
-/// of a year must not make thousands. Source: docs/adr/0002-state-layout.md, families per database.
+/// of a year must not make thousands. Source: docs/internals/adr/0002-state-layout.md, families per database.
 const BUCKETS_PER_RETENTION: u32 = 24;
 
 impl Policy {

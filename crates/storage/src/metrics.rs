@@ -1,4 +1,4 @@
-//! What the storage role counts; docs/METRICS.md lists them.
+//! What the storage role counts; docs/reference/metrics.md lists them.
 
 use anabranch_cluster::{PutReply, RecordFate};
 use anabranch_types::GroupId;

@@ -1,4 +1,4 @@
-//! Measures behind docs/adr/0002-state-layout.md: what the layouts of applied state cost.
+//! Measures behind docs/internals/adr/0002-state-layout.md: what the layouts of applied state cost.
 //!
 //! ```text
 //! cargo bench --profile dev -p anabranch-store --bench layout -- <what> [--flag value …]

@@ -104,7 +104,7 @@ impl Batch {
     /// Removes every key with `from <= key < to_exclusive`; nothing when the range is empty.
     ///
     /// Each such range costs every later read of the family a little: use it for what is rare,
-    /// such as deleting a stream (docs/adr/0002-state-layout.md).
+    /// such as deleting a stream (docs/internals/adr/0002-state-layout.md).
     pub fn delete_range(&mut self, family: Family, from: &[u8], to_exclusive: &[u8]) {
         if from >= to_exclusive {
             return;

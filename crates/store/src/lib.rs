@@ -32,5 +32,5 @@ pub use stats::StoreStats;
 pub use store::{Direction, Store, Visitor};
 
 /// Version of the on-disk format this build writes and the newest it opens (D15).
-/// The layout is described in docs/formats/store.md.
+/// The layout is described in docs/internals/formats/store.md.
 pub const FORMAT_VERSION: u32 = 1;

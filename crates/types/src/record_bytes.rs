@@ -1,6 +1,6 @@
 //! What of a record counts against limits.
 
-/// Bytes that sealing adds to data and partition key, which both are inside (docs/formats/shard.md).
+/// Bytes that sealing adds to data and partition key, which both are inside (docs/internals/formats/shard.md).
 pub const SEAL_BYTES: usize = 43;
 
 /// Data and partition key bytes of a record as its client sent it: limits, budgets and sizes of answers

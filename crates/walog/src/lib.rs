@@ -3,7 +3,7 @@
 //! One writer makes everything that waits durable with one write and one sync, then answers in
 //! order. What was answered survives crashes and torn writes; what is damaged is found, kept
 //! aside and never served. The log knows nothing of consensus: entries are opaque.
-//! docs/adr/0001-shared-log.md says why, docs/formats/walog.md gives the bytes.
+//! docs/internals/adr/0001-shared-log.md says why, docs/internals/formats/walog.md gives the bytes.
 
 mod batch;
 mod cache;

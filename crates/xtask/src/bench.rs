@@ -1,6 +1,6 @@
 //! `cargo xtask bench quick | compare | full`: how fast we are, beside others, in one run on this machine.
 //!
-//! docs/BENCH.md says how it measures and how its tables are read.
+//! docs/benchmarks/method.md says how it measures and how its tables are read.
 
 mod amplification;
 mod cell;

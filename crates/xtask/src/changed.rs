@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn a_file_belongs_to_the_crate_of_its_folder() {
-        let files = [PathBuf::from("crates/walog/src/lib.rs"), PathBuf::from("docs/CLI.md")];
+        let files = [PathBuf::from("crates/walog/src/lib.rs"), PathBuf::from("docs/reference/cli.md")];
         assert_eq!(owners(&files, &packages()), ["walog"]);
     }
 

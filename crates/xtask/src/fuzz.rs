@@ -1,7 +1,7 @@
 //! `cargo xtask fuzz [--minutes M] [--grow] [TARGET…]`: searches for bytes that break what reads them.
 //!
 //! `tests/tooling/fuzz` has the targets; this builds them with counters for libFuzzer, which stable Rust can do
-//! (docs/adr/0009-fuzzing.md), and shares the time out among them. What makes a target fail goes into its corpus, so
+//! (docs/internals/adr/0009-fuzzing.md), and shares the time out among them. What makes a target fail goes into its corpus, so
 //! that the tests fail too until it is mended. With `--grow` inputs that reached new code go there as well.
 
 mod corpus;

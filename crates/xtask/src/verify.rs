@@ -13,7 +13,7 @@ pub fn verify(house: &House, quick: bool) -> anyhow::Result<()> {
     prerequisites::ensure_all(house)?;
     let mut steps = Steps::of(if quick { "verify --quick" } else { "verify" });
     steps.run("fmt", "cargo xtask fix", || house::run(house.cargo().args(["fmt", "--all", "--check"])));
-    steps.run("floors", "move the type down, or the code up (docs/ARCHITECTURE.md)", || floors::check(house));
+    steps.run("floors", "move the type down, or the code up (docs/internals/architecture.md)", || floors::check(house));
     steps.run("tidy", "cargo xtask fix, then mend the files named above by hand", || tidy::check(house));
     if quick {
         steps.run("clippy on changed crates", "cargo xtask fix, then by hand", || clippy_changed(house));

@@ -49,7 +49,7 @@ impl Past {
     fn answered(mut self, op: u64, operation: Operation, verdict: Verdict) -> Option<Past> {
         let due = self.due.remove(&op);
         let fits = if verdict == Verdict::Refused { due.is_none() } else { due == Some(verdict) };
-        // A stream is gone when its deletion is acknowledged. Source: docs/compatibility.md.
+        // A stream is gone when its deletion is acknowledged. Source: docs/reference/compatibility.md.
         if (operation, verdict, self.stream) == (Operation::Delete, Verdict::Done, Stream::Deleting) {
             self.stream = Stream::Absent;
         }

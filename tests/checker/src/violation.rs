@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// The invariant that does not hold. docs/INVARIANTS.md has them.
+/// The invariant that does not hold. docs/internals/guarantees.md has them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Invariant {
     /// Nothing acknowledged is lost.

@@ -1,4 +1,4 @@
-//! The bytes that docs/formats/catalog.md promises: a change here is a new version.
+//! The bytes that docs/internals/formats/catalog.md promises: a change here is a new version.
 
 use super::resharding::*;
 use super::world::*;

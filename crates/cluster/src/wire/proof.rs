@@ -2,7 +2,7 @@
 //!
 //! A proof is an HMAC-SHA256 over who calls whom, who listens, or a question for that. It shows that its sender knows
 //! the secret; but for that of a question it is good on one connection only. It hides nothing: networks that are not
-//! trusted need more (docs/adr/0004-peer-transport.md).
+//! trusted need more (docs/internals/adr/0004-peer-transport.md).
 
 use crate::wire::identity::NodeIdentity;
 use anabranch_types::NodeId;

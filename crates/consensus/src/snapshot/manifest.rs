@@ -1,6 +1,6 @@
 //! What a snapshot consists of: the list that a receiver checks every byte against.
 //!
-//! All integers are little-endian; docs/formats/consensus.md describes the same.
+//! All integers are little-endian; docs/internals/formats/consensus.md describes the same.
 //!
 //! ```text
 //! version u8 = 1 | group u32 | replica of origin u64 | applied row: bytes u32, row | files u32

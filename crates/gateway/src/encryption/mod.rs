@@ -2,7 +2,7 @@
 //! and opened on their way out.
 //!
 //! Everything below the gateway has sealed records only. What that means for switches, retries and limits:
-//! docs/adr/0013-encryption.md.
+//! docs/internals/adr/0013-encryption.md.
 
 mod data_keys;
 mod failures;

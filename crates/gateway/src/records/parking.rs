@@ -1,7 +1,7 @@
 //! Where calls wait that met the end of a shard, until the map shows what has taken its place (D7).
 //!
 //! The caller keeps its records, and its place in its group's backlog, so that what waits is bounded in
-//! bytes. Calls go on at the same time, without an order among them: docs/adr/0010-resharding.md says why.
+//! bytes. Calls go on at the same time, without an order among them: docs/internals/adr/0010-resharding.md says why.
 
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::ViewWatch;

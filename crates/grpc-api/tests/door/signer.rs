@@ -1,4 +1,4 @@
-//! Signs a call as docs/GRPC.md says, written apart from the verifier.
+//! Signs a call as docs/reference/grpc.md says, written apart from the verifier.
 
 use aws_lc_rs::{digest, hmac};
 

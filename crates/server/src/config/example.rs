@@ -35,7 +35,7 @@ groups = 4
 drain_timeout_seconds = 30
 
 # Who may call beside the credentials below, and what each of them may do. The node follows the file while it
-# runs. docs/ACCESS.md has one.
+# runs. docs/reference/access.md has one.
 # users_file = "/etc/anabranch/users.toml"
 
 # Who may call, and do everything. Requests are signed with Signature Version 4 and verified in full.
@@ -101,7 +101,7 @@ shard_count_update_target = 10000
 
 [calls_per_second]
 # How many calls of an operation a node takes where call_limits is "aws". Those that are left out have the rate
-# of AWS; docs/compatibility.md has them all.
+# of AWS; docs/reference/compatibility.md has them all.
 CreateStream = 5
 DescribeStream = 10
 

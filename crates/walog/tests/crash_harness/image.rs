@@ -1,4 +1,4 @@
-//! Reads the log's files as docs/formats/walog.md describes them, apart from the log's own code, to
+//! Reads the log's files as docs/internals/formats/walog.md describes them, apart from the log's own code, to
 //! choose where a bit is flipped and to know what that has to lead to.
 
 use std::collections::BTreeSet;

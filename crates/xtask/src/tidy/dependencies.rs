@@ -4,7 +4,7 @@ use super::SourceFile;
 use std::path::Path;
 
 /// The page with the lines.
-const PAGE: &str = "docs/adr/0000-dependencies.md";
+const PAGE: &str = "docs/internals/adr/0000-dependencies.md";
 /// How the names of our own crates begin.
 const OURS: &str = "anabranch-";
 

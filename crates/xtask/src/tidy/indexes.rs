@@ -4,7 +4,7 @@ use super::SourceFile;
 use std::path::Path;
 
 /// A folder of pages, and the page that links them all.
-const INDEXES: &[(&str, &str)] = &[("docs/adr", "docs/adr/README.md"), ("docs/formats", "docs/FORMATS.md")];
+const INDEXES: &[(&str, &str)] = &[("docs/internals/adr", "docs/internals/adr/README.md"), ("docs/internals/formats", "docs/internals/formats.md")];
 
 /// Pages that their index does not link.
 pub fn findings(files: &[SourceFile]) -> Vec<String> {
@@ -36,12 +36,12 @@ mod tests {
     #[test]
     fn a_page_that_its_index_does_not_link_is_found() {
         let files = [
-            file("docs/adr/README.md", "[log](0001-log.md)"),
-            file("docs/adr/0001-log.md", ""),
-            file("docs/adr/0002-store.md", ""),
-            file("docs/FORMATS.md", "[walog](formats/walog.md)"),
-            file("docs/formats/walog.md", ""),
+            file("docs/internals/adr/README.md", "[log](0001-log.md)"),
+            file("docs/internals/adr/0001-log.md", ""),
+            file("docs/internals/adr/0002-store.md", ""),
+            file("docs/internals/formats.md", "[walog](formats/walog.md)"),
+            file("docs/internals/formats/walog.md", ""),
         ];
-        assert_eq!(findings(&files), ["docs/adr/0002-store.md: not linked in docs/adr/README.md"]);
+        assert_eq!(findings(&files), ["docs/internals/adr/0002-store.md: not linked in docs/internals/adr/README.md"]);
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The page that documents every metric.
-const PAGE: &str = "docs/METRICS.md";
+const PAGE: &str = "docs/reference/metrics.md";
 /// How every metric's name begins.
 const START: &str = "anabranch_";
 
@@ -43,8 +43,8 @@ mod tests {
         let page = "| `anabranch_gone_total` | |\n| `anabranch_*` | |";
         let findings = findings(&[file("crates/walog/src/metrics.rs", code), file(PAGE, page)]);
         let expected = [
-            "docs/METRICS.md: anabranch_walog_syncs_total is not documented",
-            "docs/METRICS.md: anabranch_gone_total is in no crate",
+            "docs/reference/metrics.md: anabranch_walog_syncs_total is not documented",
+            "docs/reference/metrics.md: anabranch_gone_total is in no crate",
         ];
         assert_eq!(findings, expected);
     }

@@ -1,4 +1,4 @@
-//! The table of operations in docs/compatibility.md says what the sources say.
+//! The table of operations in docs/reference/compatibility.md says what the sources say.
 //!
 //! Which operations there are, on which wires, and which clients call them in tests is read from the sources as text.
 //! The last two columns, proof and notes, are people's: they are kept.
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The page with the table.
-const PAGE: &str = "docs/compatibility.md";
+const PAGE: &str = "docs/reference/compatibility.md";
 /// How the table's first line begins.
 const TABLE: &str = "| operation |";
 const HEAD: &str = "| operation | JSON | CBOR | gRPC | called by | proof | notes |\n|---|---|---|---|---|---|---|\n";
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn a_page_without_the_table_is_found() {
-        assert_eq!(findings(&files("")), ["docs/compatibility.md: the table of operations is missing"]);
+        assert_eq!(findings(&files("")), ["docs/reference/compatibility.md: the table of operations is missing"]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! A target makes something of any bytes and asserts what must hold of it; it fails by a panic. `cargo xtask fuzz`
 //! searches for bytes that make one fail, guided by coverage; `cargo test -p anabranch-fuzz` gives each target the
-//! inputs that such searches have found, in `corpus/<target>/` ([0009](../../../docs/adr/0009-fuzzing.md)).
+//! inputs that such searches have found, in `corpus/<target>/` ([0009](../../../docs/internals/adr/0009-fuzzing.md)).
 
 pub mod disk;
 pub mod input;

@@ -1,4 +1,4 @@
-//! A crash of each role at each step of a reshard (docs/adr/0010-resharding.md): a run goes through all steps with one
+//! A crash of each role at each step of a reshard (docs/internals/adr/0010-resharding.md): a run goes through all steps with one
 //! role, reshard after reshard, while clients write and read.
 //!
 //! A node ends between two ticks: what led to the step has happened, and what follows it takes several ticks.

@@ -46,7 +46,7 @@ enum Damage {
     Done,
 }
 
-/// A batch in a segment of the log; docs/formats/walog.md has its bytes.
+/// A batch in a segment of the log; docs/internals/formats/walog.md has its bytes.
 struct Batch {
     ordinal: u64,
     segment: PathBuf,

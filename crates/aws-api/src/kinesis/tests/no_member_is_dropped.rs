@@ -6,7 +6,7 @@ use crate::kinesis::bad_inputs::good_input;
 use crate::model::{Kind, MODEL, Shape};
 use serde_json::{Value, json};
 
-/// Members that mean nothing; docs/compatibility.md lists them.
+/// Members that mean nothing; docs/reference/compatibility.md lists them.
 const WITHOUT_MEANING: [(Operation, &str); 2] = [
     // The service looks at it only beside AT_TIMESTAMP.
     (GetShardIterator, "Timestamp"),

@@ -71,7 +71,7 @@ impl Ready {
         Some(Ready { id: NodeId(id.parse().ok()?), api: api.to_owned(), tls: tls.to_owned() })
     }
 
-    /// The line that says where the node is, which scripts wait for (docs/CLI.md).
+    /// The line that says where the node is, which scripts wait for (docs/reference/cli.md).
     pub(super) fn node_line(&self, pid: u32, plan: &NodePlan, start: &impl fmt::Display) -> String {
         format!(
             "anabranch node id={} pid={pid} api={} tls={} peer={} data={} start=\"{start}\"",

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 
 /// How often the first node is asked.
 const ASK_EVERY: Duration = Duration::from_millis(250);
-/// Voters of a group on three nodes or more; fewer nodes leave it at one (docs/adr/0007-membership.md).
+/// Voters of a group on three nodes or more; fewer nodes leave it at one (docs/internals/adr/0007-membership.md).
 const VOTERS: usize = 3;
 
 /// Tells by `events` once every group that the first node of `nodes` knows has its voters.

@@ -2,7 +2,7 @@ use super::*;
 use crate::config::Secret;
 
 /// The page that shows users a users file.
-const PAGE: &str = include_str!("../../../../../docs/ACCESS.md");
+const PAGE: &str = include_str!("../../../../../docs/reference/access.md");
 
 /// A node's own credential.
 fn own() -> Vec<Credential> {

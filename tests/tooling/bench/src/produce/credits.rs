@@ -1,4 +1,4 @@
-//! What the server allows a stream to send ahead (docs/GRPC.md, "Produce").
+//! What the server allows a stream to send ahead (docs/reference/grpc.md, "Produce").
 
 /// `ProduceCredits`: on top of what was granted before.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]

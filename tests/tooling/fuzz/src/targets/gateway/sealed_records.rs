@@ -60,7 +60,7 @@ fn stored(input: &mut Input<'_>) -> Stored {
     Stored { bytes, opened }
 }
 
-/// Seals by docs/formats/shard.md, and not by the gateway's code.
+/// Seals by docs/internals/formats/shard.md, and not by the gateway's code.
 fn seal(contents: &[u8]) -> Vec<u8> {
     let uid = STREAM.0.to_be_bytes();
     let info = [&b"anabranch record"[..], &uid[..]];

@@ -1,4 +1,4 @@
-//! Writes segments by docs/formats/walog.md, right or wrong, with checksums that are always right.
+//! Writes segments by docs/internals/formats/walog.md, right or wrong, with checksums that are always right.
 //!
 //! It shares no code with the log: two who read the page must agree.
 
