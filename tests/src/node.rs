@@ -149,11 +149,15 @@ impl Drop for Node {
     }
 }
 
-/// The binary under proof.
+/// The server under test: `ANABRANCH_BIN`, or the one that `cargo test --workspace` builds with this test.
 fn binary() -> PathBuf {
-    let path = std::env::var_os("ANABRANCH_BIN").filter(|path| !path.is_empty());
-    let path = path.expect("ANABRANCH_BIN names no binary; run `cargo xtask test rust`, which builds one and names it");
-    PathBuf::from(path)
+    if let Some(path) = std::env::var_os("ANABRANCH_BIN").filter(|path| !path.is_empty()) {
+        return PathBuf::from(path);
+    }
+    let test = std::env::current_exe().expect("a test has a path");
+    let binary = test.ancestors().nth(2).expect("a test is in the deps folder of its profile").join("anabranch");
+    assert!(binary.is_file(), "{} is not built: run `cargo test --workspace`", binary.display());
+    binary
 }
 
 /// The first line of a node's stdout, in time.

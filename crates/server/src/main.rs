@@ -1,5 +1,4 @@
-//! The binary `anabranch`: reads the command line, does what it says, and tells by its exit
-//! code how that went: 0 well, 1 badly, 2 the command line or the configuration is wrong.
+//! The `anabranch` binary. Exit codes: 0 success, 1 failure, 2 invalid command line or configuration.
 
 use anabranch_server::cli::{Cli, Command, ConfigCommand};
 use anabranch_server::config::{ConfigError, EXAMPLE};
@@ -8,20 +7,26 @@ use clap::Parser;
 use std::io::Write;
 use std::process::ExitCode;
 
-/// The C library's allocator keeps what large requests have freed; this one gives it back.
+/// glibc's allocator keeps the memory that large requests free. jemalloc returns it to the system.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+/// jemalloc's settings: one arena per CPU, and free pages go back to the system after two seconds. The memory budget
+/// depends on them (docs/internals/adr/0008-memory.md). jemalloc reads this symbol as a C string before `main`.
+#[allow(unsafe_code, reason = "an exported symbol is the only way to configure jemalloc for every kind of install")]
+#[unsafe(export_name = "_rjem_malloc_conf")]
+static MALLOC_CONF: &[u8; 57] = b"percpu_arena:percpu,dirty_decay_ms:2000,muzzy_decay_ms:0\0";
 
 const FAILED: u8 = 1;
 const WRONG_USAGE: u8 = 2;
 
 fn main() -> ExitCode {
-    // A wrong command line ends here, with usage on stderr and exit code 2.
+    // On an invalid command line, clap prints the usage and exits with code 2.
     let cli = Cli::parse();
     match execute(cli.command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tell(&error);
+            report(&error);
             ExitCode::from(if error.is::<ConfigError>() { WRONG_USAGE } else { FAILED })
         }
     }
@@ -49,9 +54,9 @@ fn print(text: &str) -> anyhow::Result<()> {
     Ok(std::io::stdout().write_all(text.as_bytes())?)
 }
 
-#[allow(clippy::print_stderr, reason = "the last word of the process, after its log has ended")]
-fn tell(error: &anyhow::Error) {
-    // Where nobody reads it, the process ends all the same.
+#[allow(clippy::print_stderr, reason = "the log is already closed")]
+fn report(error: &anyhow::Error) {
+    // A full pipe must not block the exit.
     if anabranch_telemetry::stderr_is_read() {
         eprintln!("error: {error:#}");
     }

@@ -27,6 +27,13 @@ fn the_version_goes_to_stdout_with_exit_code_0() {
 }
 
 #[test]
+fn the_allocator_settings_are_built_in() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_anabranch"));
+    let report = text(&command.arg("--version").env("_RJEM_MALLOC_CONF", "stats_print:true").output().unwrap().stderr);
+    assert!(report.contains("opt.dirty_decay_ms: 2000"), "{report}");
+}
+
+#[test]
 fn wrong_usage_goes_to_stderr_with_exit_code_2() {
     for arguments in [&[] as &[&str], &["sail"], &["config"], &["--speed", "9"]] {
         let output = anabranch(arguments);

@@ -26,10 +26,11 @@ mod three_nodes;
 mod three_nodes_table;
 mod usage;
 
-use crate::build::{self, Profile};
-use crate::house::{self, House};
+use crate::build::{Builder, Profile};
 use crate::prerequisites;
+use crate::prerequisites::Purpose;
 use crate::probe;
+use crate::workspace::{self, Workspace};
 use anyhow::ensure;
 use std::path::PathBuf;
 
@@ -37,7 +38,7 @@ pub use options::{Options, What};
 
 /// What every part of a bench needs.
 struct Setting<'a> {
-    house: &'a House,
+    workspace: &'a Workspace,
     /// The server under test, release profile.
     server: PathBuf,
     /// Load generator and null pipeline, release profile.
@@ -52,9 +53,9 @@ struct Setting<'a> {
 ///
 /// # Errors
 /// When something cannot be built or started, or a floor is missed.
-pub fn bench(house: &House, what: What, options: Options) -> anyhow::Result<()> {
-    prerequisites::ensure_all(house)?;
-    let setting = Setting::prepare(house, options)?;
+pub fn bench(workspace: &Workspace, what: What, options: Options) -> anyhow::Result<()> {
+    prerequisites::ensure(workspace, Purpose::Test)?;
+    let setting = Setting::prepare(workspace, options)?;
     match what {
         What::Quick => quick::quick(&setting),
         What::Compare => compare::compare(&setting),
@@ -64,18 +65,19 @@ pub fn bench(house: &House, what: What, options: Options) -> anyhow::Result<()> 
 
 impl<'a> Setting<'a> {
     /// Builds both binaries, or takes them `as_built`.
-    fn prepare(house: &'a House, options: Options) -> anyhow::Result<Setting<'a>> {
-        let built = house.target().join(Profile::Release.folder());
-        let (server, client) = (built.join("anabranch"), built.join("anabranch-bench"));
+    fn prepare(workspace: &'a Workspace, options: Options) -> anyhow::Result<Setting<'a>> {
+        let release = Builder::new(workspace, Profile::Release);
+        let (server, client) = (release.program("anabranch"), release.tooling_program("anabranch-bench"));
         if !options.as_built {
-            build::binary(house, Profile::Release)?;
-            // Again the whole workspace, see `build::binary`.
-            house::run(house.cargo().args(["build", "--release", "--workspace", "--bin", "anabranch-bench"]))?;
+            release.server()?;
+            workspace::run(release.tooling_cargo().args(["build", "--release", "--package", "anabranch-bench"]))?;
         }
-        ensure!(server.is_file() && client.is_file(), "nothing is built in {}", built.display());
-        let folder = house.target().join("bench");
+        for program in [&server, &client] {
+            ensure!(program.is_file(), "{} is not built: run this without --as-built", program.display());
+        }
+        let folder = workspace.target().join("bench");
         std::fs::create_dir_all(&folder)?;
         probe::ensure_room(&folder)?;
-        Ok(Setting { house, server, client, folder, options })
+        Ok(Setting { workspace, server, client, folder, options })
     }
 }

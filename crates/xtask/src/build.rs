@@ -1,72 +1,135 @@
-//! `cargo xtask build [--release]`: builds the binary and prints where it is.
+//! Cargo profiles, their target directories, and `cargo xtask build [--release]`.
 
-use crate::house::{self, House};
-use crate::{prerequisites, rocksdb_notice};
+use crate::conda;
+use crate::prerequisites::{self, Purpose};
+use crate::workspace::{self, Workspace};
 use anyhow::ensure;
-use std::path::PathBuf;
+use std::env;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
-/// The program that judges what clients saw (`tests/checker`).
-const CHECKER: &str = "anabranch-checker";
-/// The program that stands between nodes (`tests/proxy`).
-const FAULT_PROXY: &str = "anabranch-fault-proxy";
+/// The workspace of the simulator, the fuzzers and the load generator.
+pub const TOOLING: &str = "tests/tooling";
 
-/// Which of the two builds.
+/// A profile of the root `Cargo.toml`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Profile {
-    /// Cargo's dev profile: optimised, with assertions; what `run` and `test` use.
+    /// Unoptimised. Used by lints and the fast test tier.
+    Dev,
+    /// Optimised, with assertions. Used by `run` and the full test tier.
     Optimised,
-    /// What is measured and shipped.
+    /// Shipped and benchmarked. Always links the bundled RocksDB statically.
     Release,
 }
 
-/// Builds the binary; its path is the last line of stdout.
-///
-/// # Errors
-/// When something is missing or the build fails.
-pub fn build(house: &House, release: bool) -> anyhow::Result<()> {
-    prerequisites::ensure_all(house)?;
-    let profile = if release { Profile::Release } else { Profile::Optimised };
-    println!("{}", binary(house, profile)?.display());
-    Ok(())
+/// Runs cargo for one profile, against the prebuilt RocksDB where that is available.
+pub struct Builder<'a> {
+    workspace: &'a Workspace,
+    profile: Profile,
+    /// The directory of the prebuilt library.
+    rocksdb: Option<PathBuf>,
+    target: PathBuf,
 }
 
-/// Builds the binary and returns its path. The checker of histories ([`checker`]) and the proxy between nodes
-/// ([`fault_proxy`]) are built with it.
-///
-/// The whole workspace is selected, as `clippy` and `test` do: a selection of one crate gives
-/// RocksDB's build script other features, and RocksDB would be compiled a second time.
-///
-/// # Errors
-/// When the build fails.
-pub fn binary(house: &House, profile: Profile) -> anyhow::Result<PathBuf> {
-    rocksdb_notice::print_when_cold(house, profile);
-    let mut cargo = house.cargo();
-    cargo.args(["build", "--workspace", "--bin", "anabranch", "--bin", CHECKER, "--bin", FAULT_PROXY]);
-    if profile == Profile::Release {
-        cargo.arg("--release");
+impl<'a> Builder<'a> {
+    /// Installs the prebuilt RocksDB if it can. Builds against it get their own target directory, because switching
+    /// between the two libraries in one directory would compile the bundled one again.
+    pub fn new(workspace: &'a Workspace, profile: Profile) -> Builder<'a> {
+        let rocksdb = if profile == Profile::Release { None } else { conda::rocksdb(workspace) };
+        let target = if rocksdb.is_some() { workspace.target().join("prebuilt") } else { workspace.target().into() };
+        Builder { workspace, profile, rocksdb, target }
     }
-    house::run(&mut cargo)?;
-    let binary = house.target().join(profile.folder()).join("anabranch");
-    ensure!(binary.is_file(), "the build left no {}", binary.display());
-    Ok(binary)
-}
 
-/// Where [`binary`] has left the program that judges what clients saw.
-pub fn checker(house: &House, profile: Profile) -> PathBuf {
-    house.target().join(profile.folder()).join(CHECKER)
-}
+    /// Cargo in the main workspace.
+    pub fn cargo(&self) -> Command {
+        self.cargo_with(&self.target, &[])
+    }
 
-/// Where [`binary`] has left the program that stands between nodes.
-pub fn fault_proxy(house: &House, profile: Profile) -> PathBuf {
-    house.target().join(profile.folder()).join(FAULT_PROXY)
+    /// Cargo in the [`TOOLING`] workspace.
+    pub fn tooling_cargo(&self) -> Command {
+        let mut cargo = self.cargo_with(&self.target.join("tooling"), &["--cfg", "tokio_unstable"]);
+        cargo.current_dir(self.workspace.root().join(TOOLING));
+        cargo
+    }
+
+    fn cargo_with(&self, target: &Path, flags: &[&str]) -> Command {
+        let mut cargo = self.workspace.command("cargo");
+        cargo.env("CARGO_TARGET_DIR", target);
+        let inherited = env::var("RUSTFLAGS").unwrap_or_default();
+        let mut flags: Vec<String> =
+            inherited.split_whitespace().chain(flags.iter().copied()).map(Into::into).collect();
+        if let Some(library) = &self.rocksdb {
+            cargo.env("ROCKSDB_LIB_DIR", library);
+            // The library also needs the libstdc++ of its own prefix at run time.
+            flags.push(format!("-Clink-arg=-Wl,-rpath,{}", library.display()));
+        }
+        if !flags.is_empty() {
+            cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
+        }
+        cargo
+    }
+
+    /// The path of a program of the main workspace, built or not.
+    pub fn program(&self, name: &str) -> PathBuf {
+        self.target.join(self.profile.folder()).join(name)
+    }
+
+    /// The path of a program of the [`TOOLING`] workspace, built or not.
+    pub fn tooling_program(&self, name: &str) -> PathBuf {
+        self.target.join("tooling").join(self.profile.folder()).join(name)
+    }
+
+    /// Builds the server and returns its path. Only the dev build has the features that tests add.
+    ///
+    /// # Errors
+    /// When the build fails.
+    pub fn server(&self) -> anyhow::Result<PathBuf> {
+        self.announce_rocksdb();
+        self.build(&["--package", "anabranch-server"])?;
+        let binary = self.program("anabranch");
+        ensure!(binary.is_file(), "the build did not produce {}", binary.display());
+        Ok(binary)
+    }
+
+    /// Builds `packages`. The dev profile builds everything with the tests, so that no crate compiles twice.
+    ///
+    /// # Errors
+    /// When the build fails.
+    pub fn build(&self, packages: &[&str]) -> anyhow::Result<()> {
+        let mut cargo = self.cargo();
+        match self.profile {
+            Profile::Dev => cargo.args(["build", "--workspace", "--bins", "--tests"]),
+            profile => cargo.args(["build", "--profile", profile.folder()]).args(packages),
+        };
+        workspace::run(&mut cargo)
+    }
+
+    /// Explains the long wait before the bundled RocksDB is compiled.
+    pub fn announce_rocksdb(&self) {
+        let mut outputs = self.program("build").read_dir().into_iter().flatten().flatten();
+        if self.rocksdb.is_none() && !outputs.any(|entry| entry.path().join("out/librocksdb.a").is_file()) {
+            eprintln!("   compiling RocksDB first: about 15 minutes on two cores, once per profile");
+        }
+    }
 }
 
 impl Profile {
-    /// The folder of the target directory that cargo builds it in.
-    pub fn folder(self) -> &'static str {
+    fn folder(self) -> &'static str {
         match self {
-            Profile::Optimised => "debug",
+            Profile::Dev => "debug",
+            Profile::Optimised => "optimised",
             Profile::Release => "release",
         }
     }
+}
+
+/// Builds the server and prints its path as the last line of stdout.
+///
+/// # Errors
+/// When a prerequisite is missing or the build fails.
+pub fn build(workspace: &Workspace, release: bool) -> anyhow::Result<()> {
+    prerequisites::ensure(workspace, Purpose::Build)?;
+    let profile = if release { Profile::Release } else { Profile::Optimised };
+    println!("{}", Builder::new(workspace, profile).server()?.display());
+    Ok(())
 }

@@ -1,32 +1,32 @@
 //! The command line of xtask.
 
-use crate::house::House;
-use crate::{bench, build, chaos, fix, floors, fuzz, run, show, sim, test, tidy, verify};
+use crate::workspace::Workspace;
+use crate::{bench, build, chaos, fix, fuzz, layers, run, show, sim, test, tidy, verify};
 
 /// What `cargo xtask` and a misused command print.
 pub const USAGE: &str = "\
 usage: cargo xtask <command>
 
-  run [-- ARGS]       build optimised and run `anabranch dev ARGS`
-  test [PART]         run every test, or one part: rust, aws, chaos or clients
-  build [--release]   build the binary; its path is the last line of stdout
-  bench quick         speed and cost beside others, eight minutes; --as-built skips the build
-  bench compare       three replicas and one durable node beside rivals, half an hour
-  bench full          our own speed and cost over shards, record sizes, replicas and wires, half an hour
-  show [NAME]         run one full-size show, or list them
-  sim [--seeds A..B]  whole clusters in simulation; --seed N runs one and shows what it told
-  chaos [--minutes M] real processes killed, stopped and replaced under clients; --seed N says how
-  fuzz [TARGET...]    bytes that break what reads them; --minutes M, --grow keeps what reached new code
-  verify [--quick]    everything but the tests; never edits
-  fix                 what verify wants and a machine can write
-  floors              each crate depends only on lower floors
-  tidy                sizes, indexes, links, metrics, machine paths";
+  run [-- ARGS]         build an optimised server and run `anabranch dev ARGS`
+  test [--full] [PART]  run the fast or the full test tier, or one part: rust, aws, sim, chaos or clients
+  build [--release]     build the server; its path is the last line of stdout
+  bench quick           compare speed and cost with other brokers (8 minutes); --as-built skips the build
+  bench compare         compare three replicas and one durable node with other brokers (30 minutes)
+  bench full            measure speed and cost by shards, record size, replicas and protocol (30 minutes)
+  show [NAME]           run one long-running test, or list them
+  sim [--seeds A..B]    simulate whole clusters; --seed N runs one and keeps its trace
+  chaos [--minutes M]   kill, pause and replace real nodes under load; --seed N repeats a run
+  fuzz [TARGET...]      fuzz the parsers; --minutes M sets the time, --grow keeps inputs that reach new code
+  verify [--quick]      check formatting, lints and project rules; never edits
+  fix                   apply the automatic fixes for what verify reports
+  layers                check that each crate uses only lower layers (alias: floors)
+  tidy                  check file sizes, indexes, links and documented metrics";
 
 /// One command, parsed.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Command {
     Run { args: Vec<String> },
-    Test { part: Option<test::Part> },
+    Test { part: Option<test::Part>, full: bool },
     Build { release: bool },
     Bench { what: bench::What, options: bench::Options },
     Show { name: Option<String> },
@@ -35,7 +35,7 @@ pub enum Command {
     Fuzz { words: Vec<String> },
     Verify { quick: bool },
     Fix,
-    Floors,
+    Layers,
     Tidy,
     Help,
 }
@@ -53,11 +53,14 @@ impl Command {
             ["run"] => Ok(Command::Run { args: Vec::new() }),
             ["run", "--", ..] => Ok(Command::Run { args: args[2..].to_vec() }),
             ["run", other, ..] => Err(format!("run: put arguments of `anabranch dev` after `--`, found {other:?}")),
-            ["test"] => Ok(Command::Test { part: None }),
-            ["test", "rust"] => Ok(Command::Test { part: Some(test::Part::Rust) }),
-            ["test", "aws"] => Ok(Command::Test { part: Some(test::Part::Aws) }),
-            ["test", "chaos"] => Ok(Command::Test { part: Some(test::Part::Chaos) }),
-            ["test", "clients"] => Ok(Command::Test { part: Some(test::Part::Clients) }),
+            ["test", rest @ ..] => {
+                let full = rest.contains(&"--full");
+                match rest.iter().filter(|word| **word != "--full").collect::<Vec<_>>().as_slice() {
+                    [] => Ok(Command::Test { part: None, full }),
+                    [name] if let Some(part) = test::Part::parse(name) => Ok(Command::Test { part: Some(part), full }),
+                    other => Err(format!("test: unknown part {other:?}")),
+                }
+            }
             ["build"] => Ok(Command::Build { release: false }),
             ["build", "--release"] => Ok(Command::Build { release: true }),
             ["bench", what, options @ ..] => {
@@ -71,27 +74,27 @@ impl Command {
             ["verify"] => Ok(Command::Verify { quick: false }),
             ["verify", "--quick"] => Ok(Command::Verify { quick: true }),
             ["fix"] => Ok(Command::Fix),
-            ["floors"] => Ok(Command::Floors),
+            ["layers" | "floors"] => Ok(Command::Layers),
             ["tidy"] => Ok(Command::Tidy),
-            _ => Err(format!("not understood: {}", args.join(" "))),
+            _ => Err(format!("unknown command: {}", args.join(" "))),
         }
     }
 
-    /// Does it.
-    pub fn execute(self, house: &House) -> anyhow::Result<()> {
+    /// Runs the command.
+    pub fn execute(self, workspace: &Workspace) -> anyhow::Result<()> {
         match self {
-            Command::Run { args } => run::run(house, &args),
-            Command::Test { part } => test::test(house, part),
-            Command::Build { release } => build::build(house, release),
-            Command::Bench { what, options } => bench::bench(house, what, options),
-            Command::Show { name } => show::show(house, name.as_deref()),
-            Command::Sim { words } => sim::sim(house, &words),
-            Command::Chaos { words } => chaos::chaos(house, &words),
-            Command::Fuzz { words } => fuzz::fuzz(house, &words),
-            Command::Verify { quick } => verify::verify(house, quick),
-            Command::Fix => fix::fix(house),
-            Command::Floors => floors::check(house),
-            Command::Tidy => tidy::check(house),
+            Command::Run { args } => run::run(workspace, &args),
+            Command::Test { part, full } => test::test(workspace, part, full),
+            Command::Build { release } => build::build(workspace, release),
+            Command::Bench { what, options } => bench::bench(workspace, what, options),
+            Command::Show { name } => show::show(workspace, name.as_deref()),
+            Command::Sim { words } => sim::sim(workspace, &words),
+            Command::Chaos { words } => chaos::chaos(workspace, &words),
+            Command::Fuzz { words } => fuzz::fuzz(workspace, &words),
+            Command::Verify { quick } => verify::verify(workspace, quick),
+            Command::Fix => fix::fix(workspace),
+            Command::Layers => layers::check(workspace),
+            Command::Tidy => tidy::check(workspace),
             Command::Help => {
                 println!("{USAGE}");
                 Ok(())
@@ -109,15 +112,24 @@ mod tests {
     }
 
     #[test]
-    fn run_hands_on_what_follows_the_dashes() {
+    fn run_passes_on_the_arguments_after_the_dashes() {
         let args = vec!["--listen".to_owned(), "127.0.0.1:0".to_owned()];
         assert_eq!(parse("run -- --listen 127.0.0.1:0"), Ok(Command::Run { args }));
         assert!(parse("run --listen 127.0.0.1:0").is_err());
     }
 
     #[test]
+    fn a_tier_and_a_part_are_read_in_any_order() {
+        assert_eq!(parse("test"), Ok(Command::Test { part: None, full: false }));
+        assert_eq!(parse("test --full"), Ok(Command::Test { part: None, full: true }));
+        assert_eq!(parse("test aws --full"), Ok(Command::Test { part: Some(test::Part::Aws), full: true }));
+        assert_eq!(parse("test --full aws"), parse("test aws --full"));
+        assert!(parse("test --ful").is_err());
+    }
+
+    #[test]
     fn an_unknown_command_is_named() {
-        assert_eq!(parse("tset"), Err("not understood: tset".to_owned()));
+        assert_eq!(parse("tset"), Err("unknown command: tset".to_owned()));
         assert!(parse("verify --fast").is_err());
     }
 

@@ -1,40 +1,43 @@
-//! cargo-deny: licences, bans and sources always, advisories where a database is at hand.
+//! cargo-deny: licences, bans and sources always, advisories if a database has been fetched.
 
-use crate::house::{self, House};
+use crate::build::TOOLING;
+use crate::conda;
+use crate::workspace::{self, Workspace};
 use std::path::{Path, PathBuf};
 
-/// The version whose verdict is asked for, built from the registry once.
-const VERSION: &str = "0.20.2";
+const VERSION: &str = "0.19.0";
 
 /// Runs cargo-deny with deny.toml, after installing it under the target directory.
 ///
 /// # Errors
 /// When it cannot be built, or finds something.
-pub fn check(house: &House) -> anyhow::Result<()> {
-    let program = installed(house)?;
-    let deny = || {
-        let mut deny = house.command(&program);
-        deny.args(["--locked", "check", "--hide-inclusion-graph"]);
-        deny
+pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
+    let program = conda::program(workspace, "cargo-deny", VERSION).map_or_else(|| installed(workspace), Ok)?;
+    let deny = |checks: &[&str]| {
+        [".", TOOLING].into_iter().try_for_each(|folder| {
+            let mut deny = workspace.command(&program);
+            deny.current_dir(workspace.root().join(folder));
+            deny.args(["--locked", "--log-level", "error", "check", "--hide-inclusion-graph", "--config"]);
+            workspace::run(deny.arg(workspace.root().join("deny.toml")).args(checks))
+        })
     };
-    house::run(deny().args(["bans", "licenses", "sources"]))?;
+    deny(&["bans", "licenses", "sources"])?;
     if !has_advisory_database() {
-        eprintln!("   SKIPPED: advisories (no database at hand; `cargo deny fetch` gets it)");
+        eprintln!("   SKIPPED: advisories (no local database; `cargo deny fetch` gets it)");
         return Ok(());
     }
-    house::run(deny().args(["--disable-fetch", "advisories"]))
+    deny(&["--disable-fetch", "advisories"])
 }
 
-/// The program, built when this version is not there. Its own target directory: another
-/// workspace's artifacts have no business among ours.
-fn installed(house: &House) -> anyhow::Result<PathBuf> {
-    let root = house.target().join("tools").join(format!("cargo-deny-{VERSION}"));
+/// Builds the program from source, once, in a temporary target directory.
+fn installed(workspace: &Workspace) -> anyhow::Result<PathBuf> {
+    let root = workspace.target().join("tools").join(format!("cargo-deny-{VERSION}"));
     let program = root.join("bin/cargo-deny");
     if !program.is_file() {
         eprintln!("   building cargo-deny {VERSION}, once; some minutes");
-        let mut cargo = house.command("cargo");
+        let mut cargo = workspace.command("cargo");
         cargo.args(["install", "cargo-deny", "--version", VERSION, "--locked", "--quiet", "--root"]).arg(&root);
-        house::run(cargo.env("CARGO_TARGET_DIR", root.join("build")))?;
+        workspace::run(cargo.env("CARGO_TARGET_DIR", root.join("build")))?;
         std::fs::remove_dir_all(root.join("build"))?;
     }
     Ok(program)

@@ -1,28 +1,26 @@
-//! `cargo xtask fix`: writes what `verify` wants and a machine can write.
+//! `cargo xtask fix`: applies the automatic fixes for what `verify` reports.
 
-use crate::house::{self, House};
+use crate::build::{Builder, Profile};
+use crate::prerequisites::{self, Purpose};
 use crate::steps::Steps;
-use crate::{prerequisites, tidy};
+use crate::tidy;
+use crate::workspace::{self, Workspace};
 
-/// Writes tables, formats, then lets clippy apply what it is sure of.
+/// Regenerates tables, applies clippy's safe suggestions and formats.
 ///
 /// # Errors
-/// When a tool fails; what is left then needs a human.
-pub fn fix(house: &House) -> anyhow::Result<()> {
-    prerequisites::ensure_all(house)?;
+/// When a tool fails. The remaining findings need manual edits.
+pub fn fix(workspace: &Workspace) -> anyhow::Result<()> {
+    prerequisites::ensure(workspace, Purpose::Lint)?;
+    let dev = Builder::new(workspace, Profile::Dev);
+    let in_both = |args: &[&str]| {
+        [dev.cargo(), dev.tooling_cargo()].into_iter().try_for_each(|mut cargo| workspace::run(cargo.args(args)))
+    };
     let mut steps = Steps::of("fix");
-    steps.run("tables", "read the error above", || tidy::fix(house));
-    steps.run("fmt", "read the parse error above", || house::run(house.cargo().args(["fmt", "--all"])));
-    steps.run("clippy", "mend by hand what is listed above", || {
-        house::run(house.cargo().args([
-            "clippy",
-            "--workspace",
-            "--all-targets",
-            "--fix",
-            "--allow-dirty",
-            "--allow-staged",
-        ]))
+    steps.run("tables", "read the error above", || tidy::fix(workspace));
+    steps.run("clippy", "fix the findings above by hand", || {
+        in_both(&["clippy", "--workspace", "--all-targets", "--fix", "--allow-dirty", "--allow-staged"])
     });
-    steps.run("fmt again", "read the parse error above", || house::run(house.cargo().args(["fmt", "--all"])));
+    steps.run("fmt", "read the parse error above", || in_both(&["fmt", "--all"]));
     steps.finish()
 }

@@ -7,8 +7,9 @@
 mod corpus;
 mod report;
 
-use crate::house::{self, House};
 use crate::prerequisites;
+use crate::prerequisites::Purpose;
+use crate::workspace::{self, Workspace};
 use anyhow::{Context, bail, ensure};
 use corpus::Corpus;
 use report::Report;
@@ -38,11 +39,11 @@ const INSTRUMENTED: &str = "--cfg tokio_unstable -Cpasses=sancov-module -Cllvm-a
 ///
 /// # Errors
 /// When the build fails, words are not understood, or a target failed.
-pub fn fuzz(house: &House, words: &[String]) -> anyhow::Result<()> {
+pub fn fuzz(workspace: &Workspace, words: &[String]) -> anyhow::Result<()> {
     let asked = asked(words)?;
-    prerequisites::ensure_all(house)?;
-    let program = build(house)?;
-    let known = targets(house, &program)?;
+    prerequisites::ensure(workspace, Purpose::Test)?;
+    let program = build(workspace)?;
+    let known = targets(workspace, &program)?;
     let chosen = if asked.targets.is_empty() { known.clone() } else { asked.targets };
     if let Some(unknown) = chosen.iter().find(|name| !known.contains(name)) {
         bail!("no target is called {unknown}; there are {}", known.join(", "));
@@ -51,8 +52,8 @@ pub fn fuzz(house: &House, words: &[String]) -> anyhow::Result<()> {
     eprintln!("   {} targets, {seconds} s each", chosen.len());
     let mut found = Vec::new();
     for name in chosen {
-        let corpus = Corpus::of(house, &name)?;
-        let search = Search { house, program: &program, corpus: &corpus };
+        let corpus = Corpus::of(workspace, &name)?;
+        let search = Search { workspace, program: &program, corpus: &corpus };
         search.run(seconds)?;
         found.extend(corpus.take_findings()?);
         if asked.grow {
@@ -65,7 +66,7 @@ pub fn fuzz(house: &House, words: &[String]) -> anyhow::Result<()> {
     for path in &found {
         eprintln!("   FOUND {}", path.display());
     }
-    bail!("{} inputs break their targets; `cargo test -p anabranch-fuzz` shows how", found.len())
+    bail!("{} inputs break their targets; `cargo xtask test --full rust` shows how", found.len())
 }
 
 /// What the command line asks for.
@@ -98,22 +99,23 @@ fn asked(words: &[String]) -> anyhow::Result<Asked> {
 
 /// Builds the program into a target directory of its own, since every dependency is built with counters. The triple is
 /// named so that build scripts are built without.
-fn build(house: &House) -> anyhow::Result<PathBuf> {
-    let version = house::stdout_of(house.command("rustc").arg("-vV"))?;
+fn build(workspace: &Workspace) -> anyhow::Result<PathBuf> {
+    let version = workspace::stdout_of(workspace.command("rustc").arg("-vV"))?;
     let triple = version.lines().find_map(|line| line.strip_prefix("host: ")).context("rustc names its host")?;
-    let target = house.target().join("fuzz");
-    let mut cargo = house.cargo();
+    let target = workspace.target().join("fuzz");
+    let mut cargo = workspace.cargo();
+    cargo.current_dir(workspace.root().join(crate::build::TOOLING));
     cargo.args(["build", "-p", "anabranch-fuzz", "--features", "libfuzzer", "--target", triple]);
-    house::run(cargo.env("CARGO_TARGET_DIR", &target).env("RUSTFLAGS", INSTRUMENTED))?;
+    workspace::run(cargo.env("CARGO_TARGET_DIR", &target).env("RUSTFLAGS", INSTRUMENTED))?;
     let program = target.join(triple).join("debug/anabranch-fuzz");
     ensure!(program.is_file(), "the build left no {}", program.display());
     Ok(program)
 }
 
 /// The names of all targets, as the program tells them.
-fn targets(house: &House, program: &Path) -> anyhow::Result<Vec<String>> {
+fn targets(workspace: &Workspace, program: &Path) -> anyhow::Result<Vec<String>> {
     // What it tells on stderr are functions of sanitizers, which are not linked.
-    let output = house.command(program).env_remove(VARIABLE).output().context("start the fuzzer")?;
+    let output = workspace.command(program).env_remove(VARIABLE).output().context("start the fuzzer")?;
     ensure!(output.status.success(), "the fuzzer lists no targets: {}", output.status);
     let listing = String::from_utf8(output.stdout)?;
     Ok(listing.lines().filter_map(|line| line.split('\t').next()).map(str::to_owned).collect())
@@ -121,7 +123,7 @@ fn targets(house: &House, program: &Path) -> anyhow::Result<Vec<String>> {
 
 /// One target under libFuzzer.
 struct Search<'a> {
-    house: &'a House,
+    workspace: &'a Workspace,
     program: &'a Path,
     corpus: &'a Corpus,
 }
@@ -129,7 +131,7 @@ struct Search<'a> {
 impl Search<'_> {
     /// Searches for `seconds`, or until the target fails.
     fn run(&self, seconds: u64) -> anyhow::Result<()> {
-        let mut fuzzer = self.house.command(self.program);
+        let mut fuzzer = self.workspace.command(self.program);
         fuzzer.env(VARIABLE, self.corpus.target());
         fuzzer.args([format!("-max_total_time={seconds}"), format!("-max_len={INPUT_BYTES_MAX}")]);
         fuzzer.args([format!("-timeout={INPUT_SECONDS_MAX}"), format!("-rss_limit_mb={MEMORY_MIB_MAX}")]);
@@ -162,7 +164,7 @@ impl Search<'_> {
     /// Makes the corpus the fewest inputs that reach what it and the search have reached.
     fn grow(&self) -> anyhow::Result<()> {
         let merged = self.corpus.merged()?;
-        let mut fuzzer = self.house.command(self.program);
+        let mut fuzzer = self.workspace.command(self.program);
         fuzzer.env(VARIABLE, self.corpus.target());
         // Edges alone: how often each is passed would keep ten times as many.
         fuzzer.args(["-set_cover_merge=1", "-use_counters=0", "-use_cmp=0", &format!("-max_len={INPUT_BYTES_MAX}")]);

@@ -1,32 +1,31 @@
-//! The house's own commands, `cargo xtask run`, `test`, `build`, `bench`, `show`, `sim`, `chaos`, `fuzz`, `floors`, `tidy`,
-//! `verify` and `fix`.
+//! The project's commands, run as `cargo xtask COMMAND`. Start at `command.rs`.
 //!
-//! One file per command; it builds in seconds, so it depends on almost nothing.
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command speaks to its terminal")]
+//! Each command has one file. The crate has few dependencies so that it builds in seconds.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command prints to its terminal")]
 #![allow(clippy::disallowed_methods, reason = "a command measures real time and is never simulated")]
 
-mod aws_clients;
 mod bench;
 mod build;
-mod changed;
 mod chaos;
 mod command;
+mod conda;
 mod deny;
 mod fix;
-mod floors;
 mod fuzz;
-mod house;
+mod layers;
 mod packages;
 mod prerequisites;
 mod probe;
-mod rocksdb_notice;
+mod python;
 mod run;
+mod scripts;
 mod show;
 mod sim;
 mod steps;
 mod test;
 mod tidy;
 mod verify;
+mod workspace;
 
 use command::Command;
 use std::process::ExitCode;
@@ -39,7 +38,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    match house::House::find().and_then(|house| command.execute(&house)) {
+    match workspace::Workspace::find().and_then(|workspace| command.execute(&workspace)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");

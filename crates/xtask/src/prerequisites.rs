@@ -1,11 +1,17 @@
-//! What a bare Debian or Ubuntu with Rust lacks: found, installed as root, or named exactly.
-//!
-//! Protobuf is compiled in Rust, so protoc is not among it.
+//! System packages that commands need. Missing ones are installed when running as root, and named otherwise.
 
-use crate::house::{self, House, works};
+use crate::workspace::{self, Workspace, works};
 use anyhow::bail;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+
+/// What a command does. Every purpose includes building.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    Build,
+    Test,
+    Lint,
+}
 
 /// Something the build or the tests need from the system.
 struct Prerequisite {
@@ -13,9 +19,10 @@ struct Prerequisite {
     why: &'static str,
     /// The Debian package that has it.
     package: &'static str,
-    /// Whether nothing works without it.
+    purposes: &'static [Purpose],
+    /// Whether the command fails without it.
     required: bool,
-    present: fn(&House) -> bool,
+    present: fn(&Workspace) -> bool,
 }
 
 const PREREQUISITES: &[Prerequisite] = &[
@@ -23,6 +30,7 @@ const PREREQUISITES: &[Prerequisite] = &[
         what: "libclang",
         why: "bindgen reads RocksDB's header with it",
         package: "libclang-dev",
+        purposes: &[Purpose::Build],
         required: true,
         present: has_libclang,
     },
@@ -30,43 +38,57 @@ const PREREQUISITES: &[Prerequisite] = &[
         what: "a C++ compiler",
         why: "RocksDB is C++",
         package: "g++",
+        purposes: &[Purpose::Build],
         required: true,
-        present: |house| works(house.command("c++").arg("--version")),
+        present: |workspace| works(workspace.command("c++").arg("--version")),
     },
     Prerequisite {
         what: "make",
         why: "jemalloc is configured and built with it",
         package: "make",
+        purposes: &[Purpose::Build],
         required: true,
-        present: |house| works(house.command("make").arg("--version")),
+        present: |workspace| works(workspace.command("make").arg("--version")),
     },
     Prerequisite {
         what: "Python's venv",
-        why: "the AWS clients are tested in their own environment",
+        why: "the AWS clients and the Python linters run in their own environment",
         package: "python3-venv",
+        purposes: &[Purpose::Test, Purpose::Lint],
         required: true,
-        present: |house| works(house.command("python3").args(["-c", "import ensurepip, venv"])),
+        present: |workspace| works(workspace.command("python3").args(["-c", "import ensurepip, venv"])),
+    },
+    Prerequisite {
+        what: "shellcheck",
+        why: "it lints the shell scripts",
+        package: "shellcheck",
+        purposes: &[Purpose::Lint],
+        required: true,
+        present: |workspace| works(workspace.command("shellcheck").arg("--version")),
     },
     Prerequisite {
         what: "ccache",
-        why: "a second build of RocksDB takes a minute instead of fifteen",
+        why: "it speeds up repeated builds of C and C++ dependencies",
         package: "ccache",
+        purposes: &[Purpose::Test],
         required: false,
-        present: |house| works(house.command("ccache").arg("--version")),
+        present: |workspace| works(workspace.command("ccache").arg("--version")),
     },
     Prerequisite {
         what: "ip",
-        why: "root's tests cut a node off from the others in network namespaces",
+        why: "partition tests use network namespaces",
         package: "iproute2",
+        purposes: &[Purpose::Test],
         required: false,
-        present: |house| works(house.command("ip").arg("-Version")),
+        present: |workspace| works(workspace.command("ip").arg("-Version")),
     },
     Prerequisite {
         what: "mkfs.ext4",
-        why: "root's tests cut the power of small disks, and fill them",
+        why: "power-loss and full-disk tests use loop devices",
         package: "e2fsprogs",
+        purposes: &[Purpose::Test],
         required: false,
-        present: |house| works(house.command("mkfs.ext4").arg("-V")),
+        present: |workspace| works(workspace.command("mkfs.ext4").arg("-V")),
     },
 ];
 
@@ -74,9 +96,11 @@ const PREREQUISITES: &[Prerequisite] = &[
 ///
 /// # Errors
 /// Names the one command that installs what is missing.
-pub fn ensure_all(house: &House) -> anyhow::Result<()> {
-    ensure_toolchain(house)?;
-    let missing: Vec<&Prerequisite> = PREREQUISITES.iter().filter(|one| !(one.present)(house)).collect();
+pub fn ensure(workspace: &Workspace, purpose: Purpose) -> anyhow::Result<()> {
+    if purpose == Purpose::Lint {
+        ensure_toolchain(workspace)?;
+    }
+    let missing: Vec<&Prerequisite> = needed(purpose).filter(|one| !(one.present)(workspace)).collect();
     if missing.is_empty() {
         return Ok(());
     }
@@ -84,13 +108,13 @@ pub fn ensure_all(house: &House) -> anyhow::Result<()> {
         let weight = if one.required { "missing" } else { "missing, optional" };
         eprintln!("   {weight}: {} ({})", one.what, one.why);
     }
-    let has_apt = works(house.command("apt-get").arg("--version"));
+    let has_apt = works(workspace.command("apt-get").arg("--version"));
     if has_apt && is_root() {
-        install(house, &missing);
+        install(workspace, &missing);
     }
     let lacking: Vec<&str> = missing
         .iter()
-        .filter(|one| one.required && !(one.present)(house))
+        .filter(|one| one.required && !(one.present)(workspace))
         .map(|one| if has_apt { one.package } else { one.what })
         .collect();
     match (lacking.is_empty(), has_apt) {
@@ -100,13 +124,17 @@ pub fn ensure_all(house: &House) -> anyhow::Result<()> {
     }
 }
 
+fn needed(purpose: Purpose) -> impl Iterator<Item = &'static Prerequisite> {
+    PREREQUISITES.iter().filter(move |one| one.purposes.contains(&purpose) || one.purposes.contains(&Purpose::Build))
+}
+
 /// rustfmt and clippy, which a minimal toolchain leaves out.
-fn ensure_toolchain(house: &House) -> anyhow::Result<()> {
+fn ensure_toolchain(workspace: &Workspace) -> anyhow::Result<()> {
     for (command, component) in [("fmt", "rustfmt"), ("clippy", "clippy")] {
-        if works(house.cargo().args([command, "--version"])) {
+        if works(workspace.cargo().args([command, "--version"])) {
             continue;
         }
-        if house::run(house.command("rustup").args(["component", "add", component])).is_err() {
+        if workspace::run(workspace.command("rustup").args(["component", "add", component])).is_err() {
             bail!("`cargo {command}` is missing: install {component} of this Rust (rustup component add {component})");
         }
     }
@@ -114,12 +142,12 @@ fn ensure_toolchain(house: &House) -> anyhow::Result<()> {
 }
 
 /// Installs all that is missing; an optional one that cannot be had must not stop the others.
-fn install(house: &House, missing: &[&Prerequisite]) {
+fn install(workspace: &Workspace, missing: &[&Prerequisite]) {
     let (required, optional): (Vec<&Prerequisite>, Vec<&Prerequisite>) = missing.iter().partition(|one| one.required);
     let apt = |args: &[&str]| {
-        let mut apt = house.command("apt-get");
+        let mut apt = workspace.command("apt-get");
         apt.env("DEBIAN_FRONTEND", "noninteractive").args(["-qq", "-o", "DPkg::Lock::Timeout=300"]).args(args);
-        if let Err(error) = house::run(&mut apt) {
+        if let Err(error) = workspace::run(&mut apt) {
             eprintln!("   {error:#}");
         }
     };
@@ -143,14 +171,15 @@ fn is_root() -> bool {
 }
 
 /// Looks where bindgen looks: LIBCLANG_PATH, llvm-config, then the usual folders.
-fn has_libclang(house: &House) -> bool {
+fn has_libclang(workspace: &Workspace) -> bool {
     let given = std::env::var_os("LIBCLANG_PATH").map(PathBuf::from);
-    let told = house::stdout_of(house.command("sh").args(["-c", "llvm-config --libdir 2>/dev/null || true"]));
-    let told = told.ok().map(|folder| PathBuf::from(folder.trim()));
+    let reported =
+        workspace::stdout_of(workspace.command("sh").args(["-c", "llvm-config --libdir 2>/dev/null || true"]));
+    let reported = reported.ok().map(|folder| PathBuf::from(folder.trim()));
     let usual = ["/usr/lib", "/usr/lib64", "/usr/local/lib", "/usr/lib/x86_64-linux-gnu", "/usr/lib/aarch64-linux-gnu"];
     let versions = Path::new("/usr/lib").read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
     let versions = versions.filter(|path| path.to_string_lossy().contains("llvm")).map(|path| path.join("lib"));
-    given.into_iter().chain(told).chain(usual.map(PathBuf::from)).chain(versions).any(|path| holds_libclang(&path))
+    given.into_iter().chain(reported).chain(usual.map(PathBuf::from)).chain(versions).any(|path| holds_libclang(&path))
 }
 
 /// Whether `path` is libclang or a folder with it.
@@ -173,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn libclang_is_told_from_its_neighbours() {
+    fn libclang_is_distinguished_from_similar_libraries() {
         for name in ["libclang.so", "libclang-14.so", "libclang.so.1", "libclang-14.0.6.so", "libclang-14.so.1"] {
             assert!(is_libclang(name), "{name}");
         }
@@ -183,11 +212,9 @@ mod tests {
     }
 
     #[test]
-    fn what_the_build_of_each_engine_runs_is_looked_for() {
-        let required: Vec<&str> = PREREQUISITES.iter().filter(|one| one.required).map(|one| one.package).collect();
-        for package in ["libclang-dev", "g++", "make"] {
-            assert!(required.contains(&package), "{package}");
-        }
+    fn running_needs_only_the_build_tools() {
+        let packages: Vec<&str> = needed(Purpose::Build).map(|one| one.package).collect();
+        assert_eq!(packages, ["libclang-dev", "g++", "make"]);
     }
 
     #[test]

@@ -1,18 +1,18 @@
-//! `cargo xtask run [-- ARGS]`: builds optimised and becomes `anabranch dev ARGS`.
+//! `cargo xtask run [-- ARGS]`: builds an optimised server and runs `anabranch dev ARGS`.
 
-use crate::house::House;
-use crate::{build, prerequisites};
+use crate::build::{Builder, Profile};
+use crate::prerequisites::{self, Purpose};
+use crate::workspace::Workspace;
 use anyhow::Context;
 use std::os::unix::process::CommandExt;
 
-/// Builds and starts the binary in the caller's directory, in this process's place, so that
-/// signals and the exit code are the binary's own.
+/// Replaces this process with the server, so that signals and the exit code are the server's.
 ///
 /// # Errors
-/// When something is missing, the build fails, or the binary cannot be started.
-pub fn run(house: &House, args: &[String]) -> anyhow::Result<()> {
-    prerequisites::ensure_all(house)?;
-    let binary = build::binary(house, build::Profile::Optimised)?;
+/// When a prerequisite is missing, the build fails, or the server cannot be started.
+pub fn run(workspace: &Workspace, args: &[String]) -> anyhow::Result<()> {
+    prerequisites::ensure(workspace, Purpose::Build)?;
+    let binary = Builder::new(workspace, Profile::Optimised).server()?;
     let error = std::process::Command::new(&binary).arg("dev").args(args).exec();
     Err(error).with_context(|| format!("start {}", binary.display()))
 }

@@ -1,8 +1,9 @@
 //! `cargo xtask show [NAME]`: the full-size shows.
 
-use crate::build::{self, Profile};
-use crate::house::{self, House};
-use crate::{aws_clients, prerequisites, probe};
+use crate::build::{Builder, Profile};
+use crate::prerequisites::Purpose;
+use crate::workspace::{self, Workspace};
+use crate::{prerequisites, probe, python};
 use anyhow::bail;
 use std::time::Instant;
 
@@ -10,7 +11,7 @@ use std::time::Instant;
 struct Show {
     name: &'static str,
     about: &'static str,
-    run: fn(&House) -> anyhow::Result<()>,
+    run: fn(&Workspace) -> anyhow::Result<()>,
 }
 
 const SHOWS: &[Show] = &[
@@ -22,104 +23,106 @@ const SHOWS: &[Show] = &[
     Show {
         name: "real-input",
         about: "100,000 lines through boto3 and the AWS CLI while the node is killed and restarted",
-        run: |house| aws(house, "test_real_input.py", &[("ANABRANCH_REAL_INPUT_LINES", "100000")]),
+        run: |workspace| aws(workspace, "test_real_input.py", &[("ANABRANCH_REAL_INPUT_LINES", "100000")]),
     },
     Show {
         name: "fire",
         about: "100,000 lines into three nodes; leaders killed, disks lost, all killed at once",
-        run: |house| {
+        run: |workspace| {
             let lines = ("ANABRANCH_FIRE_LINES", "100000");
             let (leaders, lost) = (("ANABRANCH_FIRE_LEADERS", "10"), ("ANABRANCH_FIRE_LOST", "3"));
             let all = ("ANABRANCH_FIRE_ALL", "3");
-            aws(house, "test_fire.py", &[lines, leaders, lost, all])
+            aws(workspace, "test_fire.py", &[lines, leaders, lost, all])
         },
     },
     Show {
         name: "failover",
         about: "three runs of 20 killed leaders, and restarts by plan: how long a group takes no put",
-        run: |house| {
+        run: |workspace| {
             let (runs, kills) = (("ANABRANCH_FAILOVER_RUNS", "3"), ("ANABRANCH_FAILOVER_KILLS", "20"));
             let (rounds, judge) = (("ANABRANCH_FAILOVER_ROUNDS", "3"), ("ANABRANCH_FAILOVER_JUDGE", "1"));
-            aws(house, "test_failover.py", &[runs, kills, rounds, judge])
+            aws(workspace, "test_failover.py", &[runs, kills, rounds, judge])
         },
     },
     Show {
         name: "availability",
         about: "how long calls take while one of three replicas is down, or its syncs take 100 ms",
-        run: |house| {
+        run: |workspace| {
             let (rounds, calls) = (("ANABRANCH_AVAILABILITY_ROUNDS", "5"), ("ANABRANCH_AVAILABILITY_CALLS", "500"));
-            aws(house, "test_availability.py", &[rounds, calls, ("ANABRANCH_AVAILABILITY_JUDGE", "1")])
+            aws(workspace, "test_availability.py", &[rounds, calls, ("ANABRANCH_AVAILABILITY_JUDGE", "1")])
         },
     },
     Show {
         name: "growth",
         about: "a node with 1 GiB grows into three and five under load, loses its disk, and gives one up",
-        run: |house| aws(house, "test_growth.py", &[("ANABRANCH_GROWTH_MIB", "1024")]),
+        run: |workspace| aws(workspace, "test_growth.py", &[("ANABRANCH_GROWTH_MIB", "1024")]),
     },
     Show {
         name: "leaders",
         about: "one limit over three nodes for a minute; reads of 30 stopped and 20 cut-off leaders; as root",
-        run: |house| {
-            aws(house, "test_limits_cluster.py", &[("ANABRANCH_LIMIT_SECONDS", "60")])?;
-            aws(house, "test_stale_reads.py", &[("ANABRANCH_PAUSES", "30"), ("ANABRANCH_CUTS", "20")])
+        run: |workspace| {
+            aws(workspace, "test_limits_cluster.py", &[("ANABRANCH_LIMIT_SECONDS", "60")])?;
+            aws(workspace, "test_stale_reads.py", &[("ANABRANCH_PAUSES", "30"), ("ANABRANCH_CUTS", "20")])
         },
     },
     Show {
         name: "reshards",
         about: "1 to 64 shards and back, then 100 splits and merges, nodes killed: how long a range takes no put",
-        run: |house| {
+        run: |workspace| {
             let (reshards, judge) = (("ANABRANCH_RESHARDS", "100"), ("ANABRANCH_RESHARDS_JUDGE", "1"));
             let targets = ("ANABRANCH_RESHARDS_TARGETS", "2,4,8,16,32,64,32,16,8");
-            aws(house, "test_reshards.py", &[targets, reshards, judge])
+            aws(workspace, "test_reshards.py", &[targets, reshards, judge])
         },
     },
     Show {
         name: "many-shards",
         about: "one stream doubled from 1 to 1,000 shards: time and memory",
-        run: |house| aws(house, "test_many_shards.py", &[("ANABRANCH_SHARDS", "1000")]),
+        run: |workspace| aws(workspace, "test_many_shards.py", &[("ANABRANCH_SHARDS", "1000")]),
     },
     Show {
         name: "on-demand",
         about: "a few keys with most of the load: shards that the cluster splits beside those split in the middle",
-        run: |house| aws(house, "test_skewed_load.py", &[("ANABRANCH_SKEWED_PAIRS", "5")]),
+        run: |workspace| aws(workspace, "test_skewed_load.py", &[("ANABRANCH_SKEWED_PAIRS", "5")]),
     },
     Show {
         name: "subscribers",
         about: "50 subscriptions to one shard, its leader killed: how soon each record reaches each of them",
-        run: |house| {
+        run: |workspace| {
             let (count, judge) = (("ANABRANCH_SUBSCRIBERS", "50"), ("ANABRANCH_SUBSCRIBERS_JUDGE", "1"));
-            aws(house, "test_subscribers.py", &[count, judge, ("ANABRANCH_SUBSCRIBED_RECORDS", "300")])
+            aws(workspace, "test_subscribers.py", &[count, judge, ("ANABRANCH_SUBSCRIBED_RECORDS", "300")])
         },
     },
     Show {
         name: "pressure",
         about: "a stalled follower and 1,000 slow or greedy clients: memory, and what is left to the others",
-        run: |house| {
+        run: |workspace| {
             let sizes = [("ANABRANCH_GREEDY", "1000"), ("ANABRANCH_GREEDY_SECONDS", "30")];
-            aws(house, "test_back_pressure.py", &sizes)
+            aws(workspace, "test_back_pressure.py", &sizes)
         },
     },
     Show {
         name: "bad-input",
         about: "20,000 bad requests and an expired iterator, with and without verified signatures",
-        run: |house| {
-            process(house, "bad_input", &[("ANABRANCH_BAD_REQUESTS", "20000"), ("ANABRANCH_EXPIRED_ITERATOR", "1")])
+        run: |workspace| {
+            process(workspace, "bad_input", &[("ANABRANCH_BAD_REQUESTS", "20000"), ("ANABRANCH_EXPIRED_ITERATOR", "1")])
         },
     },
     Show {
         name: "idle",
         about: "10,000 shards with a record each, five minutes of nothing: processor time and memory",
-        run: |house| process(house, "idle", &[("ANABRANCH_IDLE_SHARDS", "10000"), ("ANABRANCH_IDLE_SECONDS", "300")]),
+        run: |workspace| {
+            process(workspace, "idle", &[("ANABRANCH_IDLE_SHARDS", "10000"), ("ANABRANCH_IDLE_SECONDS", "300")])
+        },
     },
     Show {
         name: "disk-full",
         about: "a disk that fills up and gets room again; as root, who can mount a small one",
-        run: |house| process(house, "disk_full", &[]),
+        run: |workspace| process(workspace, "disk_full", &[]),
     },
     Show {
         name: "kills",
         about: "kill -9 under load, 100 times; every acknowledged record is read back",
-        run: |house| process(house, "kills", &[("ANABRANCH_KILLS", "100")]),
+        run: |workspace| process(workspace, "kills", &[("ANABRANCH_KILLS", "100")]),
     },
     Show {
         name: "fresh-clone",
@@ -132,7 +135,7 @@ const SHOWS: &[Show] = &[
 ///
 /// # Errors
 /// When the show fails, or there is none of this name.
-pub fn show(house: &House, name: Option<&str>) -> anyhow::Result<()> {
+pub fn show(workspace: &Workspace, name: Option<&str>) -> anyhow::Result<()> {
     let Some(name) = name else {
         SHOWS.iter().for_each(|show| println!("{:<12} {}", show.name, show.about));
         return Ok(());
@@ -141,46 +144,47 @@ pub fn show(house: &House, name: Option<&str>) -> anyhow::Result<()> {
         let names: Vec<&str> = SHOWS.iter().map(|show| show.name).collect();
         bail!("no show is called {name:?}; there are: {}", names.join(", "));
     };
-    prerequisites::ensure_all(house)?;
+    prerequisites::ensure(workspace, Purpose::Test)?;
     eprintln!("-- show {name}: {}", show.about);
-    probe::print(house.target())?;
+    probe::print(workspace.target())?;
     let started = Instant::now();
-    (show.run)(house)?;
+    (show.run)(workspace)?;
     eprintln!("-- show {name}: passed in {:.1} s", started.elapsed().as_secs_f64());
-    probe::print(house.target())
+    probe::print(workspace.target())
 }
 
-fn log_crashes(house: &House) -> anyhow::Result<()> {
-    let mut cargo = house.cargo();
+fn log_crashes(workspace: &Workspace) -> anyhow::Result<()> {
+    let mut cargo = Builder::new(workspace, Profile::Optimised).cargo();
     cargo.env("ANABRANCH_LOG_SEEDS", "10000");
-    house::run(cargo.args(["test", "--package", "anabranch-walog", "--test", "crashes", "--", "--nocapture"]))
+    cargo.args(["test", "--profile", "optimised", "--package", "anabranch-walog"]);
+    workspace::run(cargo.args(["--test", "crashes", "--", "--nocapture"]))
 }
 
 /// Runs one file of the AWS clients' tests at the size that `variables` say, against the binary that
 /// is shipped.
-fn aws(house: &House, file: &str, variables: &[(&str, &str)]) -> anyhow::Result<()> {
-    aws_clients::pytest(house, Profile::Release, &[&format!("tests/aws/{file}"), "-s"], variables)
+fn aws(workspace: &Workspace, file: &str, variables: &[(&str, &str)]) -> anyhow::Result<()> {
+    python::pytest(workspace, Profile::Release, &[&format!("tests/aws/{file}"), "-s"], variables)
 }
 
 /// Runs one file of the proofs about whole processes at the size that `variables` say, against
 /// the binary that is shipped.
-fn process(house: &House, module: &str, variables: &[(&str, &str)]) -> anyhow::Result<()> {
-    let binary = build::binary(house, Profile::Release)?;
-    let mut cargo = house.cargo();
+fn process(workspace: &Workspace, module: &str, variables: &[(&str, &str)]) -> anyhow::Result<()> {
+    let binary = Builder::new(workspace, Profile::Release).server()?;
+    let mut cargo = Builder::new(workspace, Profile::Dev).cargo();
     cargo.env("ANABRANCH_BIN", binary).envs(variables.iter().copied());
     // One after the other: each proof measures a process that has the machine to itself.
     let tests = ["test", "--workspace", "--test", "process", "--", "--nocapture", "--test-threads=1"];
-    house::run(cargo.args(tests).arg(format!("{module}::")))
+    workspace::run(cargo.args(tests).arg(format!("{module}::")))
 }
 
-fn fresh_clone(house: &House) -> anyhow::Result<()> {
-    let folder = house.target().join("fresh-clone");
+fn fresh_clone(workspace: &Workspace) -> anyhow::Result<()> {
+    let folder = workspace.target().join("fresh-clone");
     if folder.exists() {
         std::fs::remove_dir_all(&folder)?;
     }
     let clone = folder.join("anabranch");
-    house::run(house.command("git").args(["clone", "--quiet", "--no-hardlinks", "."]).arg(&clone))?;
-    let mut ci = house.command(clone.join(".ci/run"));
-    house::run(ci.current_dir(&clone).env("CARGO_TARGET_DIR", folder.join("target")))?;
+    workspace::run(workspace.command("git").args(["clone", "--quiet", "--no-hardlinks", "."]).arg(&clone))?;
+    let mut ci = workspace.command(clone.join(".ci/run"));
+    workspace::run(ci.current_dir(&clone).env("CARGO_TARGET_DIR", folder.join("target")))?;
     Ok(std::fs::remove_dir_all(&folder)?)
 }

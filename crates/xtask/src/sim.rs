@@ -1,52 +1,71 @@
-//! `cargo xtask sim`: whole clusters in simulation, a process for each seed.
-//!
-//! A run is decided by its seed and the build: what failed once fails again. The whole workspace is
-//! selected, for the reason that `build.rs` gives.
+//! `cargo xtask sim`: simulates whole clusters, one process per seed. A seed and a build determine a run.
 
-use crate::house::{self, House};
-use crate::prerequisites;
+use crate::build::{Builder, Profile};
+use crate::prerequisites::{self, Purpose};
+use crate::workspace::{self, Workspace};
 use anyhow::Context;
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Instant;
 
-/// What runs when nothing is said.
 const DEFAULT: [&str; 2] = ["--seeds", "1..20"];
+/// Selects the whole workspace, so that the simulator and the other tooling tests share their dependencies' features.
 const TEST: [&str; 4] = ["test", "--workspace", "--test", "sim"];
+/// How many seeds each commit runs in addition to the fixed ones.
+const FRESH_SEEDS: u64 = 4;
 
-/// Hands `words` on to the simulation.
+/// Passes `words` to the simulator.
 ///
 /// # Errors
-/// When the build fails, or a seed.
-pub fn sim(house: &House, words: &[String]) -> anyhow::Result<()> {
+/// When the build or a seed fails.
+pub fn sim(workspace: &Workspace, words: &[String]) -> anyhow::Result<()> {
     let known = words.first().is_none_or(|word| ["--seed", "--seeds", "--help"].contains(&word.as_str()));
-    anyhow::ensure!(known, "{words:?} is not understood: --seeds A..B or --seed N");
-    prerequisites::ensure_all(house)?;
-    house::run(house.cargo().args(TEST).arg("--no-run"))?;
-    let begun = Instant::now();
-    let mut cargo = house.cargo();
-    cargo.args(["--quiet"]).args(TEST).arg("--");
-    let trace = trace_of(house, words)?;
+    anyhow::ensure!(known, "unknown arguments {words:?}: use --seeds A..B or --seed N");
+    prerequisites::ensure(workspace, Purpose::Build)?;
+    let mut simulator = simulator(workspace)?;
+    let started = Instant::now();
+    let trace = trace_of(workspace, words)?;
     match &trace {
-        Some(trace) => cargo.args(words).arg("--trace").arg(trace),
-        None if words.is_empty() => cargo.args(DEFAULT),
-        None => cargo.args(words),
+        Some(trace) => simulator.args(words).arg("--trace").arg(trace),
+        None if words.is_empty() => simulator.args(DEFAULT),
+        None => simulator.args(words),
     };
-    let ran = house::run(&mut cargo);
-    eprintln!("   {:.0} s", begun.elapsed().as_secs_f64());
+    let result = workspace::run(&mut simulator);
+    eprintln!("   {:.0} s", started.elapsed().as_secs_f64());
     if let Some(trace) = trace {
-        eprintln!("   all that happened: {}", trace.display());
+        eprintln!("   trace: {}", trace.display());
     }
-    ran
+    result
 }
 
-/// Where the trace of a single seed goes, unless `words` say where.
-fn trace_of(house: &House, words: &[String]) -> anyhow::Result<Option<PathBuf>> {
+/// Runs the simulator's checks of a test tier, then fresh seeds. The commit hash selects those, so a rerun repeats them.
+///
+/// # Errors
+/// When the build, a check or a seed fails.
+pub fn test(workspace: &Workspace, full: bool) -> anyhow::Result<()> {
+    workspace::run(simulator(workspace)?.args(full.then_some("--full")))?;
+    let commit = workspace::stdout_of(workspace.command("git").args(["rev-parse", "HEAD"])).unwrap_or_default();
+    let first = commit.get(..8).and_then(|digits| u64::from_str_radix(digits, 16).ok()).unwrap_or(1);
+    workspace::run(simulator(workspace)?.args(["--seeds", &format!("{first}..{}", first + FRESH_SEEDS - 1)]))
+}
+
+/// Builds the simulator and returns the command that starts it.
+fn simulator(workspace: &Workspace) -> anyhow::Result<Command> {
+    let builder = Builder::new(workspace, Profile::Dev);
+    workspace::run(builder.tooling_cargo().args(TEST).arg("--no-run"))?;
+    let mut cargo = builder.tooling_cargo();
+    cargo.arg("--quiet").args(TEST).arg("--");
+    Ok(cargo)
+}
+
+/// The default trace file of a single seed.
+fn trace_of(workspace: &Workspace, words: &[String]) -> anyhow::Result<Option<PathBuf>> {
     let [first, seed, rest @ ..] = words else { return Ok(None) };
     if first != "--seed" || rest.iter().any(|word| word == "--trace" || word == "--plan") {
         return Ok(None);
     }
-    let dir = house.target().join("sim");
-    fs::create_dir_all(&dir).with_context(|| format!("make {}", dir.display()))?;
+    let dir = workspace.target().join("sim");
+    fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
     Ok(Some(dir.join(format!("seed-{seed}.trace"))))
 }

@@ -1,6 +1,4 @@
-//! Steps of a command: each with its name, the time it took and what to do when it fails.
-//!
-//! A failed step does not hide the next one: all of them run, then the command fails.
+//! Runs the steps of a command and reports the time of each. Later steps still run after a failure.
 
 use anyhow::bail;
 use std::time::Instant;

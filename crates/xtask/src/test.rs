@@ -1,54 +1,119 @@
-//! `cargo xtask test [rust|aws|chaos|clients]`: every test, or one part.
+//! `cargo xtask test [--full] [PART]`: the fast tier, the full tier, or one part of either.
 
-use crate::build::{self, Profile};
-use crate::house::{self, House};
+use crate::build::{Builder, Profile};
+use crate::prerequisites::{self, Purpose};
 use crate::steps::Steps;
-use crate::{aws_clients, chaos, prerequisites};
+use crate::workspace::{self, Workspace};
+use crate::{conda, python, sim};
+use anyhow::Context;
+
+const NEXTEST_VERSION: &str = "0.9.132";
+/// Lists the tests of `tests/aws` that only the full tier runs.
+const SLOW: &str = "tests/aws/slow.txt";
 
 /// A part of the tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// Every crate's own tests and the tests above the crates.
+    /// Unit and integration tests. The full tier adds rustdoc, the fuzz corpora and the load generator.
     Rust,
-    /// The AWS SDK for Python and the AWS CLI against the real binary.
+    /// boto3 and the AWS CLI against the real server. The full tier adds the slow tests.
     Aws,
-    /// Three real nodes under faults.
+    /// The simulator. The full tier adds more seeds and the planted bugs.
+    Sim,
+    /// Three real nodes under faults. Full tier only.
     Chaos,
-    /// The examples and the programs of other languages' SDKs against the real binary.
+    /// The examples, the SDKs of other languages, KCL and KPL. Full tier only.
     Clients,
 }
 
-/// Runs `part`, or all of them.
+impl Part {
+    /// The part of this name.
+    pub fn parse(name: &str) -> Option<Part> {
+        Some(match name {
+            "rust" => Part::Rust,
+            "aws" => Part::Aws,
+            "sim" => Part::Sim,
+            "chaos" => Part::Chaos,
+            "clients" => Part::Clients,
+            _ => return None,
+        })
+    }
+}
+
+/// Runs `only` that part, or every part of the tier.
 ///
 /// # Errors
-/// Names the parts that failed.
-pub fn test(house: &House, part: Option<Part>) -> anyhow::Result<()> {
-    prerequisites::ensure_all(house)?;
+/// Names the steps that failed.
+pub fn test(workspace: &Workspace, only: Option<Part>, full: bool) -> anyhow::Result<()> {
+    prerequisites::ensure(workspace, Purpose::Test)?;
+    let selected = |part| only.is_none_or(|only| only == part);
+    let optimised = |args: &[&str]| python::pytest(workspace, Profile::Optimised, args, &[]);
+    let dev = Builder::new(workspace, Profile::Dev);
     let mut steps = Steps::of("test");
-    if part.is_none_or(|part| part == Part::Rust) {
-        steps.run("rust", "run the failed test alone: cargo test -p CRATE NAME", || {
-            // The tests of the process start this binary.
-            let binary = build::binary(house, Profile::Optimised)?;
-            let mut cargo = house.cargo();
-            house::run(cargo.args(["test", "--workspace", "--no-fail-fast"]).env("ANABRANCH_BIN", binary))
+    if selected(Part::Rust) || selected(Part::Aws) {
+        steps.run("build", "fix the compiler errors above", || dev.server().map(drop));
+        if !steps.all_passed() {
+            return steps.finish();
+        }
+    }
+    if selected(Part::Rust) {
+        steps.run("rust", "repeat this part: cargo xtask test rust", || rust(workspace, &dev));
+    }
+    if selected(Part::Aws) {
+        steps.run("aws", "repeat this part: cargo xtask test aws", || fast_aws(workspace));
+    }
+    if selected(Part::Sim) {
+        steps.run("sim", "replay the seed as printed above", || sim::test(workspace, full));
+    }
+    if full && selected(Part::Rust) {
+        steps.run("rustdoc", "fix the links and examples named above", || rustdoc(&dev));
+        steps.run("tooling", "repeat this part: cargo xtask test --full rust", || {
+            let targets = ["test", "--workspace", "--no-fail-fast", "--lib", "--bins", "--test", "corpus"];
+            workspace::run(dev.tooling_cargo().args(targets))
         });
     }
-    if part.is_none_or(|part| part == Part::Aws) && steps.all_passed() {
-        steps.run("aws clients", "run one alone: cargo xtask test aws; the server's stderr is above", || {
-            aws_clients::test(house)
+    if full && selected(Part::Aws) {
+        steps.run("slow aws", "repeat this part: cargo xtask test --full aws", || {
+            let tests: Vec<String> = slow_tests(workspace)?.iter().map(|test| format!("tests/aws/{test}")).collect();
+            optimised(&tests.iter().map(String::as_str).collect::<Vec<_>>())
         });
     }
-    if part.is_none_or(|part| part == Part::Chaos) && steps.all_passed() {
-        steps.run("chaos", "draw the same again: ANABRANCH_SEED=<the seed above> cargo xtask test chaos", || {
-            chaos::test(house)
+    if only.map_or(full, |part| part == Part::Chaos) {
+        steps.run("chaos", "replay it: ANABRANCH_SEED=<the seed above> cargo xtask test chaos", || {
+            optimised(&["tests/chaos"])
         });
     }
-    if part.is_none_or(|part| part == Part::Clients) && steps.all_passed() {
-        steps.run(
-            "clients",
-            "run one alone: cargo xtask test clients; what it told and the server's stderr are above",
-            || aws_clients::test_projects(house),
-        );
+    if only.map_or(full, |part| part == Part::Clients) {
+        steps.run("clients", "repeat this part: cargo xtask test clients", || optimised(&["tests/clients"]));
     }
     steps.finish()
+}
+
+/// Prefers nextest, which runs the tests of all binaries in parallel.
+fn rust(workspace: &Workspace, dev: &Builder) -> anyhow::Result<()> {
+    let mut cargo = dev.cargo();
+    match conda::program(workspace, "cargo-nextest", NEXTEST_VERSION) {
+        Some(nextest) => cargo.env("PATH", workspace::path_with(nextest.parent())).args(["nextest", "run"]),
+        None => cargo.arg("test"),
+    };
+    workspace::run(cargo.args(["--workspace", "--bins", "--tests", "--no-fail-fast"]))
+}
+
+fn rustdoc(dev: &Builder) -> anyhow::Result<()> {
+    workspace::run(dev.cargo().args(["test", "--workspace", "--doc"]))?;
+    [dev.cargo(), dev.tooling_cargo()].into_iter().try_for_each(|mut cargo| {
+        workspace::run(cargo.env("RUSTDOCFLAGS", "-D warnings").args(["doc", "--workspace", "--no-deps", "--locked"]))
+    })
+}
+
+fn fast_aws(workspace: &Workspace) -> anyhow::Result<()> {
+    let slow = slow_tests(workspace)?;
+    let mut args = vec!["tests/aws", "--numprocesses", "auto", "--maxprocesses", "4", "--dist", "worksteal"];
+    args.extend(slow.iter().flat_map(|test| ["--deselect", test]));
+    python::pytest(workspace, Profile::Dev, &args, &[])
+}
+
+fn slow_tests(workspace: &Workspace) -> anyhow::Result<Vec<String>> {
+    let list = std::fs::read_to_string(workspace.root().join(SLOW)).with_context(|| format!("read {SLOW}"))?;
+    Ok(list.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')).map(Into::into).collect())
 }

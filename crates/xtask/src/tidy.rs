@@ -10,7 +10,7 @@ mod production;
 mod readme;
 mod sizes;
 
-use crate::house::House;
+use crate::workspace::Workspace;
 use anyhow::bail;
 use std::path::PathBuf;
 
@@ -25,11 +25,11 @@ struct SourceFile {
 ///
 /// # Errors
 /// Names every file that breaks one.
-pub fn check(house: &House) -> anyhow::Result<()> {
-    let files = read(house)?;
+pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
+    let files = read(workspace)?;
     let mut findings = sizes::findings(&files);
     findings.extend(indexes::findings(&files));
-    findings.extend(links::findings(&files, |path| house.root().join(path).exists()));
+    findings.extend(links::findings(&files, |path| workspace.root().join(path).exists()));
     findings.extend(metric_names::findings(&files));
     findings.extend(operations::findings(&files));
     findings.extend(machine_paths::findings(&files));
@@ -46,18 +46,18 @@ pub fn check(house: &House) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// When a file cannot be read or written.
-pub fn fix(house: &House) -> anyhow::Result<()> {
-    if let Some((path, text)) = operations::written(&read(house)?) {
-        std::fs::write(house.root().join(path), text)?;
+pub fn fix(workspace: &Workspace) -> anyhow::Result<()> {
+    if let Some((path, text)) = operations::written(&read(workspace)?) {
+        std::fs::write(workspace.root().join(path), text)?;
     }
     Ok(())
 }
 
 /// Every text file that git knows or would add.
-fn read(house: &House) -> anyhow::Result<Vec<SourceFile>> {
+fn read(workspace: &Workspace) -> anyhow::Result<Vec<SourceFile>> {
     let mut files = Vec::new();
-    for path in house.files()? {
-        if let Some(text) = house.text(&path)? {
+    for path in workspace.files()? {
+        if let Some(text) = workspace.text(&path)? {
             files.push(SourceFile { path, text });
         }
     }

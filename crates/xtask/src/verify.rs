@@ -1,55 +1,39 @@
-//! `cargo xtask verify [--quick]`: everything but the tests. It never edits.
+//! `cargo xtask verify [--quick]`: formatting, lints and the project's own rules. It never edits.
 
-use crate::build::Profile;
-use crate::house::{self, House};
+use crate::build::{Builder, Profile};
+use crate::prerequisites::{self, Purpose};
 use crate::steps::Steps;
-use crate::{changed, deny, floors, packages, prerequisites, rocksdb_notice, tidy};
+use crate::workspace::{self, Workspace};
+use crate::{deny, layers, scripts, tidy};
+use std::process::Command;
 
-/// Runs every check and fails when one of them does; `quick` leaves out what takes minutes.
+/// Runs every check. `quick` omits the tooling workspace, the scripts and the dependencies.
 ///
 /// # Errors
 /// Names the checks that failed.
-pub fn verify(house: &House, quick: bool) -> anyhow::Result<()> {
-    prerequisites::ensure_all(house)?;
+pub fn verify(workspace: &Workspace, quick: bool) -> anyhow::Result<()> {
+    prerequisites::ensure(workspace, Purpose::Lint)?;
+    let dev = Builder::new(workspace, Profile::Dev);
     let mut steps = Steps::of(if quick { "verify --quick" } else { "verify" });
-    steps.run("fmt", "cargo xtask fix", || house::run(house.cargo().args(["fmt", "--all", "--check"])));
-    steps.run("floors", "move the type down, or the code up (docs/internals/architecture.md)", || floors::check(house));
-    steps.run("tidy", "cargo xtask fix, then mend the files named above by hand", || tidy::check(house));
-    if quick {
-        steps.run("clippy on changed crates", "cargo xtask fix, then by hand", || clippy_changed(house));
-        return steps.finish();
-    }
-    rocksdb_notice::print_when_cold(house, Profile::Optimised);
-    steps.run("clippy", "cargo xtask fix, then by hand", || clippy(house, &["--workspace".to_owned()]));
-    steps.run("doc", "mend the links and comments named above", || {
-        let mut cargo = house.cargo();
-        cargo.env("RUSTDOCFLAGS", "-D warnings");
-        house::run(cargo.args(["doc", "--workspace", "--no-deps", "--locked"]))
+    steps.run("fmt", "cargo xtask fix", || {
+        [dev.cargo(), dev.tooling_cargo()]
+            .into_iter()
+            .try_for_each(|mut cargo| workspace::run(cargo.args(["fmt", "--all", "--check"])))
     });
-    steps.run("deny", "see deny.toml; a new exception needs its reason there", || deny::check(house));
+    steps.run("layers", "move the type down, or the code up (docs/internals/architecture.md)", || {
+        layers::check(workspace)
+    });
+    steps.run("tidy", "cargo xtask fix, then edit the files named above", || tidy::check(workspace));
+    dev.announce_rocksdb();
+    steps.run("clippy", "cargo xtask fix, then edit by hand", || clippy(dev.cargo()));
+    if !quick {
+        steps.run("clippy on tooling", "cargo xtask fix, then edit by hand", || clippy(dev.tooling_cargo()));
+        steps.run("scripts", "edit the files named above", || scripts::check(workspace));
+        steps.run("deny", "see deny.toml; a new exception needs its reason there", || deny::check(workspace));
+    }
     steps.finish()
 }
 
-fn clippy(house: &House, selection: &[String]) -> anyhow::Result<()> {
-    let mut cargo = house.cargo();
-    cargo.arg("clippy").args(selection).args(["--all-targets", "--locked", "--", "-D", "warnings"]);
-    house::run(&mut cargo)
-}
-
-/// One crate at a time is fast where RocksDB is not below it; else the whole workspace, which
-/// shares its RocksDB with every other command.
-fn clippy_changed(house: &House) -> anyhow::Result<()> {
-    let packages = packages::read(house)?;
-    let changed = changed::crates(house, &packages)?;
-    if changed.is_empty() {
-        eprintln!("   no crate differs from the last commit");
-        return Ok(());
-    }
-    let light = changed.iter().all(|name| !packages::reaches(&packages, name, "rocksdb"));
-    let selection = if light {
-        changed.iter().flat_map(|name| ["-p".to_owned(), name.clone()]).collect()
-    } else {
-        vec!["--workspace".to_owned()]
-    };
-    clippy(house, &selection)
+fn clippy(mut cargo: Command) -> anyhow::Result<()> {
+    workspace::run(cargo.args(["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"]))
 }

@@ -3,7 +3,7 @@
 use super::Setting;
 use super::server::STREAM;
 use super::target::Target;
-use crate::house;
+use crate::workspace;
 use anyhow::Context;
 use serde_json::Value;
 use std::process::Command;
@@ -152,7 +152,7 @@ pub fn measure(
 /// When it fails.
 pub fn client(setting: &Setting, target: &dyn Target, arguments: &[String]) -> anyhow::Result<Value> {
     let mut client = client_command(setting, target, arguments);
-    let line = house::stdout_of(&mut client)?;
+    let line = workspace::stdout_of(&mut client)?;
     serde_json::from_str(line.trim()).with_context(|| format!("the client printed {line:?}"))
 }
 

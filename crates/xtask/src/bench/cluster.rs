@@ -5,7 +5,7 @@ use super::Setting;
 use super::page;
 use super::server::STREAM;
 use super::target::Target;
-use crate::house;
+use crate::workspace;
 use anyhow::{Context, bail};
 use serde_json::Value;
 use std::fs;
@@ -59,7 +59,7 @@ impl Cluster {
         command.args(["--listen", "127.0.0.1:0", "--log-filter", "warn,openraft=error", "--data-dir"]).arg(&data);
         command.stdin(Stdio::null()).stdout(fs::File::create(&said)?);
         command.stderr(fs::File::create(setting.folder.join("cluster.log"))?);
-        let command_line = house::spelled(&command);
+        let command_line = workspace::spelled(&command);
         let parent = command.spawn().with_context(|| format!("start {command_line}"))?;
         let mut cluster = Cluster { parent, nodes: Vec::new(), command_line, data, shards };
         cluster.nodes = cluster.await_that("is ready", || nodes_in(&fs::read_to_string(&said).ok()?))?;
@@ -68,7 +68,7 @@ impl Cluster {
             .await_that("has all replicas", || apis.iter().all(|api| has_all_replicas(*api, nodes)).then_some(()))?;
         let mut client = Command::new(&setting.client);
         client.args(["stream", "--stream", STREAM, "--shards", &shards.to_string(), "--address"]);
-        house::run(client.arg(cluster.addresses()))?;
+        workspace::run(client.arg(cluster.addresses()))?;
         Ok(cluster)
     }
 
@@ -93,7 +93,7 @@ impl Cluster {
     /// # Errors
     /// When it does not stop.
     pub fn stop(mut self) -> anyhow::Result<()> {
-        house::run(Command::new("kill").args(["-TERM", &self.parent.id().to_string()]))?;
+        workspace::run(Command::new("kill").args(["-TERM", &self.parent.id().to_string()]))?;
         let deadline = Instant::now() + PATIENCE;
         while self.parent.try_wait()?.is_none() {
             if Instant::now() > deadline {

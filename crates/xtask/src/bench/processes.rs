@@ -1,7 +1,7 @@
 //! The processes of a rival's cluster, started with fresh data and ended by their ids.
 
 use super::Setting;
-use crate::house;
+use crate::workspace;
 use anyhow::{Context, bail};
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -40,7 +40,7 @@ impl Processes {
         for (index, mut command) in commands.into_iter().enumerate() {
             let log = File::create(setting.folder.join(format!("{name}-{}.log", index + 1)))?;
             command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-            let command_line = house::spelled(&command);
+            let command_line = workspace::spelled(&command);
             processes.children.push(command.spawn().with_context(|| format!("start {command_line}"))?);
             processes.command_lines.push(command_line);
         }

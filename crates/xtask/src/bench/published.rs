@@ -1,8 +1,8 @@
 //! Pages of a run: with all that makes numbers a result, without the paths of this machine.
 
 use super::Setting;
-use crate::house::{self, House};
 use crate::probe;
+use crate::workspace::{self, Workspace};
 use anyhow::Context;
 use std::fs;
 use std::path::PathBuf;
@@ -37,7 +37,7 @@ impl<'a> Run<'a> {
     /// # Errors
     /// When they cannot be written.
     pub fn publish(&self, title: &str, body: &str, plots: &[(String, String)]) -> anyhow::Result<()> {
-        let (house, options) = (self.setting.house, self.setting.options);
+        let (workspace, options) = (self.setting.workspace, self.setting.options);
         let machine_after = probe::text(&self.setting.folder)?;
         let as_built = if options.as_built { ", binaries as an earlier build left them" } else { "" };
         let head = format!(
@@ -46,7 +46,7 @@ impl<'a> Run<'a> {
              | repeats | {}, {} s each behind {} s of warm-up; {:.0} s in all |\n",
             self.name,
             options.spelled(),
-            commit(house)?,
+            commit(workspace)?,
             processor(),
             kernel(),
             self.machine_before,
@@ -56,7 +56,7 @@ impl<'a> Run<'a> {
             self.started.elapsed().as_secs_f64(),
         );
         let page = self.without_paths(&format!("{head}\n{body}"));
-        let folder = if options.trial { self.setting.folder.join("trial") } else { house.root().join(FOLDER) };
+        let folder = if options.trial { self.setting.folder.join("trial") } else { workspace.root().join(FOLDER) };
         fs::create_dir_all(&folder)?;
         for (name, plot) in plots {
             fs::write(folder.join(name), plot)?;
@@ -68,9 +68,10 @@ impl<'a> Run<'a> {
     }
 
     fn without_paths(&self, text: &str) -> String {
-        let house = self.setting.house;
+        let workspace = self.setting.workspace;
         let home = std::env::var_os("HOME").map(PathBuf::from);
-        let known = [(Some(house.target().to_owned()), "$TARGET"), (Some(house.root().to_owned()), "."), (home, "~")];
+        let known =
+            [(Some(workspace.target().to_owned()), "$TARGET"), (Some(workspace.root().to_owned()), "."), (home, "~")];
         let mut text = text.to_owned();
         for (path, short) in known {
             if let Some(path) = path.filter(|path| path.components().count() > 1) {
@@ -85,9 +86,10 @@ impl<'a> Run<'a> {
 ///
 /// # Errors
 /// When git fails.
-pub fn commit(house: &House) -> anyhow::Result<String> {
-    let hash = house::stdout_of(house.command("git").args(["rev-parse", "--short=12", "HEAD"]))?;
-    let changes = house::stdout_of(house.command("git").args(["status", "--porcelain", "--untracked-files=no"]))?;
+pub fn commit(workspace: &Workspace) -> anyhow::Result<String> {
+    let hash = workspace::stdout_of(workspace.command("git").args(["rev-parse", "--short=12", "HEAD"]))?;
+    let changes =
+        workspace::stdout_of(workspace.command("git").args(["status", "--porcelain", "--untracked-files=no"]))?;
     Ok(format!("{}{}", hash.trim(), if changes.is_empty() { "" } else { " with changes" }))
 }
 

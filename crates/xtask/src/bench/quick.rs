@@ -45,7 +45,7 @@ pub fn quick(setting: &Setting) -> anyhow::Result<()> {
     let mut page = format!(
         "commit {}{}, release profile, 64 shards (three nodes: 8), limits off, {} repeats in turn, {:.0} s in all\n\n\
          - before: {before}\n- after: {after}\n",
-        published::commit(setting.house)?,
+        published::commit(setting.workspace)?,
         if setting.options.as_built { " (binaries as an earlier build left them)" } else { "" },
         setting.options.repeats(),
         started.elapsed().as_secs_f64()

@@ -1,7 +1,7 @@
 //! Installs rivals under the target directory, once.
 
 use super::Setting;
-use crate::house::{self, House};
+use crate::workspace::{self, Workspace};
 use anyhow::{Context, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,12 +20,12 @@ const MOTO_VERSION: &str = "5.2.5";
 /// # Errors
 /// When it cannot be fetched or built.
 pub fn ferrokinesis(setting: &Setting) -> anyhow::Result<PathBuf> {
-    let root = setting.house.target().join("rivals");
+    let root = setting.workspace.target().join("rivals");
     let binary = root.join("bin/ferrokinesis");
     if !binary.is_file() {
-        let mut cargo = setting.house.command("cargo");
+        let mut cargo = setting.workspace.command("cargo");
         cargo.args(["install", "ferrokinesis@0.7.0", "--locked", "--root"]).arg(&root);
-        house::run(cargo.env("CARGO_TARGET_DIR", root.join("build"))).context("install ferrokinesis")?;
+        workspace::run(cargo.env("CARGO_TARGET_DIR", root.join("build"))).context("install ferrokinesis")?;
     }
     ensure!(binary.is_file(), "cargo left no {}", binary.display());
     Ok(binary)
@@ -36,13 +36,13 @@ pub fn ferrokinesis(setting: &Setting) -> anyhow::Result<PathBuf> {
 /// # Errors
 /// When npm is missing or cannot fetch it.
 pub fn kinesalite(setting: &Setting) -> anyhow::Result<PathBuf> {
-    let root = setting.house.target().join("rivals");
+    let root = setting.workspace.target().join("rivals");
     let command = root.join("node_modules/.bin/kinesalite");
     if !command.is_file() {
         std::fs::create_dir_all(&root)?;
-        let mut npm = setting.house.command("npm");
+        let mut npm = setting.workspace.command("npm");
         npm.args(["install", "kinesalite@3.3.3", "--omit=optional", "--no-audit", "--no-fund", "--prefix"]).arg(&root);
-        house::run(npm.stdout(std::io::stderr())).context("install kinesalite")?;
+        workspace::run(npm.stdout(std::io::stderr())).context("install kinesalite")?;
     }
     ensure!(command.is_file(), "npm left no {}", command.display());
     Ok(command)
@@ -53,12 +53,12 @@ pub fn kinesalite(setting: &Setting) -> anyhow::Result<PathBuf> {
 /// # Errors
 /// When npm is missing or cannot fetch it.
 pub fn kinesis_mock(setting: &Setting) -> anyhow::Result<PathBuf> {
-    let root = folder(setting.house, "kinesis-mock", KINESIS_MOCK_VERSION)?;
+    let root = folder(setting.workspace, "kinesis-mock", KINESIS_MOCK_VERSION)?;
     let package = root.join("node_modules/kinesis-local");
     if !package.join("main.js").is_file() {
-        let mut npm = setting.house.command("npm");
+        let mut npm = setting.workspace.command("npm");
         npm.args(["install", &format!("kinesis-local@{KINESIS_MOCK_VERSION}"), "--no-audit", "--no-fund", "--prefix"]);
-        house::run(npm.arg(&root).stdout(std::io::stderr())).context("install kinesis-mock")?;
+        workspace::run(npm.arg(&root).stdout(std::io::stderr())).context("install kinesis-mock")?;
     }
     ensure!(package.join("main.js").is_file(), "npm left no {}", package.display());
     Ok(package)
@@ -69,14 +69,14 @@ pub fn kinesis_mock(setting: &Setting) -> anyhow::Result<PathBuf> {
 /// # Errors
 /// When Python is missing or pip cannot fetch it.
 pub fn moto(setting: &Setting) -> anyhow::Result<PathBuf> {
-    let root = folder(setting.house, "moto", MOTO_VERSION)?;
+    let root = folder(setting.workspace, "moto", MOTO_VERSION)?;
     let command = root.join("bin/moto_server");
     if !command.is_file() {
-        let mut python = setting.house.command("python3");
-        house::run(python.args(["-m", "venv"]).arg(&root)).context("an environment for moto")?;
-        let mut pip = setting.house.command(root.join("bin/pip"));
+        let mut python = setting.workspace.command("python3");
+        workspace::run(python.args(["-m", "venv"]).arg(&root)).context("an environment for moto")?;
+        let mut pip = setting.workspace.command(root.join("bin/pip"));
         pip.args(["install", "--quiet", &format!("moto[server]=={MOTO_VERSION}")]);
-        house::run(pip.stdout(std::io::stderr())).context("install moto")?;
+        workspace::run(pip.stdout(std::io::stderr())).context("install moto")?;
     }
     ensure!(command.is_file(), "pip left no {}", command.display());
     Ok(command)
@@ -87,12 +87,12 @@ pub fn moto(setting: &Setting) -> anyhow::Result<PathBuf> {
 /// # Errors
 /// When Go is missing or cannot fetch or build it.
 pub fn nats_server(setting: &Setting) -> anyhow::Result<PathBuf> {
-    let root = folder(setting.house, "nats", NATS_VERSION)?;
+    let root = folder(setting.workspace, "nats", NATS_VERSION)?;
     let binary = root.join("nats-server");
     if !binary.is_file() {
-        let mut go = setting.house.command("go");
+        let mut go = setting.workspace.command("go");
         go.args(["install", &format!("github.com/nats-io/nats-server/v2@v{NATS_VERSION}")]);
-        house::run(go.env("GOBIN", &root)).context("install nats-server")?;
+        workspace::run(go.env("GOBIN", &root)).context("install nats-server")?;
     }
     ensure!(binary.is_file(), "go left no {}", binary.display());
     Ok(binary)
@@ -103,25 +103,25 @@ pub fn nats_server(setting: &Setting) -> anyhow::Result<PathBuf> {
 /// # Errors
 /// When Java or Maven is missing, or it cannot be fetched.
 pub fn kafka(setting: &Setting) -> anyhow::Result<PathBuf> {
-    ensure!(house::works(setting.house.command("java").arg("-version")), "java is not installed");
-    let root = folder(setting.house, "kafka", KAFKA_VERSION)?;
+    ensure!(workspace::works(setting.workspace.command("java").arg("-version")), "java is not installed");
+    let root = folder(setting.workspace, "kafka", KAFKA_VERSION)?;
     // Maven may end half-way: the jars count once this file is there.
     let (jars, complete) = (root.join("jars"), root.join("complete"));
     if !complete.is_file() {
         fs::write(root.join("pom.xml"), kafka_pom())?;
-        let mut mvn = setting.house.command("mvn");
+        let mut mvn = setting.workspace.command("mvn");
         mvn.args(["--quiet", "--batch-mode", "--file"]).arg(root.join("pom.xml"));
         mvn.args(["dependency:copy-dependencies", "-DincludeScope=runtime"]);
         mvn.arg(format!("-DoutputDirectory={}", jars.display()));
-        house::run(mvn.stdout(std::io::stderr())).context("install Kafka")?;
+        workspace::run(mvn.stdout(std::io::stderr())).context("install Kafka")?;
         fs::write(complete, "")?;
     }
     Ok(jars)
 }
 
 /// Where a rival of this version is installed; made when it is not there.
-fn folder(house: &House, name: &str, version: &str) -> anyhow::Result<PathBuf> {
-    let folder = versioned(&house.target().join("rivals"), name, version);
+fn folder(workspace: &Workspace, name: &str, version: &str) -> anyhow::Result<PathBuf> {
+    let folder = versioned(&workspace.target().join("rivals"), name, version);
     fs::create_dir_all(&folder)?;
     Ok(folder)
 }

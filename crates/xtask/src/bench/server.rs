@@ -5,7 +5,7 @@ use super::contestant::Contestant;
 use super::page;
 use super::target::Target;
 use super::usage::{self, Usage};
-use crate::house;
+use crate::workspace;
 use anyhow::{Context, bail};
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -48,7 +48,7 @@ impl Server {
         let mut command = contestant.command(setting, &data, port)?;
         let log = fs::File::create(setting.folder.join("server.log"))?;
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        let command_line = house::spelled(&command);
+        let command_line = workspace::spelled(&command);
         let child = command.spawn().with_context(|| format!("start {command_line}"))?;
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let server = Server { child, address, command_line, data, shards, counts_syncs: contestant.counts_syncs() };
@@ -67,7 +67,7 @@ impl Server {
                 "--address",
                 &address.to_string(),
             ]);
-            house::run(&mut client)?;
+            workspace::run(&mut client)?;
         }
         Ok(server)
     }
@@ -89,7 +89,7 @@ impl Server {
     /// When it does not stop.
     pub fn stop(mut self) -> anyhow::Result<Usage> {
         let pid = self.child.id();
-        house::run(Command::new("kill").args(["-TERM", &pid.to_string()]))?;
+        workspace::run(Command::new("kill").args(["-TERM", &pid.to_string()]))?;
         let deadline = Instant::now() + STOP_PATIENCE;
         while !usage::has_ended(pid)? {
             if Instant::now() > deadline {

@@ -1,6 +1,6 @@
 //! The folders of one target: what is kept in the repository, and what searches leave behind outside of it.
 
-use crate::house::House;
+use crate::workspace::Workspace;
 use anyhow::Context;
 use std::collections::BTreeSet;
 use std::fs;
@@ -27,11 +27,11 @@ impl Corpus {
     ///
     /// # Errors
     /// When they cannot be made.
-    pub fn of(house: &House, target: &str) -> anyhow::Result<Self> {
-        let left = house.target().join("fuzz/searches").join(target);
+    pub fn of(workspace: &Workspace, target: &str) -> anyhow::Result<Self> {
+        let left = workspace.target().join("fuzz/searches").join(target);
         let corpus = Self {
             target: target.to_owned(),
-            kept: house.root().join(KEPT).join(target),
+            kept: workspace.root().join(KEPT).join(target),
             work: left.join("inputs"),
             findings: left.join("findings"),
         };

@@ -11,7 +11,7 @@ const OURS: &str = "anabranch-";
 /// Dependencies without a line, and lines without a dependency.
 pub fn findings(files: &[SourceFile]) -> Vec<String> {
     let text = |path: &str| files.iter().find(|file| file.path == Path::new(path)).map_or("", |file| &file.text);
-    let used: Vec<&str> = declared(text("Cargo.toml"));
+    let used: Vec<&str> = ["Cargo.toml", "tests/tooling/Cargo.toml"].map(text).into_iter().flat_map(declared).collect();
     let explained: Vec<&str> = explained(text(PAGE));
     let missing = used.iter().filter(|name| !explained.contains(name));
     let missing = missing.map(|name| format!("{PAGE}: no line says why {name} is here"));

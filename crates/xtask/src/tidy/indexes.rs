@@ -4,7 +4,8 @@ use super::SourceFile;
 use std::path::Path;
 
 /// A folder of pages, and the page that links them all.
-const INDEXES: &[(&str, &str)] = &[("docs/internals/adr", "docs/internals/adr/README.md"), ("docs/internals/formats", "docs/internals/formats.md")];
+const INDEXES: &[(&str, &str)] =
+    &[("docs/internals/adr", "docs/internals/adr/README.md"), ("docs/internals/formats", "docs/internals/formats.md")];
 
 /// Pages that their index does not link.
 pub fn findings(files: &[SourceFile]) -> Vec<String> {

@@ -49,7 +49,7 @@ mod tests {
     #[test]
     fn a_dead_link_is_found_and_a_web_address_is_left_alone() {
         let text = "[a](../README.md#start) [b](gone.md) [c](https://example.org/x) [d](#here)\n```\n[e](code.md)\n```";
-        let findings = findings(&[file("docs/reference/cli.md", text)], |path| path == Path::new("README.md"));
-        assert_eq!(findings, ["docs/reference/cli.md: the link to gone.md leads nowhere"]);
+        let findings = findings(&[file("docs/page.md", text)], |path| path == Path::new("README.md"));
+        assert_eq!(findings, ["docs/page.md: the link to gone.md leads nowhere"]);
     }
 }

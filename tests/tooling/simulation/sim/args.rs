@@ -10,7 +10,7 @@ pub const USAGE: &str = "\
 usage: sim --seed N [--trace FILE] [--history FILE] [--plan] [--no-faults | --moves | --crashes ROLE]
            [--planted BUG]
        sim --seeds A..B
-       sim [PART OF A CHECK'S NAME]";
+       sim [--full] [PART OF A CHECK'S NAME]";
 
 /// What to do.
 #[derive(Debug)]
@@ -19,8 +19,8 @@ pub enum Task {
     One(OneRun),
     /// A process for each of these seeds.
     Many(RangeInclusive<u64>),
-    /// The checks of every build whose names have this in them.
-    Checks(String),
+    /// The checks of the fast or the full test tier whose names contain `filter`.
+    Checks { filter: String, full: bool },
 }
 
 /// A run in this process.
@@ -51,7 +51,7 @@ impl Task {
     /// An option of the simulation is not understood.
     pub fn of(words: impl Iterator<Item = String>) -> anyhow::Result<Task> {
         let (mut one, mut is_one, mut filter) = (OneRun::default(), false, String::new());
-        let (mut range, mut foreign) = (None, Vec::new());
+        let (mut range, mut full, mut foreign) = (None, false, Vec::new());
         let mut words = words.peekable();
         while let Some(word) = words.next() {
             match word.as_str() {
@@ -62,6 +62,7 @@ impl Task {
                 "--seeds" => range = Some(seeds(&words.next().context("--seeds takes a range")?)?),
                 "--trace" => one.trace = Some(words.next().context("--trace takes a file")?),
                 "--history" => one.history = Some(words.next().context("--history takes a file")?),
+                "--full" => full = true,
                 "--plan" => one.only_plan = true,
                 "--no-faults" => one.no_faults = true,
                 "--moves" => one.moves = true,
@@ -94,7 +95,7 @@ impl Task {
             }
             Some(range) => Ok(Task::Many(range)),
             None if is_one => Ok(Task::One(one)),
-            None => Ok(Task::Checks(filter)),
+            None => Ok(Task::Checks { filter, full }),
         }
     }
 }

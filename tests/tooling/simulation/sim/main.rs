@@ -45,7 +45,7 @@ fn main() -> ExitCode {
     let done = Task::of(std::env::args().skip(1)).and_then(|task| match task {
         Task::One(one) => simulate(&one),
         Task::Many(seeds) => processes::run_range(seeds).map(|()| true),
-        Task::Checks(filter) => processes::check(&filter).map(|()| true),
+        Task::Checks { filter, full } => processes::check(&filter, full).map(|()| true),
     });
     match done {
         Ok(true) => ExitCode::SUCCESS,

@@ -13,9 +13,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::thread;
 
-/// Seeds that every build runs.
+/// The seeds of the full tier.
 const SEEDS: RangeInclusive<u64> = 1..=100;
-/// And those beyond them that found something.
+/// Seeds that once found a bug.
 const REGRESSIONS: &str = include_str!("../seeds.txt");
 /// The seed that is run twice: one with reshards, changes of settings and subscriptions.
 const SEED_OF_TWO: u64 = 30;
@@ -34,34 +34,37 @@ const LINES_MIN: usize = 1_000;
 
 type Check = fn() -> anyhow::Result<()>;
 
-/// What every build checks: names, and what they stand for.
-const CHECKS: &[(&str, Check)] = &[
+const FAST_CHECKS: &[(&str, Check)] = &[
     ("a_replica_with_other_records_is_found", other_records_are_found),
-    ("clusters_keep_their_promises_whatever_befalls_them", promises_are_kept),
+    ("the_regression_seeds_pass", regression_seeds_pass),
+];
+
+/// What the full tier adds.
+const SLOW_CHECKS: &[(&str, Check)] = &[
+    ("the_first_hundred_seeds_pass", || run_range(SEEDS)),
     ("a_seed_is_a_run_byte_for_byte", a_seed_is_a_run),
     ("a_reshard_outlives_a_crash_of_every_role_at_every_step", reshards_outlive_crashes),
     ("every_planted_bug_is_found", planted_bugs_are_found),
 ];
 
-/// Runs the checks whose names have `filter` in them.
+/// Runs the checks of a tier whose names contain `filter`.
 ///
 /// # Errors
 /// The first check that failed.
-pub fn check(filter: &str) -> anyhow::Result<()> {
-    for (name, check) in CHECKS.iter().filter(|(name, _)| name.contains(filter)) {
+pub fn check(filter: &str, full: bool) -> anyhow::Result<()> {
+    let checks = FAST_CHECKS.iter().chain(if full { SLOW_CHECKS } else { &[] });
+    for (name, check) in checks.filter(|(name, _)| name.contains(filter)) {
         check().with_context(|| format!("test {name} ... FAILED"))?;
         println!("test {name} ... ok");
     }
     Ok(())
 }
 
-fn promises_are_kept() -> anyhow::Result<()> {
+fn regression_seeds_pass() -> anyhow::Result<()> {
     let lines = REGRESSIONS.lines().filter(|line| !line.starts_with('#'));
     let found: Result<Vec<u64>, _> =
         lines.map(|line| line.split_whitespace().next().unwrap_or_default().parse()).collect();
-    let mut seeds = found.context("seeds.txt has a seed at the beginning of each line")?;
-    seeds.extend(SEEDS.filter(|seed| !seeds.contains(seed)).collect::<Vec<_>>());
-    run_all(seeds)
+    run_all(found.context("each line of seeds.txt starts with a seed")?)
 }
 
 fn a_seed_is_a_run() -> anyhow::Result<()> {
@@ -116,6 +119,9 @@ fn seed_that_finds(bug: Bug, likely_seed: u64) -> anyhow::Result<u64> {
     let mut words = vec!["--planted", &name];
     words.extend((bug == FOUND_WHERE_NODES_MOVE).then_some("--moves"));
     let found = first_failing(likely_seed..=likely_seed, &words)?;
+    if found.is_none() {
+        println!("   {name}: seed {likely_seed} no longer finds it; searching for one to put in LIKELY_SEEDS");
+    }
     let found = found.map_or_else(|| first_failing(1..=PLANTED_SEEDS_MAX, &words), |found| Ok(Some(found)))?;
     let (seed, told) = found.with_context(|| format!("{name} was not found within {PLANTED_SEEDS_MAX} seeds"))?;
     println!("   {name}: found by seed {seed}: {}", told.lines().next().unwrap_or_default());

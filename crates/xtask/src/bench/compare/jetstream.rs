@@ -8,7 +8,7 @@ use super::super::server::STREAM;
 use super::super::target::Target;
 use super::replicated::{MOST, OPEN, OPEN_RECORDS_PER_SECOND, READ, Replicated};
 use super::results::{Label, Results};
-use crate::house;
+use crate::workspace;
 use anyhow::Context;
 use std::fs;
 use std::net::SocketAddr;
@@ -102,7 +102,7 @@ fn start(setting: &Setting, streams: u32) -> anyhow::Result<JetStream> {
     let mut create = Command::new(&setting.client);
     create.args(["jetstream-create", "--stream", STREAM, "--streams", &streams.to_string()]);
     create.args(["--replicas", &SERVERS.to_string(), "--address", &cluster.addresses()]);
-    house::run(&mut create).context("create the streams")?;
+    workspace::run(&mut create).context("create the streams")?;
     Ok(cluster)
 }
 

@@ -117,7 +117,7 @@ fn run(brokers: &Brokers, mut command: Command) -> anyhow::Result<Ran> {
     }
     let used = Usage::of(tool.id())?;
     let status = tool.wait()?;
-    anyhow::ensure!(status.success(), "{} ended with {status}", crate::house::spelled(&command));
+    anyhow::ensure!(status.success(), "{} ended with {status}", crate::workspace::spelled(&command));
     Ok(Ran {
         said: said?,
         brokers: brokers.usage()? - before,

@@ -4,7 +4,7 @@ use crate::bench::Setting;
 use crate::bench::processes::{self, Processes};
 use crate::bench::rivals;
 use crate::bench::target::Target;
-use crate::house;
+use crate::workspace;
 use anyhow::{Context, bail};
 use std::fs;
 use std::net::SocketAddr;
@@ -49,7 +49,7 @@ impl Brokers {
             fs::write(&config, config_text(index, *broker, controllers, &data))?;
             let mut format = java(&jars, &TOOL, "kafka.tools.StorageTool");
             format.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(&config);
-            house::stdout_of(&mut format).context("format a broker's log")?;
+            workspace::stdout_of(&mut format).context("format a broker's log")?;
             let mut command = java(&jars, &BROKER, "kafka.Kafka");
             command.arg(&config);
             commands.push(command);
@@ -70,9 +70,9 @@ impl Brokers {
         }
         create.args(["--bootstrap-server", &self.addresses()]);
         // Refused until all brokers have registered.
-        while !house::works(&mut create) {
+        while !workspace::works(&mut create) {
             if Instant::now() > deadline {
-                bail!("{} did not work within {PATIENCE:?}", house::spelled(&create));
+                bail!("{} did not work within {PATIENCE:?}", workspace::spelled(&create));
             }
         }
         Ok(())

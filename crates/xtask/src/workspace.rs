@@ -6,30 +6,30 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// ccache's compiler names. First in PATH, they need no variable that build scripts watch, so
-/// a build with ccache and one without it are the same build to cargo.
+/// ccache's compiler wrappers. They are selected through PATH, which build scripts do not watch, so installing ccache
+/// causes no rebuild.
 const CCACHE_COMPILERS: &str = "/usr/lib/ccache";
 
 /// The workspace's directory and the target directory of every inner cargo.
-pub struct House {
+pub struct Workspace {
     root: PathBuf,
     target: PathBuf,
 }
 
-impl House {
+impl Workspace {
     /// Finds the workspace that this xtask belongs to.
     ///
     /// # Errors
-    /// When there is neither a CARGO_TARGET_DIR nor a home directory to put one in.
-    pub fn find() -> anyhow::Result<House> {
-        let manifest = env::var_os("CARGO_MANIFEST_DIR").context("start it as `cargo xtask`")?;
-        let root = Path::new(&manifest).ancestors().nth(2).context("xtask lies two levels below the root")?;
+    /// When neither CARGO_TARGET_DIR nor HOME is set.
+    pub fn find() -> anyhow::Result<Workspace> {
+        let manifest = env::var_os("CARGO_MANIFEST_DIR").context("run this as `cargo xtask`")?;
+        let root = Path::new(&manifest).ancestors().nth(2).context("xtask is two levels below the root")?;
         let target = match env::var_os("CARGO_TARGET_DIR") {
             Some(target) if !target.is_empty() => env::current_dir()?.join(target),
             _ => PathBuf::from(env::var_os("HOME").context("set CARGO_TARGET_DIR or HOME")?)
                 .join(".cache/anabranch/target"),
         };
-        Ok(House { root: root.to_owned(), target })
+        Ok(Workspace { root: root.to_owned(), target })
     }
 
     /// The workspace's directory.
@@ -45,8 +45,8 @@ impl House {
     /// A command that runs at the root, with ccache's compilers first when they are installed.
     pub fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = Command::new(program);
-        command.current_dir(&self.root).env("PATH", path_with_ccache());
-        // What the outer `cargo run` set for xtask itself is not for the inner cargo.
+        command.current_dir(&self.root).env("PATH", path_with(None));
+        // The outer `cargo run` set these for xtask. Build scripts that watch them would run again.
         for (name, _) in env::vars_os() {
             let text = name.to_string_lossy();
             if text == "CARGO" || text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
@@ -56,7 +56,7 @@ impl House {
         command
     }
 
-    /// The inner cargo.
+    /// Cargo for commands that do not link RocksDB. The others use [`crate::build::Builder`].
     pub fn cargo(&self) -> Command {
         let mut command = self.command("cargo");
         command.env("CARGO_TARGET_DIR", &self.target);
@@ -88,14 +88,12 @@ impl House {
     }
 }
 
-fn path_with_ccache() -> OsString {
-    let path = env::var_os("PATH").unwrap_or_default();
-    let mut folders: Vec<PathBuf> = env::split_paths(&path).collect();
-    let ccache = PathBuf::from(CCACHE_COMPILERS);
-    if ccache.is_dir() && folders.first() != Some(&ccache) {
-        folders.insert(0, ccache);
-    }
-    env::join_paths(folders).unwrap_or(path)
+/// The PATH for commands: ccache's compilers if they are installed, then `extra`, then the inherited folders.
+pub fn path_with(extra: Option<&Path>) -> OsString {
+    let inherited = env::var_os("PATH").unwrap_or_default();
+    let ccache = Some(Path::new(CCACHE_COMPILERS)).filter(|folder| folder.is_dir());
+    let folders = ccache.into_iter().chain(extra).map(PathBuf::from).chain(env::split_paths(&inherited));
+    env::join_paths(folders).unwrap_or(inherited)
 }
 
 /// Runs a command with this terminal and waits.
@@ -120,7 +118,7 @@ pub fn stdout_of(command: &mut Command) -> anyhow::Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// Whether a command can be started and ends well; what it prints is dropped.
+/// Whether a command starts and succeeds. Its output is discarded.
 pub fn works(command: &mut Command) -> bool {
     let quiet = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     quiet.status().is_ok_and(|status| status.success())

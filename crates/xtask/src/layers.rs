@@ -1,18 +1,17 @@
-//! `cargo xtask floors`: each crate states its floor and depends only on lower ones, and some
-//! outside crates are named in one place only.
+//! `cargo xtask layers`: each crate states its layer and depends only on lower ones, and some
+//! third-party crates are confined to one place.
 
-use crate::house::House;
 use crate::packages::{self, Package, Packages};
+use crate::workspace::Workspace;
 use anyhow::bail;
 
-/// Tests and tools stand beside the house: anything may be below them, nothing above.
-const BESIDE: u64 = 8;
+/// The first layer of tests and tools. They may use any crate, and no crate may use them.
+const TOOLS: u64 = 8;
 
-/// Edges inside a floor, or upwards, and why each is there.
+/// Edges inside a layer, or upwards, and why each is there.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
-    ("anabranch-runtime", "anabranch-types", "the clock tells the time in the domain's word, Timestamp"),
+    ("anabranch-runtime", "anabranch-types", "the clock returns a Timestamp"),
     ("anabranch-grpc-api", "anabranch-aws-api", "one port for both doors (D13): its connections, TLS and signatures"),
-    ("anabranch-fuzz", "anabranch-fault-proxy", "tries the commands that the other reads; both stand beside the house"),
 ];
 
 /// Outside crates (by the start of their name) that only these crates may name, so that a change
@@ -31,13 +30,13 @@ const FENCES: &[(&str, &[&str])] = &[
 ///
 /// # Errors
 /// Names every edge that is not allowed.
-pub fn check(house: &House) -> anyhow::Result<()> {
-    let packages = packages::read(house)?;
+pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
+    let packages = packages::read(workspace)?;
     let findings = findings(&packages);
     if !findings.is_empty() {
         bail!("\n   {}", findings.join("\n   "));
     }
-    eprintln!("   {} crates on their floors", packages.len());
+    eprintln!("   {} crates respect the layers", packages.len());
     Ok(())
 }
 
@@ -46,17 +45,17 @@ fn findings(packages: &Packages) -> Vec<String> {
 }
 
 fn edges(package: &Package, packages: &Packages) -> Vec<String> {
-    let Some(floor) = package.floor else {
-        return vec![format!("{} states no floor in [package.metadata.house]", package.name)];
+    let Some(layer) = package.layer else {
+        return vec![format!("{} states no layer in [package.metadata.anabranch]", package.name)];
     };
     let below = package.dependencies.iter().filter_map(|name| packages.get(name));
     below
-        .filter(|on| on.floor.is_none_or(|below| below >= floor || below >= BESIDE))
+        .filter(|on| on.layer.is_none_or(|below| below >= layer || below >= TOOLS))
         .filter(|on| on.name != package.name)
         .filter(|on| !EXCEPTIONS.iter().any(|(from, to, _)| (*from, *to) == (&package.name, &on.name)))
         .map(|on| {
-            let stands = on.floor.map_or("no floor".to_owned(), |below| format!("floor {below}"));
-            format!("{} (floor {floor}) depends on {} ({stands}): only lower floors", package.name, on.name)
+            let stands = on.layer.map_or("no layer".to_owned(), |below| format!("layer {below}"));
+            format!("{} (layer {layer}) depends on {} ({stands}): only lower layers", package.name, on.name)
         })
         .collect()
 }
@@ -74,30 +73,29 @@ fn fences(package: &Package) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::PathBuf;
 
-    fn package(name: &str, floor: Option<u64>, dependencies: &[&str]) -> (String, Package) {
+    fn package(name: &str, layer: Option<u64>, dependencies: &[&str]) -> (String, Package) {
         let dependencies = dependencies.iter().map(|name| (*name).to_owned()).collect();
-        let package = Package { name: name.to_owned(), folder: PathBuf::new(), floor, dependencies };
+        let package = Package { name: name.to_owned(), layer, dependencies };
         (name.to_owned(), package)
     }
 
     #[test]
-    fn a_crate_may_use_lower_floors() {
+    fn a_crate_may_use_lower_layers() {
         let packages = Packages::from([package("low", Some(1), &["bytes"]), package("high", Some(2), &["low"])]);
         assert_eq!(findings(&packages), Vec::<String>::new());
     }
 
     #[test]
-    fn an_edge_up_or_inside_a_floor_is_refused() {
+    fn an_edge_up_or_inside_a_layer_is_rejected() {
         let packages = Packages::from([
             package("a", Some(2), &["b", "c"]),
             package("b", Some(2), &[]),
             package("c", Some(3), &[]),
         ]);
         let expected = [
-            "a (floor 2) depends on b (floor 2): only lower floors",
-            "a (floor 2) depends on c (floor 3): only lower floors",
+            "a (layer 2) depends on b (layer 2): only lower layers",
+            "a (layer 2) depends on c (layer 3): only lower layers",
         ];
         assert_eq!(findings(&packages), expected);
     }
@@ -109,9 +107,9 @@ mod tests {
     }
 
     #[test]
-    fn a_crate_without_a_floor_is_refused() {
+    fn a_crate_without_a_layer_is_rejected() {
         let packages = Packages::from([package("lost", None, &[])]);
-        assert_eq!(findings(&packages), ["lost states no floor in [package.metadata.house]"]);
+        assert_eq!(findings(&packages), ["lost states no layer in [package.metadata.anabranch]"]);
     }
 
     #[test]

@@ -1,0 +1,48 @@
+//! Prebuilt programs and libraries from conda-forge, used where `micromamba` is on the PATH.
+
+use crate::workspace::{self, Workspace, works};
+use std::path::PathBuf;
+
+/// The RocksDB version that `librocksdb-sys` bundles. The bindings come from the bundled headers, so the two must match.
+const ROCKSDB: &str = "11.8.1";
+
+/// The directory of the prebuilt RocksDB library.
+pub fn rocksdb(workspace: &Workspace) -> Option<PathBuf> {
+    Some(install(workspace, "rocksdb", ROCKSDB, "lib/librocksdb.so")?.join("lib"))
+}
+
+/// The path of the program `name`, from the package of the same name.
+pub fn program(workspace: &Workspace, name: &str, version: &str) -> Option<PathBuf> {
+    let file = format!("bin/{name}");
+    Some(install(workspace, name, version, &file)?.join(file))
+}
+
+/// Installs a package below the target directory, unless its `file` is already there, and returns the prefix.
+fn install(workspace: &Workspace, name: &str, version: &str, file: &str) -> Option<PathBuf> {
+    if !cfg!(target_os = "linux") || !works(workspace.command("micromamba").arg("--version")) {
+        return None;
+    }
+    let prefix = workspace.target().join("tools").join(format!("{name}-{version}"));
+    if !prefix.join(file).is_file() {
+        eprintln!("   installing {name} {version} from conda-forge");
+        let mut micromamba = workspace.command("micromamba");
+        micromamba.args(["create", "--quiet", "--yes", "--channel", "conda-forge", "--prefix"]).arg(&prefix);
+        // Stdout belongs to the command: `build` prints a path there, and `run` the ready line.
+        micromamba.arg(format!("{name}={version}")).stdout(std::io::stderr());
+        if let Err(error) = workspace::run(&mut micromamba) {
+            eprintln!("   {error:#}; continuing without the prebuilt {name}");
+            return None;
+        }
+    }
+    Some(prefix)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_prebuilt_rocksdb_is_the_bundled_version() {
+        let lock = include_str!("../../../Cargo.lock");
+        let version = lock.lines().skip_while(|line| *line != r#"name = "librocksdb-sys""#).nth(1).unwrap();
+        assert!(version.ends_with(&format!("+{}\"", super::ROCKSDB)), "{version}");
+    }
+}

@@ -1,0 +1,66 @@
+//! The Python environment with pinned clients and linters, and pytest against the real server.
+
+use crate::build::{Builder, Profile};
+use crate::workspace::{self, Workspace};
+use anyhow::Context;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+const REQUIREMENTS: &str = "tests/aws/requirements.txt";
+/// Checks the histories that clients record (`tests/checker`).
+const CHECKER: &str = "anabranch-checker";
+/// Injects network faults between nodes (`tests/proxy`).
+const FAULT_PROXY: &str = "anabranch-fault-proxy";
+
+/// Builds the programs of `profile` and runs pytest with `args` and additional environment `variables`.
+///
+/// # Errors
+/// When the build or a test fails.
+pub fn pytest(
+    workspace: &Workspace,
+    profile: Profile,
+    args: &[&str],
+    variables: &[(&str, &str)],
+) -> anyhow::Result<()> {
+    let builder = Builder::new(workspace, profile);
+    let server = builder.server()?;
+    builder.build(&["--package", CHECKER, "--package", FAULT_PROXY])?;
+    let mut pytest = module(workspace, "pytest")?;
+    pytest.args(["-p", "no:cacheprovider"]).args(args);
+    pytest.env("ANABRANCH_BIN", server).env("ANABRANCH_CHECKER", builder.program(CHECKER));
+    pytest.env("ANABRANCH_FAULT_PROXY", builder.program(FAULT_PROXY));
+    // Where the projects of tests/clients install and build their SDKs.
+    pytest.env("ANABRANCH_CLIENTS", workspace.target().join("clients"));
+    pytest.env("AWS_EC2_METADATA_DISABLED", "true").envs(variables.iter().copied());
+    workspace::run(&mut pytest)
+}
+
+/// The command `python -m NAME` in the environment.
+///
+/// # Errors
+/// When the environment cannot be created.
+pub fn module(workspace: &Workspace, name: &str) -> anyhow::Result<Command> {
+    let mut python = workspace.command(environment(workspace)?.join("bin/python"));
+    python.args(["-m", name]).env("PYTHONDONTWRITEBYTECODE", "1");
+    Ok(python)
+}
+
+/// Creates the environment, or re-creates it when the pins have changed.
+fn environment(workspace: &Workspace) -> anyhow::Result<PathBuf> {
+    let environment = workspace.target().join("aws-clients");
+    let stamp = environment.join("made-from.txt");
+    let requirements = workspace.root().join(REQUIREMENTS);
+    let pins = fs::read_to_string(&requirements).with_context(|| format!("read {REQUIREMENTS}"))?;
+    if fs::read_to_string(&stamp).is_ok_and(|made_from| made_from == pins) {
+        return Ok(environment);
+    }
+    eprintln!("   creating the Python environment from {REQUIREMENTS}");
+    let mut venv = workspace.command("python3");
+    workspace::run(venv.args(["-m", "venv", "--clear"]).arg(&environment))?;
+    let mut pip = workspace.command(environment.join("bin/python"));
+    pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--requirement"]).arg(&requirements);
+    workspace::run(&mut pip)?;
+    fs::write(&stamp, pins)?;
+    Ok(environment)
+}
