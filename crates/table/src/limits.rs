@@ -1,0 +1,40 @@
+//! The limits that the state machine enforces.
+//!
+//! Replicas must agree on the outcome of every command, so a change to a limit on writes needs a feature level.
+
+use std::time::Duration;
+
+/// The quota of all tables together: definitions, items, index entries and the overhead of each.
+pub const QUOTA_BYTES: u64 = 64 << 20;
+/// The quota charged for each item, index entry and expiry entry in addition to its bytes.
+pub const ENTRY_OVERHEAD_BYTES: u64 = 96;
+/// The number of tables.
+pub const MAX_TABLES: usize = 1000;
+/// The global secondary indexes of one table.
+pub const MAX_GLOBAL_INDEXES: usize = 20;
+/// The local secondary indexes of one table.
+pub const MAX_LOCAL_INDEXES: usize = 5;
+/// The non-key attributes that the indexes of one table project by name.
+pub const MAX_PROJECTED_ATTRIBUTES: usize = 100;
+/// The tags of one table.
+pub const MAX_TAGS: usize = 50;
+/// The size of an item, as [`item_size`](crate::item_size) counts it.
+pub const MAX_ITEM_BYTES: usize = 400 << 10;
+/// The levels of lists and maps in an attribute.
+pub const MAX_VALUE_DEPTH: usize = 32;
+/// The size of a partition key.
+pub const MAX_PARTITION_KEY_BYTES: usize = 2048;
+/// The size of a sort key.
+pub const MAX_SORT_KEY_BYTES: usize = 1024;
+/// The stored bytes after which a query, scan or batch read stops.
+pub const PAGE_BYTES: usize = 1 << 20;
+/// The size of an encoded command or query, and the stored bytes that one batch or transaction writes or returns.
+pub const MAX_OPERATION_BYTES: usize = 3 << 20;
+/// How long a client token deduplicates its transaction.
+pub const TOKEN_LIFETIME: Duration = Duration::from_secs(600);
+/// The number of client tokens. A further token evicts the oldest.
+pub const MAX_TOKENS: usize = 100_000;
+/// An item whose expiry time is further in the past than this does not expire, as in DynamoDB.
+pub const MAX_EXPIRY_AGE: Duration = Duration::from_secs(5 * 365 * 86_400);
+/// The items, and the tokens, that one call of [`Tables::expire`](crate::Tables::expire) removes.
+pub const EXPIRY_BATCH: usize = 1000;
