@@ -4,7 +4,7 @@ use crate::violation::{Findings, Invariant};
 use std::collections::BTreeMap;
 
 /// How long a probe may go unacknowledged while a majority is well. It tells a group that stands still from one that
-/// recovers, also on a busy machine: docs/internals/reliability.md has the longest waits that were seen.
+/// recovers, also on a busy machine: docs/internals/testing.md has the longest waits that were seen.
 pub const WAIT_MS_MAX: u64 = 15_000;
 
 /// The probes that wait.
