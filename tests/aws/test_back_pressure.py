@@ -21,7 +21,7 @@ from load import Load
 GREEDY = int(os.environ.get("ANABRANCH_GREEDY", "60"))
 SECONDS = float(os.environ.get("ANABRANCH_GREEDY_SECONDS", "8"))
 JUDGES = GREEDY >= 1000
-# The node's defaults (docs/reference/cli.md): the budget, and the cache of what is read from disk, which comes on top.
+# The node's defaults (docs/reference/configuration.md): the budget, and the cache of what is read from disk, which comes on top.
 BUDGET_BYTES = 384 << 20
 BLOCK_CACHE_BYTES = 64 << 20
 # What a node may grow by. How close it comes is judged at full size, on a machine with nothing else to do.

@@ -32,7 +32,7 @@ class Racers:
     """Create, split and delete streams, one name after the other. `won` counts the races in which a call was done.
 
     No race is one of a creation with a deletion: where an answer between nodes is lost just then, a call may be
-    carried out twice (docs/roadmap.md).
+    carried out twice (docs/reference/limitations.md).
     """
 
     def __init__(self, history, cluster, seed):
