@@ -12,10 +12,10 @@ pub use operator::{GroupCommand, MoveArgs, NodeArgs, NodeCommand, ShardCommand};
 pub use start::StartArgs;
 
 use crate::config::{
-    Access, Beside, CallLimits, ClusterStart, ConfigError, DATA_DIR_DEFAULT, DRAIN_TIMEOUT_DEFAULT, DataDirChoice,
-    GROUPS_DEFAULT, HostPort, InvalidPeerSecret, KeyFileChoice, LISTEN_DEFAULT, LOG_FILTER_DEFAULT, LogConfig,
-    MemoryConfig, NodeConfig, PeerSecret, QuotaConfig, SECRET_VARIABLE, ShardLimits, StreamSpec, TLS_LISTEN_DEFAULT,
-    TelemetryConfig,
+    Access, CallLimits, ClusterStart, ConfigError, ConfigOverrides, DATA_DIR_DEFAULT, DRAIN_TIMEOUT_DEFAULT,
+    DataDirChoice, GROUPS_DEFAULT, HostPort, InvalidPeerSecret, KeyFileChoice, LISTEN_DEFAULT, LOG_FILTER_DEFAULT,
+    LogConfig, MemoryConfig, NodeConfig, PeerSecret, QuotaConfig, SECRET_VARIABLE, ShardLimits, StreamSpec,
+    TLS_LISTEN_DEFAULT, TelemetryConfig,
 };
 use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_gateway::CallsPerSecond;
@@ -44,7 +44,7 @@ pub enum Command {
     /// Run a node as its configuration file says; credentials are required.
     Server(ServerArgs),
     /// Show a node, its groups and where shards live.
-    Status(AskArgs),
+    Status(ClientArgs),
     /// List the nodes of a cluster, or tell one what is wanted of it.
     #[command(subcommand)]
     Node(NodeCommand),
@@ -165,7 +165,7 @@ pub struct ServerArgs {
 
 /// Which node is asked, and how its answer is printed.
 #[derive(Debug, Clone, Args)]
-pub struct AskArgs {
+pub struct ClientArgs {
     /// The node to ask.
     #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL", default_value = "http://127.0.0.1:4567")]
     pub endpoint: Endpoint,
@@ -193,7 +193,7 @@ impl DevArgs {
         let config = NodeConfig {
             data_dir,
             listen: self.listen,
-            tls_listen: Some(self.tls_listen.unwrap_or_else(|| tls_beside(self.listen))),
+            tls_listen: Some(self.tls_listen.unwrap_or_else(|| default_tls_listen(self.listen))),
             tls: None,
             peer_listen: self.cluster.peer_listen,
             secret: self.cluster.secret()?,
@@ -202,7 +202,7 @@ impl DevArgs {
                 join if join.is_empty() => ClusterStart::Alone,
                 join => ClusterStart::Join(join),
             },
-            key_file: KeyFileChoice::Made(self.cluster.key_file),
+            key_file: KeyFileChoice::CreateIfMissing(self.cluster.key_file),
             zone: self.cluster.zone,
             account: self.account,
             limits: if self.no_limits { ShardLimits::Off } else { ShardLimits::Aws },
@@ -233,7 +233,7 @@ impl ClusterArgs {
     fn secret(&self) -> Result<Option<PeerSecret>, ConfigError> {
         match &self.secret_file {
             Some(path) => PeerSecret::from_file(path).map(Some).map_err(|error| invalid("secret_file", &error)),
-            None => secret_of_the_environment(),
+            None => secret_from_environment(),
         }
     }
 }
@@ -244,13 +244,13 @@ impl ServerArgs {
     /// # Errors
     /// [`ConfigError`].
     pub fn config(self) -> Result<NodeConfig, ConfigError> {
-        let beside = Beside { start: self.cluster.start, secret: secret_of_the_environment()? };
-        NodeConfig::from_file(&self.config, beside)
+        let overrides = ConfigOverrides { start: self.cluster.start, secret: secret_from_environment()? };
+        NodeConfig::from_file(&self.config, overrides)
     }
 }
 
 /// The next port, for this machine only: a further node is told of one port and not of two.
-fn tls_beside(listen: SocketAddr) -> SocketAddr {
+fn default_tls_listen(listen: SocketAddr) -> SocketAddr {
     let port = match listen.port() {
         0 | u16::MAX => 0,
         port => port + 1,
@@ -258,7 +258,7 @@ fn tls_beside(listen: SocketAddr) -> SocketAddr {
     SocketAddr::new(TLS_LISTEN_DEFAULT.ip(), port)
 }
 
-fn secret_of_the_environment() -> Result<Option<PeerSecret>, ConfigError> {
+fn secret_from_environment() -> Result<Option<PeerSecret>, ConfigError> {
     PeerSecret::from_environment().map_err(|error| invalid(SECRET_VARIABLE, &error))
 }
 

@@ -19,7 +19,7 @@ mod users;
 pub use cluster::{ClusterStart, STATIC_NODES_MAX, StaticNode};
 pub use error::ConfigError;
 pub use example::EXAMPLE;
-pub use file::Beside;
+pub use file::ConfigOverrides;
 pub use host_port::{HostPort, InvalidHostPort};
 pub use key_file::{KEY_FILE_DEFAULT, KeyFileChoice};
 pub use peer_secret::{InvalidPeerSecret, PeerSecret, SECRET_VARIABLE};
@@ -175,7 +175,7 @@ pub struct Credential {
 
 impl Credential {
     /// Whether there can be such an access key. Source: AWS IAM, AccessKey, for the characters and the length.
-    fn has_good_access_key(&self) -> bool {
+    fn has_valid_access_key(&self) -> bool {
         let key = &self.access_key;
         (1..=128).contains(&key.len()) && key.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
     }
@@ -247,7 +247,7 @@ impl TelemetryConfig {
 }
 
 /// A rule that a configuration breaks.
-struct Broken {
+struct Violation {
     /// The key, with its tables.
     key: &'static str,
     /// Which of the table's elements, from 0, where it is a list of them.
@@ -262,23 +262,23 @@ impl NodeConfig {
     /// # Errors
     /// [`ConfigError::Invalid`] names the key and the rule it breaks.
     pub fn validated(self) -> Result<Self, ConfigError> {
-        match self.broken_rule() {
+        match self.first_violation() {
             // The command line has no tables.
-            Some(Broken { key, rule, .. }) => {
+            Some(Violation { key, rule, .. }) => {
                 Err(ConfigError::Invalid { key: key.strip_prefix("cluster.").unwrap_or(key), rule })
             }
             None => Ok(self),
         }
     }
 
-    fn broken_rule(&self) -> Option<Broken> {
-        let odd_access_key = self.odd_access_key();
+    fn first_violation(&self) -> Option<Violation> {
+        let invalid_access_key = self.invalid_access_key();
         let rules = [
             ("groups", (1..=GROUPS_MAX).contains(&self.groups), "must be from 1 to 1024"),
             ("tls", self.tls.is_none() || self.tls_listen.is_some(), "needs tls_listen"),
             ("tls_listen", !self.shares_a_port(), "must not be the same as listen"),
             ("credentials", self.has_callers(), "must list at least one"),
-            ("credentials.access_key", odd_access_key.is_none(), "must be 1 to 128 of [A-Za-z0-9_], and unique"),
+            ("credentials.access_key", invalid_access_key.is_none(), "must be 1 to 128 of [A-Za-z0-9_], and unique"),
             ("drain_timeout_seconds", !self.drain_timeout.is_zero(), "must be at least 1"),
             (
                 "log.segment_bytes",
@@ -293,10 +293,10 @@ impl NodeConfig {
                 "must be at most a quarter of memory.budget_bytes",
             ),
         ];
-        let broken = rules.into_iter().chain(self.quotas.rules()).find(|(_, holds, _)| !holds);
-        let element = odd_access_key.unwrap_or(0);
-        let broken = broken.map(|(key, _, rule)| Broken { key, element, rule: Cow::Borrowed(rule) });
-        broken.or_else(|| self.broken_cluster_rule())
+        let violation = rules.into_iter().chain(self.quotas.rules()).find(|(_, holds, _)| !holds);
+        let element = invalid_access_key.unwrap_or(0);
+        let violation = violation.map(|(key, _, rule)| Violation { key, element, rule: Cow::Borrowed(rule) });
+        violation.or_else(|| self.cluster_violation())
     }
 
     /// Port 0 is any free port, twice never the same.
@@ -312,10 +312,10 @@ impl NodeConfig {
     }
 
     /// The first access key that cannot be used.
-    fn odd_access_key(&self) -> Option<usize> {
+    fn invalid_access_key(&self) -> Option<usize> {
         let Access::Credentials(credentials) = &self.access else { return None };
         let mut seen = std::collections::BTreeSet::new();
-        credentials.iter().position(|own| !own.has_good_access_key() || !seen.insert(&own.access_key))
+        credentials.iter().position(|own| !own.has_valid_access_key() || !seen.insert(&own.access_key))
     }
 }
 

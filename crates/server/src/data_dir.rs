@@ -14,7 +14,7 @@ mod lock;
 
 pub use error::{ClusterMismatch, DataDirError};
 pub use identity::{FORMAT_VERSION, Identity};
-pub(crate) use lock::{is_held, keep_from_cleaners, lock};
+pub(crate) use lock::{is_held, lock, lock_against_tmp_cleanup};
 
 use crate::config::KEY_FILE_DEFAULT;
 use anabranch_runtime::Random;
@@ -40,18 +40,18 @@ const NOT_DATA: [&str; 6] = [
 /// makes the node found its cluster once more.
 const BOOTSTRAPPED_FILE: &str = "bootstrapped";
 /// Where it was before.
-const BOOTSTRAPPED_BEFORE: &str = "groups/bootstrapped";
+const LEGACY_BOOTSTRAPPED_FILE: &str = "groups/bootstrapped";
 
 /// A locked directory with an identity. Unlocked when dropped; an ephemeral one is removed.
 #[derive(Debug)]
 pub struct DataDir {
-    held: Held,
+    locked: LockedDir,
     identity: Identity,
 }
 
 /// A locked directory that belongs to no cluster yet.
 #[derive(Debug)]
-pub struct EmptyDir(Held);
+pub struct EmptyDir(LockedDir);
 
 /// A locked directory.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ pub enum Opened {
 }
 
 #[derive(Debug)]
-struct Held {
+struct LockedDir {
     path: PathBuf,
     ephemeral: bool,
     /// Closing them unlocks the directory.
@@ -77,16 +77,16 @@ impl Opened {
     /// [`DataDirError`]; nothing in the directory but the lock was changed then.
     pub fn at(path: &Path) -> Result<Self, DataDirError> {
         create_durably(path).map_err(|source| DataDirError::io("make", path, source))?;
-        let held = Held { path: path.to_owned(), ephemeral: false, locks: vec![lock(path)?] };
+        let locked = LockedDir { path: path.to_owned(), ephemeral: false, locks: vec![lock(path)?] };
         match identity::read(path)? {
             Some(identity) => {
                 // It may have crashed before it could.
-                identity::forget_joining(path)?;
-                Ok(Opened::Member(DataDir { held, identity }))
+                identity::remove_joining_file(path)?;
+                Ok(Opened::Member(DataDir { locked, identity }))
             }
             None => {
-                refuse_data(path)?;
-                Ok(Opened::Empty(EmptyDir(held)))
+                reject_existing_data(path)?;
+                Ok(Opened::Empty(EmptyDir(locked)))
             }
         }
     }
@@ -98,9 +98,9 @@ impl Opened {
     pub fn ephemeral(random: &dyn Random) -> Result<Self, DataDirError> {
         let mut opened = Opened::at(&std::env::temp_dir().join(format!("anabranch-{:032x}", random.u128())))?;
         match &mut opened {
-            Opened::Member(DataDir { held, .. }) | Opened::Empty(EmptyDir(held)) => {
-                held.ephemeral = true;
-                held.locks.push(keep_from_cleaners(&held.path)?);
+            Opened::Member(DataDir { locked, .. }) | Opened::Empty(EmptyDir(locked)) => {
+                locked.ephemeral = true;
+                locked.locks.push(lock_against_tmp_cleanup(&locked.path)?);
             }
         }
         Ok(opened)
@@ -120,8 +120,8 @@ impl EmptyDir {
     ///
     /// # Errors
     /// [`DataDirError`].
-    pub fn found(self, random: &dyn Random) -> Result<DataDir, DataDirError> {
-        self.become_of(Identity::made_of(random))
+    pub fn bootstrap(self, random: &dyn Random) -> Result<DataDir, DataDirError> {
+        self.assign_identity(Identity::new_cluster(random))
     }
 
     /// What it is known by while it asks to join: the same after a crash.
@@ -136,9 +136,9 @@ impl EmptyDir {
     ///
     /// # Errors
     /// [`DataDirError`].
-    pub fn become_of(self, identity: Identity) -> Result<DataDir, DataDirError> {
+    pub fn assign_identity(self, identity: Identity) -> Result<DataDir, DataDirError> {
         identity::write(&self.0.path, &identity)?;
-        Ok(DataDir { held: self.0, identity })
+        Ok(DataDir { locked: self.0, identity })
     }
 
     /// Where it is.
@@ -155,14 +155,14 @@ impl DataDir {
     pub fn open(path: &Path, random: &dyn Random) -> Result<Self, DataDirError> {
         match Opened::at(path)? {
             Opened::Member(directory) => Ok(directory),
-            Opened::Empty(directory) => directory.found(random),
+            Opened::Empty(directory) => directory.bootstrap(random),
         }
     }
 
     /// Drops it without unlocking it, which the kernel does when the last thread of this process
     /// has ended: one that could not be stopped may still write.
-    pub fn keep_locked_to_the_end(mut self) {
-        std::mem::forget(std::mem::take(&mut self.held.locks));
+    pub fn keep_locked_until_exit(mut self) {
+        std::mem::forget(std::mem::take(&mut self.locked.locks));
     }
 
     /// Whether the directory at `path` has an identity, readable or not.
@@ -172,7 +172,7 @@ impl DataDir {
 
     /// Where it is.
     pub fn path(&self) -> &Path {
-        &self.held.path
+        &self.locked.path
     }
 
     /// Whose it is.
@@ -182,7 +182,7 @@ impl DataDir {
 
     /// Whether its node has had the catalog.
     pub fn is_bootstrapped(&self) -> bool {
-        let marks = [BOOTSTRAPPED_FILE, BOOTSTRAPPED_BEFORE];
+        let marks = [BOOTSTRAPPED_FILE, LEGACY_BOOTSTRAPPED_FILE];
         marks.iter().any(|mark| self.path().join(mark).exists())
     }
 
@@ -201,7 +201,7 @@ impl DataDir {
     }
 }
 
-impl Drop for Held {
+impl Drop for LockedDir {
     fn drop(&mut self) {
         if !self.ephemeral {
             return;
@@ -229,7 +229,7 @@ pub(crate) fn create_durably(path: &Path) -> std::io::Result<()> {
 
 /// A directory that lost its identity must not get a new one (D8): its data belongs to a
 /// cluster that would meet it as a stranger.
-fn refuse_data(path: &Path) -> Result<(), DataDirError> {
+fn reject_existing_data(path: &Path) -> Result<(), DataDirError> {
     let failed = |source| DataDirError::io("list", path, source);
     for entry in fs::read_dir(path).map_err(failed)? {
         let name = entry.map_err(failed)?.file_name();

@@ -35,7 +35,7 @@ struct State {
 
 /// The answer to one of the questions.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Verdict {
+pub struct ProbeResult {
     /// Yes or no.
     pub ok: bool,
     /// Why not; empty for yes.
@@ -72,17 +72,17 @@ impl Health {
     }
 
     /// Has the node started? Stays yes until the process ends.
-    pub fn has_started(&self) -> Verdict {
+    pub fn has_started(&self) -> ProbeResult {
         let state = self.state.lock();
         match (state.started, state.phase) {
-            (true, _) => Verdict::yes(),
-            (false, Phase::Draining) => Verdict::no("the node was told to stop before it had started"),
-            (false, Phase::Starting | Phase::Serving) => Verdict::no("the node is starting"),
+            (true, _) => ProbeResult::yes(),
+            (false, Phase::Draining) => ProbeResult::no("the node was told to stop before it had started"),
+            (false, Phase::Starting | Phase::Serving) => ProbeResult::no("the node is starting"),
         }
     }
 
     /// Can the node serve now? No as soon as it drains, so that no new clients are sent to it.
-    pub fn is_ready(&self) -> Verdict {
+    pub fn is_ready(&self) -> ProbeResult {
         let state = self.state.lock();
         let of_phase = match state.phase {
             Phase::Starting => Some("the node is starting".to_owned()),
@@ -91,23 +91,23 @@ impl Health {
         };
         let of_parts = state.unready.iter().map(|(part, reason)| format!("{part}: {reason}"));
         let reasons: Vec<_> = of_phase.into_iter().chain(of_parts).collect();
-        Verdict { ok: reasons.is_empty(), reasons }
+        ProbeResult { ok: reasons.is_empty(), reasons }
     }
 
     /// Does the process answer? Yes, since it does. Never looks at peers or the disk: losing a
     /// quorum must not restart the survivors.
-    pub fn is_alive(&self) -> Verdict {
-        Verdict::yes()
+    pub fn is_alive(&self) -> ProbeResult {
+        ProbeResult::yes()
     }
 }
 
-impl Verdict {
+impl ProbeResult {
     fn yes() -> Self {
-        Verdict { ok: true, reasons: Vec::new() }
+        ProbeResult { ok: true, reasons: Vec::new() }
     }
 
     fn no(reason: &str) -> Self {
-        Verdict { ok: false, reasons: vec![reason.to_owned()] }
+        ProbeResult { ok: false, reasons: vec![reason.to_owned()] }
     }
 }
 

@@ -18,7 +18,7 @@ pub enum ListenError {
     },
     /// The machine refuses.
     #[error("cannot listen on {address}")]
-    Refused {
+    Bind {
         /// The address as configured.
         address: SocketAddr,
         /// Why.
@@ -34,7 +34,7 @@ pub enum ListenError {
 pub async fn listen(address: SocketAddr) -> Result<TcpListener, ListenError> {
     TcpListener::bind(address).await.map_err(|source| match source.kind() {
         ErrorKind::AddrInUse => ListenError::PortTaken { address },
-        _ => ListenError::Refused { address, source },
+        _ => ListenError::Bind { address, source },
     })
 }
 
@@ -127,7 +127,7 @@ mod tests {
     #[tokio::test]
     async fn an_address_of_another_machine_is_refused() {
         let error = listen("192.0.2.1:0".parse().expect("an address")).await.expect_err("not ours");
-        assert!(matches!(error, ListenError::Refused { .. }), "{error}");
+        assert!(matches!(error, ListenError::Bind { .. }), "{error}");
     }
 
     #[test]

@@ -4,36 +4,33 @@
 //! The same steps start a directory's first life and every later one: what exists is opened,
 //! what is missing on a first start is made.
 
-mod callers;
-mod certificate;
+mod admin;
 mod disk_watch;
-mod doors;
-mod enter;
 mod error;
+mod frontends;
 mod groups;
-mod hot_shards;
+mod join;
 mod keys;
-mod let_go;
 mod log;
+mod membership_watch;
 mod memory;
-mod operations;
 mod peers;
-mod report;
 mod roles;
 mod streams;
 
-pub use doors::Listeners;
-pub(crate) use enter::enter;
 pub use error::StartError;
+pub use frontends::Listeners;
+pub(crate) use join::join_or_bootstrap;
 pub(crate) use log::QUOTA_BYTES_MAX;
-pub(crate) use peers::answer_without_cluster;
+pub(crate) use peers::serve_without_cluster;
 
 use crate::config::{CallLimits, NodeConfig, ShardLimits};
 use crate::data_dir::{DataDir, Identity};
+use crate::endpoints::Render;
 use crate::health::{Health, Phase};
 use crate::listeners::Bound;
-use crate::pages::Render;
 use crate::run::shut_down_in_order;
+use admin::Reporter;
 use anabranch_cluster::{ViewWatch, Writable};
 use anabranch_gateway::{Gateway, GatewayOptions};
 use anabranch_kms::Kms;
@@ -41,19 +38,18 @@ use anabranch_metadata::{FirstNode, Metadata};
 use anabranch_runtime::{Env, Stragglers};
 use anabranch_storage::{Storage, StorageOptions};
 use anabranch_walog::Walog;
-use doors::Doors;
+use frontends::Frontends;
 use groups::{NodeFiles, Stores};
 use memory::MemoryShares;
 use peers::PeerNet;
-use report::Reporter;
 use roles::Roles;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How long groups that are led here may take to find another leader when the node stops.
-const HANDOVER_PATIENCE: Duration = Duration::from_secs(2);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a node that waits for the catalog says so.
-const WAITING_TOLD_EVERY: Duration = Duration::from_secs(5);
+const WAITING_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A node, and what of it has started.
 pub struct Node {
@@ -62,7 +58,7 @@ pub struct Node {
     writable: Writable,
     health: Health,
     memory: MemoryShares,
-    doors: Doors,
+    frontends: Frontends,
     log: Option<Walog>,
     peers: Option<PeerNet>,
     metadata: Option<Metadata>,
@@ -82,11 +78,12 @@ impl Node {
         render_metrics: Render,
     ) -> Result<Self, StartError> {
         let (work, writable, health) = (env.in_group("work"), Writable::new(), health.clone());
-        let (memory, of_doors) = (MemoryShares::of(config), env.in_group("doors"));
-        memory.tell(&of_doors);
-        let doors = Doors::open(config, of_doors, (listeners, memory.requests.clone()), &health, render_metrics)?;
+        let (memory, frontend_env) = (MemoryShares::of(config), env.in_group("doors"));
+        memory.export_metrics(&frontend_env);
+        let frontends =
+            Frontends::open(config, frontend_env, (listeners, memory.requests.clone()), &health, render_metrics)?;
         let (log, peers, metadata, storage) = (None, None, None, None);
-        Ok(Node { env, work, writable, health, memory, doors, log, peers, metadata, storage })
+        Ok(Node { env, work, writable, health, memory, frontends, log, peers, metadata, storage })
     }
 
     /// Starts every role over `directory` and serves on `listeners`. Health says when. Where the
@@ -101,10 +98,10 @@ impl Node {
         mut listeners: Listeners,
     ) -> Result<Bound, StartError> {
         let (env, work) = (self.env.clone(), self.work.clone());
-        let (doors, memory, health) = (&self.doors, &self.memory, &self.health);
+        let (frontends, memory, health) = (&self.frontends, &self.memory, &self.health);
         let bound = listeners.bound()?;
         if let Some(listener) = listeners.tls.take() {
-            doors.open_tls(config, directory, listener)?;
+            frontends.open_tls(config, directory, listener)?;
         }
         let log = &*self.log.insert(log::open(config, directory, memory, &env).await?);
         let stores = Stores::new(config, directory, memory)?;
@@ -118,7 +115,7 @@ impl Node {
             view.clone(),
             &env,
         ));
-        let left_free = disk_watch::left_by_pulls(directory.path(), log, config.log.segment_bytes);
+        let left_free = disk_watch::snapshot_reserve(directory.path(), log, config.log.segment_bytes);
         let transport = Arc::new(net.links.clone());
         let stores = if bound.peer.is_some() { stores.connected(transport, left_free, &work) } else { stores };
         let identity = *directory.identity();
@@ -130,11 +127,11 @@ impl Node {
         let metadata = &*self.metadata.insert(metadata);
         disk_watch::start(&work, directory.path(), log, &self.writable);
         bootstrap_founder(config, &identity, metadata, bound).await?;
-        enter::tell_where_it_is(config, &identity, bound, &view, &net.options, &work)?;
+        join::advertise_addresses(config, &identity, bound, &view, &net.options, &work)?;
         tokio::select! {
             biased;
             () = wait_for_catalog(&view, &identity, &env) => {}
-            refusal = net.options.let_go.wait() => return Err(StartError::Refused { reason: refusal.to_string() }),
+            refusal = net.options.let_go.wait() => return Err(StartError::Rejected { reason: refusal.to_string() }),
             reason = metadata.group().stopped() => return Err(StartError::CatalogStopped { reason }),
         }
         directory.mark_bootstrapped()?;
@@ -143,7 +140,7 @@ impl Node {
             Storage::new(work.clone(), storage_options(config, &stores, memory), stores.group_options().clone());
         let storage = &*self.storage.insert(Arc::new(storage));
         let roles = Roles::start(identity, net, metadata, storage, &view, &work);
-        let_go::watch(net, &roles.metadata, health, &work);
+        membership_watch::watch(net, &roles.metadata, health, &work);
         roles.announce(config, bound, metadata, &work).await?;
         let files = NodeFiles { stores, log: log.clone(), writable: self.writable.clone() };
         roles.host(storage, net, files, &work).await?;
@@ -151,10 +148,10 @@ impl Node {
         streams::wait_for_own_account(config.account, &view, health).await;
         streams::create_configured(config, &roles.metadata, &env).await?;
         let reporter = Reporter::new(directory, bound, metadata, storage, health, &env);
-        doors.take_operations(roles.operations(metadata, &work));
+        frontends.set_operations(roles.operations(metadata, &work));
         let kms = keys::open(config, directory, &view.load(), &work);
-        doors.serve_calls(gateway(config, view, &roles, (memory, kms), &work), reporter);
-        let_go::ask_first(net, &roles.metadata, health).await;
+        frontends.serve_calls(gateway(config, view, &roles, (memory, kms), &work), reporter);
+        membership_watch::check_secret_at_start(net, &roles.metadata, health).await;
         health.enter(Phase::Serving);
         Ok(bound)
     }
@@ -166,7 +163,7 @@ impl Node {
     /// [`Stragglers`] names tasks that did not end within `deadline`.
     pub async fn drain(self, deadline: Duration) -> Result<(), Stragglers> {
         self.hand_over(deadline).await;
-        let groups = [self.doors.calls(), self.work.tasks];
+        let groups = [self.frontends.calls(), self.work.tasks];
         let stopped = shut_down_in_order(&*self.env.clock, &groups, deadline).await;
         // A put that has outlived its connection is refused instead of begun.
         self.writable.refuse("the node is draining".to_owned());
@@ -184,18 +181,18 @@ impl Node {
         {
             tracing::warn!(%error, "the log was not closed");
         }
-        self.doors.close().await;
+        self.frontends.close().await;
         stopped
     }
 
     /// Lets other nodes lead before this one stops: else they would have to miss it first.
     async fn hand_over(&self, deadline: Duration) {
-        let patience = HANDOVER_PATIENCE.min(deadline / 4);
+        let timeout = HANDOVER_TIMEOUT.min(deadline / 4);
         if let Some(storage) = &self.storage {
-            storage.hand_over(patience).await;
+            storage.hand_over(timeout).await;
         }
         if let Some(metadata) = &self.metadata {
-            metadata.group().hand_over(patience).await;
+            metadata.group().hand_over(timeout).await;
         }
     }
 }
@@ -214,7 +211,7 @@ async fn bootstrap_founder(
         cluster: identity.cluster,
         node: identity.node,
         incarnation: identity.incarnation,
-        addresses: enter::addresses(config, bound)?,
+        addresses: join::addresses(config, bound)?,
         feature_level: config.feature_level,
         data_groups: config.groups,
     };
@@ -226,7 +223,7 @@ async fn wait_for_catalog(view: &ViewWatch, identity: &Identity, env: &Env) {
     let node = identity.node;
     loop {
         let seen = view.wait(|view| view.map.node(node).is_some());
-        if tokio::time::timeout(WAITING_TOLD_EVERY, seen).await.is_ok() {
+        if tokio::time::timeout(WAITING_LOG_INTERVAL, seen).await.is_ok() {
             return;
         }
         let waited = env.clock.monotonic();
@@ -252,7 +249,7 @@ fn gateway(
 ) -> Gateway {
     let metadata = Arc::new(roles.metadata.clone());
     let options = GatewayOptions {
-        group_bytes_max: memory.silent_group_bytes_max(),
+        group_bytes_max: memory.stalled_group_bytes_max(),
         consumers_max: config.quotas.consumers_per_stream,
         shards_max: config.quotas.shards,
         on_demand_streams_max: config.quotas.on_demand_streams,
@@ -262,7 +259,7 @@ fn gateway(
         calls_per_second: config.calls_per_second.clone(),
         kms,
         memory: memory.requests.clone(),
-        sealing_memory: memory.sealing.clone(),
+        sealing_memory: memory.encryption.clone(),
         ..GatewayOptions::default()
     };
     Gateway::new(view, roles.router.clone(), metadata, env.clone(), options)

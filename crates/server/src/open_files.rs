@@ -11,11 +11,11 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// docs/internals/adr/0007-membership.md, two for each node, with three members each.
 const GROUPS_MIN: u32 = 6;
 /// What a store has open beside its tables: its manifest, its own log, what it is writing.
-const STORE_FILES_BESIDE_TABLES: u64 = 16;
+const STORE_NON_TABLE_FILES: u64 = 16;
 /// Connections to other nodes, snapshots on their way, listeners, whatever else.
 const OTHER_FILES: u64 = 256;
 /// Clients get one part in so many in any case: hardly a store has all the tables open that it may.
-const CLIENTS_PART_MIN: u64 = 8;
+const CLIENT_SHARE_DIVISOR: u64 = 8;
 /// Fewer connections than this are warned of.
 const CONNECTIONS_FEW: usize = 1_000;
 
@@ -44,12 +44,12 @@ pub(crate) fn connections_max(config: &NodeConfig, wanted: usize) -> usize {
 
 fn left_for_clients(limit: u64, config: &NodeConfig) -> usize {
     let stores = u64::from(config.groups.max(GROUPS_MIN)) + 1;
-    let of_store = u64::from(StoreOptions::default().open_files_max) + STORE_FILES_BESIDE_TABLES;
+    let of_store = u64::from(StoreOptions::default().open_files_max) + STORE_NON_TABLE_FILES;
     let of_log = QUOTA_BYTES_MAX / config.log.segment_bytes;
     // As many may have no call yet as have one.
     let of_peers = 2 * PeerOptions::default().connections_max as u64;
     let own = stores * of_store + of_log + of_peers + OTHER_FILES;
-    let left = limit.saturating_sub(own).max(limit / CLIENTS_PART_MIN);
+    let left = limit.saturating_sub(own).max(limit / CLIENT_SHARE_DIVISOR);
     usize::try_from(left).unwrap_or(usize::MAX)
 }
 

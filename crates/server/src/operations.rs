@@ -98,7 +98,7 @@ pub enum OperationError {
     NotFound(String),
     /// It must not be done as things are, such as to drain the last active node.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// Not now: no leader, no quorum. To be asked again.
     #[error("not now: {0}")]
     Unavailable(String),

@@ -34,7 +34,7 @@ pub async fn start_unless_stopped<T>(signals: &mut Signals, start: impl Future<O
     }
 }
 
-/// Runs until a signal comes or a task of `tasks` fails, then drains as [`drain_unless_hurried`]
+/// Runs until a signal comes or a task of `tasks` fails, then drains as [`drain_unless_signalled`]
 /// does.
 ///
 /// # Errors
@@ -57,7 +57,7 @@ where
         }
         failure = tasks.failure() => Some(failure),
     };
-    drain_unless_hurried(&mut signals, health, drain_timeout, drain).await?;
+    drain_unless_signalled(&mut signals, health, drain_timeout, drain).await?;
     failure.map_or(Ok(()), |failure| Err(RunError::TaskFailed(failure)))
 }
 
@@ -67,7 +67,7 @@ where
 ///
 /// # Errors
 /// [`RunError::StoppedTwice`] at the next signal.
-pub async fn drain_unless_hurried<D, F>(
+pub async fn drain_unless_signalled<D, F>(
     signals: &mut Signals,
     health: &Health,
     drain_timeout: Duration,

@@ -1,13 +1,13 @@
 //! Flags of the commands that look after a running cluster.
 
-use super::AskArgs;
+use super::ClientArgs;
 use clap::{Args, Subcommand, value_parser};
 
 /// What is done with nodes.
 #[derive(Debug, Clone, Subcommand)]
 pub enum NodeCommand {
     /// List the nodes, with what is wanted of them and what they have.
-    Ls(AskArgs),
+    Ls(ClientArgs),
     /// Let a node lead no group and get no new replicas: before it is stopped for a while.
     Drain(NodeArgs),
     /// Let a node take its part again, whatever it was told before.
@@ -27,16 +27,16 @@ pub struct NodeArgs {
     pub wait: bool,
     /// Whom to ask.
     #[command(flatten)]
-    pub ask: AskArgs,
+    pub client: ClientArgs,
 }
 
 /// What is done with replication groups.
 #[derive(Debug, Clone, Subcommand)]
 pub enum GroupCommand {
     /// List the groups, with their leaders and replicas.
-    Ls(AskArgs),
+    Ls(ClientArgs),
     /// Compare what the replicas of each group have applied; ends with 1 where they differ.
-    Verify(AskArgs),
+    Verify(ClientArgs),
     /// Move a replica of a group from one node to another.
     Move(MoveArgs),
 }
@@ -58,14 +58,14 @@ pub struct MoveArgs {
     pub wait: bool,
     /// Whom to ask.
     #[command(flatten)]
-    pub ask: AskArgs,
+    pub client: ClientArgs,
 }
 
 /// What is told of shards.
 #[derive(Debug, Clone, Subcommand)]
 pub enum ShardCommand {
     /// List the shards of on-demand streams that are full, and the keys that alone are more than a shard takes.
-    Hot(AskArgs),
+    Hot(ClientArgs),
 }
 
 /// The text is no data group.

@@ -15,7 +15,7 @@ pub struct StartArgs {
 
 /// The options, as they are written.
 #[derive(Debug, Args)]
-struct Written {
+struct RawStartArgs {
     /// Make a new cluster where the directory is empty; the file's list and join do not count then.
     #[arg(long, env = "ANABRANCH_BOOTSTRAP", value_parser = BoolishValueParser::new())]
     bootstrap: bool,
@@ -27,11 +27,11 @@ struct Written {
 
 impl Args for StartArgs {
     fn augment_args(command: Command) -> Command {
-        Written::augment_args(command)
+        RawStartArgs::augment_args(command)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
-        Written::augment_args_for_update(command)
+        RawStartArgs::augment_args_for_update(command)
     }
 }
 
@@ -39,7 +39,7 @@ impl FromArgMatches for StartArgs {
     /// Where both are asked for, an option wins over a variable. A rule of clap's own would take a variable that says
     /// no for one that asks.
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        let Written { bootstrap, join } = Written::from_arg_matches(matches)?;
+        let RawStartArgs { bootstrap, join } = RawStartArgs::from_arg_matches(matches)?;
         let is_option = |name: &str| matches.value_source(name) == Some(ValueSource::CommandLine);
         let joins = match (bootstrap, !join.is_empty()) {
             (true, true) if is_option("bootstrap") == is_option("join") => {

@@ -8,7 +8,7 @@ use clap::error::ErrorKind;
 enum AllCommands {
     Dev(Box<DevArgs>),
     Server(ServerArgs),
-    Status(AskArgs),
+    Status(ClientArgs),
 }
 
 fn dev(flags: &[&str]) -> Result<DevArgs, clap::Error> {
@@ -78,7 +78,7 @@ fn the_flags_of_a_cluster_reach_the_configuration() {
     assert_eq!((config.advertise_peer, config.zone.as_str()), ("d:4".parse().ok(), "rack-1"));
     assert!(config.secret.is_some());
     let named = dev(&["--key-file", "/keys"]).expect("a known flag").config().expect("a valid value");
-    assert_eq!(named.key_file, KeyFileChoice::Made(Some(PathBuf::from("/keys"))));
+    assert_eq!(named.key_file, KeyFileChoice::CreateIfMissing(Some(PathBuf::from("/keys"))));
     assert_eq!(dev(&[]).expect("no flags").config().expect("the defaults").cluster, ClusterStart::Alone);
 }
 

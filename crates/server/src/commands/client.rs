@@ -4,9 +4,9 @@
 //! environment has credentials, in the variables that AWS tools read.
 
 use crate::cli::Endpoint;
+use crate::endpoints::Endpoints;
+use crate::endpoints::admin::{ErrorBody, GROUP_VERIFY};
 use crate::operations::COMPARE_MAX;
-use crate::pages::Pages;
-use crate::pages::admin::{GROUP_VERIFY, Refused};
 use anabranch_aws_api::{CallSigner, Post, SecretKey};
 use anabranch_runtime::Env;
 use anabranch_types::Region;
@@ -17,15 +17,15 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 /// How long a node may take to answer what it does at once.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// The largest answer that is read: 20,000 shards take about 3 MiB.
-const ANSWER_BYTES_MAX: u64 = 64 << 20;
+const RESPONSE_BYTES_MAX: u64 = 64 << 20;
 /// Whose signatures are accepted in every region where nobody said otherwise.
 const REGION_DEFAULT: &str = "us-east-1";
 
 /// A node's answer.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct Response {
     /// Its first line.
     pub(super) first_line: String,
     /// The status in it; none where there is none.
@@ -47,7 +47,7 @@ pub enum CallError {
     },
     /// The node says no.
     #[error("{endpoint} refused: {message}")]
-    Refused {
+    Rejected {
         /// Who was asked.
         endpoint: Endpoint,
         /// The code.
@@ -68,20 +68,20 @@ pub enum CallError {
     Credentials(&'static str),
     /// It was begun, and the cluster has given it up.
     #[error("{0}")]
-    GivenUp(String),
+    Aborted(String),
     /// The node that answers leaves the cluster, and hears nothing more of it then.
     #[error("node {0} answers, which leaves the cluster and will not see the end: ask another one by --endpoint")]
-    Leaves(u64),
+    EndpointLeaving(u64),
 }
 
 impl CallError {
     /// Whether asking again may go better.
-    pub(super) fn may_pass(&self) -> bool {
+    pub(super) fn is_retryable(&self) -> bool {
         match self {
             // An address may lead to several nodes.
-            CallError::Unreachable { .. } | CallError::Leaves(_) => true,
-            CallError::Refused { code, .. } => code == "Unavailable" || code == "ServiceUnavailable",
-            CallError::NotANode { .. } | CallError::Credentials(_) | CallError::GivenUp(_) => false,
+            CallError::Unreachable { .. } | CallError::EndpointLeaving(_) => true,
+            CallError::Rejected { code, .. } => code == "Unavailable" || code == "ServiceUnavailable",
+            CallError::NotANode { .. } | CallError::Credentials(_) | CallError::Aborted(_) => false,
         }
     }
 }
@@ -111,20 +111,20 @@ impl Client {
         let body = serde_json::to_string(input).expect("a call is numbers and texts");
         let request = self.request(path, &body)?;
         let unreachable = |source| CallError::Unreachable { endpoint: self.endpoint.clone(), source };
-        let answer = exchange(&self.endpoint, &request, patience(path)).map_err(unreachable)?;
-        if answer.status == Some(200) {
-            return serde_json::from_str(&answer.body).map_err(|error| not_a_node(error.to_string()));
+        let response = exchange(&self.endpoint, &request, timeout(path)).map_err(unreachable)?;
+        if response.status == Some(200) {
+            return serde_json::from_str(&response.body).map_err(|error| not_a_node(error.to_string()));
         }
-        match serde_json::from_str(&answer.body) {
-            Ok(Refused { error, message }) => {
-                Err(CallError::Refused { endpoint: self.endpoint.clone(), code: error, message })
+        match serde_json::from_str(&response.body) {
+            Ok(ErrorBody { error, message }) => {
+                Err(CallError::Rejected { endpoint: self.endpoint.clone(), code: error, message })
             }
-            Err(_) => Err(not_a_node(answer.first_line)),
+            Err(_) => Err(not_a_node(response.first_line)),
         }
     }
 
     fn request(&self, path: &str, body: &str) -> Result<String, CallError> {
-        let (host, content_type) = (self.endpoint.host(), Pages::JSON_TYPE);
+        let (host, content_type) = (self.endpoint.host(), Endpoints::JSON_TYPE);
         let head = format!(
             "POST {path} HTTP/1.0\r\nhost: {host}\r\ncontent-type: {content_type}\r\ncontent-length: {}\r\n",
             body.len()
@@ -157,46 +157,46 @@ fn signer() -> Result<Option<CallSigner>, CallError> {
 }
 
 /// How long a node may take to answer a call of `path`: longer than it looks itself.
-fn patience(path: &str) -> Duration {
-    if path == GROUP_VERIFY { COMPARE_MAX + PATIENCE } else { PATIENCE }
+fn timeout(path: &str) -> Duration {
+    if path == GROUP_VERIFY { COMPARE_MAX + TIMEOUT } else { TIMEOUT }
 }
 
-/// Sends `request` and reads the answer to its end, of which each part has to come within `patience`.
+/// Sends `request` and reads the answer to its end, of which each part has to come within `timeout`.
 ///
 /// # Errors
 /// Nobody answers, or not in time.
-pub(super) fn exchange(endpoint: &Endpoint, request: &str, patience: Duration) -> io::Result<Answer> {
-    let mut connection = connect(endpoint, patience)?;
-    connection.set_read_timeout(Some(patience))?;
+pub(super) fn exchange(endpoint: &Endpoint, request: &str, timeout: Duration) -> io::Result<Response> {
+    let mut connection = connect(endpoint, timeout)?;
+    connection.set_read_timeout(Some(timeout))?;
     connection.write_all(request.as_bytes())?;
     let mut text = String::new();
-    connection.take(ANSWER_BYTES_MAX).read_to_string(&mut text)?;
+    connection.take(RESPONSE_BYTES_MAX).read_to_string(&mut text)?;
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
     let first_line = head.lines().next().unwrap_or("an empty answer");
     let status = first_line.split_whitespace().nth(1).and_then(|status| status.parse().ok());
-    Ok(Answer { first_line: first_line.to_owned(), status, body: body.to_owned() })
+    Ok(Response { first_line: first_line.to_owned(), status, body: body.to_owned() })
 }
 
-/// A connection to the first of the endpoint's addresses that takes one within `patience`.
-fn connect(endpoint: &Endpoint, patience: Duration) -> io::Result<TcpStream> {
-    let mut refused = io::ErrorKind::AddrNotAvailable.into();
+/// A connection to the first of the endpoint's addresses that takes one within `timeout`.
+fn connect(endpoint: &Endpoint, timeout: Duration) -> io::Result<TcpStream> {
+    let mut last_error = io::ErrorKind::AddrNotAvailable.into();
     for address in endpoint.host().to_socket_addrs()? {
-        match TcpStream::connect_timeout(&address, patience) {
+        match TcpStream::connect_timeout(&address, timeout) {
             Ok(connection) => return Ok(connection),
-            Err(error) => refused = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(refused)
+    Err(last_error)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pages::admin::GROUP_LIST;
+    use crate::endpoints::admin::GROUP_LIST;
 
     #[test]
     fn a_comparison_is_waited_for_longer_than_a_node_may_look() {
-        assert!(patience(GROUP_VERIFY) > COMPARE_MAX);
-        assert_eq!(patience(GROUP_LIST), PATIENCE);
+        assert!(timeout(GROUP_VERIFY) > COMPARE_MAX);
+        assert_eq!(timeout(GROUP_LIST), TIMEOUT);
     }
 }

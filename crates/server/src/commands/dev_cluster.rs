@@ -7,14 +7,14 @@
 mod child;
 mod directory;
 mod error;
-mod found;
+mod external_node;
 mod node;
 mod plan;
 mod ports;
-mod remembered;
-mod replicated;
+mod ports_file;
+mod replication;
 mod start_command;
-mod watching;
+mod supervisor;
 
 use crate::cli::DevArgs;
 use crate::run::Signals;
@@ -24,10 +24,10 @@ use error::ClusterError;
 use plan::ClusterPlan;
 use std::net::SocketAddr;
 use std::time::Duration;
-use watching::Watching;
+use supervisor::Supervisor;
 
 /// How long the last lines of the nodes may take to be passed on.
-const LAST_LINES_PATIENCE: Duration = Duration::from_secs(1);
+const OUTPUT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs `nodes` nodes until the parent is told to stop, or all of them have ended.
 ///
@@ -45,11 +45,11 @@ pub fn run(args: &DevArgs, nodes: u8) -> anyhow::Result<()> {
         let telemetry = anabranch_telemetry::init(&options)?;
         let result = run_in(args, nodes, &env).await;
         // Tasks that still read are those of nodes that have said all.
-        let _stragglers = env.tasks.shutdown(LAST_LINES_PATIENCE).await;
+        let _stragglers = env.tasks.shutdown(OUTPUT_FLUSH_TIMEOUT).await;
         drop(telemetry);
         result
     });
-    runtime.shutdown_timeout(LAST_LINES_PATIENCE);
+    runtime.shutdown_timeout(OUTPUT_FLUSH_TIMEOUT);
     result
 }
 
@@ -60,5 +60,5 @@ async fn run_in(args: &DevArgs, nodes: u8, env: &Env) -> anyhow::Result<()> {
         ClusterError::Config(misuse) => anyhow::Error::from(misuse),
         failure => failure.into(),
     })?;
-    Watching::new(plan, env.clone()).run(signals).await
+    Supervisor::new(plan, env.clone()).run(signals).await
 }

@@ -1,20 +1,20 @@
 //! `anabranch group`: lists replication groups, and moves a replica.
 
 use super::client::{CallError, Client};
-use super::waiting::{Progress, tell, wait};
-use crate::cli::{AskArgs, GroupCommand, MoveArgs, Output};
-use crate::pages::admin::{Comparisons, GROUP_LIST, GROUP_MOVE, GROUP_VERIFY, GroupList, MoveReplica, Nothing};
+use super::waiting::{Progress, print_progress, wait};
+use crate::cli::{ClientArgs, GroupCommand, MoveArgs, Output};
+use crate::endpoints::admin::{Comparisons, Empty, GROUP_LIST, GROUP_MOVE, GROUP_VERIFY, GroupList, MoveReplica};
 use crate::status::{GroupStatus, ReplicaState, comparisons_to_text, groups_to_text};
 use anabranch_runtime::Env;
 use serde::Serialize;
 use std::time::Duration;
 
 /// How long a node may not have heard of a move that another one has begun: the endpoint may lead to several.
-const NEWS_PATIENCE: Duration = Duration::from_secs(5);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What was done.
 #[derive(Debug, Serialize)]
-struct Done {
+struct Outcome {
     #[serde(flatten)]
     replica: MoveReplica,
     /// Whether nothing is left to do; without `--wait` that was not looked at.
@@ -27,15 +27,15 @@ struct Done {
 /// [`CallError`].
 pub fn group(command: &GroupCommand) -> anyhow::Result<String> {
     Ok(match command {
-        GroupCommand::Ls(ask) => list(ask)?,
-        GroupCommand::Verify(ask) => verify(ask)?,
+        GroupCommand::Ls(args) => list(args)?,
+        GroupCommand::Verify(args) => verify(args)?,
         GroupCommand::Move(args) => move_replica(args)?,
     })
 }
 
-fn list(ask: &AskArgs) -> Result<String, CallError> {
-    let groups: GroupList = Client::new(&ask.endpoint, &Env::system())?.call(GROUP_LIST, &Nothing {})?;
-    Ok(match ask.output {
+fn list(args: &ClientArgs) -> Result<String, CallError> {
+    let groups: GroupList = Client::new(&args.endpoint, &Env::system())?.call(GROUP_LIST, &Empty {})?;
+    Ok(match args.output {
         Output::Text => groups_to_text(&groups.groups),
         Output::Json => super::json(&groups),
     })
@@ -44,14 +44,14 @@ fn list(ask: &AskArgs) -> Result<String, CallError> {
 /// Replicas that have applied the same are the same (I9).
 #[derive(Debug, thiserror::Error)]
 #[error("replicas of group {0} differ: stop writing to it and keep the directories of its nodes")]
-struct Differ(u32);
+struct ReplicasDiffer(u32);
 
-fn verify(ask: &AskArgs) -> anyhow::Result<String> {
-    let Comparisons { groups } = Client::new(&ask.endpoint, &Env::system())?.call(GROUP_VERIFY, &Nothing {})?;
+fn verify(args: &ClientArgs) -> anyhow::Result<String> {
+    let Comparisons { groups } = Client::new(&args.endpoint, &Env::system())?.call(GROUP_VERIFY, &Empty {})?;
     if let Some(differing) = groups.iter().find(|group| group.agree == Some(false)) {
-        anyhow::bail!(Differ(differing.group));
+        anyhow::bail!(ReplicasDiffer(differing.group));
     }
-    Ok(match ask.output {
+    Ok(match args.output {
         Output::Text => comparisons_to_text(&groups),
         Output::Json => super::json(&Comparisons { groups }),
     })
@@ -59,20 +59,20 @@ fn verify(ask: &AskArgs) -> anyhow::Result<String> {
 
 fn move_replica(args: &MoveArgs) -> anyhow::Result<String> {
     let env = Env::system();
-    let client = Client::new(&args.ask.endpoint, &env)?;
+    let client = Client::new(&args.client.endpoint, &env)?;
     let replica = MoveReplica { group: args.group, from: args.from, to: args.to };
-    let Nothing {} = client.call(GROUP_MOVE, &replica)?;
+    let Empty {} = client.call(GROUP_MOVE, &replica)?;
     if args.wait {
         let begun_at = env.clock.monotonic();
-        let look = || {
-            let GroupList { groups } = client.call(GROUP_LIST, &Nothing {})?;
+        let poll = || {
+            let GroupList { groups } = client.call(GROUP_LIST, &Empty {})?;
             progress(&groups, replica, env.clock.monotonic() - begun_at)
         };
-        super::runtime()?.block_on(wait(&env, look, tell))?;
+        super::runtime()?.block_on(wait(&env, poll, print_progress))?;
     }
     let MoveReplica { group, from, to } = replica;
-    Ok(match (args.ask.output, args.wait) {
-        (Output::Json, finished) => super::json(&Done { replica, finished }),
+    Ok(match (args.client.output, args.wait) {
+        (Output::Json, finished) => super::json(&Outcome { replica, finished }),
         (Output::Text, true) => format!("group {group} has moved from node {from} to node {to}\n"),
         (Output::Text, false) => format!("group {group} moves from node {from} to node {to}\n"),
     })
@@ -81,7 +81,7 @@ fn move_replica(args: &MoveArgs) -> anyhow::Result<String> {
 /// How far `replica` is, which was told to move so long ago.
 ///
 /// # Errors
-/// [`CallError::GivenUp`].
+/// [`CallError::Aborted`].
 fn progress(groups: &[GroupStatus], replica: MoveReplica, begun_ago: Duration) -> Result<Progress, CallError> {
     let MoveReplica { group, from, to } = replica;
     let Some(status) = groups.iter().find(|status| status.id == group) else {
@@ -98,14 +98,14 @@ fn progress(groups: &[GroupStatus], replica: MoveReplica, begun_ago: Duration) -
         (Some(ReplicaState::Leaving), Some(ReplicaState::Voter)) => {
             format!("group {group}: the replica on node {to} votes, the one on node {from} is leaving")
         }
-        (_, None) if begun_ago < NEWS_PATIENCE => format!("group {group}: node {to} is to get a replica"),
+        (_, None) if begun_ago < PROPAGATION_TIMEOUT => format!("group {group}: node {to} is to get a replica"),
         (_, None | Some(ReplicaState::Leaving)) => {
             let why = "it left, or did not answer";
-            return Err(CallError::GivenUp(format!("group {group} does not move to node {to}: {why}")));
+            return Err(CallError::Aborted(format!("group {group} does not move to node {to}: {why}")));
         }
         (Some(ReplicaState::Voter | ReplicaState::Learner), Some(ReplicaState::Voter)) => {
             let why = "it has lost another one";
-            return Err(CallError::GivenUp(format!("group {group} keeps its replica on node {from}: {why}")));
+            return Err(CallError::Aborted(format!("group {group} keeps its replica on node {from}: {why}")));
         }
     }))
 }
@@ -131,18 +131,18 @@ mod tests {
         use ReplicaState::{Learner, Leaving, Voter};
         let replica = MoveReplica { group: 4, from: 1, to: 3 };
         let (old, other) = ((1, Leaving, Some(0)), (2, Voter, Some(0)));
-        for (replicas, told) in [
+        for (replicas, reported) in [
             (vec![old, other, (3, Learner, None)], "is learning"),
             (vec![old, other, (3, Learner, Some(120))], "120 entries behind"),
             (vec![old, other, (3, Voter, Some(0))], "the one on node 1 is leaving"),
         ] {
-            let told_so_far = progress(&group_with(&replicas), replica, NEWS_PATIENCE);
+            let told_so_far = progress(&group_with(&replicas), replica, PROPAGATION_TIMEOUT);
             let Ok(Progress::At(text)) = told_so_far else { panic!("{replicas:?}") };
-            assert!(text.contains(told), "{text}");
+            assert!(text.contains(reported), "{text}");
         }
         let moved = progress(&group_with(&[other, (3, Voter, Some(0))]), replica, Duration::ZERO);
         assert!(matches!(moved, Ok(Progress::Finished)), "{moved:?}");
-        assert!(matches!(progress(&[], replica, NEWS_PATIENCE), Ok(Progress::At(_))));
+        assert!(matches!(progress(&[], replica, PROPAGATION_TIMEOUT), Ok(Progress::At(_))));
     }
 
     #[test]
@@ -150,13 +150,13 @@ mod tests {
         use ReplicaState::{Leaving, Voter};
         let replica = MoveReplica { group: 4, from: 1, to: 3 };
         let (old, other) = ((1, Voter, Some(0)), (2, Voter, Some(0)));
-        for (replicas, told) in [
+        for (replicas, reported) in [
             (vec![old, other], "does not move to node 3"),
             (vec![old, other, (3, Leaving, None)], "does not move to node 3"),
             (vec![old, (3, Voter, Some(0))], "keeps its replica on node 1"),
         ] {
-            let error = progress(&group_with(&replicas), replica, NEWS_PATIENCE).expect_err("it was given up");
-            assert!(!error.may_pass() && error.to_string().contains(told), "{error}");
+            let error = progress(&group_with(&replicas), replica, PROPAGATION_TIMEOUT).expect_err("it was given up");
+            assert!(!error.is_retryable() && error.to_string().contains(reported), "{error}");
         }
     }
 
@@ -164,7 +164,7 @@ mod tests {
     fn a_node_that_has_yet_to_hear_of_a_move_does_not_give_it_up() {
         let replica = MoveReplica { group: 4, from: 1, to: 3 };
         let before = group_with(&[(1, ReplicaState::Voter, Some(0)), (2, ReplicaState::Voter, Some(0))]);
-        let told = progress(&before, replica, Duration::from_millis(20));
-        assert!(matches!(told, Ok(Progress::At(_))), "{told:?}");
+        let reported = progress(&before, replica, Duration::from_millis(20));
+        assert!(matches!(reported, Ok(Progress::At(_))), "{reported:?}");
     }
 }

@@ -1,16 +1,16 @@
 //! `anabranch node`: lists nodes, and tells one what is wanted of it.
 
 use super::client::{CallError, Client};
-use super::waiting::{Progress, tell, wait};
-use crate::cli::{AskArgs, NodeArgs, NodeCommand, Output};
-use crate::pages::admin::{NODE_LIST, NODE_STATE, NodeList, Nothing, SetNodeState};
+use super::waiting::{Progress, print_progress, wait};
+use crate::cli::{ClientArgs, NodeArgs, NodeCommand, Output};
+use crate::endpoints::admin::{Empty, NODE_LIST, NODE_STATE, NodeList, SetNodeState};
 use crate::status::{NodeEntry, NodeState, nodes_to_text};
 use anabranch_runtime::Env;
 use serde::Serialize;
 
 /// What was done.
 #[derive(Debug, Serialize)]
-struct Done {
+struct Outcome {
     node: u64,
     state: NodeState,
     /// Whether nothing is left to do; without `--wait` that was not looked at.
@@ -23,16 +23,16 @@ struct Done {
 /// [`CallError`].
 pub fn node(command: &NodeCommand) -> anyhow::Result<String> {
     Ok(match command {
-        NodeCommand::Ls(ask) => list(ask)?,
+        NodeCommand::Ls(args) => list(args)?,
         NodeCommand::Drain(args) => set_state(args, NodeState::Draining)?,
         NodeCommand::Undrain(args) => set_state(args, NodeState::Active)?,
         NodeCommand::Decommission(args) => set_state(args, NodeState::Decommissioning)?,
     })
 }
 
-fn list(ask: &AskArgs) -> Result<String, CallError> {
-    let nodes: NodeList = Client::new(&ask.endpoint, &Env::system())?.call(NODE_LIST, &Nothing {})?;
-    Ok(match ask.output {
+fn list(args: &ClientArgs) -> Result<String, CallError> {
+    let nodes: NodeList = Client::new(&args.endpoint, &Env::system())?.call(NODE_LIST, &Empty {})?;
+    Ok(match args.output {
         Output::Text => nodes_to_text(&nodes.nodes),
         Output::Json => super::json(&nodes),
     })
@@ -40,22 +40,22 @@ fn list(ask: &AskArgs) -> Result<String, CallError> {
 
 fn set_state(args: &NodeArgs, state: NodeState) -> anyhow::Result<String> {
     let env = Env::system();
-    let client = Client::new(&args.ask.endpoint, &env)?;
-    let look = || {
-        let NodeList { nodes } = client.call(NODE_LIST, &Nothing {})?;
-        sees_the_end(&nodes, args.id, state).map(|()| progress(&nodes, args.id, state))
+    let client = Client::new(&args.client.endpoint, &env)?;
+    let poll = || {
+        let NodeList { nodes } = client.call(NODE_LIST, &Empty {})?;
+        check_endpoint_stays(&nodes, args.id, state).map(|()| progress(&nodes, args.id, state))
     };
     if args.wait {
         // Nothing is begun whose end would not be told.
-        look()?;
+        poll()?;
     }
-    let Nothing {} = client.call(NODE_STATE, &SetNodeState { node: args.id, state })?;
+    let Empty {} = client.call(NODE_STATE, &SetNodeState { node: args.id, state })?;
     if args.wait {
-        super::runtime()?.block_on(wait(&env, look, tell))?;
+        super::runtime()?.block_on(wait(&env, poll, print_progress))?;
     }
-    let done = Done { node: args.id, state, finished: args.wait || state == NodeState::Active };
-    Ok(match args.ask.output {
-        Output::Text => format!("{}\n", in_words(&done)),
+    let done = Outcome { node: args.id, state, finished: args.wait || state == NodeState::Active };
+    Ok(match args.client.output {
+        Output::Text => format!("{}\n", to_text(&done)),
         Output::Json => super::json(&done),
     })
 }
@@ -63,12 +63,12 @@ fn set_state(args: &NodeArgs, state: NodeState) -> anyhow::Result<String> {
 /// Whether the node that tells of `nodes` will see it when node `id` has become what `state` says.
 ///
 /// # Errors
-/// [`CallError::Leaves`].
-fn sees_the_end(nodes: &[NodeEntry], id: u64, state: NodeState) -> Result<(), CallError> {
+/// [`CallError::EndpointLeaving`].
+fn check_endpoint_stays(nodes: &[NodeEntry], id: u64, state: NodeState) -> Result<(), CallError> {
     // Each node knows its own process only.
     let leaves = |node: &&NodeEntry| node.pid.is_some() && (node.id == id || node.state == NodeState::Decommissioning);
     match nodes.iter().find(leaves) {
-        Some(node) if state == NodeState::Decommissioning => Err(CallError::Leaves(node.id)),
+        Some(node) if state == NodeState::Decommissioning => Err(CallError::EndpointLeaving(node.id)),
         _ => Ok(()),
     }
 }
@@ -92,7 +92,7 @@ fn progress(nodes: &[NodeEntry], id: u64, state: NodeState) -> Progress {
     }
 }
 
-fn in_words(done: &Done) -> String {
+fn to_text(done: &Outcome) -> String {
     let node = done.node;
     match (done.state, done.finished) {
         (NodeState::Active, _) => format!("node {node} is active"),
@@ -135,7 +135,8 @@ mod tests {
     fn who_leaves_is_not_asked_for_the_end_of_a_node() {
         let told_by =
             |id, state| [entry(3, Some(4), None), NodeEntry { pid: Some(42), state, ..entry(id, None, None) }];
-        let asked = |nodes: &[NodeEntry], state| sees_the_end(nodes, 3, state).map_err(|error| error.to_string());
+        let asked =
+            |nodes: &[NodeEntry], state| check_endpoint_stays(nodes, 3, state).map_err(|error| error.to_string());
         let (active, leaving) = (told_by(1, NodeState::Active), told_by(1, NodeState::Decommissioning));
         assert_eq!(asked(&active, NodeState::Decommissioning), Ok(()));
         let error = asked(&leaving, NodeState::Decommissioning).expect_err("it will not hear of the end");

@@ -4,9 +4,9 @@ use crate::config::{DataDirChoice, NodeConfig};
 use crate::data_dir::{DataDir, Opened};
 use crate::health::Health;
 use crate::listeners;
-use crate::node::{Listeners, Node, answer_without_cluster, enter};
+use crate::node::{Listeners, Node, join_or_bootstrap, serve_without_cluster};
 use crate::open_files;
-use crate::run::{Signals, drain_unless_hurried, run_until_stopped, start_unless_stopped};
+use crate::run::{Signals, drain_unless_signalled, run_until_stopped, start_unless_stopped};
 use crate::workers;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_telemetry::{Metrics, Telemetry};
@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How often histograms are folded; nobody may be scraping.
-const FOLD_EVERY: Duration = Duration::from_secs(5);
+const FOLD_INTERVAL: Duration = Duration::from_secs(5);
 /// How long those may take that ask to join while this directory has no cluster itself.
-const LAST_ANSWERS_PATIENCE: Duration = Duration::from_secs(1);
+const JOIN_SERVER_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs a node until it is told to stop.
 ///
@@ -25,46 +25,46 @@ const LAST_ANSWERS_PATIENCE: Duration = Duration::from_secs(1);
 pub fn serve(config: &NodeConfig) -> anyhow::Result<()> {
     let runtime = workers::runtime(workers::per_node(1))?;
     let env = Env::system();
-    let Ran { result, telemetry, directory } = runtime.block_on(run(config, env));
+    let RunOutcome { result, telemetry, directory } = runtime.block_on(run(config, env));
     // Outside of async code, while the runtime lives: the last spans are sent now.
     drop(telemetry);
     runtime.shutdown_timeout(Duration::from_secs(1));
     if let Some(directory) = directory {
-        directory.keep_locked_to_the_end();
+        directory.keep_locked_until_exit();
     }
     result
 }
 
 /// How a node ended, and what outlives its runtime.
-struct Ran {
+struct RunOutcome {
     result: anyhow::Result<()>,
     telemetry: Option<Telemetry>,
     directory: Option<DataDir>,
 }
 
-impl Ran {
+impl RunOutcome {
     fn failed(error: impl Into<anyhow::Error>, directory: Option<DataDir>) -> Self {
-        Ran { result: Err(error.into()), telemetry: None, directory }
+        RunOutcome { result: Err(error.into()), telemetry: None, directory }
     }
 }
 
-async fn run(config: &NodeConfig, env: Env) -> Ran {
+async fn run(config: &NodeConfig, env: Env) -> RunOutcome {
     let signals = match Signals::install() {
         Ok(signals) => signals,
-        Err(error) => return Ran::failed(error, None),
+        Err(error) => return RunOutcome::failed(error, None),
     };
     let opened = match open_directory(config, &env) {
         Ok(opened) => opened,
-        Err(error) => return Ran::failed(error, None),
+        Err(error) => return RunOutcome::failed(error, None),
     };
     let node = opened.identity().map(|identity| identity.node);
     let telemetry = match anabranch_telemetry::init(&config.telemetry.options(node)) {
         Ok(telemetry) => telemetry,
-        Err(error) => return Ran::failed(error, None),
+        Err(error) => return RunOutcome::failed(error, None),
     };
     let mut directory = None;
     let result = run_in(config, env, signals, opened, &mut directory, telemetry.metrics()).await;
-    Ran { result, telemetry: Some(telemetry), directory }
+    RunOutcome { result, telemetry: Some(telemetry), directory }
 }
 
 async fn run_in(
@@ -88,9 +88,9 @@ async fn run_in(
     fold_histograms(&env, &metrics);
     let render = Arc::new(move || metrics.render());
     let mut node = Node::new(env.clone(), config, &listeners, &health, render)?;
-    let settled = settle(config, opened, &listeners, &env);
-    let Some(settled) = start_unless_stopped(&mut signals, settled).await else { return Ok(()) };
-    let directory = &*kept.insert(settled?);
+    let identified = ensure_identity(config, opened, &listeners, &env);
+    let Some(identified) = start_unless_stopped(&mut signals, identified).await else { return Ok(()) };
+    let directory = &*kept.insert(identified?);
     health.ready("cluster");
     let start = node.start(config, directory, listeners);
     match start_unless_stopped(&mut signals, start).await {
@@ -101,7 +101,7 @@ async fn run_in(
         }
         None => {
             let drain = |deadline| node.drain(deadline);
-            drain_unless_hurried(&mut signals, &health, config.drain_timeout, drain).await?;
+            drain_unless_signalled(&mut signals, &health, config.drain_timeout, drain).await?;
         }
     }
     Ok(())
@@ -115,30 +115,35 @@ fn open_directory(config: &NodeConfig, env: &Env) -> anyhow::Result<Opened> {
 }
 
 /// A directory with an identity: its own, or the one that a cluster gives it.
-async fn settle(config: &NodeConfig, opened: Opened, listeners: &Listeners, env: &Env) -> anyhow::Result<DataDir> {
+async fn ensure_identity(
+    config: &NodeConfig,
+    opened: Opened,
+    listeners: &Listeners,
+    env: &Env,
+) -> anyhow::Result<DataDir> {
     let empty = match opened {
         Opened::Member(directory) => return Ok(directory),
         Opened::Empty(empty) => empty,
     };
     let waiting = env.in_group("waiting");
-    if let Some(twin) = listeners.peer_twin()? {
-        answer_without_cluster(config, &empty, twin, &waiting)?;
+    if let Some(listener) = listeners.clone_peer_listener()? {
+        serve_without_cluster(config, &empty, listener, &waiting)?;
     }
-    let entered = enter(config, empty, listeners.bound()?, env).await;
-    if let Err(left) = waiting.tasks.shutdown(LAST_ANSWERS_PATIENCE).await {
+    let joined = join_or_bootstrap(config, empty, listeners.bound()?, env).await;
+    if let Err(left) = waiting.tasks.shutdown(JOIN_SERVER_SHUTDOWN_TIMEOUT).await {
         tracing::debug!(%left, "answers to nodes that ask to join were cut off");
     }
-    Ok(entered?)
+    Ok(joined?)
 }
 
 fn fold_histograms(env: &Env, metrics: &Metrics) {
-    let (env_of_task, metrics) = (env.clone(), metrics.clone());
+    let (task_env, metrics) = (env.clone(), metrics.clone());
     let stopping = env.tasks.stopping();
     env.tasks.spawn("metrics", OnFailure::Log, async move {
         loop {
             tokio::select! {
                 () = stopping.cancelled() => return,
-                () = env_of_task.sleep(FOLD_EVERY) => metrics.fold(),
+                () = task_env.sleep(FOLD_INTERVAL) => metrics.fold(),
             }
         }
     });

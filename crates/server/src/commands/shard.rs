@@ -1,9 +1,9 @@
 //! `anabranch shard`: tells which shards have more to do than they should.
 
 use super::client::{CallError, Client};
-use crate::cli::{AskArgs, Output, ShardCommand};
+use crate::cli::{ClientArgs, Output, ShardCommand};
+use crate::endpoints::admin::{Empty, SHARD_HOT};
 use crate::operations::HotShards;
-use crate::pages::admin::{Nothing, SHARD_HOT};
 use crate::status::hot_shards_to_text;
 use anabranch_runtime::Env;
 
@@ -13,14 +13,14 @@ use anabranch_runtime::Env;
 /// [`CallError`].
 pub fn shard(command: &ShardCommand) -> anyhow::Result<String> {
     Ok(match command {
-        ShardCommand::Hot(ask) => hot(ask)?,
+        ShardCommand::Hot(args) => hot(args)?,
     })
 }
 
-fn hot(ask: &AskArgs) -> Result<String, CallError> {
-    let told: HotShards = Client::new(&ask.endpoint, &Env::system())?.call(SHARD_HOT, &Nothing {})?;
-    Ok(match ask.output {
-        Output::Text => hot_shards_to_text(&told),
-        Output::Json => super::json(&told),
+fn hot(args: &ClientArgs) -> Result<String, CallError> {
+    let reported: HotShards = Client::new(&args.endpoint, &Env::system())?.call(SHARD_HOT, &Empty {})?;
+    Ok(match args.output {
+        Output::Text => hot_shards_to_text(&reported),
+        Output::Json => super::json(&reported),
     })
 }

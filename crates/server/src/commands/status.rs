@@ -1,8 +1,8 @@
 //! `anabranch status`: asks a node for its status and prints it.
 
-use super::client::{PATIENCE, exchange};
-use crate::cli::{AskArgs, Endpoint, Output};
-use crate::health::Verdict;
+use super::client::{TIMEOUT, exchange};
+use crate::cli::{ClientArgs, Endpoint, Output};
+use crate::health::ProbeResult;
 use crate::status::NodeStatus;
 
 /// The node did not tell its status.
@@ -19,7 +19,7 @@ pub enum StatusError {
     },
     /// It has none yet.
     #[error("{endpoint} has no status to tell: {}", reasons.join("; "))]
-    NotYet {
+    NotReady {
         /// Who was asked.
         endpoint: Endpoint,
         /// What the node says.
@@ -39,8 +39,8 @@ pub enum StatusError {
 ///
 /// # Errors
 /// [`StatusError`].
-pub fn status(args: &AskArgs) -> Result<String, StatusError> {
-    let status = ask(&args.endpoint)?;
+pub fn status(args: &ClientArgs) -> Result<String, StatusError> {
+    let status = fetch_status(&args.endpoint)?;
     Ok(match args.output {
         Output::Text => status.to_text(),
         Output::Json => status.to_json(),
@@ -51,7 +51,7 @@ pub fn status(args: &AskArgs) -> Result<String, StatusError> {
 ///
 /// # Errors
 /// [`StatusError`].
-pub fn ask(endpoint: &Endpoint) -> Result<NodeStatus, StatusError> {
+pub fn fetch_status(endpoint: &Endpoint) -> Result<NodeStatus, StatusError> {
     let body = get(endpoint)?;
     serde_json::from_str(&body)
         .map_err(|error| StatusError::NotANode { endpoint: endpoint.clone(), reason: error.to_string() })
@@ -61,10 +61,10 @@ pub fn ask(endpoint: &Endpoint) -> Result<NodeStatus, StatusError> {
 fn get(endpoint: &Endpoint) -> Result<String, StatusError> {
     let unreachable = |source| StatusError::Unreachable { endpoint: endpoint.clone(), source };
     let request = format!("GET /status HTTP/1.0\r\nhost: {}\r\n\r\n", endpoint.host());
-    let answer = exchange(endpoint, &request, PATIENCE).map_err(unreachable)?;
-    match (answer.status, serde_json::from_str::<Verdict>(&answer.body)) {
-        (Some(200), _) => Ok(answer.body),
-        (Some(503), Ok(verdict)) => Err(StatusError::NotYet { endpoint: endpoint.clone(), reasons: verdict.reasons }),
-        (_, _) => Err(StatusError::NotANode { endpoint: endpoint.clone(), reason: answer.first_line }),
+    let response = exchange(endpoint, &request, TIMEOUT).map_err(unreachable)?;
+    match (response.status, serde_json::from_str::<ProbeResult>(&response.body)) {
+        (Some(200), _) => Ok(response.body),
+        (Some(503), Ok(verdict)) => Err(StatusError::NotReady { endpoint: endpoint.clone(), reasons: verdict.reasons }),
+        (_, _) => Err(StatusError::NotANode { endpoint: endpoint.clone(), reason: response.first_line }),
     }
 }

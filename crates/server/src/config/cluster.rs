@@ -3,7 +3,7 @@
 //! Says what was asked for. Whether a directory belongs to a cluster already is for the start to
 //! see (D14): such a directory goes back to that cluster, whatever is said here.
 
-use super::{Broken, HostPort, NodeConfig};
+use super::{HostPort, NodeConfig, Violation};
 use anabranch_types::NodeId;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -67,12 +67,12 @@ impl NodeConfig {
     /// Where the other nodes reach this one, whose listener for nodes is bound to `bound`: what it was
     /// told to tell them, else its entry in the static list, else `bound`.
     pub fn advertised_peer(&self, bound: SocketAddr) -> String {
-        let told = self.advertise_peer.as_ref().or_else(|| self.cluster.own_entry().map(|own| &own.peer));
-        told.map_or_else(|| bound.to_string(), |address| address.as_str().to_owned())
+        let advertised = self.advertise_peer.as_ref().or_else(|| self.cluster.own_entry().map(|own| &own.peer));
+        advertised.map_or_else(|| bound.to_string(), |address| address.as_str().to_owned())
     }
 
     /// The first rule about clusters that this configuration breaks.
-    pub(super) fn broken_cluster_rule(&self) -> Option<Broken> {
+    pub(super) fn cluster_violation(&self) -> Option<Violation> {
         let listens = self.peer_listen.is_some();
         let rules = [
             ("cluster.peer_listen", !self.peers_share_a_port(), "must not be the same as listen or tls_listen"),
@@ -81,37 +81,37 @@ impl NodeConfig {
                 self.secret.is_some() || self.peers_are_local(),
                 "beyond loopback needs secret_file",
             ),
-            ("cluster.peer_listen", self.peers_find_it(), "on every address needs advertise_peer"),
+            ("cluster.peer_listen", self.is_reachable_by_peers(), "on every address needs advertise_peer"),
             ("cluster.advertise_peer", listens || self.advertise_peer.is_none(), "needs peer_listen"),
             ("cluster.join", listens || !matches!(self.cluster, ClusterStart::Join(_)), "needs peer_listen"),
             ("cluster.nodes", listens || self.cluster.static_nodes().is_empty(), "needs peer_listen"),
             ("cluster.zone", zone_fits(&self.zone), "must be at most 64 of [A-Za-z0-9._-]"),
         ];
-        let broken = rules.into_iter().find(|(_, holds, _)| !holds);
-        let broken = broken.map(|(key, _, rule)| Broken { key, element: 0, rule: Cow::Borrowed(rule) });
-        broken.or_else(|| self.broken_list_rule())
+        let violation = rules.into_iter().find(|(_, holds, _)| !holds);
+        let violation = violation.map(|(key, _, rule)| Violation { key, element: 0, rule: Cow::Borrowed(rule) });
+        violation.or_else(|| self.static_list_violation())
     }
 
-    fn broken_list_rule(&self) -> Option<Broken> {
+    fn static_list_violation(&self) -> Option<Violation> {
         let ClusterStart::Static { nodes, .. } = &self.cluster else { return None };
-        let broken = |key, element, rule| Some(Broken { key, element, rule: Cow::Borrowed(rule) });
+        let violation = |key, element, rule| Some(Violation { key, element, rule: Cow::Borrowed(rule) });
         if nodes.len() > STATIC_NODES_MAX {
-            return broken("cluster.nodes", STATIC_NODES_MAX, "must be at most 64");
+            return violation("cluster.nodes", STATIC_NODES_MAX, "must be at most 64");
         }
         let (mut ids, mut peers) = (BTreeSet::new(), BTreeSet::new());
         for (element, node) in nodes.iter().enumerate() {
             if node.id.0 == 0 || !ids.insert(node.id) {
-                return broken("cluster.nodes.id", element, "must be from 1, and unique");
+                return violation("cluster.nodes.id", element, "must be from 1, and unique");
             }
             if !peers.insert(&node.peer) {
-                return broken("cluster.nodes.peer", element, "must be unique");
+                return violation("cluster.nodes.peer", element, "must be unique");
             }
         }
         let Some(own) = self.cluster.own_entry() else {
-            return broken("cluster.node_id", 0, "must be one of nodes");
+            return violation("cluster.node_id", 0, "must be one of nodes");
         };
-        if self.advertise_peer.as_ref().is_some_and(|told| *told != own.peer) {
-            return broken("cluster.advertise_peer", 0, "must be what nodes says of this node");
+        if self.advertise_peer.as_ref().is_some_and(|advertised| *advertised != own.peer) {
+            return violation("cluster.advertise_peer", 0, "must be what nodes says of this node");
         }
         None
     }
@@ -127,9 +127,9 @@ impl NodeConfig {
     }
 
     /// An address that means every address of this machine means none to another one.
-    fn peers_find_it(&self) -> bool {
-        let told = self.advertise_peer.is_some() || self.cluster.own_entry().is_some();
-        told || self.peer_listen.is_none_or(|address| !address.ip().is_unspecified())
+    fn is_reachable_by_peers(&self) -> bool {
+        let advertised = self.advertise_peer.is_some() || self.cluster.own_entry().is_some();
+        advertised || self.peer_listen.is_none_or(|address| !address.ip().is_unspecified())
     }
 }
 

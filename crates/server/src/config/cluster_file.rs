@@ -1,6 +1,6 @@
 //! The `[cluster]` table of the configuration file.
 
-use super::{Broken, ClusterStart, HostPort, PeerSecret, StaticNode};
+use super::{ClusterStart, HostPort, PeerSecret, StaticNode, Violation};
 use anabranch_types::NodeId;
 use serde::Deserialize;
 use std::borrow::Cow;
@@ -33,14 +33,14 @@ impl ClusterFile {
     ///
     /// # Errors
     /// The rule that the keys break together.
-    pub(super) fn start(&self) -> Result<ClusterStart, Broken> {
-        let broken = |key, rule| Err(Broken { key, element: 0, rule: Cow::Borrowed(rule) });
+    pub(super) fn start(&self) -> Result<ClusterStart, Violation> {
+        let violation = |key, rule| Err(Violation { key, element: 0, rule: Cow::Borrowed(rule) });
         match (self.bootstrap, self.join.as_slice(), self.nodes.as_slice(), self.node_id) {
-            (true, [_, ..], _, _) => broken("cluster.join", "does not go with bootstrap"),
-            (true, _, [_, ..], _) => broken("cluster.nodes", "does not go with bootstrap"),
-            (_, [_, ..], [_, ..], _) => broken("cluster.nodes", "does not go with join"),
-            (_, _, [], Some(_)) => broken("cluster.node_id", "needs nodes"),
-            (_, _, [_, ..], None) => broken("cluster.nodes", "needs node_id"),
+            (true, [_, ..], _, _) => violation("cluster.join", "does not go with bootstrap"),
+            (true, _, [_, ..], _) => violation("cluster.nodes", "does not go with bootstrap"),
+            (_, [_, ..], [_, ..], _) => violation("cluster.nodes", "does not go with join"),
+            (_, _, [], Some(_)) => violation("cluster.node_id", "needs nodes"),
+            (_, _, [_, ..], None) => violation("cluster.nodes", "needs node_id"),
             (true, [], [], None) => Ok(ClusterStart::Bootstrap),
             (false, [], [], None) => Ok(ClusterStart::Existing),
             (false, join, [], None) => Ok(ClusterStart::Join(join.to_vec())),
@@ -55,8 +55,12 @@ impl ClusterFile {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub(super) fn secret(&self) -> Result<Option<PeerSecret>, Broken> {
+    pub(super) fn secret(&self) -> Result<Option<PeerSecret>, Violation> {
         let secret = self.secret_file.as_deref().map(PeerSecret::from_file).transpose();
-        secret.map_err(|error| Broken { key: "cluster.secret_file", element: 0, rule: Cow::Owned(error.to_string()) })
+        secret.map_err(|error| Violation {
+            key: "cluster.secret_file",
+            element: 0,
+            rule: Cow::Owned(error.to_string()),
+        })
     }
 }

@@ -1,6 +1,6 @@
 //! Why a configuration cannot be used, always with the place to look at.
 
-use super::Broken;
+use super::Violation;
 use std::borrow::Cow;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ pub enum ConfigError {
     /// The file is no TOML, has a key that there is none of, a value of another kind, or values that
     /// do not fit together.
     #[error("{path}:{line}: {}{message}", key.as_ref().map(|key| format!("{key}: ")).unwrap_or_default(), path = path.display())]
-    Refused {
+    InFile {
         /// The file.
         path: PathBuf,
         /// The line, from 1.
@@ -44,19 +44,19 @@ pub enum ConfigError {
 
 impl ConfigError {
     /// Places a parser's error in the file's `text`.
-    pub(super) fn refused(path: &Path, text: &str, error: &toml::de::Error) -> Self {
+    pub(super) fn from_parse_error(path: &Path, text: &str, error: &toml::de::Error) -> Self {
         let (line, key) = place(text, error.span().unwrap_or(0..0));
         let message = without_value(error.message()).replace('\n', " ");
-        ConfigError::Refused { path: path.to_owned(), line, key, message }
+        ConfigError::InFile { path: path.to_owned(), line, key, message }
     }
 
     /// Places a broken rule in the file's `text`: at its key, or at the table where the key is left
     /// out.
-    pub(super) fn breaks(path: &Path, text: &str, broken: &Broken) -> Self {
-        let span = DeTable::parse(text).map(|document| span_of(document.get_ref(), broken)).unwrap_or(0..0);
+    pub(super) fn from_violation(path: &Path, text: &str, violation: &Violation) -> Self {
+        let span = DeTable::parse(text).map(|document| span_of(document.get_ref(), violation)).unwrap_or(0..0);
         let (line, _) = place(text, span);
-        let (key, message) = (Some(broken.key.to_owned()), broken.rule.clone().into_owned());
-        ConfigError::Refused { path: path.to_owned(), line, key, message }
+        let (key, message) = (Some(violation.key.to_owned()), violation.rule.clone().into_owned());
+        ConfigError::InFile { path: path.to_owned(), line, key, message }
     }
 }
 
@@ -73,12 +73,12 @@ fn without_value(message: &str) -> Cow<'_, str> {
     }
 }
 
-/// Where the key of `broken` is, or the innermost table on the way to it.
-fn span_of(document: &DeTable<'_>, broken: &Broken) -> Range<usize> {
+/// Where the key of `violation` is, or the innermost table on the way to it.
+fn span_of(document: &DeTable<'_>, violation: &Violation) -> Range<usize> {
     let (mut table, mut span) = (document, 0..0);
-    for name in broken.key.split('.') {
+    for name in violation.key.split('.') {
         let Some((key, value)) = table.iter().find(|(key, _)| key.get_ref() == name) else { break };
-        let element = value.get_ref().as_array().and_then(|list| list.get(broken.element));
+        let element = value.get_ref().as_array().and_then(|list| list.get(violation.element));
         span = element.map_or_else(|| key.span(), Spanned::span);
         match element.unwrap_or(value).get_ref() {
             DeValue::Table(inner) => table = inner,

@@ -2,9 +2,9 @@
 
 use super::cluster_file::ClusterFile;
 use super::{
-    Access, Broken, CallLimits, ClusterStart, ConfigError, Credential, DRAIN_TIMEOUT_DEFAULT, DataDirChoice,
-    GROUPS_DEFAULT, KeyFileChoice, LogConfig, MemoryConfig, NodeConfig, PeerSecret, QuotaConfig, ShardLimits,
-    TelemetryConfig, TlsFiles, UsersFile,
+    Access, CallLimits, ClusterStart, ConfigError, Credential, DRAIN_TIMEOUT_DEFAULT, DataDirChoice, GROUPS_DEFAULT,
+    KeyFileChoice, LogConfig, MemoryConfig, NodeConfig, PeerSecret, QuotaConfig, ShardLimits, TelemetryConfig,
+    TlsFiles, UsersFile, Violation,
 };
 use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_gateway::CallsPerSecond;
@@ -57,7 +57,7 @@ struct FileConfig {
 
 /// What the command line and the environment say beside the file.
 #[derive(Debug, Clone, Default)]
-pub struct Beside {
+pub struct ConfigOverrides {
     /// In the place of the file's `bootstrap`, `join` and `nodes`.
     pub start: Option<ClusterStart>,
     /// Where the file names no `secret_file`.
@@ -86,10 +86,10 @@ impl NodeConfig {
     ///
     /// # Errors
     /// [`ConfigError`] with the line and the key, where there is one.
-    pub fn from_file(path: &Path, beside: Beside) -> Result<Self, ConfigError> {
+    pub fn from_file(path: &Path, overrides: ConfigOverrides) -> Result<Self, ConfigError> {
         let text = std::fs::read_to_string(path)
             .map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        NodeConfig::from_toml_beside(path, &text, beside)
+        NodeConfig::from_toml_with_overrides(path, &text, overrides)
     }
 
     /// Reads `text`, the content of the file at `path`, with nothing beside it.
@@ -97,15 +97,16 @@ impl NodeConfig {
     /// # Errors
     /// As [`NodeConfig::from_file`].
     pub fn from_toml(path: &Path, text: &str) -> Result<Self, ConfigError> {
-        NodeConfig::from_toml_beside(path, text, Beside::default())
+        NodeConfig::from_toml_with_overrides(path, text, ConfigOverrides::default())
     }
 
-    fn from_toml_beside(path: &Path, text: &str, beside: Beside) -> Result<Self, ConfigError> {
-        let file: FileConfig = toml::from_str(text).map_err(|error| ConfigError::refused(path, text, &error))?;
-        let breaks = |broken: Broken| ConfigError::breaks(path, text, &broken);
-        let config = file.into_node_config(beside).map_err(breaks)?;
-        if let Some(broken) = config.broken_rule() {
-            return Err(breaks(broken));
+    fn from_toml_with_overrides(path: &Path, text: &str, overrides: ConfigOverrides) -> Result<Self, ConfigError> {
+        let file: FileConfig =
+            toml::from_str(text).map_err(|error| ConfigError::from_parse_error(path, text, &error))?;
+        let to_error = |violation: Violation| ConfigError::from_violation(path, text, &violation);
+        let config = file.into_node_config(overrides).map_err(to_error)?;
+        if let Some(violation) = config.first_violation() {
+            return Err(to_error(violation));
         }
         config.check_users()?;
         Ok(config)
@@ -116,12 +117,12 @@ impl NodeConfig {
     /// Reads the users file once, so that one that cannot be used is told before anything starts.
     fn check_users(&self) -> Result<(), ConfigError> {
         let (Access::Credentials(own), Some(path)) = (&self.access, &self.users_file) else { return Ok(()) };
-        UsersFile::new(path, own).look().transpose().map(drop)
+        UsersFile::new(path, own).poll().transpose().map(drop)
     }
 }
 
 impl FileConfig {
-    fn into_node_config(self, beside: Beside) -> Result<NodeConfig, Broken> {
+    fn into_node_config(self, overrides: ConfigOverrides) -> Result<NodeConfig, Violation> {
         let defaults = TelemetryConfig::default();
         Ok(NodeConfig {
             data_dir: DataDirChoice::Kept(self.data_dir),
@@ -130,8 +131,8 @@ impl FileConfig {
             tls: self.tls,
             peer_listen: self.cluster.peer_listen,
             advertise_peer: self.cluster.advertise_peer.clone(),
-            cluster: beside.start.map_or_else(|| self.cluster.start(), Ok)?,
-            secret: self.cluster.secret()?.or(beside.secret),
+            cluster: overrides.start.map_or_else(|| self.cluster.start(), Ok)?,
+            secret: self.cluster.secret()?.or(overrides.secret),
             key_file: self.encryption.key_file.map_or(KeyFileChoice::None, KeyFileChoice::Given),
             zone: self.cluster.zone,
             account: self.account,

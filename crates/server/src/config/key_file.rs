@@ -15,5 +15,5 @@ pub enum KeyFileChoice {
     Given(PathBuf),
     /// This one, or [`KEY_FILE_DEFAULT`] in the data directory; made where it is missing and nothing depends
     /// on what was in it.
-    Made(Option<PathBuf>),
+    CreateIfMissing(Option<PathBuf>),
 }

@@ -14,7 +14,7 @@ const SECRET_BYTES_MAX: usize = 4_096;
 /// The most that is read of a file: a few secrets.
 const FILE_BYTES_MAX: u64 = 16_384;
 /// The line between two secrets. A line break alone does not part them: random bytes have some, and so has long base64.
-const BETWEEN: &[u8] = b"---";
+const SEPARATOR: &[u8] = b"---";
 
 /// What the nodes of a cluster know and nobody else does (D14): 16 to 4,096 bytes. While it changes there are several:
 /// the node proves itself with the first, and takes each of them from others.
@@ -42,7 +42,7 @@ impl PeerSecret {
             return Err(InvalidPeerSecret::Length(bytes.len()));
         }
         let lines: Vec<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').collect();
-        let secrets = lines.split(|line| without_line_break(line) == BETWEEN);
+        let secrets = lines.split(|line| without_line_break(line) == SEPARATOR);
         Ok(PeerSecret(secrets.map(secret_of).collect::<Result<_, _>>()?))
     }
 

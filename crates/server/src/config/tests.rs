@@ -250,7 +250,8 @@ fn credentials_of_another_kind_are_refused_and_not_repeated() {
 
 #[test]
 fn a_file_that_is_not_there_is_named() {
-    let error = NodeConfig::from_file(Path::new("/nowhere/node.toml"), Beside::default()).expect_err("no file");
+    let error =
+        NodeConfig::from_file(Path::new("/nowhere/node.toml"), ConfigOverrides::default()).expect_err("no file");
     assert_eq!(error.to_string(), "cannot read /nowhere/node.toml");
 }
 
@@ -367,6 +368,6 @@ fn the_command_line_wins_over_how_the_file_starts_a_cluster() {
     let file = scratch.path().join("node.toml");
     std::fs::write(&file, static_list(7)).expect("written");
     let start = Some(ClusterStart::Join(vec![host("z:1")]));
-    let config = NodeConfig::from_file(&file, Beside { start: start.clone(), secret: None }).expect("read");
+    let config = NodeConfig::from_file(&file, ConfigOverrides { start: start.clone(), secret: None }).expect("read");
     assert_eq!(Some(config.cluster), start);
 }

@@ -3,8 +3,8 @@
 //! It is a file of its own because it may change while the node runs: the node looks at it again and again, and goes on
 //! with what it last understood.
 
-use super::{Broken, ConfigError, Credential};
-use crate::follow::Seen;
+use super::{ConfigError, Credential, Violation};
+use crate::file_watch::ChangeDetector;
 use anabranch_policy::Policy;
 use serde::Deserialize;
 use std::borrow::Cow;
@@ -31,16 +31,16 @@ pub struct User {
 /// The file's keys, as they are written.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct RawUsersFile {
     #[serde(default)]
-    users: Vec<WrittenUser>,
+    users: Vec<RawUser>,
     #[serde(default)]
     policies: BTreeMap<String, String>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct WrittenUser {
+struct RawUser {
     name: String,
     policies: Option<Vec<String>>,
     #[serde(default)]
@@ -53,18 +53,18 @@ pub struct UsersFile {
     path: PathBuf,
     /// The node's own credentials, whose access keys nobody else can have.
     own: Vec<Credential>,
-    seen: Seen<Result<String, ErrorKind>>,
+    seen: ChangeDetector<Result<String, ErrorKind>>,
 }
 
 impl UsersFile {
     /// The file at `path`, which was not looked at yet.
     pub fn new(path: &Path, own: &[Credential]) -> Self {
-        UsersFile { path: path.to_owned(), own: own.to_vec(), seen: Seen::default() }
+        UsersFile { path: path.to_owned(), own: own.to_vec(), seen: ChangeDetector::default() }
     }
 
     /// Who the users are: at the first look, and whenever two looks in a row have found the same that is not as
     /// before.
-    pub fn look(&mut self) -> Option<Result<Vec<User>, ConfigError>> {
+    pub fn poll(&mut self) -> Option<Result<Vec<User>, ConfigError>> {
         let read = read(&self.path);
         if !self.seen.is_new(read.as_ref().map(String::clone).map_err(io::Error::kind)) {
             return None;
@@ -87,21 +87,27 @@ fn read(path: &Path) -> io::Result<String> {
 
 /// Reads `text`, the content of the file at `path`.
 fn users(path: &Path, text: &str, own: &[Credential]) -> Result<Vec<User>, ConfigError> {
-    let written: Written = toml::from_str(text).map_err(|error| ConfigError::refused(path, text, &error))?;
-    let breaks = |broken: Broken| ConfigError::breaks(path, text, &broken);
+    let raw: RawUsersFile = toml::from_str(text).map_err(|error| ConfigError::from_parse_error(path, text, &error))?;
+    let to_error = |violation: Violation| ConfigError::from_violation(path, text, &violation);
     let mut policies = BTreeMap::new();
-    for (name, policy) in &written.policies {
+    for (name, policy) in &raw.policies {
         let rule = |error| Cow::Owned(format!("{name}: {error}"));
         let read = Policy::of_identity(policy);
-        policies.insert(name, read.map_err(|error| breaks(Broken { key: "policies", element: 0, rule: rule(error) }))?);
+        policies.insert(
+            name,
+            read.map_err(|error| to_error(Violation { key: "policies", element: 0, rule: rule(error) }))?,
+        );
     }
-    let mut taken = Taken { names: BTreeSet::new(), keys: own.iter().map(|own| own.access_key.as_str()).collect() };
+    let mut taken = UsedNames { names: BTreeSet::new(), keys: own.iter().map(|own| own.access_key.as_str()).collect() };
     let mut users = Vec::new();
-    for (element, user) in written.users.iter().enumerate() {
-        taken.check(user).map_err(|(key, rule)| breaks(Broken { key, element, rule }))?;
+    for (element, user) in raw.users.iter().enumerate() {
+        taken.check(user).map_err(|(key, rule)| to_error(Violation { key, element, rule }))?;
         let named = |name: &String| {
             let rule = || Cow::Owned(format!("there is no policy {name:?}"));
-            policies.get(name).cloned().ok_or_else(|| breaks(Broken { key: "users.policies", element, rule: rule() }))
+            policies
+                .get(name)
+                .cloned()
+                .ok_or_else(|| to_error(Violation { key: "users.policies", element, rule: rule() }))
         };
         let policies = user.policies.as_ref().map(|names| names.iter().map(named).collect::<Result<Arc<[_]>, _>>());
         users.push(User { name: user.name.as_str().into(), policies: policies.transpose()?, keys: user.keys.clone() });
@@ -110,17 +116,17 @@ fn users(path: &Path, text: &str, own: &[Credential]) -> Result<Vec<User>, Confi
 }
 
 /// What no other user can have.
-struct Taken<'a> {
+struct UsedNames<'a> {
     names: BTreeSet<&'a str>,
     keys: BTreeSet<&'a str>,
 }
 
-impl<'a> Taken<'a> {
+impl<'a> UsedNames<'a> {
     /// Whether the user can be, beside those before.
     ///
     /// # Errors
     /// The key and the rule that it breaks.
-    fn check(&mut self, user: &'a WrittenUser) -> Result<(), (&'static str, Cow<'static, str>)> {
+    fn check(&mut self, user: &'a RawUser) -> Result<(), (&'static str, Cow<'static, str>)> {
         let name = user.name.as_str();
         let fits = (1..=255).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_graphic());
         if !fits || !self.names.insert(name) {
@@ -128,7 +134,7 @@ impl<'a> Taken<'a> {
             return Err(("users.name", Cow::Borrowed(rule)));
         }
         for key in &user.keys {
-            if !key.has_good_access_key() || !self.keys.insert(&key.access_key) {
+            if !key.has_valid_access_key() || !self.keys.insert(&key.access_key) {
                 let rule = "access_key must be 1 to 128 of [A-Za-z0-9_], and unique beside those of the configuration";
                 return Err(("users.keys", Cow::Borrowed(rule)));
             }

@@ -27,7 +27,7 @@ pub enum DataDirError {
     },
     /// The identity cannot be understood.
     #[error("{path} is damaged: {reason}; restore it from a backup, a new one would lose the directory's data", path = path.display())]
-    Damaged {
+    Corrupt {
         /// The identity file.
         path: PathBuf,
         /// What is wrong.

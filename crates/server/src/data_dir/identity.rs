@@ -73,7 +73,7 @@ struct JoiningFile {
 
 impl Identity {
     /// The first node of a new cluster.
-    pub(super) fn made_of(random: &dyn Random) -> Self {
+    pub(super) fn new_cluster(random: &dyn Random) -> Self {
         Identity {
             cluster: ClusterId(random.u128()),
             node: NodeId(1),
@@ -158,12 +158,12 @@ pub(super) fn joining(directory: &Path, random: &dyn Random) -> Result<Incarnati
 /// Makes `identity` the directory's, durably: the file is whole or absent after a crash.
 pub(super) fn write(directory: &Path, identity: &Identity) -> Result<(), DataDirError> {
     write_file(directory, UNFINISHED_FILE, IDENTITY_FILE, &identity.to_text())?;
-    forget_joining(directory)
+    remove_joining_file(directory)
 }
 
 /// For a directory that has an identity. Who empties it by hand may leave the file behind: the cluster would
 /// take what comes back for the node that it knows, with all that the node has acknowledged.
-pub(super) fn forget_joining(directory: &Path) -> Result<(), DataDirError> {
+pub(super) fn remove_joining_file(directory: &Path) -> Result<(), DataDirError> {
     let path = directory.join(JOINING_FILE);
     match fs::remove_file(&path) {
         Err(source) if source.kind() != ErrorKind::NotFound => Err(DataDirError::io("remove", &path, source)),
@@ -177,16 +177,16 @@ fn read_file<T>(path: &Path, of_text: impl FnOnce(&str) -> Result<T, String>) ->
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(source) => return Err(DataDirError::io("read", path, source)),
     };
-    let damaged = |reason: String| DataDirError::Damaged { path: path.to_owned(), reason };
-    let text = String::from_utf8(bytes).map_err(|_| damaged("it is not text".to_owned()))?;
-    let FormatOnly { format } = toml::from_str(&text).map_err(|error| damaged(error.message().to_owned()))?;
+    let corrupt = |reason: String| DataDirError::Corrupt { path: path.to_owned(), reason };
+    let text = String::from_utf8(bytes).map_err(|_| corrupt("it is not text".to_owned()))?;
+    let FormatOnly { format } = toml::from_str(&text).map_err(|error| corrupt(error.message().to_owned()))?;
     if format > FORMAT_VERSION {
         return Err(DataDirError::NewerFormat { path: path.to_owned(), found: format, known: FORMAT_VERSION });
     }
     if format == 0 {
-        return Err(damaged("format is 0".to_owned()));
+        return Err(corrupt("format is 0".to_owned()));
     }
-    of_text(&text).map(Some).map_err(damaged)
+    of_text(&text).map(Some).map_err(corrupt)
 }
 
 fn write_file(directory: &Path, unfinished: &str, name: &str, text: &str) -> Result<(), DataDirError> {

@@ -30,7 +30,7 @@ pub(crate) fn lock(path: &Path) -> Result<File, DataDirError> {
 
 /// Locks the directory itself, which systemd's cleaner of temporary files passes over then: it deletes what nobody
 /// has touched for days, such as a log's spare segments. Source: tmpfiles.d(5), age.
-pub(crate) fn keep_from_cleaners(path: &Path) -> Result<File, DataDirError> {
+pub(crate) fn lock_against_tmp_cleanup(path: &Path) -> Result<File, DataDirError> {
     let failed = |source| DataDirError::io("lock", path, source);
     let directory = File::open(path).map_err(failed)?;
     rustix::fs::flock(&directory, FlockOperation::NonBlockingLockExclusive).map_err(|errno| failed(errno.into()))?;

@@ -40,7 +40,7 @@ fn a_directory_that_joins_is_the_same_one_however_often_it_asks() {
     let (incarnation, directory) = asking(2);
     assert_eq!(incarnation, first);
     let joined = Identity { cluster: ClusterId(9), node: NodeId(4), incarnation, metadata_replica: ReplicaId(17) };
-    drop(directory.become_of(joined).expect("written"));
+    drop(directory.assign_identity(joined).expect("written"));
     let Opened::Member(directory) = Opened::at(scratch.path()).expect("opened") else { panic!("it has an identity") };
     assert_eq!((*directory.identity(), directory.identity().is_founder()), (joined, false));
 
@@ -77,18 +77,18 @@ fn two_directories_are_never_the_same() {
 #[test]
 fn a_second_process_is_refused_with_the_pid_of_the_first() {
     let scratch = scratch();
-    let held = open(scratch.path(), 1).expect("made");
+    let locked = open(scratch.path(), 1).expect("made");
     let error = open(scratch.path(), 1).expect_err("it is locked");
     let pid = std::process::id();
     assert_eq!(error.to_string(), format!("directory {} is locked by pid {pid}", scratch.path().display()));
-    drop(held);
+    drop(locked);
     assert!(open(scratch.path(), 1).is_ok());
 }
 
 #[test]
 fn a_directory_that_is_left_to_the_end_stays_locked() {
     let scratch = scratch();
-    open(scratch.path(), 1).expect("made").keep_locked_to_the_end();
+    open(scratch.path(), 1).expect("made").keep_locked_until_exit();
     assert!(matches!(open(scratch.path(), 1), Err(DataDirError::Locked { .. })));
 }
 
@@ -103,7 +103,7 @@ fn a_newer_format_is_refused_with_both_versions() {
 fn a_damaged_identity_is_refused_and_never_replaced() {
     let hex = "0".repeat(32);
     let whole = format!("format = 1\ncluster_id = \"{hex}\"\nnode_id = 1\nincarnation = \"{hex}\"\n");
-    for damaged in [
+    for corrupt in [
         String::new(),
         "format".to_owned(),
         whole.replace("format = 1", "format = 0"),
@@ -115,7 +115,7 @@ fn a_damaged_identity_is_refused_and_never_replaced() {
         whole.replacen(&hex, "+0", 1),
         whole.replacen(&hex, &"G".repeat(32), 1),
     ] {
-        assert!(matches!(error_of(&damaged), DataDirError::Damaged { .. }), "{damaged}");
+        assert!(matches!(error_of(&corrupt), DataDirError::Corrupt { .. }), "{corrupt}");
     }
 }
 
@@ -123,7 +123,7 @@ fn a_damaged_identity_is_refused_and_never_replaced() {
 fn bytes_that_are_no_text_are_damage() {
     let scratch = scratch();
     fs::write(scratch.path().join(IDENTITY_FILE), [0xff, 0xfe]).expect("written");
-    assert!(matches!(open(scratch.path(), 1), Err(DataDirError::Damaged { .. })));
+    assert!(matches!(open(scratch.path(), 1), Err(DataDirError::Corrupt { .. })));
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn an_ephemeral_directory_is_kept_from_cleaners_and_gone_after_use() {
     let Opened::Empty(directory) = Opened::ephemeral(&anabranch_runtime::OsRandom).expect("made") else {
         panic!("it is new");
     };
-    let directory = directory.found(&anabranch_runtime::OsRandom).expect("made");
+    let directory = directory.bootstrap(&anabranch_runtime::OsRandom).expect("made");
     let path = directory.path().to_owned();
     fs::write(path.join("data"), "x").expect("written");
     let cleaner = fs::File::open(&path).expect("it is there");

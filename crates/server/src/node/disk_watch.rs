@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// How often the disk is looked at: at 1 GiB/s of writes, 200 MiB pass between two looks.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Puts stop when less than this part of the file system is available (D3: at 95 %).
 const AVAILABLE_PERCENT_MIN: u64 = 5;
 /// They go on above this, so that a disk at the edge does not flap.
@@ -32,12 +32,13 @@ pub(super) fn start(env: &Env, data_dir: &Path, log: &Walog, writable: &Writable
 
 /// What pulls of snapshots leave available on the file system of `data_dir`: with it the log begins another segment, of
 /// `segment_bytes`, and puts that were refused are taken again.
-pub(super) fn left_by_pulls(data_dir: &Path, log: &Walog, segment_bytes: u64) -> LeftFree {
+pub(super) fn snapshot_reserve(data_dir: &Path, log: &Walog, segment_bytes: u64) -> LeftFree {
     let (data_dir, log) = (data_dir.to_owned(), log.clone());
     LeftFree::new(move || {
-        let flush_room = log.keep_free_bytes();
+        let flush_reserve = log.keep_free_bytes();
         // A disk that cannot be looked at has no room for pulls anyway.
-        let for_puts = FileSystem::of(&data_dir).map_or(flush_room, |disk| disk.least_for_puts(flush_room, true));
+        let for_puts =
+            FileSystem::of(&data_dir).map_or(flush_reserve, |disk| disk.required_for_puts(flush_reserve, true));
         for_puts + segment_bytes
     })
 }
@@ -55,11 +56,11 @@ impl FileSystem {
         Ok(FileSystem { available: bytes(stat.f_bavail), all: bytes(stat.f_blocks) })
     }
 
-    /// What has to be available for puts to be taken: `flush_room` at the least, and more once they are `refused`.
-    fn least_for_puts(&self, flush_room: u64, refused: bool) -> u64 {
-        let percent = if refused { AVAILABLE_PERCENT_RESUME } else { AVAILABLE_PERCENT_MIN };
-        let flush_room = flush_room + if refused { flush_room / 8 } else { 0 };
-        flush_room.max(self.all / 100 * percent)
+    /// What has to be available for puts to be taken: `flush_reserve` at the least, and more once they are `rejecting`.
+    fn required_for_puts(&self, flush_reserve: u64, rejecting: bool) -> u64 {
+        let percent = if rejecting { AVAILABLE_PERCENT_RESUME } else { AVAILABLE_PERCENT_MIN };
+        let flush_reserve = flush_reserve + if rejecting { flush_reserve / 8 } else { 0 };
+        flush_reserve.max(self.all / 100 * percent)
     }
 }
 
@@ -74,18 +75,18 @@ impl DiskWatch {
     async fn run(&self) {
         let stopping = self.env.tasks.stopping();
         loop {
-            self.look();
+            self.poll();
             tokio::select! {
                 () = stopping.cancelled() => return,
-                () = self.env.sleep(LOOK_EVERY) => {}
+                () = self.env.sleep(POLL_INTERVAL) => {}
             }
         }
     }
 
-    fn look(&self) {
-        metrics::log_worked(self.log.stats().counters);
+    fn poll(&self) {
+        metrics::log_counters(self.log.stats().counters);
         let shortage = self.shortage();
-        metrics::puts_refused(shortage.is_some());
+        metrics::puts_rejected(shortage.is_some());
         if let Some(reason) = shortage {
             if self.writable.refuse(reason.clone()) {
                 tracing::error!(reason, "puts are refused until the disk has room");
@@ -102,12 +103,12 @@ impl DiskWatch {
             Err(error) => return Some(format!("the data directory cannot be looked at: {error}")),
         };
         metrics::disk_available(disk.available);
-        let flush_room = self.log.keep_free_bytes();
-        self.log.set_short_of_room(disk.available < (2 * flush_room).max(disk.all / 100 * SPARES_PERCENT_MIN));
+        let flush_reserve = self.log.keep_free_bytes();
+        self.log.set_short_of_room(disk.available < (2 * flush_reserve).max(disk.all / 100 * SPARES_PERCENT_MIN));
         if let Space::Full { reason } = self.log.stats().space {
             return Some(format!("the log is full: {reason}"));
         }
-        let least = disk.least_for_puts(flush_room, self.writable.check().is_err());
+        let least = disk.required_for_puts(flush_reserve, self.writable.check().is_err());
         let mebibytes = |bytes: u64| bytes >> 20;
         (disk.available < least).then(|| {
             let (available, needed) = (mebibytes(disk.available), mebibytes(least));

@@ -59,7 +59,7 @@ pub enum StartError {
     },
     /// The cluster does not take the node.
     #[error("the cluster does not take this node: {reason}")]
-    Refused {
+    Rejected {
         /// What it says.
         reason: String,
     },

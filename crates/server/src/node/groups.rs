@@ -20,12 +20,12 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// How long the metadata group may take to apply again what it lost.
-const READY_PATIENCE: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Room that the flush of a group needs beside its data: table indexes, the manifest, the engine's own log.
 pub(super) const GROUP_SLACK_BYTES: u64 = 4 << 20;
 /// Rows of a catalog of 100,000 shards.
-const CATALOG_ROOM_BYTES: u64 = 32 << 20;
+const CATALOG_RESERVE_BYTES: u64 = 32 << 20;
 
 /// Where groups keep their state, and what their stores share.
 #[derive(Clone)]
@@ -61,9 +61,9 @@ impl Stores {
 
     /// What the disk must have left for flushing all that may be unflushed, beside [`GROUP_SLACK_BYTES`] for
     /// each group: the memtables and half as much for tables in the making, and the catalog.
-    pub(super) fn flush_room_bytes(config: &NodeConfig) -> u64 {
+    pub(super) fn flush_reserve_bytes(config: &NodeConfig) -> u64 {
         let memtables = config.memory.memtable_bytes;
-        memtables + memtables / 2 + CATALOG_ROOM_BYTES
+        memtables + memtables / 2 + CATALOG_RESERVE_BYTES
     }
 
     /// The same, for a node that others reach: entries are kept for followers, and snapshots travel. Pulls of them
@@ -130,7 +130,7 @@ pub(super) async fn start_metadata_group(
             group.bootstrap(&[(replica, identity.node)]).await?;
         }
         if group.is_alone().await {
-            group.wait_ready(READY_PATIENCE).await?;
+            group.wait_ready(READY_TIMEOUT).await?;
         }
         Ok::<_, anabranch_consensus::StartError>(group)
     };

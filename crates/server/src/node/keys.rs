@@ -13,19 +13,21 @@ use std::sync::Arc;
 /// What the gateway asks for keys. A node without them serves all but encrypted streams, so nothing here keeps it
 /// from starting: it says what is missing.
 pub(super) fn open(config: &NodeConfig, directory: &DataDir, view: &ClusterView, env: &Env) -> Arc<dyn Kms> {
-    let (path, may_make) = match &config.key_file {
+    let (path, may_create) = match &config.key_file {
         KeyFileChoice::None => {
-            tell_missing(&needed(view), "this node was given no key file");
+            warn_of_missing_keys(&needed(view), "this node was given no key file");
             return Arc::new(NoKeys);
         }
         KeyFileChoice::Given(path) => (path.clone(), false),
         // A file of its own would not be that of the others.
-        KeyFileChoice::Made(None) => (directory.path().join(KEY_FILE_DEFAULT), view.map.nodes().count() <= 1),
-        KeyFileChoice::Made(Some(path)) => (path.clone(), true),
+        KeyFileChoice::CreateIfMissing(None) => {
+            (directory.path().join(KEY_FILE_DEFAULT), view.map.nodes().count() <= 1)
+        }
+        KeyFileChoice::CreateIfMissing(Some(path)) => (path.clone(), true),
     };
     let file = KeyFile::new(path, Arc::clone(&env.random));
     let needed = needed(view);
-    if may_make && needed.is_empty() && !file.path().exists() {
+    if may_create && needed.is_empty() && !file.path().exists() {
         match file.make() {
             Ok(()) => tracing::info!(path = %file.path().display(), "key file made: keep a copy of it"),
             Err(error) => tracing::warn!(%error, "no key file could be made"),
@@ -34,11 +36,11 @@ pub(super) fn open(config: &NodeConfig, directory: &DataDir, view: &ClusterView,
     match file.read() {
         Ok(keys) => {
             let missing: BTreeSet<_> = needed.into_iter().filter(|id| !keys.has(id)).collect();
-            tell_missing(&missing, "the key file of this node has not all of them");
-            tell_if_readable(&file);
+            warn_of_missing_keys(&missing, "the key file of this node has not all of them");
+            warn_if_readable_by_others(&file);
         }
         Err(error) if needed.is_empty() => tracing::info!(%error, "no stream can be encrypted through this node"),
-        Err(error) => tell_missing(&needed, &error.to_string()),
+        Err(error) => warn_of_missing_keys(&needed, &error.to_string()),
     }
     Arc::new(file)
 }
@@ -48,7 +50,7 @@ fn needed(view: &ClusterView) -> BTreeSet<KmsKeyId> {
     view.map.streams().flat_map(|stream| stream.data_keys()).map(|key| key.wrapped.master.clone()).collect()
 }
 
-fn tell_missing(missing: &BTreeSet<KmsKeyId>, reason: &str) {
+fn warn_of_missing_keys(missing: &BTreeSet<KmsKeyId>, reason: &str) {
     if !missing.is_empty() {
         let keys: Vec<_> = missing.iter().map(KmsKeyId::as_str).collect();
         tracing::warn!(
@@ -59,7 +61,7 @@ fn tell_missing(missing: &BTreeSet<KmsKeyId>, reason: &str) {
     }
 }
 
-fn tell_if_readable(file: &KeyFile) {
+fn warn_if_readable_by_others(file: &KeyFile) {
     let mode = file.path().metadata().map(|metadata| metadata.permissions().mode());
     if mode.is_ok_and(|mode| mode & 0o077 != 0) {
         tracing::warn!(path = %file.path().display(), "others on this machine can read the key file: chmod 600");

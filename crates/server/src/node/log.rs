@@ -29,7 +29,7 @@ pub(super) async fn open(
         // An eighth of the budget as well, of what nobody counts. It grows that large only while a purge waits for a
         // replica that is getting a copy of the state.
         index_bytes: memory.log_cache_bytes,
-        keep_free_bytes: Stores::flush_room_bytes(config),
+        keep_free_bytes: Stores::flush_reserve_bytes(config),
         keep_free_bytes_per_group: GROUP_SLACK_BYTES,
         salt: env.random.u64(),
         on_poison: Some(OnPoison::new(|reason| {

@@ -12,20 +12,20 @@ use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 use std::time::Duration;
 
 /// The log's cache of entries for followers that lag is one part in so many of the budget.
-const CACHE_PART: u64 = 8;
+const CACHE_DIVISOR: u64 = 8;
 /// So are the commands that are on their way to disk.
-const IN_FLIGHT_PART: u64 = 16;
+const IN_FLIGHT_DIVISOR: u64 = 16;
 /// And so is what nobody counts: buffers of connections, what clients without credentials may occupy, blocks that scans
 /// look at, the log's index of entries, the requests that replicas remember, what the allocator keeps.
-const UNCOUNTED_PART: u64 = 8;
+const UNTRACKED_DIVISOR: u64 = 8;
 /// Of what is left for clients, one part in so many is for records that are sealed on their way to storage: puts
 /// wait for it with their requests in hand, and would wait for one another if both came out of one budget.
-const SEALING_PART: u64 = 4;
+const ENCRYPTION_DIVISOR: u64 = 4;
 /// A command on its way to disk is held as it was proposed, in the batch that is written, and in memory that the disk
 /// reads from.
 const COPIES_IN_FLIGHT: u64 = 3;
 /// How often the gauges are set.
-const TOLD_EVERY: Duration = Duration::from_secs(1);
+const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The shares, in bytes. Together with what nobody counts they are the budget.
 #[derive(Debug, Clone)]
@@ -39,39 +39,39 @@ pub(super) struct MemoryShares {
     /// Requests and answers.
     pub requests: MemoryBudget,
     /// Records of encrypted streams, sealed, until their groups have answered.
-    pub sealing: MemoryBudget,
+    pub encryption: MemoryBudget,
 }
 
 impl MemoryShares {
     /// Divides the budget of `config`.
     pub fn of(config: &NodeConfig) -> Self {
         let (budget, memtable_bytes) = (config.memory.budget_bytes, config.memory.memtable_bytes);
-        let log_cache_bytes = budget / CACHE_PART;
+        let log_cache_bytes = budget / CACHE_DIVISOR;
         let fits_log = InFlight::bytes_for_segments(config.log.segment_bytes);
-        let in_flight_bytes = fits_log.min(u32::try_from(budget / IN_FLIGHT_PART).unwrap_or(u32::MAX));
+        let in_flight_bytes = fits_log.min(u32::try_from(budget / IN_FLIGHT_DIVISOR).unwrap_or(u32::MAX));
         let in_flight_copies = COPIES_IN_FLIGHT * u64::from(in_flight_bytes);
-        let fixed = memtable_bytes + log_cache_bytes + in_flight_copies + budget / UNCOUNTED_PART;
+        let fixed = memtable_bytes + log_cache_bytes + in_flight_copies + budget / UNTRACKED_DIVISOR;
         let clients = budget.saturating_sub(fixed);
-        let sealing = clients / SEALING_PART;
+        let encryption = clients / ENCRYPTION_DIVISOR;
         let share = |bytes: u64| MemoryBudget::new(usize::try_from(bytes).unwrap_or(usize::MAX));
         MemoryShares {
             memtable_bytes,
             log_cache_bytes,
             in_flight: InFlight::new(in_flight_bytes),
-            requests: share(clients - sealing),
-            sealing: share(sealing),
+            requests: share(clients - encryption),
+            encryption: share(encryption),
         }
     }
 
     /// Bytes of records that puts to a group may hold while it does not answer: half of what requests
     /// have. A record is held three and a third times: in its request, decoded, in its command. Of the share of
     /// sealed ones it is less than half.
-    pub fn silent_group_bytes_max(&self) -> usize {
+    pub fn stalled_group_bytes_max(&self) -> usize {
         usize::try_from(self.requests.usage().bytes_max / 2 * 3 / 10).unwrap_or(usize::MAX)
     }
 
     /// Tells, as metrics, what requests and answers occupy. Ends with `env`.
-    pub fn tell(&self, env: &Env) {
+    pub fn export_metrics(&self, env: &Env) {
         describe_gauge!("anabranch_memory_requests_bytes", Unit::Bytes, "memory that requests and answers hold");
         describe_gauge!("anabranch_memory_requests_bytes_max", Unit::Bytes, "their share of the node's budget");
         describe_counter!("anabranch_memory_refused_total", Unit::Count, "times that their share was used up");
@@ -91,7 +91,7 @@ impl MemoryShares {
                 counter!("anabranch_memory_claimed_back_total").absolute(usage.claimed_back);
                 tokio::select! {
                     () = stopping.cancelled() => {}
-                    () = sleeping.sleep(TOLD_EVERY) => {}
+                    () = sleeping.sleep(METRICS_INTERVAL) => {}
                 }
             }
         });
@@ -123,13 +123,13 @@ mod tests {
         let usual = shares(MemoryConfig::default());
         let counted =
             usual.memtable_bytes + usual.log_cache_bytes + 3 * u64::from(InFlight::bytes_for_segments(64 << 20));
-        let (requests, sealing) = (usual.requests.free_bytes(), usual.sealing.free_bytes());
-        assert_eq!(counted + (requests + sealing) as u64, budget_bytes / 8 * 7);
-        assert_eq!((requests >> 20, sealing >> 20), (96, 32));
+        let (requests, encryption) = (usual.requests.free_bytes(), usual.encryption.free_bytes());
+        assert_eq!(counted + (requests + encryption) as u64, budget_bytes / 8 * 7);
+        assert_eq!((requests >> 20, encryption >> 20), (96, 32));
         let least = MemoryConfig { budget_bytes: 176 << 20, memtable_bytes: 44 << 20, ..MemoryConfig::default() };
         let least = shares(least);
         assert!(least.requests.free_bytes() > LARGEST_REQUEST_BYTES);
-        assert!(least.sealing.free_bytes() > LARGEST_SEALED_BYTES);
-        assert!(least.silent_group_bytes_max() < least.sealing.free_bytes() / 2, "others can seal beside it");
+        assert!(least.encryption.free_bytes() > LARGEST_SEALED_BYTES);
+        assert!(least.stalled_group_bytes_max() < least.encryption.free_bytes() / 2, "others can seal beside it");
     }
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 
 /// How long the other nodes' open calls may take at the end.
-const LAST_CALLS_PATIENCE: Duration = Duration::from_secs(2);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How this node talks to others.
 pub(super) fn peer_options(config: &NodeConfig) -> PeerOptions {
@@ -59,14 +59,14 @@ impl PeerNet {
 
     /// Talks to nobody any more.
     pub async fn close(self) {
-        if let Err(left) = self.tasks.shutdown(LAST_CALLS_PATIENCE).await {
+        if let Err(left) = self.tasks.shutdown(CLOSE_TIMEOUT).await {
             tracing::debug!(%left, "calls of other nodes were cut off");
         }
     }
 }
 
 /// Tells those that ask to join, while this directory belongs to no cluster itself. Ends with `env`.
-pub(crate) fn answer_without_cluster(
+pub(crate) fn serve_without_cluster(
     config: &NodeConfig,
     directory: &EmptyDir,
     listener: TcpListener,

@@ -1,9 +1,9 @@
 //! The roles of a node and their ways to those of the others.
 
-use super::enter;
+use super::admin::NodeOperations;
 use super::error::StartError;
 use super::groups::NodeFiles;
-use super::operations::NodeOperations;
+use super::join;
 use super::peers::PeerNet;
 use crate::config::NodeConfig;
 use crate::data_dir::Identity;
@@ -68,11 +68,11 @@ impl Roles {
         env: &Env,
     ) -> Result<(), StartError> {
         let Identity { node, incarnation, .. } = self.identity;
-        let addresses = enter::addresses(config, bound)?;
+        let addresses = join::addresses(config, bound)?;
         let update = UpdateNode { node, incarnation, addresses, feature_level: config.feature_level };
         let zone = Zone::new(&config.zone)?;
-        let (leader, of_task) = (self.metadata.clone(), env.clone());
-        let announcing = async move { announce(&leader, update, zone, &of_task).await };
+        let (leader, task_env) = (self.metadata.clone(), env.clone());
+        let announcing = async move { announce(&leader, update, zone, &task_env).await };
         if metadata.group().is_alone().await {
             return Ok(announcing.await?);
         }

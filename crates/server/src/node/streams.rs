@@ -11,7 +11,7 @@ use anabranch_types::{AccountId, RequestId};
 use std::time::Duration;
 
 /// How long the catalog is left alone between two tries, each of which looks for its leader.
-const RETRY_EVERY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Waits while all streams are of another account: a node would serve none of them, and readers would take them for
 /// deleted. It does not end, and its groups keep its vote.
@@ -44,7 +44,7 @@ pub(super) async fn create_configured(
                 // The catalog has no majority, or has lost its leader: as long as nodes are missing.
                 Err(error @ (NodeError::NotLeader { .. } | NodeError::Unknown { .. })) => {
                     tracing::info!(stream = %spec.name, %error, "the catalog is asked again to create a stream");
-                    env.sleep(RETRY_EVERY).await;
+                    env.sleep(RETRY_INTERVAL).await;
                 }
                 answered => break answered,
             }

@@ -110,15 +110,15 @@ fn people_see_hot_shards_and_the_keys_that_no_split_helps() {
         hot_key,
     };
     let shards = vec![shard(0, None), shard(7, Some(key(None))), shard(8, Some(key(Some("all\u{1b}[2J"))))];
-    let mut told = HotShards { shards, unknown: 0 };
+    let mut report = HotShards { shards, unknown: 0 };
     let expected = "\
 STREAM  SHARD                 LOAD  REFUSED/S  HOT KEY  ITS LOAD  PARTITION KEY
 orders  shardId-000000000000  180%  812        -        -         -
 orders  shardId-000000000007  180%  812        98765    171%      -
 orders  shardId-000000000008  180%  812        98765    171%      all\\u{1b}[2J
 ";
-    assert_eq!(hot_shards_to_text(&told), expected);
-    told.unknown = 2;
+    assert_eq!(hot_shards_to_text(&report), expected);
+    report.unknown = 2;
     let unknown = "\nnot known of 2 shards: their groups do not answer, or shards have no limits\n";
-    assert_eq!(hot_shards_to_text(&told), format!("{expected}{unknown}"));
+    assert_eq!(hot_shards_to_text(&report), format!("{expected}{unknown}"));
 }

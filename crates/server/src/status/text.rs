@@ -67,9 +67,9 @@ pub fn comparisons_to_text(groups: &[Comparison]) -> String {
 }
 
 /// A row per hot shard.
-pub fn hot_shards_to_text(told: &HotShards) -> String {
+pub fn hot_shards_to_text(report: &HotShards) -> String {
     let mut table = Table::new(&["STREAM", "SHARD", "LOAD", "REFUSED/S", "HOT KEY", "ITS LOAD", "PARTITION KEY"]);
-    for shard in &told.shards {
+    for shard in &report.shards {
         let (hot, percent) = (shard.hot_key.as_ref(), |percent: u64| format!("{percent}%"));
         table.push(vec![
             shard.stream.clone(),
@@ -82,7 +82,7 @@ pub fn hot_shards_to_text(told: &HotShards) -> String {
             or_dash(hot.and_then(|key| key.partition_key.as_ref()).map(|key| key.escape_debug())),
         ]);
     }
-    let unknown = match told.unknown {
+    let unknown = match report.unknown {
         0 => String::new(),
         count => format!("\nnot known of {count} shards: their groups do not answer, or shards have no limits\n"),
     };

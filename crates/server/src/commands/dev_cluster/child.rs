@@ -45,7 +45,7 @@ pub(super) enum Event {
         number: u8,
     },
     /// The process that uses a node's directory does not answer; it is not a child.
-    Mute {
+    Unresponsive {
         /// The number of the directory.
         number: u8,
     },
@@ -99,11 +99,15 @@ impl Child {
             tasks.spawn("node-stdout", OnFailure::Log, async move { listen(number, pid, stdout, &events).await });
         }
         if let Some(stderr) = process.stderr.take() {
-            tasks.spawn("node-stderr", OnFailure::Log, async move { pass_on(number, stderr).await });
+            tasks.spawn("node-stderr", OnFailure::Log, async move { forward_stderr(number, stderr).await });
         }
         let (orders, ordered) = watch::channel(Order::Run);
         let events = events.clone();
-        tasks.spawn("node", OnFailure::Log, async move { own(number, process, held_open, ordered, events).await });
+        tasks.spawn(
+            "node",
+            OnFailure::Log,
+            async move { supervise(number, process, held_open, ordered, events).await },
+        );
         Ok(Child { pid, orders })
     }
 
@@ -119,7 +123,7 @@ impl Child {
 }
 
 /// Waits for the end of the child and does what it is told until then.
-async fn own(
+async fn supervise(
     number: u8,
     mut process: tokio::process::Child,
     _held_open: ChildStdin,
@@ -131,7 +135,7 @@ async fn own(
         tokio::select! {
             status = process.wait() => {
                 // Nobody listens any more when the parent ends.
-                let _told = events.send(Event::Ended { number, status: status? }).await;
+                let _sent = events.send(Event::Ended { number, status: status? }).await;
                 return Ok(());
             }
             changed = ordered.changed(), if handle_lives => {
@@ -163,7 +167,7 @@ async fn listen(number: u8, pid: u32, stdout: impl AsyncRead + Unpin, events: &m
     while let Some(line) = next_line(&mut lines).await? {
         match std::str::from_utf8(&line).ok().and_then(Ready::read) {
             Some(ready) => {
-                let _nobody_listens = events.send(Event::Ready { number, pid, ready }).await;
+                let _sent_unless_exiting = events.send(Event::Ready { number, pid, ready }).await;
             }
             None => write_prefixed(number, &line).await,
         }
@@ -171,7 +175,7 @@ async fn listen(number: u8, pid: u32, stdout: impl AsyncRead + Unpin, events: &m
     Ok(())
 }
 
-async fn pass_on(number: u8, stderr: impl AsyncRead + Unpin) -> io::Result<()> {
+async fn forward_stderr(number: u8, stderr: impl AsyncRead + Unpin) -> io::Result<()> {
     let mut lines = BufReader::new(stderr);
     while let Some(line) = next_line(&mut lines).await? {
         write_prefixed(number, &line).await;

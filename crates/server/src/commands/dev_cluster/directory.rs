@@ -9,7 +9,7 @@
 
 use super::error::ClusterError;
 use super::start_command::absolute;
-use crate::data_dir::{DataDir, DataDirError, create_durably, is_held, keep_from_cleaners, lock};
+use crate::data_dir::{DataDir, DataDirError, create_durably, is_held, lock, lock_against_tmp_cleanup};
 use anabranch_runtime::Random;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -53,7 +53,7 @@ impl ClusterDir {
         let path = std::env::temp_dir().join(format!("anabranch-nodes-{:032x}", random.u128()));
         let mut directory = ClusterDir::open(&path, nodes)?;
         directory.ephemeral = true;
-        directory.locks.push(keep_from_cleaners(&path)?);
+        directory.locks.push(lock_against_tmp_cleanup(&path)?);
         Ok(directory)
     }
 

@@ -1,7 +1,7 @@
 //! Why the nodes of `anabranch dev --nodes` were not started, or have ended.
 
 use super::ports::NoFreePort;
-use super::remembered::RememberedError;
+use super::ports_file::PortsFileError;
 use crate::config::ConfigError;
 use crate::data_dir::DataDirError;
 use crate::listeners::ListenError;
@@ -49,17 +49,17 @@ pub(super) enum ClusterError {
     DataDir(#[from] DataDirError),
     /// The ports that were given cannot be read or written.
     #[error(transparent)]
-    Remembered(#[from] RememberedError),
+    PortsFile(#[from] PortsFileError),
     /// No port is free.
     #[error(transparent)]
     NoFreePort(#[from] NoFreePort),
     /// Somebody else has a port.
-    #[error("node {number} cannot be started where {}", told(*remembered))]
+    #[error("node {number} cannot be started where {}", port_source(*from_ports_file))]
     Port {
         /// The number of its directory.
         number: u8,
         /// Whether `nodes.json` says which port it is.
-        remembered: bool,
+        from_ports_file: bool,
         /// The port.
         #[source]
         source: ListenError,
@@ -93,7 +93,7 @@ pub(super) enum ClusterError {
         "the directory of node {number} is used by a process that does not answer at {endpoint}: stop it, or start it \
          by the start command of the node"
     )]
-    Mute {
+    Unresponsive {
         /// The number of its directory.
         number: u8,
         /// Where it should answer.
@@ -107,6 +107,6 @@ pub(super) enum ClusterError {
     NotDrained(Vec<String>),
 }
 
-fn told(remembered: bool) -> &'static str {
-    if remembered { "nodes.json says" } else { "the options say" }
+fn port_source(from_ports_file: bool) -> &'static str {
+    if from_ports_file { "nodes.json says" } else { "the options say" }
 }

@@ -34,7 +34,7 @@ impl NodePlan {
     }
 
     /// Where this machine reaches its API.
-    pub(super) fn api_from_here(&self) -> SocketAddr {
+    pub(super) fn local_api(&self) -> SocketAddr {
         let ip = self.api.ip();
         let from_here = match ip {
             IpAddr::V4(_) if ip.is_unspecified() => IpAddr::V4(Ipv4Addr::LOCALHOST),
@@ -136,7 +136,7 @@ mod tests {
             ("192.0.2.1", "192.0.2.1:1", "127.0.0.1:3"),
         ] {
             let plan = plan(api);
-            assert_eq!((plan.api_from_here().to_string().as_str(), plan.peer.to_string().as_str()), (from_here, peer));
+            assert_eq!((plan.local_api().to_string().as_str(), plan.peer.to_string().as_str()), (from_here, peer));
         }
     }
 }

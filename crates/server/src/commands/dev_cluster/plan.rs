@@ -4,8 +4,8 @@ use super::directory::ClusterDir;
 use super::error::ClusterError;
 use super::node::{NodePlan, peer_ip};
 use super::ports::PortPlan;
-use super::remembered;
-use super::start_command::{PassedOn, StartCommand};
+use super::ports_file;
+use super::start_command::{SharedArgs, StartCommand};
 use crate::cli::DevArgs;
 use crate::config::{KEY_FILE_DEFAULT, StreamSpec};
 use anabranch_runtime::Random;
@@ -19,12 +19,12 @@ pub(super) struct ClusterPlan {
     /// Their directory.
     pub(super) directory: ClusterDir,
     /// Whether any port was free and is remembered.
-    pub(super) remembers_ports: bool,
+    pub(super) uses_ports_file: bool,
     /// Streams that are created where they do not exist.
     streams: Vec<StreamSpec>,
     program: String,
     variables: Vec<String>,
-    passed_on: PassedOn,
+    shared_args: SharedArgs,
 }
 
 impl ClusterPlan {
@@ -42,20 +42,20 @@ impl ClusterPlan {
             false => ClusterDir::open(&args.data_dir, nodes)?,
         };
         let key_file = args.cluster.key_file.clone().unwrap_or_else(|| directory.path().join(KEY_FILE_DEFAULT));
-        let passed_on = PassedOn::of(args, &key_file)?;
+        let shared_args = SharedArgs::of(args, &key_file)?;
         Ok(ClusterPlan {
             nodes: plan_nodes(args, nodes, &ports, &directory, random)?,
             directory,
-            remembers_ports: ports.has_free(),
+            uses_ports_file: ports.has_free(),
             streams: args.streams.clone(),
             program,
             variables: own_variables(),
-            passed_on,
+            shared_args,
         })
     }
 
     /// Whether the first node goes first, alone: it makes the cluster when nobody else has one.
-    pub(super) fn first_makes_the_cluster(&self) -> bool {
+    pub(super) fn first_node_bootstraps(&self) -> bool {
         self.nodes.keys().all(|number| *number == 1 || !self.directory.has_node(*number))
     }
 
@@ -71,8 +71,8 @@ impl ClusterPlan {
     }
 
     /// The same for the node that makes the cluster, and with the streams to be made.
-    pub(super) fn command_of_now(&self, number: u8, makes_the_cluster: bool, creates_streams: bool) -> StartCommand {
-        let command = if makes_the_cluster { self.command(number) } else { self.start_command(number) };
+    pub(super) fn launch_command(&self, number: u8, bootstraps: bool, creates_streams: bool) -> StartCommand {
+        let command = if bootstraps { self.command(number) } else { self.start_command(number) };
         let streams = self.streams();
         match creates_streams && !streams.is_empty() {
             true => command.with("--stream", streams),
@@ -86,7 +86,7 @@ impl ClusterPlan {
     }
 
     fn command(&self, number: u8) -> StartCommand {
-        StartCommand::new(&self.program, &self.variables, &self.nodes[&number], &self.passed_on)
+        StartCommand::new(&self.program, &self.variables, &self.nodes[&number], &self.shared_args)
     }
 }
 
@@ -97,7 +97,7 @@ fn plan_nodes(
     directory: &ClusterDir,
     random: &dyn Random,
 ) -> Result<BTreeMap<u8, NodePlan>, ClusterError> {
-    let mut known = if ports.has_free() { remembered::read(directory.path())? } else { BTreeMap::new() };
+    let mut known = if ports.has_free() { ports_file::read(directory.path())? } else { BTreeMap::new() };
     let before = known.clone();
     let mut taken: BTreeSet<u16> = known.values().flat_map(|ports| [ports.api, ports.tls, ports.peer]).collect();
     let tls_ip = args.tls_listen.unwrap_or(args.listen).ip();
@@ -108,7 +108,7 @@ fn plan_nodes(
         planned.insert(number, NodePlan::new(number, directory.node(number), ports, args.listen.ip(), tls_ip));
     }
     if ports.has_free() && known != before {
-        remembered::write(directory.path(), &known)?;
+        ports_file::write(directory.path(), &known)?;
     }
     Ok(planned)
 }

@@ -18,7 +18,7 @@ const PEER_AFTER_API: u16 = 2;
 /// otherwise (32768 on), so that a node that is down finds its ports again.
 const FREE_RANGE: Range<u16> = 10_240..32_768;
 /// Tries before it is told that there are none.
-const TRIES_MAX: u32 = 1_000;
+const ATTEMPTS_MAX: u32 = 1_000;
 
 /// The ports of one node; all three are different.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -137,7 +137,7 @@ fn of_node(first: u16, number: u8) -> Option<u16> {
 
 fn free_port(taken: &mut BTreeSet<u16>, ip: IpAddr, random: &dyn Random) -> Result<u16, NoFreePort> {
     let width = u64::from(FREE_RANGE.end - FREE_RANGE.start);
-    for _ in 0..TRIES_MAX {
+    for _ in 0..ATTEMPTS_MAX {
         let above = u16::try_from(random.u64() % width).expect("the range is one of ports");
         let port = FREE_RANGE.start + above;
         if !taken.contains(&port) && TcpListener::bind((ip, port)).is_ok() {

@@ -20,9 +20,9 @@ pub(super) struct StartCommand {
 
 /// What every node is told, as it was told to the parent.
 #[derive(Debug, Clone)]
-pub(super) struct PassedOn(Vec<String>);
+pub(super) struct SharedArgs(Vec<String>);
 
-impl PassedOn {
+impl SharedArgs {
     /// Of `args`, all but what the parent decides itself, such as the `key_file` that all share.
     ///
     /// # Errors
@@ -58,13 +58,13 @@ impl PassedOn {
         if args.call_limits {
             words.push("--call-limits".to_owned());
         }
-        Ok(PassedOn(words))
+        Ok(SharedArgs(words))
     }
 }
 
 impl StartCommand {
     /// What starts `node` with `program`; `variables` are taken away from it.
-    pub(super) fn new(program: &str, variables: &[String], node: &NodePlan, passed_on: &PassedOn) -> Self {
+    pub(super) fn new(program: &str, variables: &[String], node: &NodePlan, shared_args: &SharedArgs) -> Self {
         let fixed = [
             ("--data-dir", node.directory.clone()),
             ("--listen", node.api.to_string()),
@@ -73,7 +73,7 @@ impl StartCommand {
         ];
         let fixed = fixed.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]);
         let words = [program.to_owned(), "dev".to_owned()].into_iter().chain(fixed);
-        let words = words.chain(passed_on.0.iter().cloned()).collect();
+        let words = words.chain(shared_args.0.iter().cloned()).collect();
         StartCommand { variables: variables.to_vec(), words }
     }
 

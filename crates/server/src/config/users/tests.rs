@@ -61,14 +61,14 @@ fn a_file_is_read_again_only_when_it_says_something_else() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let path = scratch.path().join("users.toml");
     let mut file = UsersFile::new(&path, &own());
-    assert!(matches!(file.look(), Some(Err(ConfigError::Unreadable { .. }))));
-    assert!(file.look().is_none(), "it is still not there");
+    assert!(matches!(file.poll(), Some(Err(ConfigError::Unreadable { .. }))));
+    assert!(file.poll().is_none(), "it is still not there");
     std::fs::write(&path, "users = [{ name = \"a\" }]").expect("written");
-    assert!(file.look().is_none(), "somebody may be writing it");
-    assert_eq!(file.look().expect("it is new").expect("a user").len(), 1);
-    assert!(file.look().is_none());
+    assert!(file.poll().is_none(), "somebody may be writing it");
+    assert_eq!(file.poll().expect("it is new").expect("a user").len(), 1);
+    assert!(file.poll().is_none());
     std::fs::write(&path, "users = [").expect("written");
-    assert!(file.look().is_none() && file.look().expect("it has changed").is_err() && file.look().is_none());
+    assert!(file.poll().is_none() && file.poll().expect("it has changed").is_err() && file.poll().is_none());
 }
 
 #[test]
@@ -78,10 +78,10 @@ fn a_file_that_is_being_written_changes_nothing() {
     let whole = "users = [{ name = \"a\", policies = [] }]";
     std::fs::write(&path, whole).expect("written");
     let mut file = UsersFile::new(&path, &own());
-    assert!(file.look().expect("the first look").is_ok());
+    assert!(file.poll().expect("the first look").is_ok());
     for part in ["", "users = []", whole] {
         std::fs::write(&path, part).expect("written");
-        assert!(file.look().is_none(), "{part}");
+        assert!(file.poll().is_none(), "{part}");
     }
-    assert!(file.look().is_none(), "it is as before");
+    assert!(file.poll().is_none(), "it is as before");
 }

@@ -1,7 +1,7 @@
 //! The certificate that was given for the TLS port. It is renewed while the node runs; who vouches for clients is not.
 
 use crate::config::TlsFiles;
-use crate::follow::{Seen, follow};
+use crate::file_watch::{self, ChangeDetector};
 use anabranch_aws_api::{TlsError, TlsIdentity};
 use anabranch_runtime::Env;
 use std::fs;
@@ -10,7 +10,7 @@ use std::fs;
 pub(super) struct Certificate {
     files: TlsFiles,
     identity: TlsIdentity,
-    seen: Seen<[Option<Vec<u8>>; 2]>,
+    seen: ChangeDetector<[Option<Vec<u8>>; 2]>,
 }
 
 impl Certificate {
@@ -19,7 +19,7 @@ impl Certificate {
     /// # Errors
     /// [`TlsError`] when they cannot be used: there is no certificate to go on with.
     pub fn open(files: &TlsFiles) -> Result<Self, TlsError> {
-        let mut seen = Seen::default();
+        let mut seen = ChangeDetector::default();
         // First: what changes from here on is found by the next look.
         seen.is_new(contents(files));
         let identity = match &files.client_authority {
@@ -35,15 +35,15 @@ impl Certificate {
     }
 
     /// Shows new connections what the files hold from now on, whenever that is something else that can be used.
-    pub async fn follow(self, env: Env) {
-        let tell = |replaced: Result<(), TlsError>| match replaced {
+    pub async fn watch(self, env: Env) {
+        let log_reload = |replaced: Result<(), TlsError>| match replaced {
             Ok(()) => tracing::info!("the certificate was renewed: new connections are shown the new one"),
             Err(error) => tracing::error!(%error, "the renewed certificate cannot be used: the one before it stays"),
         };
-        follow(self, Certificate::look, tell, env).await;
+        file_watch::watch(self, Certificate::poll, log_reload, env).await;
     }
 
-    fn look(&mut self) -> Option<Result<(), TlsError>> {
+    fn poll(&mut self) -> Option<Result<(), TlsError>> {
         let is_new = self.seen.is_new(contents(&self.files));
         is_new.then(|| self.identity.replace(&self.files.certificate, &self.files.key))
     }

@@ -12,7 +12,7 @@
 //! BadRequest, 404 NotFound, 409 Refused, 501 NotServed, 503 Unavailable. Who may call is the door's
 //! to say.
 
-use super::Pages;
+use super::Endpoints;
 use crate::operations::{Comparison, OperationError, OperationFuture, Operations, ReplicaMove};
 use crate::status::{GroupStatus, NodeEntry, NodeState};
 use anabranch_aws_api::{LocalCall, LocalPage, PageFuture, local_error};
@@ -41,7 +41,7 @@ pub const SHARD_HOT: &str = "/admin/v1/shard/hot";
 /// A call without parameters, and an answer without members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Nothing {}
+pub struct Empty {}
 
 /// What is wanted of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,7 +88,7 @@ pub struct Comparisons {
 
 /// A call that was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-pub struct Refused {
+pub struct ErrorBody {
     /// The code.
     pub error: String,
     /// Why.
@@ -96,74 +96,77 @@ pub struct Refused {
 }
 
 /// The call at `path`; none where there is none.
-pub(super) fn find(pages: &Pages, path: &str) -> Option<LocalCall> {
+pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<LocalCall> {
     match path {
         NODE_LIST => {
-            Some(call(pages, |_: Nothing, operations| async move { Ok(NodeList { nodes: operations.nodes().await? }) }))
+            Some(call(
+                endpoints,
+                |_: Empty, operations| async move { Ok(NodeList { nodes: operations.nodes().await? }) },
+            ))
         }
-        NODE_STATE => Some(call(pages, |asked: SetNodeState, operations| async move {
-            done(operations.set_node_state(NodeId(asked.node), asked.state)).await
+        NODE_STATE => Some(call(endpoints, |request: SetNodeState, operations| async move {
+            done(operations.set_node_state(NodeId(request.node), request.state)).await
         })),
         GROUP_LIST => {
             Some(call(
-                pages,
-                |_: Nothing, operations| async move { Ok(GroupList { groups: operations.groups().await? }) },
+                endpoints,
+                |_: Empty, operations| async move { Ok(GroupList { groups: operations.groups().await? }) },
             ))
         }
-        GROUP_VERIFY => Some(call(pages, |_: Nothing, operations| async move {
+        GROUP_VERIFY => Some(call(endpoints, |_: Empty, operations| async move {
             Ok(Comparisons { groups: operations.compare().await? })
         })),
-        GROUP_MOVE => Some(call(pages, |asked: MoveReplica, operations| async move {
-            let MoveReplica { group, from, to } = asked;
+        GROUP_MOVE => Some(call(endpoints, |request: MoveReplica, operations| async move {
+            let MoveReplica { group, from, to } = request;
             let replica = ReplicaMove { group: GroupId(group), from: NodeId(from), to: NodeId(to) };
             done(operations.move_replica(replica)).await
         })),
-        SHARD_HOT => Some(call(pages, |_: Nothing, operations| async move { operations.hot_shards().await })),
+        SHARD_HOT => Some(call(endpoints, |_: Empty, operations| async move { operations.hot_shards().await })),
         _ => None,
     }
 }
 
-async fn done(asked: OperationFuture<'_, ()>) -> Result<Nothing, OperationError> {
-    asked.await.map(|()| Nothing {})
+async fn done(request: OperationFuture<'_, ()>) -> Result<Empty, OperationError> {
+    request.await.map(|()| Empty {})
 }
 
 /// A call whose body is an `I` and whose answer is what `operate` makes of it.
-fn call<I, O, F>(pages: &Pages, operate: fn(I, Arc<dyn Operations>) -> F) -> LocalCall
+fn call<I, O, F>(endpoints: &Endpoints, operate: fn(I, Arc<dyn Operations>) -> F) -> LocalCall
 where
     I: DeserializeOwned + Send + 'static,
     O: Serialize,
     F: Future<Output = Result<O, OperationError>> + Send + 'static,
 {
-    let pages = pages.clone();
+    let endpoints = endpoints.clone();
     Box::new(move |body: Bytes| -> PageFuture {
-        let operations = match pages.operations() {
+        let operations = match endpoints.operations() {
             Ok(operations) => operations,
-            Err(refusal) => return Box::pin(ready(refusal)),
+            Err(rejection) => return Box::pin(ready(rejection)),
         };
         match serde_json::from_slice(&body) {
-            Ok(input) => Box::pin(async move { answered(operate(input, operations).await) }),
+            Ok(input) => Box::pin(async move { to_response(operate(input, operations).await) }),
             Err(error) => {
-                let refusal = local_error(StatusCode::BAD_REQUEST, "BadRequest", &error.to_string());
-                Box::pin(ready(refusal))
+                let rejection = local_error(StatusCode::BAD_REQUEST, "BadRequest", &error.to_string());
+                Box::pin(ready(rejection))
             }
         }
     })
 }
 
-fn answered(result: Result<impl Serialize, OperationError>) -> LocalPage {
+fn to_response(result: Result<impl Serialize, OperationError>) -> LocalPage {
     let (status, code, error) = match result {
         Ok(output) => {
             let body = serde_json::to_vec(&output).expect("an answer is numbers and texts");
-            return LocalPage { status: StatusCode::OK, content_type: Pages::JSON_TYPE, body: Bytes::from(body) };
+            return LocalPage { status: StatusCode::OK, content_type: Endpoints::JSON_TYPE, body: Bytes::from(body) };
         }
         Err(error @ OperationError::NotFound(_)) => (StatusCode::NOT_FOUND, "NotFound", error),
-        Err(error @ OperationError::Refused(_)) => (StatusCode::CONFLICT, "Refused", error),
+        Err(error @ OperationError::Rejected(_)) => (StatusCode::CONFLICT, "Refused", error),
         Err(error @ OperationError::Unavailable(_)) => (StatusCode::SERVICE_UNAVAILABLE, "Unavailable", error),
     };
     local_error(status, code, &error.to_string())
 }
 
-impl Pages {
+impl Endpoints {
     /// Who does what operators ask for; the answer in their stead while there is nobody.
     fn operations(&self) -> Result<Arc<dyn Operations>, LocalPage> {
         match (self.operations.get(), self.health.has_started().ok) {

@@ -10,19 +10,19 @@ use std::time::Duration;
 
 /// How often the others are asked something. Nobody tells a node that it was removed, and one without clients would
 /// not hear of it.
-const ASK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a start waits for their first answer. They may be down.
-const FIRST_ANSWER_MAX: Duration = Duration::from_secs(1);
+const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Watches until the node stops, or is let go.
 pub(super) fn watch(net: &PeerNet, metadata: &MetadataRouter, health: &Health, env: &Env) {
     let (let_go, links) = (Arc::clone(&net.options.let_go), net.links.clone());
     let (metadata, health) = (metadata.clone(), health.clone());
-    let (of_task, stopping) = (env.clone(), env.tasks.stopping());
+    let (task_env, stopping) = (env.clone(), env.tasks.stopping());
     env.tasks.spawn("let-go", OnFailure::ShutDown, async move {
         tokio::select! {
             () = stopping.cancelled() => {}
-            () = keep_asking(&links, &metadata, &health, &of_task) => {}
+            () = poll_peers(&links, &metadata, &health, &task_env) => {}
             refusal = let_go.wait() => {
                 health.unready("cluster", format!("it has let this node go: {refusal}"));
                 tracing::error!(
@@ -34,25 +34,25 @@ pub(super) fn watch(net: &PeerNet, metadata: &MetadataRouter, health: &Health, e
     });
 }
 
-async fn keep_asking(links: &PeerLinks, metadata: &MetadataRouter, health: &Health, env: &Env) {
+async fn poll_peers(links: &PeerLinks, metadata: &MetadataRouter, health: &Health, env: &Env) {
     loop {
-        env.sleep(ASK_EVERY).await;
+        env.sleep(POLL_INTERVAL).await;
         let is_cut_off = metadata.version().await.is_err();
-        tell(is_cut_off && links.is_secret_refused(), health);
+        set_readiness(is_cut_off && links.is_secret_refused(), health);
     }
 }
 
 /// Asks before the node says that it is ready: whoever restarts one node after the other goes on then, and would give
 /// the next one the same wrong secret.
-pub(super) async fn ask_first(net: &PeerNet, metadata: &MetadataRouter, health: &Health) {
+pub(super) async fn check_secret_at_start(net: &PeerNet, metadata: &MetadataRouter, health: &Health) {
     if net.options.secret.is_some() {
-        let asked = tokio::time::timeout(FIRST_ANSWER_MAX, metadata.version()).await;
-        tell(!matches!(asked, Ok(Ok(_))) && net.links.is_secret_refused(), health);
+        let reply = tokio::time::timeout(FIRST_CHECK_TIMEOUT, metadata.version()).await;
+        set_readiness(!matches!(reply, Ok(Ok(_))) && net.links.is_secret_refused(), health);
     }
 }
 
 /// Of two nodes the one that leads goes on by itself, though the other one refuses its secret.
-fn tell(is_secret_refused: bool, health: &Health) {
+fn set_readiness(is_secret_refused: bool, health: &Health) {
     if is_secret_refused {
         health.unready("peers", "the other nodes refuse this one's secret: start it with theirs");
     } else {
@@ -69,10 +69,10 @@ mod tests {
     fn a_node_whose_secret_the_others_refuse_is_not_ready_until_one_takes_it() {
         let health = Health::new();
         health.enter(Phase::Serving);
-        tell(true, &health);
+        set_readiness(true, &health);
         let reasons = health.is_ready().reasons;
         assert_eq!(reasons, ["peers: the other nodes refuse this one's secret: start it with theirs"]);
-        tell(false, &health);
+        set_readiness(false, &health);
         assert!(health.is_ready().ok);
     }
 }

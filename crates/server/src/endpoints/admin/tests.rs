@@ -7,9 +7,9 @@ use parking_lot::Mutex;
 
 /// A cluster that remembers what it was asked for; node 9 and group 9 are none of its.
 #[derive(Default)]
-struct Asked(Mutex<Vec<String>>);
+struct RecordingCluster(Mutex<Vec<String>>);
 
-impl Operations for Asked {
+impl Operations for RecordingCluster {
     fn nodes(&self) -> OperationFuture<'_, Vec<NodeEntry>> {
         Box::pin(ready(Ok(Vec::new())))
     }
@@ -34,37 +34,37 @@ impl Operations for Asked {
 
     fn move_replica(&self, replica: ReplicaMove) -> OperationFuture<'_, ()> {
         self.0.lock().push(format!("group {} from {} to {}", replica.group, replica.from, replica.to));
-        Box::pin(ready(Err(OperationError::Refused("a replica of group 4 is on node 3".to_owned()))))
+        Box::pin(ready(Err(OperationError::Rejected("a replica of group 4 is on node 3".to_owned()))))
     }
 }
 
-fn pages() -> (Pages, Health) {
+fn endpoints() -> (Endpoints, Health) {
     let health = Health::new();
-    (Pages::new(health.clone(), Arc::new(String::new), Env::simulated(Timestamp::EPOCH, 1).clock), health)
+    (Endpoints::new(health.clone(), Arc::new(String::new), Env::simulated(Timestamp::EPOCH, 1).clock), health)
 }
 
-async fn post(pages: &Pages, path: &str, body: &'static str) -> (u16, String) {
-    let page = find(pages, path).expect(path)(Bytes::from_static(body.as_bytes())).await;
+async fn post(endpoints: &Endpoints, path: &str, body: &'static str) -> (u16, String) {
+    let page = find(endpoints, path).expect(path)(Bytes::from_static(body.as_bytes())).await;
     (page.status.as_u16(), String::from_utf8_lossy(&page.body).into_owned())
 }
 
 #[tokio::test]
 async fn what_is_asked_for_reaches_the_cluster() {
-    let (pages, _) = pages();
-    let asked = Arc::new(Asked::default());
-    pages.take_operations(Arc::clone(&asked) as Arc<dyn Operations>);
-    assert_eq!(post(&pages, NODE_LIST, "{}").await, (200, r#"{"nodes":[]}"#.to_owned()));
-    assert_eq!(post(&pages, SHARD_HOT, "{}").await, (200, r#"{"shards":[],"unknown":2}"#.to_owned()));
+    let (endpoints, _) = endpoints();
+    let request = Arc::new(RecordingCluster::default());
+    endpoints.set_operations(Arc::clone(&request) as Arc<dyn Operations>);
+    assert_eq!(post(&endpoints, NODE_LIST, "{}").await, (200, r#"{"nodes":[]}"#.to_owned()));
+    assert_eq!(post(&endpoints, SHARD_HOT, "{}").await, (200, r#"{"shards":[],"unknown":2}"#.to_owned()));
     let drain = r#"{"node":3,"state":"draining"}"#;
-    assert_eq!(post(&pages, NODE_STATE, drain).await, (200, "{}".to_owned()));
-    post(&pages, GROUP_MOVE, r#"{"group":4,"from":1,"to":3}"#).await;
-    assert_eq!(*asked.0.lock(), ["node 3 draining", "group 4 from 1 to 3"]);
+    assert_eq!(post(&endpoints, NODE_STATE, drain).await, (200, "{}".to_owned()));
+    post(&endpoints, GROUP_MOVE, r#"{"group":4,"from":1,"to":3}"#).await;
+    assert_eq!(*request.0.lock(), ["node 3 draining", "group 4 from 1 to 3"]);
 }
 
 #[tokio::test]
 async fn each_refusal_has_its_status_and_says_why() {
-    let (pages, _) = pages();
-    pages.take_operations(Arc::new(Asked::default()));
+    let (endpoints, _) = endpoints();
+    endpoints.set_operations(Arc::new(RecordingCluster::default()));
     for (path, body, status, told) in [
         (NODE_STATE, r#"{"node":9,"state":"active"}"#, 404, "NotFound"),
         (GROUP_MOVE, r#"{"group":4,"from":1,"to":3}"#, 409, "a replica of group 4 is on node 3"),
@@ -73,27 +73,27 @@ async fn each_refusal_has_its_status_and_says_why() {
         (NODE_STATE, r#"{"node":3,"state":"active","when":1}"#, 400, "unknown field `when`"),
         (NODE_LIST, "", 400, "BadRequest"),
     ] {
-        let (answered, text) = post(&pages, path, body).await;
-        assert!(answered == status && text.contains(told), "{path} {body}: {answered} {text}");
-        let refused: Refused = serde_json::from_str(&text).expect("our own JSON");
+        let (to_response, text) = post(&endpoints, path, body).await;
+        assert!(to_response == status && text.contains(told), "{path} {body}: {to_response} {text}");
+        let refused: ErrorBody = serde_json::from_str(&text).expect("our own JSON");
         assert!(!refused.error.is_empty() && !refused.message.is_empty());
     }
 }
 
 #[tokio::test]
 async fn before_somebody_takes_operations_they_are_refused() {
-    let (pages, health) = pages();
-    let (status, text) = post(&pages, NODE_LIST, "{}").await;
+    let (endpoints, health) = endpoints();
+    let (status, text) = post(&endpoints, NODE_LIST, "{}").await;
     assert!(status == 503 && text.contains("the node is starting"), "{status} {text}");
     health.enter(Phase::Serving);
-    let (status, text) = post(&pages, NODE_LIST, "{}").await;
+    let (status, text) = post(&endpoints, NODE_LIST, "{}").await;
     assert!(status == 501 && text.contains("NotServed"), "{status} {text}");
 }
 
 #[test]
 fn other_paths_are_left_to_the_door() {
-    let (pages, _) = pages();
+    let (endpoints, _) = endpoints();
     for path in ["/", "/admin", "/admin/v1/node", "/admin/v1/node/list/", "/admin/v2/node/list"] {
-        assert!(find(&pages, path).is_none(), "{path}");
+        assert!(find(&endpoints, path).is_none(), "{path}");
     }
 }

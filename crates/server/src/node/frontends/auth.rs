@@ -1,7 +1,7 @@
 //! Who may call: the node's own credentials, and the users of a file that may change while it runs.
 
 use crate::config::{Access, ConfigError, Credential, NodeConfig, User, UsersFile};
-use crate::follow::follow;
+use crate::file_watch;
 use crate::metrics;
 use anabranch_api::{Principal, Proof};
 use anabranch_aws_api::{Credentials, SecretKey, Verification};
@@ -23,14 +23,14 @@ pub(super) struct Callers {
 #[derive(Default)]
 struct Users {
     /// Whether there is a file at all: then who comes with a certificate is one of its users or nobody.
-    are_listed: bool,
+    has_file: bool,
     by_name: HashMap<Arc<str>, Identity>,
     keys: HashMap<String, (SecretKey, Identity)>,
 }
 
 impl Users {
     fn new(users: Vec<User>) -> Self {
-        let mut known = Users { are_listed: true, ..Users::default() };
+        let mut known = Users { has_file: true, ..Users::default() };
         for User { name, policies, keys } in users {
             let identity = Identity { user: Arc::clone(&name), policies };
             let key = |key: Credential| (key.access_key, (SecretKey::new(key.secret_key.expose()), identity.clone()));
@@ -42,13 +42,13 @@ impl Users {
 }
 
 /// Who may call a node of this configuration, how they prove it, and the file to be followed.
-pub(super) struct Entrance {
+pub(super) struct AuthConfig {
     pub verification: Verification,
     pub identities: Arc<dyn Identities>,
-    pub followed: Option<(Arc<Callers>, UsersFile)>,
+    pub watched_users: Option<(Arc<Callers>, UsersFile)>,
 }
 
-impl Entrance {
+impl AuthConfig {
     /// `dev` takes any credentials in good form, `server` those it was given.
     ///
     /// # Errors
@@ -57,32 +57,32 @@ impl Entrance {
         let own = match &config.access {
             Access::Anyone => {
                 let identities = Arc::new(Everybody);
-                return Ok(Entrance { verification: Verification::FormOnly, identities, followed: None });
+                return Ok(AuthConfig { verification: Verification::FormOnly, identities, watched_users: None });
             }
             Access::Credentials(own) => own,
         };
         let mut file = config.users_file.as_deref().map(|path| UsersFile::new(path, own));
-        let users = file.as_mut().and_then(UsersFile::look).transpose()?;
+        let users = file.as_mut().and_then(UsersFile::poll).transpose()?;
         let users = ArcSwap::from_pointee(users.map(Users::new).unwrap_or_default());
         let own = own.iter().map(|one| (one.access_key.clone(), SecretKey::new(one.secret_key.expose()))).collect();
         let callers = Arc::new(Callers { own, users });
-        Ok(Entrance {
+        Ok(AuthConfig {
             verification: Verification::Full(Arc::clone(&callers) as _),
             identities: Arc::clone(&callers) as _,
-            followed: file.map(|file| (callers, file)),
+            watched_users: file.map(|file| (callers, file)),
         })
     }
 }
 
 impl Callers {
     /// Goes by what `file` says from now on, whenever it says something else that can be understood.
-    pub async fn follow(self: Arc<Self>, file: UsersFile, env: Env) {
-        metrics::users_file_refused(false);
-        follow(file, UsersFile::look, |users| self.take(users), env).await;
+    pub async fn watch(self: Arc<Self>, file: UsersFile, env: Env) {
+        metrics::users_file_rejected(false);
+        file_watch::watch(file, UsersFile::poll, |users| self.apply(users), env).await;
     }
 
-    fn take(&self, users: Result<Vec<User>, ConfigError>) {
-        metrics::users_file_refused(users.is_err());
+    fn apply(&self, users: Result<Vec<User>, ConfigError>) {
+        metrics::users_file_rejected(users.is_err());
         match users {
             Ok(users) => {
                 tracing::info!(users = users.len(), "the users file has changed and is in force");
@@ -111,7 +111,7 @@ impl Identities for Callers {
         match principal.proof {
             Proof::Signature if self.own.contains_key(&**name) => Some(unrestricted()),
             Proof::Signature => users.keys.get(&**name).map(|(_, identity)| identity.clone()),
-            Proof::Certificate if users.are_listed => users.by_name.get(name).cloned(),
+            Proof::Certificate if users.has_file => users.by_name.get(name).cloned(),
             Proof::Certificate => Some(unrestricted()),
             Proof::Nothing => None,
         }
@@ -129,24 +129,24 @@ mod tests {
         [[users]]\nname = \"alice\"\npolicies = [\"none\"]\nkeys = [{ access_key = \"A1\", secret_key = \"x\" }]
         [[users]]\nname = \"root\"\nkeys = [{ access_key = \"R1\", secret_key = \"y\" }]";
 
-    fn entrance(users_file: Option<&Path>) -> Entrance {
+    fn auth_config(users_file: Option<&Path>) -> AuthConfig {
         let example = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");
-        Entrance::of(&NodeConfig { users_file: users_file.map(Path::to_owned), ..example }).expect("users")
+        AuthConfig::of(&NodeConfig { users_file: users_file.map(Path::to_owned), ..example }).expect("users")
     }
 
     /// Whether somebody is known, and then whether by a policy.
-    fn asked(identities: &dyn Identities, name: &str, proof: Proof) -> Option<(String, bool)> {
+    fn identify(identities: &dyn Identities, name: &str, proof: Proof) -> Option<(String, bool)> {
         let principal = Principal { proof, ..Principal::of_access_key(name) };
         identities.identify(&principal).map(|identity| (identity.user.to_string(), identity.policies.is_some()))
     }
 
     #[test]
     fn without_a_users_file_everybody_who_is_let_in_may_do_everything() {
-        let identities = entrance(None).identities;
-        assert_eq!(asked(&*identities, "anabranch", Proof::Signature), Some(("anabranch".to_owned(), false)));
-        assert_eq!(asked(&*identities, "any name", Proof::Certificate), Some(("any name".to_owned(), false)));
-        assert_eq!(asked(&*identities, "other", Proof::Signature), None);
-        assert_eq!(asked(&*identities, "anabranch", Proof::Nothing), None);
+        let identities = auth_config(None).identities;
+        assert_eq!(identify(&*identities, "anabranch", Proof::Signature), Some(("anabranch".to_owned(), false)));
+        assert_eq!(identify(&*identities, "any name", Proof::Certificate), Some(("any name".to_owned(), false)));
+        assert_eq!(identify(&*identities, "other", Proof::Signature), None);
+        assert_eq!(identify(&*identities, "anabranch", Proof::Nothing), None);
     }
 
     #[test]
@@ -154,12 +154,12 @@ mod tests {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let path = scratch.path().join("users.toml");
         std::fs::write(&path, USERS).expect("written");
-        let Entrance { identities, followed, .. } = entrance(Some(&path));
-        assert_eq!(asked(&*identities, "A1", Proof::Signature), Some(("alice".to_owned(), true)));
-        assert_eq!(asked(&*identities, "alice", Proof::Certificate), Some(("alice".to_owned(), true)));
-        assert_eq!(asked(&*identities, "alice", Proof::Signature), None, "a name is no access key");
-        assert_eq!(asked(&*identities, "A1", Proof::Certificate), None, "an access key is no name");
-        let (callers, _) = followed.expect("a file");
+        let AuthConfig { identities, watched_users, .. } = auth_config(Some(&path));
+        assert_eq!(identify(&*identities, "A1", Proof::Signature), Some(("alice".to_owned(), true)));
+        assert_eq!(identify(&*identities, "alice", Proof::Certificate), Some(("alice".to_owned(), true)));
+        assert_eq!(identify(&*identities, "alice", Proof::Signature), None, "a name is no access key");
+        assert_eq!(identify(&*identities, "A1", Proof::Certificate), None, "an access key is no name");
+        let (callers, _) = watched_users.expect("a file");
         let operators = ["anabranch", "R1", "A1", "other"].map(|key| callers.is_operator(key));
         assert_eq!(operators, [true, true, false, false]);
         assert!(callers.secret("A1").is_some() && callers.secret("alice").is_none());
@@ -170,16 +170,16 @@ mod tests {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let path = scratch.path().join("users.toml");
         std::fs::write(&path, USERS).expect("written");
-        let (callers, mut file) = entrance(Some(&path)).followed.expect("a file");
-        let mut look = || (0..2).filter_map(|_| file.look()).for_each(|users| callers.take(users));
+        let (callers, mut file) = auth_config(Some(&path)).watched_users.expect("a file");
+        let mut poll = || (0..2).filter_map(|_| file.poll()).for_each(|users| callers.apply(users));
         std::fs::write(&path, "users = [").expect("written");
-        look();
+        poll();
         assert!(callers.secret("A1").is_some());
         std::fs::write(&path, USERS.replace("A1", "A2")).expect("written");
-        look();
+        poll();
         assert!(callers.secret("A1").is_none() && callers.secret("A2").is_some());
         std::fs::remove_file(&path).expect("removed");
-        look();
+        poll();
         assert!(callers.secret("A2").is_some());
     }
 }

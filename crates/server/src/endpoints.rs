@@ -13,17 +13,17 @@
 //! made one at a time, for all who wait, and off the async workers, the costliest once a second.
 
 pub mod admin;
-mod rendering;
+mod render_cache;
 
-pub use rendering::Render;
+pub use render_cache::Render;
 
-use crate::health::{Health, Verdict};
+use crate::health::{Health, ProbeResult};
 use crate::operations::Operations;
 use anabranch_aws_api::{LocalCalls, LocalPage, LocalPages, PageFuture};
 use anabranch_runtime::Clock;
 use bytes::Bytes;
 use http::StatusCode;
-use rendering::{NotRendered, Rendering};
+use render_cache::{RenderCache, RenderFailed};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -33,19 +33,19 @@ const STATUS_FRESH_FOR: Duration = Duration::from_secs(1);
 
 /// The pages of one node. Cheap to clone.
 #[derive(Clone)]
-pub struct Pages {
+pub struct Endpoints {
     health: Health,
     clock: Arc<dyn Clock>,
-    metrics: Rendering,
+    metrics: RenderCache,
     /// Unset until there are metrics beside those of the process.
     more_metrics: Arc<OnceLock<Render>>,
     /// Unset until the node knows its status.
-    status: Arc<OnceLock<Rendering>>,
+    status: Arc<OnceLock<RenderCache>>,
     /// Unset until somebody does what operators ask for.
     operations: Arc<OnceLock<Arc<dyn Operations>>>,
 }
 
-impl Pages {
+impl Endpoints {
     /// The media type of `/metrics`. Source: Prometheus, "Exposition formats", text format 0.0.4.
     pub const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
     /// The media type of every other page.
@@ -60,8 +60,8 @@ impl Pages {
             text.extend(more.get().map(|render| render()));
             text
         };
-        let metrics = Rendering::new(Arc::new(render), Arc::clone(&clock), Duration::ZERO);
-        Pages { health, clock, metrics, more_metrics, status: Arc::default(), operations: Arc::default() }
+        let metrics = RenderCache::new(Arc::new(render), Arc::clone(&clock), Duration::ZERO);
+        Endpoints { health, clock, metrics, more_metrics, status: Arc::default(), operations: Arc::default() }
     }
 
     /// From now on `/metrics` shows what `render` gives as well; only the first one counts.
@@ -70,66 +70,68 @@ impl Pages {
     }
 
     /// From now on `/status` shows what `render_status` gives; only the first one counts.
-    pub fn show_status(&self, render_status: Render) {
-        let status = Rendering::new(render_status, Arc::clone(&self.clock), STATUS_FRESH_FOR);
+    pub fn set_status(&self, render_status: Render) {
+        let status = RenderCache::new(render_status, Arc::clone(&self.clock), STATUS_FRESH_FOR);
         let _is_first = self.status.set(status);
     }
 
     /// From now on `operations` does what operators ask for; only the first one counts.
-    pub fn take_operations(&self, operations: Arc<dyn Operations>) {
+    pub fn set_operations(&self, operations: Arc<dyn Operations>) {
         let _is_first = self.operations.set(operations);
     }
 
     /// The calls of operators, as the door asks for them.
     pub fn calls(&self) -> LocalCalls {
-        let pages = self.clone();
-        LocalCalls::new(move |path| admin::find(&pages, path))
+        let endpoints = self.clone();
+        LocalCalls::new(move |path| admin::find(&endpoints, path))
     }
 
     /// These pages, as the door asks for them.
     pub fn local(&self) -> LocalPages {
-        let pages = self.clone();
-        LocalPages::new(move |path| pages.find(path))
+        let endpoints = self.clone();
+        LocalPages::new(move |path| endpoints.find(path))
     }
 
     /// The page at `path`; none where there is no page.
     pub fn find(&self, path: &str) -> Option<PageFuture> {
-        let pages = self.clone();
+        let endpoints = self.clone();
         Some(match path {
-            "/health/startup" => made(verdict_page(&self.health.has_started())),
-            "/health/ready" => made(verdict_page(&self.health.is_ready())),
-            "/health/live" => made(verdict_page(&self.health.is_alive())),
-            "/metrics" => Box::pin(async move { rendered_page(Pages::METRICS_TYPE, pages.metrics.get().await) }),
-            "/status" => Box::pin(async move { pages.status().await }),
+            "/health/startup" => ready_response(probe_response(&self.health.has_started())),
+            "/health/ready" => ready_response(probe_response(&self.health.is_ready())),
+            "/health/live" => ready_response(probe_response(&self.health.is_alive())),
+            "/metrics" => {
+                Box::pin(async move { rendered_response(Endpoints::METRICS_TYPE, endpoints.metrics.get().await) })
+            }
+            "/status" => Box::pin(async move { endpoints.status().await }),
             _ => return None,
         })
     }
 
     async fn status(&self) -> LocalPage {
         match self.status.get() {
-            Some(status) => rendered_page(Pages::JSON_TYPE, status.get().await),
-            None => verdict_page(&self.health.is_ready()),
+            Some(status) => rendered_response(Endpoints::JSON_TYPE, status.get().await),
+            None => probe_response(&self.health.is_ready()),
         }
     }
 }
 
-impl fmt::Debug for Pages {
+impl fmt::Debug for Endpoints {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Pages").field("health", &self.health).finish_non_exhaustive()
     }
 }
 
-fn made(page: LocalPage) -> PageFuture {
+fn ready_response(page: LocalPage) -> PageFuture {
     Box::pin(std::future::ready(page))
 }
 
-fn verdict_page(verdict: &Verdict) -> LocalPage {
+fn probe_response(verdict: &ProbeResult) -> LocalPage {
     let status = if verdict.ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let body = serde_json::to_string(verdict).expect("a verdict is a bool and texts");
-    LocalPage { status, content_type: Pages::JSON_TYPE, body: Bytes::from(body) }
+    LocalPage { status, content_type: Endpoints::JSON_TYPE, body: Bytes::from(body) }
 }
 
-fn rendered_page(content_type: &'static str, text: Result<Bytes, NotRendered>) -> LocalPage {
+fn rendered_response(content_type: &'static str, text: Result<Bytes, RenderFailed>) -> LocalPage {
     match text {
         Ok(body) => LocalPage { status: StatusCode::OK, content_type, body },
         Err(error) => LocalPage {
@@ -147,15 +149,15 @@ mod tests {
     use anabranch_runtime::Env;
     use anabranch_types::Timestamp;
 
-    fn pages() -> (Pages, Health) {
+    fn endpoints() -> (Endpoints, Health) {
         let health = Health::new();
         let metrics = Arc::new(|| "anabranch_up 1\n".to_owned());
-        (Pages::new(health.clone(), metrics, Env::simulated(Timestamp::EPOCH, 1).clock), health)
+        (Endpoints::new(health.clone(), metrics, Env::simulated(Timestamp::EPOCH, 1).clock), health)
     }
 
     /// Status and body of a page that exists.
-    async fn get(pages: &Pages, path: &str) -> (u16, String) {
-        let page = pages.find(path).expect(path).await;
+    async fn get(endpoints: &Endpoints, path: &str) -> (u16, String) {
+        let page = endpoints.find(path).expect(path).await;
         (page.status.as_u16(), String::from_utf8_lossy(&page.body).into_owned())
     }
 
@@ -163,54 +165,54 @@ mod tests {
 
     #[tokio::test]
     async fn a_starting_node_answers_503_but_lives() {
-        let (pages, _) = pages();
-        assert_eq!(get(&pages, "/health/startup").await, (503, STARTING.to_owned()));
-        assert_eq!(get(&pages, "/health/ready").await.0, 503);
-        assert_eq!(get(&pages, "/health/live").await, (200, r#"{"ok":true,"reasons":[]}"#.to_owned()));
+        let (endpoints, _) = endpoints();
+        assert_eq!(get(&endpoints, "/health/startup").await, (503, STARTING.to_owned()));
+        assert_eq!(get(&endpoints, "/health/ready").await.0, 503);
+        assert_eq!(get(&endpoints, "/health/live").await, (200, r#"{"ok":true,"reasons":[]}"#.to_owned()));
     }
 
     #[tokio::test]
     async fn a_serving_node_answers_200_until_a_part_cannot_serve() {
-        let (pages, health) = pages();
+        let (endpoints, health) = endpoints();
         health.enter(Phase::Serving);
-        assert_eq!((get(&pages, "/health/startup").await.0, get(&pages, "/health/ready").await.0), (200, 200));
+        assert_eq!((get(&endpoints, "/health/startup").await.0, get(&endpoints, "/health/ready").await.0), (200, 200));
         health.unready("storage", "group 1 has no leader");
-        let (status, body) = get(&pages, "/health/ready").await;
+        let (status, body) = get(&endpoints, "/health/ready").await;
         assert_eq!((status, body.contains("storage: group 1 has no leader")), (503, true));
     }
 
     #[tokio::test]
     async fn metrics_are_shown_as_prometheus_text() {
-        let (pages, _) = pages();
-        let page = pages.find("/metrics").expect("the page").await;
+        let (endpoints, _) = endpoints();
+        let page = endpoints.find("/metrics").expect("the page").await;
         assert_eq!(
             (page.content_type, &*page.body),
             ("text/plain; version=0.0.4; charset=utf-8", &b"anabranch_up 1\n"[..])
         );
-        pages.add_metrics(Arc::new(|| "anabranch_shards 2\n".to_owned()));
-        assert_eq!(get(&pages, "/metrics").await, (200, "anabranch_up 1\nanabranch_shards 2\n".to_owned()));
+        endpoints.add_metrics(Arc::new(|| "anabranch_shards 2\n".to_owned()));
+        assert_eq!(get(&endpoints, "/metrics").await, (200, "anabranch_up 1\nanabranch_shards 2\n".to_owned()));
     }
 
     #[tokio::test]
     async fn the_status_is_503_until_it_is_known() {
-        let (pages, _) = pages();
-        assert_eq!(get(&pages, "/status").await, (503, STARTING.to_owned()));
-        pages.show_status(Arc::new(|| "{}\n".to_owned()));
-        assert_eq!(get(&pages, "/status").await, (200, "{}\n".to_owned()));
+        let (endpoints, _) = endpoints();
+        assert_eq!(get(&endpoints, "/status").await, (503, STARTING.to_owned()));
+        endpoints.set_status(Arc::new(|| "{}\n".to_owned()));
+        assert_eq!(get(&endpoints, "/status").await, (200, "{}\n".to_owned()));
     }
 
     #[tokio::test]
     async fn a_page_that_cannot_be_made_is_500() {
-        let (pages, _) = pages();
-        pages.show_status(Arc::new(|| panic!("a bug")));
-        assert_eq!(get(&pages, "/status").await, (500, "the page could not be made\n".to_owned()));
+        let (endpoints, _) = endpoints();
+        endpoints.set_status(Arc::new(|| panic!("a bug")));
+        assert_eq!(get(&endpoints, "/status").await, (500, "the page could not be made\n".to_owned()));
     }
 
     #[test]
     fn other_paths_are_left_to_the_door() {
-        let (pages, _) = pages();
+        let (endpoints, _) = endpoints();
         for path in ["/", "/health", "/health/", "/metrics/", "/METRICS"] {
-            assert!(pages.find(path).is_none(), "{path}");
+            assert!(endpoints.find(path).is_none(), "{path}");
         }
     }
 }

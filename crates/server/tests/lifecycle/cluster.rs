@@ -11,7 +11,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 /// Far above what the end of a killed process needs.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What the line of a node says.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,7 +52,7 @@ impl NodeLine {
         let lock = File::open(Path::new(&self.data).join("LOCK")).expect("the node has made it");
         let (gone, is_gone) = mpsc::channel();
         std::thread::spawn(move || gone.send(rustix::fs::flock(lock, FlockOperation::LockExclusive)));
-        is_gone.recv_timeout(PATIENCE).expect("the node ends").expect("a lock");
+        is_gone.recv_timeout(TIMEOUT).expect("the node ends").expect("a lock");
     }
 
     /// Starts the node again as a person would, by its start command in a shell.

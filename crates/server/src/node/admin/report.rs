@@ -12,7 +12,7 @@ use anabranch_storage::Storage;
 use std::sync::Arc;
 
 /// Makes status reports.
-pub(super) struct Reporter {
+pub(in crate::node) struct Reporter {
     identity: Identity,
     bound: Bound,
     metadata: Metadata,
@@ -22,7 +22,7 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    pub(super) fn new(
+    pub fn new(
         directory: &DataDir,
         bound: Bound,
         metadata: &Metadata,
@@ -41,7 +41,7 @@ impl Reporter {
     }
 
     /// The node as it is now.
-    pub(super) fn status(&self) -> NodeStatus {
+    pub fn status(&self) -> NodeStatus {
         let view = self.metadata.view().load();
         let readiness = self.health.is_ready();
         let entry = |node: &anabranch_catalog::Node| {

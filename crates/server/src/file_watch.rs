@@ -4,24 +4,24 @@ use anabranch_runtime::{Env, blocking};
 use std::time::Duration;
 
 /// How often they are looked at.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What was found when a file was looked at.
 #[derive(Debug)]
-pub(crate) struct Seen<T> {
+pub(crate) struct ChangeDetector<T> {
     /// What counts.
     last: Option<T>,
     /// What the last look found in its place. Whoever writes a file may have written half of it by then.
     next: Option<T>,
 }
 
-impl<T> Default for Seen<T> {
+impl<T> Default for ChangeDetector<T> {
     fn default() -> Self {
-        Seen { last: None, next: None }
+        ChangeDetector { last: None, next: None }
     }
 }
 
-impl<T: Clone + PartialEq> Seen<T> {
+impl<T: Clone + PartialEq> ChangeDetector<T> {
     /// Whether `found` counts from now on: at the first look, and whenever two looks in a row have found the same that
     /// is not as before.
     pub(crate) fn is_new(&mut self, found: T) -> bool {
@@ -36,8 +36,8 @@ impl<T: Clone + PartialEq> Seen<T> {
     }
 }
 
-/// Hands `take` what `look` finds in `file`, until the node stops.
-pub(crate) async fn follow<F, C>(mut file: F, look: fn(&mut F) -> Option<C>, take: impl Fn(C), env: Env)
+/// Hands `apply` what `poll` finds in `file`, until the node stops.
+pub(crate) async fn watch<F, C>(mut file: F, poll: fn(&mut F) -> Option<C>, apply: impl Fn(C), env: Env)
 where
     F: Send + 'static,
     C: Send + 'static,
@@ -46,17 +46,17 @@ where
     loop {
         tokio::select! {
             () = stopping.cancelled() => return,
-            () = env.sleep(LOOK_EVERY) => {}
+            () = env.sleep(POLL_INTERVAL) => {}
         }
-        let looking = blocking(move || {
-            let found = look(&mut file);
+        let polling = blocking(move || {
+            let found = poll(&mut file);
             (file, found)
         });
         // An error is the end of the runtime.
-        let Ok((looked_at, found)) = looking.await else { return };
-        file = looked_at;
+        let Ok((polled, found)) = polling.await else { return };
+        file = polled;
         if let Some(found) = found {
-            take(found);
+            apply(found);
         }
     }
 }

@@ -10,29 +10,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How far back a hot key's records are looked for.
-const LOOKED_BACK: Duration = Duration::from_secs(5);
+const LOOKBACK: Duration = Duration::from_secs(5);
 /// Records that are looked at: a hot key has most of them.
 const RECORDS_MAX: usize = 200;
 /// Bytes that are taken from what the shard's readers get in a second.
 const READ_BYTES_MAX: u64 = 64 << 10;
 
-/// Asks the leaders of the shards' groups, each for at most `patience`.
-pub(super) async fn hot_shards(map: &ShardMap, router: &Router, env: &Env, patience: Duration) -> HotShards {
+/// Asks the leaders of the shards' groups, each for at most `timeout`.
+pub(super) async fn hot_shards(map: &ShardMap, router: &Router, env: &Env, timeout: Duration) -> HotShards {
     let streams: Vec<Arc<StreamMap>> = map.streams().filter(|map| map.shards_least().is_some()).cloned().collect();
-    let loads = collect_loads(router, &streams, env.clock.monotonic() + patience).await;
-    let mut told = HotShards { shards: Vec::new(), unknown: 0 };
+    let loads = collect_loads(router, &streams, env.clock.monotonic() + timeout).await;
+    let mut report = HotShards { shards: Vec::new(), unknown: 0 };
     for map in &streams {
         for shard in shards_with_loads(map, &loads, env.now()) {
-            told.unknown += u32::from(shard.load.is_none());
+            report.unknown += u32::from(shard.load.is_none());
             let Some(mut hot) = hot_shard(map, &shard) else { continue };
             if let (Some(own), Some(key)) = (&mut hot.hot_key, shard.hot_key()) {
-                let deadline = env.clock.monotonic() + patience;
+                let deadline = env.clock.monotonic() + timeout;
                 own.partition_key = partition_key(map, shard.id, key.key, router, env, deadline).await;
             }
-            told.shards.push(hot);
+            report.shards.push(hot);
         }
     }
-    told
+    report
 }
 
 fn hot_shard(map: &StreamMap, shard: &OpenShard) -> Option<HotShard> {
@@ -62,7 +62,7 @@ async fn partition_key(
 ) -> Option<String> {
     let group = map.shard(shard)?.group;
     let key = ShardKey { stream: map.stream.uid, shard };
-    let since = ReadStart::AtTimestamp(env.now().minus(LOOKED_BACK));
+    let since = ReadStart::AtTimestamp(env.now().minus(LOOKBACK));
     let from = router.call(group, deadline, |node| async move { node.locate(group, key, since).await }).await.ok()?;
     let request = ReadRequest {
         group,

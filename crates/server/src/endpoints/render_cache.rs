@@ -12,7 +12,7 @@ pub type Render = Arc<dyn Fn() -> String + Send + Sync>;
 
 /// A rendering that is shared by all who ask for it. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct Rendering {
+pub(super) struct RenderCache {
     render: Render,
     clock: Arc<dyn Clock>,
     /// How long a rendering is shown again. Who asks before it is begun shares it in any case.
@@ -31,24 +31,24 @@ struct Rendered {
 /// The rendering panicked, or the process ends.
 #[derive(Debug, thiserror::Error)]
 #[error("the page could not be made")]
-pub(super) struct NotRendered;
+pub(super) struct RenderFailed;
 
-impl Rendering {
+impl RenderCache {
     pub(super) fn new(render: Render, clock: Arc<dyn Clock>, fresh_for: Duration) -> Self {
-        Rendering { render, clock, fresh_for, last: Arc::default() }
+        RenderCache { render, clock, fresh_for, last: Arc::default() }
     }
 
     /// The text, at most as old as it may be shown again, or begun after this was asked. Whoever goes away while it is
     /// made does not start it anew for the next: the lock goes with the work.
     ///
     /// # Errors
-    /// [`NotRendered`].
-    pub(super) async fn get(&self) -> Result<Bytes, NotRendered> {
-        let asked = self.clock.monotonic();
+    /// [`RenderFailed`].
+    pub(super) async fn get(&self) -> Result<Bytes, RenderFailed> {
+        let requested_at = self.clock.monotonic();
         let mut last = Arc::clone(&self.last).lock_owned().await;
         let begun = self.clock.monotonic();
         if let Some(rendered) = &*last
-            && (asked < rendered.begun || begun.saturating_sub(rendered.ended) < self.fresh_for)
+            && (requested_at < rendered.begun || begun.saturating_sub(rendered.ended) < self.fresh_for)
         {
             return Ok(rendered.text.clone());
         }
@@ -58,7 +58,7 @@ impl Rendering {
             *last = Some(Rendered { begun, ended: clock.monotonic(), text: text.clone() });
             text
         });
-        work.await.map_err(|_| NotRendered)
+        work.await.map_err(|_| RenderFailed)
     }
 }
 
@@ -73,10 +73,10 @@ mod tests {
     const FRESH_FOR: Duration = Duration::from_secs(1);
 
     /// A rendering that shows how often it was made, and the world that its time comes from.
-    fn counting(fresh_for: Duration) -> (Rendering, Env) {
+    fn counting(fresh_for: Duration) -> (RenderCache, Env) {
         let (env, made) = (Env::simulated(Timestamp::EPOCH, 1), AtomicUsize::new(0));
         let render = Arc::new(move || (made.fetch_add(1, Ordering::SeqCst) + 1).to_string());
-        (Rendering::new(render, Arc::clone(&env.clock), fresh_for), env)
+        (RenderCache::new(render, Arc::clone(&env.clock), fresh_for), env)
     }
 
     #[tokio::test(start_paused = true)]
@@ -122,7 +122,7 @@ mod tests {
             may_finish.lock().recv().expect("the test lets it go on");
             "text".to_owned()
         });
-        let page = Rendering::new(render, Arc::clone(&env.clock), FRESH_FOR);
+        let page = RenderCache::new(render, Arc::clone(&env.clock), FRESH_FOR);
         let gone = {
             let page = page.clone();
             tokio::spawn(async move { page.get().await.map(drop) })

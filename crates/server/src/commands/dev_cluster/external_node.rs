@@ -3,7 +3,7 @@
 use super::child::Event;
 use super::node::{NodePlan, Ready};
 use crate::cli::Endpoint;
-use crate::commands::status::{StatusError, ask};
+use crate::commands::status::{StatusError, fetch_status};
 use crate::data_dir::is_held;
 use crate::status::NodeStatus;
 use anabranch_runtime::{Env, OnFailure};
@@ -13,54 +13,54 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// How often it is asked whether it is ready.
-const ASK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a process may use the directory without an answer: far above the time from taking the
 /// directory to answering pages.
-const MUTE_MAX: Duration = Duration::from_secs(20);
+const UNRESPONSIVE_MAX: Duration = Duration::from_secs(20);
 
 /// Tells by `events` once the node of `plan` is ready, or its process has gone or does not answer.
 pub(super) fn watch(plan: &NodePlan, events: &mpsc::Sender<Event>, env: &Env) {
-    let (plan, events, env_of_task) = (plan.clone(), events.clone(), env.clone());
+    let (plan, events, task_env) = (plan.clone(), events.clone(), env.clone());
     env.tasks.spawn("node-found", OnFailure::Log, async move {
-        let event = wait(&plan, &env_of_task).await;
+        let event = wait(&plan, &task_env).await;
         // Nobody listens any more when the parent ends.
-        let _told = events.send(event).await;
+        let _sent = events.send(event).await;
     });
 }
 
 async fn wait(plan: &NodePlan, env: &Env) -> Event {
     let number = plan.number;
-    let asked_since = env.clock.monotonic();
-    let mut has_answered = false;
+    let polling_since = env.clock.monotonic();
+    let mut has_responded = false;
     loop {
-        match ask_for_status(plan).await {
+        match fetch_node_status(plan).await {
             Ok(status) if status.ready => {
                 if let Some((pid, ready)) = ready_of(&status) {
                     return Event::Ready { number, pid, ready };
                 }
             }
-            Ok(_) | Err(StatusError::NotYet { .. } | StatusError::NotANode { .. }) => has_answered = true,
+            Ok(_) | Err(StatusError::NotReady { .. } | StatusError::NotANode { .. }) => has_responded = true,
             Err(StatusError::Unreachable { .. }) => {
                 // Only one that does not answer is looked at: looking holds its lock for a moment.
                 if !is_held(Path::new(&plan.directory)).unwrap_or(true) {
                     return Event::Left { number };
                 }
-                if !has_answered && env.clock.monotonic().saturating_sub(asked_since) > MUTE_MAX {
-                    return Event::Mute { number };
+                if !has_responded && env.clock.monotonic().saturating_sub(polling_since) > UNRESPONSIVE_MAX {
+                    return Event::Unresponsive { number };
                 }
             }
         }
-        env.sleep(ASK_EVERY).await;
+        env.sleep(POLL_INTERVAL).await;
     }
 }
 
-pub(super) async fn ask_for_status(plan: &NodePlan) -> Result<NodeStatus, StatusError> {
-    let endpoint = Endpoint::from(plan.api_from_here());
-    let asked = tokio::task::spawn_blocking({
+pub(super) async fn fetch_node_status(plan: &NodePlan) -> Result<NodeStatus, StatusError> {
+    let endpoint = Endpoint::from(plan.local_api());
+    let fetched = tokio::task::spawn_blocking({
         let endpoint = endpoint.clone();
-        move || ask(&endpoint)
+        move || fetch_status(&endpoint)
     });
-    asked.await.unwrap_or_else(|error| Err(StatusError::NotANode { endpoint, reason: error.to_string() }))
+    fetched.await.unwrap_or_else(|error| Err(StatusError::NotANode { endpoint, reason: error.to_string() }))
 }
 
 /// What the telling node says of itself.

@@ -9,7 +9,7 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::Duration;
 
 /// Far above what anything here needs; it only ends a test that hangs.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A running node, which logs JSON. Killed when it is dropped.
 pub struct Node {
@@ -62,7 +62,7 @@ impl Node {
         let (_watchdog, called_off) = mpsc::channel::<()>();
         let pid = Pid::from_child(&child);
         std::thread::spawn(move || {
-            if called_off.recv_timeout(PATIENCE) == Err(RecvTimeoutError::Timeout) {
+            if called_off.recv_timeout(TIMEOUT) == Err(RecvTimeoutError::Timeout) {
                 let _may_have_ended = kill_process(pid, Signal::KILL);
             }
         });
@@ -144,7 +144,7 @@ impl Drop for Node {
 /// A connection that gives up in the end.
 pub fn connect(address: SocketAddr) -> TcpStream {
     let connection = TcpStream::connect(address).expect("it listens");
-    connection.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    connection.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     connection
 }
 

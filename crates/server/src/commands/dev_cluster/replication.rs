@@ -1,7 +1,7 @@
 //! A new cluster is ready when its groups have their replicas: before, a record lies on one disk only.
 
 use super::child::Event;
-use super::found::ask_for_status;
+use super::external_node::fetch_node_status;
 use super::node::NodePlan;
 use crate::status::{NodeStatus, ReplicaState};
 use anabranch_runtime::{Env, OnFailure};
@@ -9,22 +9,22 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// How often the first node is asked.
-const ASK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Voters of a group on three nodes or more; fewer nodes leave it at one (docs/internals/adr/0007-membership.md).
 const VOTERS: usize = 3;
 
 /// Tells by `events` once every group that the first node of `nodes` knows has its voters.
 pub(super) fn watch(first: &NodePlan, nodes: usize, events: &mpsc::Sender<Event>, env: &Env) {
-    let (first, events, env_of_task) = (first.clone(), events.clone(), env.clone());
+    let (first, events, task_env) = (first.clone(), events.clone(), env.clone());
     let voters = if nodes < VOTERS { 1 } else { VOTERS };
     env.tasks.spawn("replicas", OnFailure::Log, async move {
         loop {
-            if ask_for_status(&first).await.is_ok_and(|status| is_replicated(&status, voters)) {
+            if fetch_node_status(&first).await.is_ok_and(|status| is_replicated(&status, voters)) {
                 // Nobody listens any more when the parent ends.
-                let _told = events.send(Event::Replicated).await;
+                let _sent = events.send(Event::Replicated).await;
                 return;
             }
-            env_of_task.sleep(ASK_EVERY).await;
+            task_env.sleep(POLL_INTERVAL).await;
         }
     });
 }

@@ -2,10 +2,10 @@
 
 use super::child::{Child, Event};
 use super::error::ClusterError;
-use super::found;
+use super::external_node;
 use super::node::{NodePlan, Ready};
 use super::plan::ClusterPlan;
-use super::replicated;
+use super::replication;
 use crate::listeners::{ListenError, announce, listen};
 use crate::run::{RunError, Signals, StopSignal};
 use anabranch_runtime::Env;
@@ -20,15 +20,15 @@ use tokio::sync::mpsc;
 /// Events that are not looked at yet: a few per node.
 const EVENTS_MAX: usize = 64;
 /// How often it is said who is waited for.
-const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// How long the groups of a new cluster may take to get their replicas.
-const REPLICATED_PATIENCE: Duration = Duration::from_secs(60);
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the ports of a process that has just ended may stay taken, and how often they are tried.
-const PORT_PATIENCE: Duration = Duration::from_secs(2);
-const PORT_TRY_EVERY: Duration = Duration::from_millis(100);
+const PORT_TIMEOUT: Duration = Duration::from_secs(2);
+const PORT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The nodes of a cluster and what has become of them.
-pub(super) struct Watching {
+pub(super) struct Supervisor {
     plan: ClusterPlan,
     env: Env,
     sender: mpsc::Sender<Event>,
@@ -38,7 +38,7 @@ pub(super) struct Watching {
     /// Those that have said that they are ready, and their processes.
     ready: BTreeMap<u8, (u32, Ready)>,
     /// Whether the streams of the command line are some node's to create.
-    streams_given: bool,
+    streams_assigned: bool,
     /// Whether any node was started here.
     has_started: bool,
 }
@@ -50,12 +50,12 @@ enum Next {
     Progress,
 }
 
-impl Watching {
+impl Supervisor {
     /// The nodes of `plan`, of which none was started here.
     pub(super) fn new(plan: ClusterPlan, env: Env) -> Self {
         let (sender, events) = mpsc::channel(EVENTS_MAX);
         let (children, ready) = (BTreeMap::new(), BTreeMap::new());
-        Watching { plan, env, sender, events, children, ready, streams_given: false, has_started: false }
+        Supervisor { plan, env, sender, events, children, ready, streams_assigned: false, has_started: false }
     }
 
     /// Starts the nodes, says where they are, and waits until it is told to stop.
@@ -66,7 +66,7 @@ impl Watching {
         let stopped = match self.start_all(&mut signals).await {
             Ok(Some(signal)) => Ok(signal),
             Ok(None) => {
-                self.tell_of_streams();
+                self.warn_of_uncreated_streams();
                 self.announce();
                 self.watch(&mut signals).await
             }
@@ -88,7 +88,7 @@ impl Watching {
     /// Starts what is down; the signal that came before all were ready.
     async fn start_all(&mut self, signals: &mut Signals) -> Result<Option<StopSignal>, ClusterError> {
         let mut waves: Vec<Vec<u8>> = vec![self.plan.nodes.keys().copied().collect()];
-        let first_alone = self.plan.first_makes_the_cluster();
+        let first_alone = self.plan.first_node_bootstraps();
         if first_alone {
             // One after the other, so that the ids follow the directories.
             waves = self.plan.nodes.keys().map(|number| vec![*number]).collect();
@@ -97,7 +97,7 @@ impl Watching {
             for number in &wave {
                 if self.plan.directory.is_node_running(*number)? {
                     tracing::info!(node = number, "the node runs already, it is left as it is");
-                    found::watch(&self.plan.nodes[number], &self.sender, &self.env);
+                    external_node::watch(&self.plan.nodes[number], &self.sender, &self.env);
                 } else {
                     self.start(*number, first_alone && *number == 1).await?;
                 }
@@ -114,8 +114,8 @@ impl Watching {
     /// cluster that does not get there serves all the same.
     async fn wait_until_replicated(&mut self, signals: &mut Signals) -> Result<Option<StopSignal>, ClusterError> {
         let Some(first) = self.plan.nodes.get(&1) else { return Ok(None) };
-        replicated::watch(first, self.plan.nodes.len(), &self.sender, &self.env);
-        let ends_at = self.env.clock.monotonic() + REPLICATED_PATIENCE;
+        replication::watch(first, self.plan.nodes.len(), &self.sender, &self.env);
+        let ends_at = self.env.clock.monotonic() + REPLICATION_TIMEOUT;
         loop {
             match self.next(signals).await {
                 Next::Signal(signal) => return Ok(Some(signal)),
@@ -130,15 +130,15 @@ impl Watching {
                     return Ok(None);
                 }
                 Next::Progress => tracing::info!("waiting until every group has its replicas"),
-                Next::Event(Event::Ready { .. } | Event::Left { .. } | Event::Mute { .. }) => {}
+                Next::Event(Event::Ready { .. } | Event::Left { .. } | Event::Unresponsive { .. }) => {}
             }
         }
     }
 
-    async fn start(&mut self, number: u8, makes_the_cluster: bool) -> Result<(), ClusterError> {
+    async fn start(&mut self, number: u8, bootstraps: bool) -> Result<(), ClusterError> {
         self.wait_for_ports(number).await?;
-        let creates_streams = !std::mem::replace(&mut self.streams_given, true);
-        let command = self.plan.command_of_now(number, makes_the_cluster, creates_streams);
+        let creates_streams = !std::mem::replace(&mut self.streams_assigned, true);
+        let command = self.plan.launch_command(number, bootstraps, creates_streams);
         let spawned = Child::spawn(number, self.plan.nodes.len(), &command, &self.sender, &self.env.tasks);
         let start = command.to_string();
         let child = spawned.map_err(|source| ClusterError::Spawn { number, start, source })?;
@@ -154,7 +154,7 @@ impl Watching {
         for address in [api, tls, peer] {
             self.wait_for_port(address).await.map_err(|source| ClusterError::Port {
                 number,
-                remembered: self.plan.remembers_ports,
+                from_ports_file: self.plan.uses_ports_file,
                 source,
             })?;
         }
@@ -162,11 +162,11 @@ impl Watching {
     }
 
     async fn wait_for_port(&self, address: SocketAddr) -> Result<(), ListenError> {
-        let ends_at = self.env.clock.monotonic() + PORT_PATIENCE;
+        let ends_at = self.env.clock.monotonic() + PORT_TIMEOUT;
         loop {
             match listen(address).await {
                 Err(ListenError::PortTaken { .. }) if self.env.clock.monotonic() < ends_at => {
-                    self.env.sleep(PORT_TRY_EVERY).await;
+                    self.env.sleep(PORT_RETRY_INTERVAL).await;
                 }
                 listened => return listened.map(drop),
             }
@@ -194,9 +194,9 @@ impl Watching {
                     return Err(ClusterError::EndedEarly { number, status, start });
                 }
                 Next::Event(Event::Left { number }) => self.start(number, first_alone && number == 1).await?,
-                Next::Event(Event::Mute { number }) => {
-                    let endpoint = format!("http://{}", self.plan.nodes[&number].api_from_here());
-                    return Err(ClusterError::Mute { number, endpoint });
+                Next::Event(Event::Unresponsive { number }) => {
+                    let endpoint = format!("http://{}", self.plan.nodes[&number].local_api());
+                    return Err(ClusterError::Unresponsive { number, endpoint });
                 }
                 Next::Event(Event::Ready { number, pid, ready }) => {
                     self.ready.insert(number, (pid, ready));
@@ -207,9 +207,9 @@ impl Watching {
     }
 
     /// Streams are made by the first node that is started, which none was.
-    fn tell_of_streams(&self) {
+    fn warn_of_uncreated_streams(&self) {
         let streams = self.plan.streams();
-        if !self.streams_given && !streams.is_empty() {
+        if !self.streams_assigned && !streams.is_empty() {
             tracing::warn!(%streams, "no stream is created, for every node runs already; CreateStream does it");
         }
     }
@@ -232,9 +232,11 @@ impl Watching {
         loop {
             match self.next(signals).await {
                 Next::Signal(signal) => return Ok(signal),
-                Next::Event(Event::Ended { number, status }) => self.tell_of_end(number, status),
+                Next::Event(Event::Ended { number, status }) => self.log_exit(number, status),
                 Next::Progress
-                | Next::Event(Event::Ready { .. } | Event::Left { .. } | Event::Mute { .. } | Event::Replicated) => {}
+                | Next::Event(
+                    Event::Ready { .. } | Event::Left { .. } | Event::Unresponsive { .. } | Event::Replicated,
+                ) => {}
             }
             if self.has_started && self.children.is_empty() {
                 return Err(ClusterError::AllEnded);
@@ -242,7 +244,7 @@ impl Watching {
         }
     }
 
-    fn tell_of_end(&mut self, number: u8, status: ExitStatus) {
+    fn log_exit(&mut self, number: u8, status: ExitStatus) {
         let Some(child) = self.children.remove(&number) else { return };
         let id = self.ready.get(&number).map_or(0, |(_, ready)| ready.id.0);
         let start = self.plan.start_command(number);
@@ -252,12 +254,12 @@ impl Watching {
     /// Drains the children; a second signal ends them at once.
     async fn drain(&mut self, signals: &mut Signals) -> anyhow::Result<()> {
         let mut undrained = Vec::new();
-        let mut hurried = None;
+        let mut second_signal = None;
         self.children.values().for_each(Child::drain);
         while !self.children.is_empty() {
             match self.next(signals).await {
                 Next::Signal(signal) => {
-                    hurried = Some(signal);
+                    second_signal = Some(signal);
                     self.children.values().for_each(Child::end);
                 }
                 Next::Progress => {
@@ -265,14 +267,16 @@ impl Watching {
                 }
                 Next::Event(Event::Ended { number, status }) => {
                     self.children.remove(&number);
-                    if !status.success() && !self.ended_while_it_started(number, status) {
+                    if !status.success() && !self.terminated_during_startup(number, status) {
                         undrained.push(format!("node {number} ended with {status}"));
                     }
                 }
-                Next::Event(Event::Ready { .. } | Event::Left { .. } | Event::Mute { .. } | Event::Replicated) => {}
+                Next::Event(
+                    Event::Ready { .. } | Event::Left { .. } | Event::Unresponsive { .. } | Event::Replicated,
+                ) => {}
             }
         }
-        match (hurried, undrained.is_empty()) {
+        match (second_signal, undrained.is_empty()) {
             (Some(signal), _) => Err(RunError::StoppedTwice(signal).into()),
             (None, false) => Err(ClusterError::NotDrained(undrained).into()),
             (None, true) => {
@@ -283,7 +287,7 @@ impl Watching {
     }
 
     /// Whether the node did not yet know what SIGTERM asks for, and had begun nothing.
-    fn ended_while_it_started(&self, number: u8, status: ExitStatus) -> bool {
+    fn terminated_during_startup(&self, number: u8, status: ExitStatus) -> bool {
         !self.ready.contains_key(&number) && status.signal() == Some(Signal::TERM.as_raw())
     }
 
@@ -291,7 +295,7 @@ impl Watching {
         tokio::select! {
             signal = signals.next() => Next::Signal(signal),
             event = self.events.recv() => Next::Event(event.expect("a sender is kept here")),
-            () = self.env.sleep(PROGRESS_EVERY) => Next::Progress,
+            () = self.env.sleep(PROGRESS_INTERVAL) => Next::Progress,
         }
     }
 }

@@ -21,7 +21,7 @@ const UNFINISHED_FILE: &str = "nodes.json.new";
 
 /// The file cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum RememberedError {
+pub(super) enum PortsFileError {
     /// The disk refused.
     #[error("cannot {action} {path}", path = path.display())]
     Io {
@@ -43,7 +43,7 @@ pub(super) enum RememberedError {
     },
     /// It cannot be understood.
     #[error("{path} is damaged: {reason}; without it the nodes get new ports", path = path.display())]
-    Damaged {
+    Corrupt {
         /// The file.
         path: PathBuf,
         /// What is wrong.
@@ -73,28 +73,28 @@ struct Entry {
 /// The ports of each node, by the number of its directory; none where there is no file.
 ///
 /// # Errors
-/// [`RememberedError`].
-pub(super) fn read(directory: &Path) -> Result<BTreeMap<u8, Ports>, RememberedError> {
+/// [`PortsFileError`].
+pub(super) fn read(directory: &Path) -> Result<BTreeMap<u8, Ports>, PortsFileError> {
     let path = directory.join(FILE);
     let bytes = match fs::read(&path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(BTreeMap::new()),
-        Err(source) => return Err(RememberedError::Io { action: "read", path, source }),
+        Err(source) => return Err(PortsFileError::Io { action: "read", path, source }),
     };
-    let damaged = |error: serde_json::Error| RememberedError::Damaged { path: path.clone(), reason: error.to_string() };
-    let FormatOnly { format } = serde_json::from_slice(&bytes).map_err(damaged)?;
+    let corrupt = |error: serde_json::Error| PortsFileError::Corrupt { path: path.clone(), reason: error.to_string() };
+    let FormatOnly { format } = serde_json::from_slice(&bytes).map_err(corrupt)?;
     if format > FORMAT_VERSION {
-        return Err(RememberedError::NewerFormat { path, found: format });
+        return Err(PortsFileError::NewerFormat { path, found: format });
     }
-    let file: NodesFile = serde_json::from_slice(&bytes).map_err(damaged)?;
+    let file: NodesFile = serde_json::from_slice(&bytes).map_err(corrupt)?;
     Ok(file.nodes.into_iter().map(|entry| (entry.node, entry.ports)).collect())
 }
 
 /// Remembers `ports`; the file is whole or as it was after a crash.
 ///
 /// # Errors
-/// [`RememberedError::Io`].
-pub(super) fn write(directory: &Path, ports: &BTreeMap<u8, Ports>) -> Result<(), RememberedError> {
+/// [`PortsFileError::Io`].
+pub(super) fn write(directory: &Path, ports: &BTreeMap<u8, Ports>) -> Result<(), PortsFileError> {
     let nodes = ports.iter().map(|(node, ports)| Entry { node: *node, ports: *ports }).collect();
     let text = serde_json::to_string_pretty(&NodesFile { format: FORMAT_VERSION, nodes }).expect("it is numbers");
     let unfinished = directory.join(UNFINISHED_FILE);
@@ -105,7 +105,7 @@ pub(super) fn write(directory: &Path, ports: &BTreeMap<u8, Ports>) -> Result<(),
         fs::rename(&unfinished, directory.join(FILE))?;
         File::open(directory)?.sync_all()
     };
-    steps().map_err(|source| RememberedError::Io { action: "write", path: unfinished.clone(), source })
+    steps().map_err(|source| PortsFileError::Io { action: "write", path: unfinished.clone(), source })
 }
 
 #[cfg(test)]
@@ -141,9 +141,9 @@ mod tests {
             fs::write(scratch.path().join(FILE), text).expect("written");
             read(scratch.path()).expect_err(text)
         };
-        assert!(matches!(refusal(r#"{"format":2,"what":1}"#), RememberedError::NewerFormat { found: 2, .. }));
+        assert!(matches!(refusal(r#"{"format":2,"what":1}"#), PortsFileError::NewerFormat { found: 2, .. }));
         for text in ["", "{}", r#"{"format":1}"#, r#"{"format":1,"nodes":[{"node":1}]}"#] {
-            assert!(matches!(refusal(text), RememberedError::Damaged { .. }), "{text}");
+            assert!(matches!(refusal(text), PortsFileError::Corrupt { .. }), "{text}");
         }
     }
 }

@@ -1,7 +1,10 @@
 //! What operators ask of this node, which asks the catalog.
 
-use super::hot_shards::hot_shards;
-use super::report::{group_status, node_entry};
+mod hot_shards;
+mod report;
+
+pub(super) use report::Reporter;
+
 use crate::operations::{
     AppliedState, COMPARE_MAX, Comparison, HotShards, OperationError, OperationFuture, Operations, ReplicaMove,
 };
@@ -13,18 +16,20 @@ use anabranch_cluster::{
 use anabranch_metadata::Metadata;
 use anabranch_runtime::Env;
 use anabranch_types::{GroupId, NodeId};
+use hot_shards::hot_shards;
+use report::{group_status, node_entry};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long one node may take to tell about its replicas.
-const REPORT_PATIENCE: Duration = Duration::from_secs(1);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often replicas of a busy group are looked at to be seen at the same entry.
-const COMPARE_LOOKS: u32 = 20;
+const COMPARE_ATTEMPTS: u32 = 20;
 /// Between two looks.
 const COMPARE_PAUSE: Duration = Duration::from_millis(100);
 /// Whoever asks waits for as long as this may take.
 const _: () = assert!(
-    (REPORT_PATIENCE.as_millis() + COMPARE_PAUSE.as_millis()) * COMPARE_LOOKS as u128 <= COMPARE_MAX.as_millis(),
+    (REPORT_TIMEOUT.as_millis() + COMPARE_PAUSE.as_millis()) * COMPARE_ATTEMPTS as u128 <= COMPARE_MAX.as_millis(),
 );
 
 /// Carries out operations through the catalog.
@@ -42,7 +47,7 @@ impl Operations for NodeOperations {
     fn nodes(&self) -> OperationFuture<'_, Vec<NodeEntry>> {
         Box::pin(async move {
             let map = &self.view.load().map;
-            let reports = collect_reports(&self.router, map, REPORT_PATIENCE).await;
+            let reports = collect_reports(&self.router, map, REPORT_TIMEOUT).await;
             let leaders = leaders_of(&reports);
             let leads = |node: NodeId| leaders.values().filter(|(leader, _)| *leader == node).count();
             // Of a node that does not answer, nobody knows what it leads; if all others led, it leads nothing.
@@ -64,27 +69,27 @@ impl Operations for NodeOperations {
                 NodeState::Draining => anabranch_catalog::NodeState::Draining,
                 NodeState::Decommissioning => anabranch_catalog::NodeState::Decommissioning,
                 NodeState::Lost => {
-                    return Err(OperationError::Refused("a node is lost when another takes its address".to_owned()));
+                    return Err(OperationError::Rejected("a node is lost when another takes its address".to_owned()));
                 }
             };
             let known = self.view.load().map.node(node).map(|node| node.incarnation);
             let incarnation = known.ok_or_else(|| OperationError::NotFound(format!("node {node}")))?;
-            let asked = propose(&self.metadata, &SetNodeState { node, incarnation, state }).await;
-            asked.map_err(unavailable)?.map(drop).map_err(|refused| OperationError::Refused(refused.to_string()))
+            let proposed = propose(&self.metadata, &SetNodeState { node, incarnation, state }).await;
+            proposed.map_err(unavailable)?.map(drop).map_err(|refused| OperationError::Rejected(refused.to_string()))
         })
     }
 
     fn groups(&self) -> OperationFuture<'_, Vec<GroupStatus>> {
         Box::pin(async move {
             let map = &self.view.load().map;
-            let mut reports = collect_reports(&self.router, map, REPORT_PATIENCE).await;
+            let mut reports = collect_reports(&self.router, map, REPORT_TIMEOUT).await;
             // The catalog's group is nobody's data group.
             reports.entry(NodeId(0)).or_default().push(self.own_metadata.report());
             let leaders = leaders_of(&reports);
             let any = |id: GroupId| reports.values().flatten().find(|report| report.group == id);
             let status = |group: &Group| {
-                let told = leaders.get(&group.id).map(|(_, report)| *report).or_else(|| any(group.id));
-                as_recorded(group, told.map_or_else(|| unknown(group), |report| group_status(report.clone())))
+                let reported = leaders.get(&group.id).map(|(_, report)| *report).or_else(|| any(group.id));
+                as_recorded(group, reported.map_or_else(|| unknown(group), |report| group_status(report.clone())))
             };
             Ok(map.groups().map(status).collect())
         })
@@ -101,7 +106,7 @@ impl Operations for NodeOperations {
     fn hot_shards(&self) -> OperationFuture<'_, HotShards> {
         Box::pin(async move {
             let map = &self.view.load().map;
-            Ok(hot_shards(map, &self.router, &self.env, REPORT_PATIENCE).await)
+            Ok(hot_shards(map, &self.router, &self.env, REPORT_TIMEOUT).await)
         })
     }
 
@@ -116,15 +121,15 @@ impl Operations for NodeOperations {
                 old.ok_or_else(|| OperationError::NotFound(format!("replica of group {group} on node {from}")))?;
             if let Some(node) = self.router.node(to) {
                 // The group would wait for it for minutes, and get no other replica meanwhile.
-                let told = tokio::time::timeout(REPORT_PATIENCE, node.report()).await;
-                if !matches!(told, Ok(Ok(_))) {
+                let reported = tokio::time::timeout(REPORT_TIMEOUT, node.report()).await;
+                if !matches!(reported, Ok(Ok(_))) {
                     let reason = format!("group {group} does not move to node {to}, which does not answer");
-                    return Err(OperationError::Refused(reason));
+                    return Err(OperationError::Rejected(reason));
                 }
             }
-            let asked =
+            let proposed =
                 propose(&self.metadata, &MoveReplica { group, replica, node: to }).await.map_err(unavailable)?;
-            let new = asked.map_err(|refused| OperationError::Refused(refused.to_string()))?.replica;
+            let new = proposed.map_err(|refused| OperationError::Rejected(refused.to_string()))?.replica;
             tracing::info!(%group, %from, %to, replica = %new, "replica is moving");
             // Whoever waits for the end asks this node how far it is.
             self.metadata.version().await.map_err(unavailable)?;
@@ -134,17 +139,17 @@ impl Operations for NodeOperations {
 }
 
 impl NodeOperations {
-    /// Looks until two replicas differ or all were seen at the same entry, or [`COMPARE_LOOKS`] times.
+    /// Looks until two replicas differ or all were seen at the same entry, or [`COMPARE_ATTEMPTS`] times.
     async fn compare_group(&self, row: &Group) -> Comparison {
         let voters: Vec<NodeId> = row.members().map(|member| member.node).collect();
         let (mut replicas, mut seen) = (Vec::new(), BTreeMap::new());
-        for _ in 0..COMPARE_LOOKS {
-            let asked = voters.iter().filter_map(|node| Some((*node, self.router.node(*node)?)));
-            let asked = asked.map(|(node, role)| async move {
-                let told = tokio::time::timeout(REPORT_PATIENCE, role.state_hash(row.id)).await;
-                told.ok().and_then(Result::ok).map(|state| (node, state))
+        for _ in 0..COMPARE_ATTEMPTS {
+            let proposed = voters.iter().filter_map(|node| Some((*node, self.router.node(*node)?)));
+            let proposed = proposed.map(|(node, role)| async move {
+                let reported = tokio::time::timeout(REPORT_TIMEOUT, role.state_hash(row.id)).await;
+                reported.ok().and_then(Result::ok).map(|state| (node, state))
             });
-            let states: Vec<_> = futures::future::join_all(asked).await.into_iter().flatten().collect();
+            let states: Vec<_> = futures::future::join_all(proposed).await.into_iter().flatten().collect();
             replicas = states.iter().map(|(node, state)| applied_state(*node, *state)).collect();
             let agree = agree(&states, voters.len(), &mut seen);
             if agree.is_some() {
@@ -177,16 +182,16 @@ fn unavailable(error: NodeError) -> OperationError {
 /// `status` with the replicas that the catalog has: those included that the group's leader has yet to add.
 fn as_recorded(group: &Group, status: GroupStatus) -> GroupStatus {
     let entry = |replica: &Replica| {
-        let told = status.replicas.iter().find(|told| told.id == replica.id.0);
+        let reported = status.replicas.iter().find(|reported| reported.id == replica.id.0);
         let is_moved = group.replacement.is_some_and(|moved| moved.old == replica.id);
         let is_member = replica.state == ReplicaPlace::Member;
-        let state = match told {
+        let state = match reported {
             _ if is_moved || replica.state == ReplicaPlace::Leaving => ReplicaState::Leaving,
-            Some(told) => told.state,
+            Some(reported) => reported.state,
             None if is_member => ReplicaState::Voter,
             None => ReplicaState::Learner,
         };
-        let lag_entries = told.and_then(|told| told.lag_entries);
+        let lag_entries = reported.and_then(|reported| reported.lag_entries);
         ReplicaEntry { id: replica.id.0, node: replica.node.0, state, lag_entries }
     };
     let replicas = group.replicas.iter().filter(|replica| replica.state.is_running()).map(entry).collect();

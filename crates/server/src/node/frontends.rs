@@ -1,25 +1,30 @@
 //! The ports of a node, from their bind to the end of its drain: pages all the time, calls while
 //! the node serves.
 
+mod auth;
+mod certificate;
+
+use super::admin::{NodeOperations, Reporter};
 use super::error::StartError;
-use super::{callers::Entrance, certificate::Certificate, operations::NodeOperations, report::Reporter};
 use crate::config::NodeConfig;
 use crate::data_dir::DataDir;
+use crate::endpoints::{Endpoints, Render};
 use crate::health::Health;
 use crate::listeners::{self, Bound};
 use crate::open_files;
-use crate::pages::{Pages, Render};
 use anabranch_aws_api::{AwsDoor, DoorOptions, TlsIdentity, Verification};
 use anabranch_gateway::{Gateway, Guard, Identities};
 use anabranch_grpc_api::{GrpcDoor, GrpcOptions};
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
+use auth::AuthConfig;
+use certificate::Certificate;
 use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 
 /// How long those who read a page at the very end may take.
-const LAST_PAGES_PATIENCE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Of the drain time, the most that is kept back from open requests for the parts behind the door.
 const DRAIN_RESERVE_MAX: Duration = Duration::from_secs(5);
 
@@ -56,24 +61,24 @@ impl Listeners {
     }
 
     /// Another handle to the listener for nodes, whose queue of connections both share.
-    pub(crate) fn peer_twin(&self) -> std::io::Result<Option<TcpListener>> {
-        self.peer.as_ref().map(twin).transpose()
+    pub(crate) fn clone_peer_listener(&self) -> std::io::Result<Option<TcpListener>> {
+        self.peer.as_ref().map(clone_listener).transpose()
     }
 }
 
-fn twin(listener: &TcpListener) -> std::io::Result<TcpListener> {
+fn clone_listener(listener: &TcpListener) -> std::io::Result<TcpListener> {
     TcpListener::from_std(listener.as_fd().try_clone_to_owned()?.into())
 }
 
 /// The doors on their ports.
-pub(super) struct Doors {
+pub(super) struct Frontends {
     env: Env,
     door: Arc<AwsDoor<Guard>>,
-    pages: Pages,
+    endpoints: Endpoints,
     identities: Arc<dyn Identities>,
 }
 
-impl Doors {
+impl Frontends {
     /// Accepts on the port without TLS: from now on pages are answered and calls are told to come back.
     pub(super) fn open(
         config: &NodeConfig,
@@ -82,19 +87,19 @@ impl Doors {
         health: &Health,
         render_metrics: Render,
     ) -> Result<Self, StartError> {
-        let listener = twin(&listeners.plain)?;
+        let listener = clone_listener(&listeners.plain)?;
         let address = listener.local_addr()?;
-        let pages = Pages::new(health.clone(), render_metrics, Arc::clone(&env.clock));
-        let Entrance { verification, identities, followed } = Entrance::of(config)?;
-        let aws_options = door_options(config, verification.clone(), &pages, memory);
-        let grpc = GrpcDoor::new(grpc_options(config, verification, aws_options.timeouts.drain), env.clone());
-        let door = Arc::new(AwsDoor::closed(aws_options, env.clone()).beside(Arc::new(grpc)));
+        let endpoints = Endpoints::new(health.clone(), render_metrics, Arc::clone(&env.clock));
+        let AuthConfig { verification, identities, watched_users } = AuthConfig::of(config)?;
+        let http_options = aws_options(config, verification.clone(), &endpoints, memory);
+        let grpc = GrpcDoor::new(grpc_options(config, verification, http_options.timeouts.drain), env.clone());
+        let door = Arc::new(AwsDoor::closed(http_options, env.clone()).beside(Arc::new(grpc)));
         env.tasks.spawn("aws", OnFailure::ShutDown, Arc::clone(&door).serve(listener, None));
-        if let Some((callers, file)) = followed {
-            env.tasks.spawn("users_file", OnFailure::ShutDown, callers.follow(file, env.clone()));
+        if let Some((callers, file)) = watched_users {
+            env.tasks.spawn("users_file", OnFailure::ShutDown, callers.watch(file, env.clone()));
         }
         tracing::info!(%address, "answering pages; calls are refused until the node has started");
-        Ok(Doors { env, door, pages, identities })
+        Ok(Frontends { env, door, endpoints, identities })
     }
 
     /// The same on the port with TLS, whose certificate may have to be made in the node's directory.
@@ -109,7 +114,7 @@ impl Doors {
             Some(files) => {
                 let certificate = Certificate::open(files)?;
                 let identity = certificate.identity();
-                self.env.tasks.spawn("certificate", OnFailure::ShutDown, certificate.follow(self.env.clone()));
+                self.env.tasks.spawn("certificate", OnFailure::ShutDown, certificate.watch(self.env.clone()));
                 identity
             }
         };
@@ -118,14 +123,14 @@ impl Doors {
     }
 
     /// Lets operators in.
-    pub(super) fn take_operations(&self, operations: NodeOperations) {
-        self.pages.take_operations(Arc::new(operations));
+    pub(super) fn set_operations(&self, operations: NodeOperations) {
+        self.endpoints.set_operations(Arc::new(operations));
     }
 
     /// Lets calls in, and tells the status.
     pub(super) fn serve_calls(&self, gateway: Gateway, reporter: Reporter) {
-        self.pages.show_status(Arc::new(move || reporter.status().to_json()));
-        self.pages.add_metrics(Arc::new(gateway.shard_metrics()));
+        self.endpoints.set_status(Arc::new(move || reporter.status().to_json()));
+        self.endpoints.add_metrics(Arc::new(gateway.shard_metrics()));
         self.door.open(Guard::new(gateway, Arc::clone(&self.identities)));
     }
 
@@ -136,17 +141,22 @@ impl Doors {
 
     /// Stops accepting, the last thing of all.
     pub(super) async fn close(self) {
-        if let Err(stragglers) = self.env.tasks.shutdown(LAST_PAGES_PATIENCE).await {
+        if let Err(stragglers) = self.env.tasks.shutdown(CLOSE_TIMEOUT).await {
             tracing::debug!(%stragglers, "connections for pages were cut off");
         }
     }
 }
 
-fn door_options(config: &NodeConfig, verification: Verification, pages: &Pages, memory: MemoryBudget) -> DoorOptions {
+fn aws_options(
+    config: &NodeConfig,
+    verification: Verification,
+    endpoints: &Endpoints,
+    memory: MemoryBudget,
+) -> DoorOptions {
     let mut options = DoorOptions::new(config.account, verification);
     options.allowed_origins = config.allowed_origins.clone();
-    options.pages = pages.local();
-    options.local_calls = pages.calls();
+    options.pages = endpoints.local();
+    options.local_calls = endpoints.calls();
     options.limits.connections_max = open_files::connections_max(config, options.limits.connections_max);
     options.memory = memory;
     options.timeouts.drain = config.drain_timeout - DRAIN_RESERVE_MAX.min(config.drain_timeout / 4);
@@ -183,9 +193,9 @@ mod tests {
     /// How long open requests may take when the whole drain may take `drain_timeout`.
     fn requests_get(drain_timeout: Duration) -> Duration {
         let example = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");
-        let pages = Pages::new(Health::new(), Arc::new(String::new), Env::simulated(Timestamp::EPOCH, 1).clock);
+        let endpoints = Endpoints::new(Health::new(), Arc::new(String::new), Env::simulated(Timestamp::EPOCH, 1).clock);
         let config = NodeConfig { drain_timeout, ..example };
-        door_options(&config, Verification::FormOnly, &pages, MemoryBudget::unbounded()).timeouts.drain
+        aws_options(&config, Verification::FormOnly, &endpoints, MemoryBudget::unbounded()).timeouts.drain
     }
 
     #[tokio::test]
