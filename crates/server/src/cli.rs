@@ -1,7 +1,6 @@
-//! The command line: what can be asked for, and how flags become a configuration.
+//! The command line: its commands, and how flags become a configuration.
 //!
-//! Every option has an environment variable of the same name, `ANABRANCH_<OPTION>`; a flag
-//! wins over it.
+//! Every option can also be set by the environment variable `ANABRANCH_<OPTION>`. A flag overrides the variable.
 
 mod endpoint;
 mod operator;
@@ -27,86 +26,86 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// A stream broker with the semantics and the wire protocol of Amazon Kinesis Data Streams.
+/// A stream broker that is compatible with Amazon Kinesis Data Streams.
 #[derive(Debug, Parser)]
 #[command(name = "anabranch", version, arg_required_else_help = true)]
 pub struct Cli {
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// What can be asked for.
+/// The commands of the `anabranch` binary.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run every role in one process, for anyone on this machine: nothing to configure.
+    /// Run a development node that needs no configuration and accepts any credentials.
     Dev(Box<DevArgs>),
-    /// Run a node as its configuration file says; credentials are required.
+    /// Run a node from a configuration file. Clients must authenticate.
     Server(ServerArgs),
-    /// Show a node, its groups and where shards live.
+    /// Show a node's status, its replication groups and shard placement.
     Status(ClientArgs),
-    /// List the nodes of a cluster, or tell one what is wanted of it.
+    /// List, drain or decommission the nodes of a cluster.
     #[command(subcommand)]
     Node(NodeCommand),
-    /// List the replication groups of a cluster, or move a replica.
+    /// List or verify replication groups, or move a replica.
     #[command(subcommand)]
     Group(GroupCommand),
-    /// Tell which shards have more to do than they should.
+    /// Find overloaded shards.
     #[command(subcommand)]
     Shard(ShardCommand),
-    /// Help with the configuration file of a server.
+    /// Work with the server's configuration file.
     #[command(subcommand)]
     Config(ConfigCommand),
 }
 
-/// Help with the configuration file.
+/// The subcommands of `anabranch config`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Subcommand)]
 pub enum ConfigCommand {
-    /// Print a complete configuration that starts as it stands.
+    /// Print a complete, working example configuration.
     Example,
 }
 
-/// Flags of `anabranch dev`: every role in one process, for anyone on this machine.
+/// Flags of `anabranch dev`.
 #[derive(Debug, Clone, Args)]
 pub struct DevArgs {
-    /// Where data is kept.
+    /// Data directory.
     #[arg(long, env = "ANABRANCH_DATA_DIR", value_name = "DIR", default_value = DATA_DIR_DEFAULT)]
     pub data_dir: PathBuf,
-    /// Where clients connect.
+    /// Address for client connections. Port 0 picks a free port.
     #[arg(long, env = "ANABRANCH_LISTEN", value_name = "ADDRESS", default_value_t = LISTEN_DEFAULT)]
     pub listen: SocketAddr,
-    /// Where clients connect with TLS [default: the port after --listen].
+    /// Address for client connections over TLS [default: the port after --listen].
     #[arg(long, env = "ANABRANCH_TLS_LISTEN", value_name = "ADDRESS")]
     pub tls_listen: Option<SocketAddr>,
-    /// Shards without the limits of AWS, and an account without its quotas.
+    /// Disable the AWS per-shard throughput limits and account quotas.
     #[arg(long, env = "ANABRANCH_NO_LIMITS", value_parser = BoolishValueParser::new())]
     pub no_limits: bool,
-    /// Count calls that make, change or describe streams by the second, as AWS does.
+    /// Enforce the AWS rate limits on control-plane operations, such as CreateStream.
     #[arg(long, env = "ANABRANCH_CALL_LIMITS", value_parser = BoolishValueParser::new())]
     pub call_limits: bool,
-    /// Keep data in a temporary directory that is removed at exit.
+    /// Keep data in a temporary directory that is deleted on exit.
     #[arg(long, env = "ANABRANCH_EPHEMERAL", value_parser = BoolishValueParser::new())]
     pub ephemeral: bool,
-    /// Create this stream where it does not exist; may be given often.
+    /// Create this stream at startup if it does not exist. Repeatable.
     #[arg(long = "stream", env = "ANABRANCH_STREAM", value_name = "NAME:SHARDS", value_delimiter = ',')]
     pub streams: Vec<StreamSpec>,
-    /// Let pages of this origin call from a browser, as those of this machine may; may be given often.
+    /// Allow browser requests (CORS) from this origin, in addition to localhost. Repeatable.
     #[arg(long = "allow-origin", env = "ANABRANCH_ALLOW_ORIGIN", value_name = "ORIGIN", value_delimiter = ',')]
     pub allowed_origins: Vec<String>,
-    /// The account that owns all streams: twelve digits.
+    /// The 12-digit ID of the account that owns all streams.
     #[arg(long, env = "ANABRANCH_ACCOUNT", value_name = "DIGITS", default_value_t = AccountId::DEFAULT, value_parser = account)]
     pub account: AccountId,
-    /// Take part as a build of this feature level would; for proofs of upgrades.
+    /// Act as a build with this feature level. For upgrade tests.
     #[arg(long, env = "ANABRANCH_FEATURE_LEVEL", hide = true, value_parser = value_parser!(u16).range(1..=FEATURE_LEVEL as i64))]
     pub feature_level: Option<u16>,
-    /// Replication groups for data, made on the first start.
+    /// Number of data replication groups to create on the first start (1 to 1024).
     #[arg(long, env = "ANABRANCH_GROUPS", value_name = "COUNT", default_value_t = GROUPS_DEFAULT)]
     pub groups: u32,
-    /// This many nodes on this machine, each a process of its own.
+    /// Run a local cluster of this many nodes (1 to 9), one process per node.
     #[arg(long, env = "ANABRANCH_NODES", value_name = "COUNT", value_parser = value_parser!(u8).range(1..=9),
           conflicts_with_all = ["peer_listen", "advertise_peer", "join", "zone"])]
     pub nodes: Option<u8>,
-    /// The node's part in a cluster.
+    /// Cluster membership.
     #[command(flatten)]
     pub cluster: ClusterArgs,
     /// Logs and traces.
@@ -114,26 +113,26 @@ pub struct DevArgs {
     pub telemetry: TelemetryArgs,
 }
 
-/// Flags of `anabranch dev` for a node that is not alone.
+/// Flags of `anabranch dev` for a node in a multi-node cluster.
 #[derive(Debug, Clone, Args)]
 pub struct ClusterArgs {
-    /// Where other nodes connect.
+    /// Address for connections from other nodes.
     #[arg(long, env = "ANABRANCH_PEER_LISTEN", value_name = "ADDRESS")]
     pub peer_listen: Option<SocketAddr>,
-    /// Where other nodes are told to connect [default: --peer-listen].
+    /// Address at which other nodes reach this node [default: --peer-listen].
     #[arg(long, env = "ANABRANCH_ADVERTISE_PEER", value_name = "HOST:PORT", requires = "peer_listen")]
     pub advertise_peer: Option<HostPort>,
-    /// Join the cluster of this node, at its --peer-listen; may be given often.
+    /// Join the cluster through the node with this peer address. Repeatable.
     #[arg(long, env = "ANABRANCH_JOIN", value_name = "HOST:PORT", value_delimiter = ',', requires = "peer_listen")]
     pub join: Vec<HostPort>,
-    /// A file with what all nodes of the cluster know and nobody else does.
+    /// File containing the shared cluster secret (16 to 4,096 random bytes).
     #[arg(long, env = "ANABRANCH_SECRET_FILE", value_name = "FILE")]
     pub secret_file: Option<PathBuf>,
-    /// The master keys of encrypted streams, the same on all nodes [default: master-keys in --data-dir, made
-    /// on first start].
+    /// File containing the master keys of encrypted streams. Must be the same on all nodes [default: master-keys in
+    /// --data-dir, created on the first start].
     #[arg(long, env = "ANABRANCH_KEY_FILE", value_name = "FILE")]
     pub key_file: Option<PathBuf>,
-    /// What fails together with this node, such as a rack.
+    /// Failure domain of this node, such as a rack or an availability zone.
     #[arg(long, env = "ANABRANCH_ZONE", value_name = "NAME", default_value = "", hide_default_value = true)]
     pub zone: String,
 }
@@ -141,13 +140,13 @@ pub struct ClusterArgs {
 /// Flags for logs and traces.
 #[derive(Debug, Clone, Args)]
 pub struct TelemetryArgs {
-    /// Which events are logged to stderr: level or target=level, separated by commas.
+    /// Log filter: a comma-separated list of LEVEL or TARGET=LEVEL. Logs go to stderr.
     #[arg(long, env = "ANABRANCH_LOG_FILTER", value_name = "FILTER", default_value = LOG_FILTER_DEFAULT)]
     pub log_filter: LogFilter,
-    /// How they are written: text or json.
+    /// Log format: text or json.
     #[arg(long, env = "ANABRANCH_LOG_FORMAT", value_name = "FORMAT", default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,
-    /// Where traces are sent by OTLP over gRPC, such as http://localhost:4317; https:// for TLS.
+    /// OTLP/gRPC endpoint for traces, such as http://localhost:4317. Use https:// for TLS.
     #[arg(long, env = "ANABRANCH_OTLP_ENDPOINT", value_name = "URL")]
     pub otlp_endpoint: Option<OtlpEndpoint>,
 }
@@ -155,39 +154,39 @@ pub struct TelemetryArgs {
 /// Flags of `anabranch server`.
 #[derive(Debug, Clone, Args)]
 pub struct ServerArgs {
-    /// The configuration file; `anabranch config example` prints one.
+    /// Configuration file. `anabranch config example` prints an example.
     #[arg(long, env = "ANABRANCH_CONFIG", value_name = "FILE")]
     pub config: PathBuf,
-    /// How an empty directory gets its cluster.
+    /// How a node with an empty data directory gets a cluster.
     #[command(flatten)]
     pub cluster: StartArgs,
 }
 
-/// Which node is asked, and how its answer is printed.
+/// Flags of every command that sends requests to a node.
 #[derive(Debug, Clone, Args)]
 pub struct ClientArgs {
-    /// The node to ask.
+    /// URL of the node to connect to.
     #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL", default_value = "http://127.0.0.1:4567")]
     pub endpoint: Endpoint,
-    /// For people or for machines.
+    /// Output format.
     #[arg(long, env = "ANABRANCH_OUTPUT", value_name = "FORMAT", value_enum, default_value_t = Output::Text)]
     pub output: Output,
 }
 
-/// How an answer is printed.
+/// The output format of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// Tables for people.
+    /// Human-readable text.
     Text,
     /// One JSON document.
     Json,
 }
 
 impl DevArgs {
-    /// The configuration that the flags mean.
+    /// Builds the configuration from the flags.
     ///
     /// # Errors
-    /// [`ConfigError::Invalid`] when the values do not fit together.
+    /// [`ConfigError::Invalid`] if a value is out of range or conflicts with another.
     pub fn config(self) -> Result<NodeConfig, ConfigError> {
         let data_dir = if self.ephemeral { DataDirChoice::Ephemeral } else { DataDirChoice::Kept(self.data_dir) };
         let config = NodeConfig {
@@ -229,7 +228,7 @@ impl DevArgs {
 }
 
 impl ClusterArgs {
-    /// The secret of the named file, else of the environment.
+    /// Reads the secret from `--secret-file`, or else from the environment.
     fn secret(&self) -> Result<Option<PeerSecret>, ConfigError> {
         match &self.secret_file {
             Some(path) => PeerSecret::from_file(path).map(Some).map_err(|error| invalid("secret_file", &error)),
@@ -239,7 +238,7 @@ impl ClusterArgs {
 }
 
 impl ServerArgs {
-    /// Reads the configuration file. The command line wins.
+    /// Reads the configuration file and applies the command line's overrides.
     ///
     /// # Errors
     /// [`ConfigError`].
@@ -249,7 +248,7 @@ impl ServerArgs {
     }
 }
 
-/// The next port, for this machine only: a further node is told of one port and not of two.
+/// Returns the port after `listen`, on loopback, so that a second node on this machine only needs `--listen`.
 fn default_tls_listen(listen: SocketAddr) -> SocketAddr {
     let port = match listen.port() {
         0 | u16::MAX => 0,
@@ -266,7 +265,7 @@ fn invalid(key: &'static str, error: &InvalidPeerSecret) -> ConfigError {
     ConfigError::Invalid { key, rule: Cow::Owned(error.to_string()) }
 }
 
-/// The text is not an account.
+/// The text is not an account ID.
 #[derive(Debug, thiserror::Error)]
 #[error("an account is twelve digits")]
 struct NotAnAccount;

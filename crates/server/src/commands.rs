@@ -1,4 +1,4 @@
-//! What the command line can ask for, one file per command.
+//! The implementations of the commands, one file each.
 
 mod client;
 pub mod dev_cluster;
@@ -11,14 +11,14 @@ mod waiting;
 
 pub use client::CallError;
 
-/// One JSON document that ends with a line break.
+/// Serializes `value` as a JSON document with a trailing newline.
 fn json(value: &impl serde::Serialize) -> String {
     let mut text = serde_json::to_string_pretty(value).expect("answers are numbers and texts");
     text.push('\n');
     text
 }
 
-/// What a command that waits runs on.
+/// Builds the runtime for a command with `--wait`.
 fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_time().build()
 }

@@ -1,7 +1,7 @@
-//! What one node is told at start, from flags or from a file, checked before anything runs.
+//! A node's configuration, validated before anything starts.
 //!
-//! `dev` builds a [`NodeConfig`] from its flags (`cli.rs`), `server` reads one from TOML
-//! (`file.rs`); the assembly sees only the result.
+//! `dev` builds a [`NodeConfig`] from flags (`cli.rs`), and `server` reads one from TOML (`file.rs`). The rest of the
+//! crate sees only the result.
 
 mod cluster;
 mod cluster_file;
@@ -37,85 +37,83 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Where clients reach a node that was told nothing else.
+/// The default address for clients.
 pub const LISTEN_DEFAULT: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 4567));
-/// Where clients reach it by TLS.
+/// The default address for clients over TLS.
 pub const TLS_LISTEN_DEFAULT: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 4568));
-/// Where its data is kept.
+/// The default data directory.
 pub const DATA_DIR_DEFAULT: &str = "./anabranch-data";
-/// Data groups that are made when the cluster is bootstrapped. Source: D1, two-core machines.
+/// The default number of data groups at bootstrap. Source: D1, two-core machines.
 pub const GROUPS_DEFAULT: u32 = 4;
-/// The most data groups that one cluster starts with. Source: D1, 32 replicas on 32 nodes.
+/// The maximum number of data groups at bootstrap. Source: D1, 32 replicas on 32 nodes.
 pub const GROUPS_MAX: u32 = 1_024;
-/// How long a stopping node may take to finish what it has begun.
+/// The default for [`NodeConfig::drain_timeout`].
 pub const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
-/// What is logged unless told otherwise.
+/// The default log filter.
 pub const LOG_FILTER_DEFAULT: &str = "info,openraft=error";
 
 const MIB: u64 = 1024 * 1024;
 
-/// Everything one node is told at start. Built by [`NodeConfig::from_file`] and by
-/// `DevArgs::config`; both end in [`NodeConfig::validated`].
+/// A node's complete configuration. [`NodeConfig::from_file`] and `DevArgs::config` build and validate it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeConfig {
-    /// Where data lives.
+    /// Where the node stores its data.
     pub data_dir: DataDirChoice,
-    /// Where clients connect without TLS.
+    /// The address for clients without TLS.
     pub listen: SocketAddr,
-    /// Where clients connect with TLS; none for no such port.
+    /// The address for clients with TLS. `None` disables TLS.
     pub tls_listen: Option<SocketAddr>,
-    /// The certificate of the TLS port; none for a self-signed one, made on first start.
+    /// The TLS certificate. With `None`, a self-signed one is generated on the first start.
     pub tls: Option<TlsFiles>,
-    /// Where other nodes connect; none for a node that no other can reach. Beyond loopback only
-    /// with `secret` (D14).
+    /// The address for other nodes. `None` for a standalone node. A non-loopback address requires `secret` (D14).
     pub peer_listen: Option<SocketAddr>,
-    /// Where the others are told to connect; none for [`NodeConfig::advertised_peer`] to say.
+    /// The address at which other nodes reach this one. See [`NodeConfig::advertised_peer`] for the default.
     pub advertise_peer: Option<HostPort>,
-    /// How an empty directory gets its cluster.
+    /// How a node with an empty data directory gets a cluster.
     pub cluster: ClusterStart,
-    /// What all nodes of the cluster know and nobody else does.
+    /// The shared cluster secret.
     pub secret: Option<PeerSecret>,
-    /// Where it has the master keys of encrypted streams.
+    /// The file with the master keys of encrypted streams.
     pub key_file: KeyFileChoice,
-    /// What fails together with this node, such as a rack; empty where nobody has said.
+    /// The node's failure domain, such as a rack. Empty if not set.
     pub zone: String,
     /// The account that owns all streams.
     pub account: AccountId,
     /// Whether shards have the limits of AWS.
     pub limits: ShardLimits,
-    /// Whether calls that make, change and describe streams are counted by the second.
+    /// Whether control-plane operations are rate limited.
     pub call_limits: CallLimits,
-    /// How many of them are taken where they are counted.
+    /// The rates that apply when `call_limits` is on.
     pub calls_per_second: CallsPerSecond,
-    /// What the account may have.
+    /// The account's quotas.
     pub quotas: QuotaConfig,
-    /// Who may call.
+    /// How clients authenticate.
     pub access: Access,
-    /// Who may call beside them, and what each of them may do; none for nobody.
+    /// The file with additional users and their policies.
     pub users_file: Option<PathBuf>,
-    /// Whose pages may call from a browser where anyone may, beside those of this machine.
+    /// Origins allowed by CORS in addition to localhost. Applies only to [`Access::Anyone`].
     pub allowed_origins: Vec<String>,
-    /// The feature level that the node takes part at: that of its build, or a lower one, for proving
-    /// what a cluster of different builds does (D15).
+    /// The feature level that the node reports. Tests set it below the build's level to simulate a mixed-version
+    /// cluster (D15).
     pub feature_level: u16,
-    /// Data groups made at bootstrap, from 1 to [`GROUPS_MAX`]; ignored afterwards.
+    /// The number of data groups at bootstrap, from 1 to [`GROUPS_MAX`]. Ignored afterwards.
     pub groups: u32,
     /// Streams that are created at start where they do not exist.
     pub streams: Vec<StreamSpec>,
     /// The shared log.
     pub log: LogConfig,
-    /// Budgets of memory.
+    /// Memory budgets.
     pub memory: MemoryConfig,
     /// Logs and traces.
     pub telemetry: TelemetryConfig,
-    /// How long a stopping node may take to finish what it has begun.
+    /// How long a stopping node may take to finish in-flight work.
     pub drain_timeout: Duration,
 }
 
-/// Where data lives.
+/// Where the node stores its data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DataDirChoice {
-    /// In this directory, for ever.
+    /// In this directory, permanently.
     Kept(PathBuf),
     /// In a temporary directory that is removed at exit.
     Ephemeral,
@@ -125,11 +123,11 @@ pub enum DataDirChoice {
 #[derive(Debug, Clone, PartialEq, Eq, serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TlsFiles {
-    /// The certificate, followed by those that lead to its root.
+    /// The certificate, followed by its chain.
     pub certificate: PathBuf,
     /// The private key.
     pub key: PathBuf,
-    /// Who vouches for clients that come with a certificate, for gRPC; none asks for none.
+    /// The CA that signs gRPC client certificates. With `None`, no client certificate is requested.
     pub client_authority: Option<PathBuf>,
 }
 
@@ -140,41 +138,41 @@ pub enum ShardLimits {
     /// 1 MiB/s and 1,000 records/s in, 2 MiB/s and 5 calls/s out.
     #[default]
     Aws,
-    /// None.
+    /// No limits.
     Off,
 }
 
-/// Whether calls that make, change and describe streams are counted by the second, as AWS does.
+/// Whether control-plane operations are rate limited as on AWS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CallLimits {
-    /// 5 of CreateStream, 10 of DescribeStream, …, unless `calls_per_second` says otherwise.
+    /// 5 CreateStream calls per second, 10 DescribeStream calls, and so on. `calls_per_second` overrides the rates.
     Aws,
-    /// As many as come.
+    /// No limits.
     Off,
 }
 
-/// Who may call (D13).
+/// How clients authenticate (D13).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Access {
-    /// Anyone whose signature has the right form; `dev` only.
+    /// Any well-formed signature is accepted. Only `dev` uses this.
     Anyone,
-    /// Who signs with one of these; never empty.
+    /// Requests must be signed with one of these credentials. Never empty.
     Credentials(Vec<Credential>),
 }
 
-/// An access key and the secret that signs with it.
+/// An access key and its secret key.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Credential {
-    /// The public half, as it appears in the `Credential` of a signature.
+    /// The access key ID, as it appears in a signature's `Credential`.
     pub access_key: String,
-    /// The secret half; never printed.
+    /// The secret key. Never printed.
     pub secret_key: Secret,
 }
 
 impl Credential {
-    /// Whether there can be such an access key. Source: AWS IAM, AccessKey, for the characters and the length.
+    /// Checks the access key's length and characters. Source: AWS IAM, AccessKey.
     fn has_valid_access_key(&self) -> bool {
         let key = &self.access_key;
         (1..=128).contains(&key.len()) && key.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
@@ -185,20 +183,20 @@ impl Credential {
 #[derive(Debug, Clone, PartialEq, Eq, serde::Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LogConfig {
-    /// Size of one segment file, from 48 MiB (an entry holds a request of 10 MiB) to 1 GiB.
+    /// The size of a segment file, from 48 MiB to 1 GiB. A segment must fit the entry of a 10 MiB request.
     pub segment_bytes: u64,
 }
 
-/// Budgets of memory (D16). `memtable_bytes <= budget_bytes / 4`.
+/// Memory budgets (D16). `memtable_bytes <= budget_bytes / 4`.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct MemoryConfig {
-    /// Everything that grows with traffic: memtables, the log's cache and what it has yet to write,
-    /// requests and answers, calls of other nodes. At least 176 MiB.
+    /// The limit for all memory that grows with traffic: memtables, the log's cache and write queue, client requests
+    /// and responses, and peer RPCs. At least 176 MiB.
     pub budget_bytes: u64,
-    /// The part of the budget for state that is not flushed yet. At least 8 MiB.
+    /// The part of the budget for unflushed state. At least 8 MiB.
     pub memtable_bytes: u64,
-    /// Cache of state read from disk; on top of the budget.
+    /// The RocksDB block cache, in addition to the budget.
     pub block_cache_bytes: u64,
 }
 
@@ -207,9 +205,9 @@ pub struct MemoryConfig {
 pub struct TelemetryConfig {
     /// Which events are logged.
     pub log_filter: LogFilter,
-    /// For people or for machines.
+    /// Text or JSON.
     pub log_format: LogFormat,
-    /// Where traces are sent by OTLP over gRPC; none for no traces.
+    /// The OTLP/gRPC endpoint for traces. `None` disables tracing.
     pub otlp_endpoint: Option<OtlpEndpoint>,
 }
 
@@ -233,7 +231,7 @@ impl Default for TelemetryConfig {
 }
 
 impl TelemetryConfig {
-    /// What telemetry is started with on `node`; none for one without a number yet. Spans of tasks stay out of traces.
+    /// Returns the telemetry options. `node` is `None` until the node has an ID. Task spans are not exported.
     pub fn options(&self, node: Option<NodeId>) -> TelemetryOptions {
         TelemetryOptions {
             log_filter: self.log_filter.clone(),
@@ -246,24 +244,24 @@ impl TelemetryConfig {
     }
 }
 
-/// A rule that a configuration breaks.
+/// A rule that a configuration violates.
 struct Violation {
-    /// The key, with its tables.
+    /// The dotted path of the key.
     key: &'static str,
-    /// Which of the table's elements, from 0, where it is a list of them.
+    /// The index of the offending element if the path contains an array.
     element: usize,
-    /// What holds for every good value.
+    /// The rule, such as "must be at least 1".
     rule: Cow<'static, str>,
 }
 
 impl NodeConfig {
-    /// This configuration, once every rule holds that no single value can tell.
+    /// Returns this configuration if it satisfies all range and consistency rules.
     ///
     /// # Errors
     /// [`ConfigError::Invalid`] names the key and the rule it breaks.
     pub fn validated(self) -> Result<Self, ConfigError> {
         match self.first_violation() {
-            // The command line has no tables.
+            // Flags have no table prefix.
             Some(Violation { key, rule, .. }) => {
                 Err(ConfigError::Invalid { key: key.strip_prefix("cluster.").unwrap_or(key), rule })
             }
@@ -299,7 +297,7 @@ impl NodeConfig {
         violation.or_else(|| self.cluster_violation())
     }
 
-    /// Port 0 is any free port, twice never the same.
+    /// Port 0 picks a free port, so it never conflicts.
     fn shares_a_port(&self) -> bool {
         self.listen.port() != 0 && self.tls_listen == Some(self.listen)
     }
@@ -311,7 +309,7 @@ impl NodeConfig {
         }
     }
 
-    /// The first access key that cannot be used.
+    /// Returns the index of the first malformed or duplicate access key.
     fn invalid_access_key(&self) -> Option<usize> {
         let Access::Credentials(credentials) = &self.access else { return None };
         let mut seen = std::collections::BTreeSet::new();

@@ -1,12 +1,12 @@
-//! A node's directory: one process at a time, one identity for ever (D14).
+//! A node's data directory. It is used by one process at a time and keeps its identity permanently (D14).
 //!
 //! ```text
-//! LOCK            held by flock(2) while a process uses the directory; text: its pid
-//! identity.toml   written once, before anything else is kept here
-//! joining.toml    only before that, in a directory that asks to join a cluster: its incarnation
-//! bootstrapped    empty; since its node has had the catalog: without one, it has lost it
+//! LOCK            locked with flock(2) while in use; contains the pid
+//! identity.toml   written once, before any data
+//! joining.toml    the incarnation of a node that is joining; removed once it has an identity
+//! bootstrapped    an empty marker: the node has had the catalog, so a missing catalog means data loss
 //! ```
-//! Knows nothing of what the other crates keep beside these files.
+//! The other files in the directory belong to other crates.
 
 mod error;
 mod identity;
@@ -25,8 +25,8 @@ use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-/// What a directory without an identity may hold: our lock, an identity that was not finished, the
-/// key file that a node needs before it joins, and what a fresh file system has at its root.
+/// Entries that are allowed in a directory without an identity. The key file is among them because a node may need it
+/// before it joins.
 const NOT_DATA: [&str; 6] = [
     LOCK_FILE,
     identity::UNFINISHED_FILE,
@@ -36,13 +36,13 @@ const NOT_DATA: [&str; 6] = [
     "lost+found",
 ];
 
-/// Says that the node has had the catalog. Beside the identity, so that no loss of what else is here
-/// makes the node found its cluster once more.
+/// Marks that the node has had the catalog. It is stored next to the identity, so that losing the subdirectories cannot
+/// make the node bootstrap its cluster again.
 const BOOTSTRAPPED_FILE: &str = "bootstrapped";
-/// Where it was before.
+/// The marker's location in older data directories.
 const LEGACY_BOOTSTRAPPED_FILE: &str = "groups/bootstrapped";
 
-/// A locked directory with an identity. Unlocked when dropped; an ephemeral one is removed.
+/// A locked data directory with an identity. Dropping it releases the lock and deletes an ephemeral directory.
 #[derive(Debug)]
 pub struct DataDir {
     locked: LockedDir,
@@ -58,7 +58,7 @@ pub struct EmptyDir(LockedDir);
 pub enum Opened {
     /// It belongs to a cluster.
     Member(DataDir),
-    /// It is to belong to one.
+    /// It has yet to join or bootstrap a cluster.
     Empty(EmptyDir),
 }
 
@@ -71,16 +71,16 @@ struct LockedDir {
 }
 
 impl Opened {
-    /// Locks the directory at `path`, which is made where there is none, and reads its identity.
+    /// Creates the directory at `path` if needed, locks it, and reads its identity.
     ///
     /// # Errors
-    /// [`DataDirError`]; nothing in the directory but the lock was changed then.
+    /// [`DataDirError`]. Only the lock file has been changed.
     pub fn at(path: &Path) -> Result<Self, DataDirError> {
         create_durably(path).map_err(|source| DataDirError::io("make", path, source))?;
         let locked = LockedDir { path: path.to_owned(), ephemeral: false, locks: vec![lock(path)?] };
         match identity::read(path)? {
             Some(identity) => {
-                // It may have crashed before it could.
+                // A crash may have left the file behind.
                 identity::remove_joining_file(path)?;
                 Ok(Opened::Member(DataDir { locked, identity }))
             }
@@ -91,7 +91,7 @@ impl Opened {
         }
     }
 
-    /// A new directory below the machine's temporary one, removed when dropped.
+    /// Creates a directory under the system's temporary directory. It is deleted on drop.
     ///
     /// # Errors
     /// [`DataDirError`].
@@ -106,7 +106,7 @@ impl Opened {
         Ok(opened)
     }
 
-    /// Whose it is; none for one that is to belong to a cluster.
+    /// Returns the identity, or `None` for an empty directory.
     pub fn identity(&self) -> Option<&Identity> {
         match self {
             Opened::Member(directory) => Some(directory.identity()),
@@ -116,7 +116,7 @@ impl Opened {
 }
 
 impl EmptyDir {
-    /// Makes it the first node's of a new cluster, durably.
+    /// Durably gives the directory the identity of a new cluster's first node.
     ///
     /// # Errors
     /// [`DataDirError`].
@@ -124,7 +124,7 @@ impl EmptyDir {
         self.assign_identity(Identity::new_cluster(random))
     }
 
-    /// What it is known by while it asks to join: the same after a crash.
+    /// Returns the incarnation to join with. It is persisted, so it survives a crash.
     ///
     /// # Errors
     /// [`DataDirError`].
@@ -132,7 +132,7 @@ impl EmptyDir {
         identity::joining(&self.0.path, random)
     }
 
-    /// Makes it the node's that the cluster has made of it, durably.
+    /// Durably stores the identity that the cluster assigned.
     ///
     /// # Errors
     /// [`DataDirError`].
@@ -141,14 +141,14 @@ impl EmptyDir {
         Ok(DataDir { locked: self.0, identity })
     }
 
-    /// Where it is.
+    /// The directory's path.
     pub fn path(&self) -> &Path {
         &self.0.path
     }
 }
 
 impl DataDir {
-    /// The directory at `path`, or a first node's of a new cluster where it belongs to none.
+    /// Opens the directory at `path`. An empty one becomes the first node of a new cluster.
     ///
     /// # Errors
     /// [`DataDirError`].
@@ -159,8 +159,8 @@ impl DataDir {
         }
     }
 
-    /// Drops it without unlocking it, which the kernel does when the last thread of this process
-    /// has ended: one that could not be stopped may still write.
+    /// Drops the directory but keeps its lock until the process exits, because a thread that could not be stopped may
+    /// still write to it.
     pub fn keep_locked_until_exit(mut self) {
         std::mem::forget(std::mem::take(&mut self.locked.locks));
     }
@@ -170,23 +170,23 @@ impl DataDir {
         path.join(IDENTITY_FILE).exists()
     }
 
-    /// Where it is.
+    /// The directory's path.
     pub fn path(&self) -> &Path {
         &self.locked.path
     }
 
-    /// Whose it is.
+    /// The node's identity.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    /// Whether its node has had the catalog.
+    /// Whether the node has ever had the catalog.
     pub fn is_bootstrapped(&self) -> bool {
         let marks = [BOOTSTRAPPED_FILE, LEGACY_BOOTSTRAPPED_FILE];
         marks.iter().any(|mark| self.path().join(mark).exists())
     }
 
-    /// Notes for good that its node has the catalog.
+    /// Durably records that the node has the catalog.
     ///
     /// # Errors
     /// [`DataDirError`].
@@ -212,8 +212,8 @@ impl Drop for LockedDir {
     }
 }
 
-/// Makes the directory, for this user only since keys and records lie in it, and those above
-/// it; syncs the names of the new ones.
+/// Creates the directory and its missing parents, and syncs each new entry. Only the owner gets access, because the
+/// directory will hold keys and records.
 pub(crate) fn create_durably(path: &Path) -> std::io::Result<()> {
     if path.is_dir() {
         return Ok(());
@@ -227,8 +227,8 @@ pub(crate) fn create_durably(path: &Path) -> std::io::Result<()> {
     File::open(parent)?.sync_all()
 }
 
-/// A directory that lost its identity must not get a new one (D8): its data belongs to a
-/// cluster that would meet it as a stranger.
+/// Rejects a directory that has data but no identity (D8). With a new identity, the cluster that owns the data would
+/// not recognize the node.
 fn reject_existing_data(path: &Path) -> Result<(), DataDirError> {
     let failed = |source| DataDirError::io("list", path, source);
     for entry in fs::read_dir(path).map_err(failed)? {

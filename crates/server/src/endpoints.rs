@@ -1,16 +1,16 @@
-//! Pages for operators and their probes, beside the AWS protocols on the same port.
+//! The health, metrics and status endpoints. They share the port of the client APIs.
 //!
 //! ```text
-//! GET /health/startup   200 once every part has started, before that 503
-//! GET /health/ready     200 while clients may be sent here, else 503 and why
-//! GET /health/live      200: the process answers
+//! GET /health/startup   200 once every component has started, 503 before
+//! GET /health/ready     200 while the node can serve clients, otherwise 503 with the reasons
+//! GET /health/live      always 200
 //! GET /metrics          Prometheus text format
-//! GET /status           the node, its groups and where shards live, as JSON; 503 before they are known
+//! GET /status           the node, its groups and shard placement as JSON, or 503 during startup
 //! ```
-//! Calls of operators are in `admin.rs`.
+//! The admin API is in [`admin`].
 //!
-//! Answers only; the listener belongs to the door. Pages need no signature, so the costly ones are
-//! made one at a time, for all who wait, and off the async workers, the costliest once a second.
+//! This module only builds responses. The endpoints are unauthenticated, so expensive responses are rendered one at a
+//! time on a blocking thread and shared by all waiting clients.
 
 pub mod admin;
 mod render_cache;
@@ -28,30 +28,30 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// How long a `/status` is shown again: with many shards it takes long to make.
+/// How long `/status` is cached. It is slow to render with many shards.
 const STATUS_FRESH_FOR: Duration = Duration::from_secs(1);
 
-/// The pages of one node. Cheap to clone.
+/// The endpoints of one node. Cheap to clone.
 #[derive(Clone)]
 pub struct Endpoints {
     health: Health,
     clock: Arc<dyn Clock>,
     metrics: RenderCache,
-    /// Unset until there are metrics beside those of the process.
+    /// Metrics in addition to the global registry. Set during startup.
     more_metrics: Arc<OnceLock<Render>>,
-    /// Unset until the node knows its status.
+    /// Set during startup.
     status: Arc<OnceLock<RenderCache>>,
-    /// Unset until somebody does what operators ask for.
+    /// Set during startup.
     operations: Arc<OnceLock<Arc<dyn Operations>>>,
 }
 
 impl Endpoints {
     /// The media type of `/metrics`. Source: Prometheus, "Exposition formats", text format 0.0.4.
     pub const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
-    /// The media type of every other page.
+    /// The media type of every other endpoint.
     pub const JSON_TYPE: &str = "application/json";
 
-    /// Pages that show `health` and what `render_metrics` gives. Metrics are always those of now.
+    /// Creates endpoints that serve `health` and the output of `render_metrics`. Metrics are not cached.
     pub fn new(health: Health, render_metrics: Render, clock: Arc<dyn Clock>) -> Self {
         let more_metrics: Arc<OnceLock<Render>> = Arc::default();
         let more = Arc::clone(&more_metrics);
@@ -64,35 +64,35 @@ impl Endpoints {
         Endpoints { health, clock, metrics, more_metrics, status: Arc::default(), operations: Arc::default() }
     }
 
-    /// From now on `/metrics` shows what `render` gives as well; only the first one counts.
+    /// Appends the output of `render` to `/metrics`. Later calls are ignored.
     pub fn add_metrics(&self, render: Render) {
         let _is_first = self.more_metrics.set(render);
     }
 
-    /// From now on `/status` shows what `render_status` gives; only the first one counts.
+    /// Serves the output of `render_status` at `/status`. Later calls are ignored.
     pub fn set_status(&self, render_status: Render) {
         let status = RenderCache::new(render_status, Arc::clone(&self.clock), STATUS_FRESH_FOR);
         let _is_first = self.status.set(status);
     }
 
-    /// From now on `operations` does what operators ask for; only the first one counts.
+    /// Serves `operations` in the admin API. Later calls are ignored.
     pub fn set_operations(&self, operations: Arc<dyn Operations>) {
         let _is_first = self.operations.set(operations);
     }
 
-    /// The calls of operators, as the door asks for them.
+    /// Returns the admin API's routes for the HTTP server.
     pub fn calls(&self) -> LocalCalls {
         let endpoints = self.clone();
         LocalCalls::new(move |path| admin::find(&endpoints, path))
     }
 
-    /// These pages, as the door asks for them.
+    /// Returns the GET routes for the HTTP server.
     pub fn local(&self) -> LocalPages {
         let endpoints = self.clone();
         LocalPages::new(move |path| endpoints.find(path))
     }
 
-    /// The page at `path`; none where there is no page.
+    /// Returns the response for `path`, or `None` if it is not an endpoint.
     pub fn find(&self, path: &str) -> Option<PageFuture> {
         let endpoints = self.clone();
         Some(match path {
@@ -155,7 +155,7 @@ mod tests {
         (Endpoints::new(health.clone(), metrics, Env::simulated(Timestamp::EPOCH, 1).clock), health)
     }
 
-    /// Status and body of a page that exists.
+    /// Returns the status and body of an existing endpoint.
     async fn get(endpoints: &Endpoints, path: &str) -> (u16, String) {
         let page = endpoints.find(path).expect(path).await;
         (page.status.as_u16(), String::from_utf8_lossy(&page.body).into_owned())
@@ -164,7 +164,7 @@ mod tests {
     const STARTING: &str = r#"{"ok":false,"reasons":["the node is starting"]}"#;
 
     #[tokio::test]
-    async fn a_starting_node_answers_503_but_lives() {
+    async fn a_starting_node_is_live_but_not_ready() {
         let (endpoints, _) = endpoints();
         assert_eq!(get(&endpoints, "/health/startup").await, (503, STARTING.to_owned()));
         assert_eq!(get(&endpoints, "/health/ready").await.0, 503);
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_serving_node_answers_200_until_a_part_cannot_serve() {
+    async fn a_serving_node_is_ready_until_a_component_cannot_serve() {
         let (endpoints, health) = endpoints();
         health.enter(Phase::Serving);
         assert_eq!((get(&endpoints, "/health/startup").await.0, get(&endpoints, "/health/ready").await.0), (200, 200));
@@ -202,14 +202,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_page_that_cannot_be_made_is_500() {
+    async fn a_panic_while_rendering_returns_500() {
         let (endpoints, _) = endpoints();
         endpoints.set_status(Arc::new(|| panic!("a bug")));
         assert_eq!(get(&endpoints, "/status").await, (500, "the page could not be made\n".to_owned()));
     }
 
     #[test]
-    fn other_paths_are_left_to_the_door() {
+    fn other_paths_are_not_endpoints() {
         let (endpoints, _) = endpoints();
         for path in ["/", "/health", "/health/", "/metrics/", "/METRICS"] {
             assert!(endpoints.find(path).is_none(), "{path}");

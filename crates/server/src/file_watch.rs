@@ -1,17 +1,16 @@
-//! Files that may change while the node runs: looked at again and again, for as long as it does.
+//! Polls files that may change while the node runs.
 
 use anabranch_runtime::{Env, blocking};
 use std::time::Duration;
 
-/// How often they are looked at.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What was found when a file was looked at.
+/// Detects changes in a file's contents, and ignores a file that is still being written.
 #[derive(Debug)]
 pub(crate) struct ChangeDetector<T> {
-    /// What counts.
+    /// The contents in effect.
     last: Option<T>,
-    /// What the last look found in its place. Whoever writes a file may have written half of it by then.
+    /// The contents at the previous poll, which may be only partly written.
     next: Option<T>,
 }
 
@@ -22,8 +21,8 @@ impl<T> Default for ChangeDetector<T> {
 }
 
 impl<T: Clone + PartialEq> ChangeDetector<T> {
-    /// Whether `found` counts from now on: at the first look, and whenever two looks in a row have found the same that
-    /// is not as before.
+    /// Whether `found` takes effect. It does on the first poll, and whenever two consecutive polls find the same
+    /// changed contents.
     pub(crate) fn is_new(&mut self, found: T) -> bool {
         let found = Some(found);
         let is_settled = self.last.is_none() || self.next == found;
@@ -36,7 +35,7 @@ impl<T: Clone + PartialEq> ChangeDetector<T> {
     }
 }
 
-/// Hands `apply` what `poll` finds in `file`, until the node stops.
+/// Calls `poll` on `file` periodically and passes each result to `apply`, until the node stops.
 pub(crate) async fn watch<F, C>(mut file: F, poll: fn(&mut F) -> Option<C>, apply: impl Fn(C), env: Env)
 where
     F: Send + 'static,
@@ -52,7 +51,7 @@ where
             let found = poll(&mut file);
             (file, found)
         });
-        // An error is the end of the runtime.
+        // An error means that the runtime is shutting down.
         let Ok((polled, found)) = polling.await else { return };
         file = polled;
         if let Some(found) = found {

@@ -1,24 +1,24 @@
-//! Whether this node has started, can serve now, and lives: three different questions.
+//! The node's startup, readiness and liveness state.
 //!
-//! The parts of the node tell; `pages.rs` shows. Nothing here asks peers or the disk.
+//! Components report their state here, and `endpoints.rs` serves it. Probes never contact peers or the disk.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Where a node is in its life. It only moves forward.
+/// A node's lifecycle phase. It only moves forward.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Phase {
-    /// Opening its directory, replaying its log.
+    /// Opening the data directory and replaying the log.
     #[default]
     Starting,
-    /// Up: every part has started.
+    /// Every component has started.
     Serving,
-    /// Finishing what it has begun; takes nothing new.
+    /// Finishing in-flight work and rejecting new work.
     Draining,
 }
 
-/// The node's health, shared by all its parts. Cheap to clone.
+/// The node's health, shared by its components. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Health {
     state: Arc<Mutex<State>>,
@@ -27,51 +27,50 @@ pub struct Health {
 #[derive(Debug, Default)]
 struct State {
     phase: Phase,
-    /// Whether it ever served: a node may be told to drain before.
+    /// Whether the node ever reached `Serving`. It may start to drain before that.
     started: bool,
-    /// Parts that cannot serve now, and why.
+    /// The components that cannot serve, with their reasons.
     unready: BTreeMap<&'static str, String>,
 }
 
-/// The answer to one of the questions.
+/// The result of a health probe.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ProbeResult {
-    /// Yes or no.
+    /// Whether the probe passed.
     pub ok: bool,
-    /// Why not; empty for yes.
+    /// Why it failed. Empty if it passed.
     pub reasons: Vec<String>,
 }
 
 impl Health {
-    /// A node that is starting.
+    /// Creates the health of a starting node.
     pub fn new() -> Self {
         Health::default()
     }
 
-    /// Moves on to `phase`. A phase that has passed does not come back: a node that was told
-    /// to drain while it started stays draining.
+    /// Advances to `phase`. Never goes back: a node that began to drain during startup stays draining.
     pub fn enter(&self, phase: Phase) {
         let mut state = self.state.lock();
         state.started |= phase == Phase::Serving;
         state.phase = state.phase.max(phase);
     }
 
-    /// Where the node is now.
+    /// The current phase.
     pub fn phase(&self) -> Phase {
         self.state.lock().phase
     }
 
-    /// `part` cannot serve now, for `reason`; replaces what it said before.
+    /// Marks `part` as not ready. Replaces its previous reason.
     pub fn unready(&self, part: &'static str, reason: impl Into<String>) {
         self.state.lock().unready.insert(part, reason.into());
     }
 
-    /// `part` can serve.
+    /// Marks `part` as ready.
     pub fn ready(&self, part: &'static str) {
         self.state.lock().unready.remove(part);
     }
 
-    /// Has the node started? Stays yes until the process ends.
+    /// The startup probe. Once it passes, it passes until the process exits.
     pub fn has_started(&self) -> ProbeResult {
         let state = self.state.lock();
         match (state.started, state.phase) {
@@ -81,7 +80,7 @@ impl Health {
         }
     }
 
-    /// Can the node serve now? No as soon as it drains, so that no new clients are sent to it.
+    /// The readiness probe. Fails as soon as the node drains, so that no new clients are sent to it.
     pub fn is_ready(&self) -> ProbeResult {
         let state = self.state.lock();
         let of_phase = match state.phase {
@@ -94,8 +93,7 @@ impl Health {
         ProbeResult { ok: reasons.is_empty(), reasons }
     }
 
-    /// Does the process answer? Yes, since it does. Never looks at peers or the disk: losing a
-    /// quorum must not restart the survivors.
+    /// The liveness probe. Always passes, because losing a quorum must not restart the surviving nodes.
     pub fn is_alive(&self) -> ProbeResult {
         ProbeResult::yes()
     }
@@ -131,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_told_to_stop_while_it_starts_has_not_started() {
+    fn a_node_that_is_stopped_during_startup_has_not_started() {
         let health = Health::new();
         health.enter(Phase::Draining);
         assert_eq!(answers(&health), (false, false, true));

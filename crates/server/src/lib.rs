@@ -1,6 +1,8 @@
-//! The assembly: what the binary `anabranch` is made of, config → build → run → drain.
+//! The `anabranch` binary: its command line and configuration, and the wiring that turns the other crates into a node.
 //!
-//! Composes the rooms below and decides nothing that they could.
+//! This crate has no stream, storage or consensus logic. Start reading at [`commands::serve`], which runs a node, and
+//! [`node::Node::start`], which starts its components in order. [`cli`] and [`config`] define the settings.
+//! [`endpoints`] serves health, status, metrics and the admin API, which the other [`commands`] call.
 
 pub mod cli;
 pub mod commands;

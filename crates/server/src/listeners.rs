@@ -1,4 +1,4 @@
-//! Binding ports, and what to say about them: ready, or reachable by strangers.
+//! Binds ports, prints the ready line, and warns about insecure addresses.
 
 use crate::config::{Access, NodeConfig};
 use anabranch_types::NodeId;
@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use tokio::net::TcpListener;
 
-/// A port cannot be listened on.
+/// A port cannot be bound.
 #[derive(Debug, thiserror::Error)]
 pub enum ListenError {
     /// Another process listens there.
@@ -16,18 +16,18 @@ pub enum ListenError {
         /// The address as configured.
         address: SocketAddr,
     },
-    /// The machine refuses.
+    /// Any other bind error.
     #[error("cannot listen on {address}")]
     Bind {
         /// The address as configured.
         address: SocketAddr,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: std::io::Error,
     },
 }
 
-/// Listens on `address`; port 0 takes any free one.
+/// Listens on `address`. Port 0 picks a free port.
 ///
 /// # Errors
 /// [`ListenError`].
@@ -50,23 +50,22 @@ pub struct Bound {
 }
 
 impl Bound {
-    /// One line, which scripts wait for (docs/reference/cli.md): `anabranch ready api=http://127.0.0.1:4567
-    /// tls=https://127.0.0.1:4568 node=1 data=./anabranch-data`. Without a TLS port there is no
-    /// `tls=`. The directory comes last, so that one with spaces reads to the end of the line.
+    /// Formats the line that scripts wait for (docs/reference/cli.md): `anabranch ready api=http://127.0.0.1:4567
+    /// tls=https://127.0.0.1:4568 node=1 data=./anabranch-data`.
+    ///
+    /// `tls=` is omitted without a TLS port. The directory comes last because it may contain spaces.
     pub fn ready_line(&self, node: NodeId, data_dir: &Path) -> String {
         let tls = self.tls.map(|address| format!(" tls=https://{address}")).unwrap_or_default();
         format!("anabranch ready api=http://{}{tls} node={node} data={}", self.plain, data_dir.display())
     }
 }
 
-/// Prints the ready line to stdout: the one thing a node ever prints there. To be called once
-/// every port is bound and every part serves.
+/// Prints the ready line, which is a node's only output on stdout. Call it once every component serves.
 pub fn announce_ready(bound: &Bound, node: NodeId, data_dir: &Path) {
     announce(&bound.ready_line(node, data_dir));
 }
 
-/// Prints `line` to stdout for whoever started this process. Where nobody reads any more, the
-/// process serves all the same.
+/// Prints `line` to stdout. A closed stdout is logged and does not stop the process.
 pub fn announce(line: &str) {
     let mut stdout = io::stdout().lock();
     if let Err(error) = writeln!(stdout, "{line}").and_then(|()| stdout.flush()) {
@@ -74,7 +73,7 @@ pub fn announce(line: &str) {
     }
 }
 
-/// What to warn of when a port can be reached from beyond this machine; none where all is well.
+/// Returns a warning if other machines can reach a port that lacks authentication or TLS.
 pub fn exposure_warning(config: &NodeConfig) -> Option<String> {
     let exposed = |address: SocketAddr| !address.ip().is_loopback();
     let plain = exposed(config.listen);
@@ -95,7 +94,7 @@ pub fn exposure_warning(config: &NodeConfig) -> Option<String> {
     }
 }
 
-/// Prints the warning to stderr, whatever the log filter says.
+/// Prints the warning to stderr, regardless of the log filter.
 #[allow(clippy::print_stderr, reason = "no log filter may hide this warning")]
 pub fn warn_of_exposure(config: &NodeConfig) {
     if let Some(warning) = exposure_warning(config) {
@@ -125,7 +124,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_of_another_machine_is_refused() {
+    async fn binding_an_address_of_another_machine_fails() {
         let error = listen("192.0.2.1:0".parse().expect("an address")).await.expect_err("not ours");
         assert!(matches!(error, ListenError::Bind { .. }), "{error}");
     }
@@ -146,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn any_credentials_beyond_loopback_are_warned_of_with_and_without_tls() {
+    fn an_exposed_dev_node_gets_a_warning_with_and_without_tls() {
         for (listen, tls_listen, named) in
             [("0.0.0.0:1", "127.0.0.1:2", "0.0.0.0:1"), ("127.0.0.1:1", "[::]:2", "[::]:2")]
         {
@@ -156,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn credentials_beyond_loopback_are_fine_with_tls_only() {
+    fn an_exposed_server_gets_a_warning_only_without_tls() {
         assert_eq!(exposure_warning(&config("127.0.0.1:1", "0.0.0.0:2", None)), None);
         assert!(
             exposure_warning(&config("0.0.0.0:1", "0.0.0.0:2", None)).is_some_and(|text| text.contains("without TLS"))

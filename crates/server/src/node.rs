@@ -1,8 +1,7 @@
-//! One node: every role in this process. Its ports answer pages first; then it is started from the
-//! log up, and drained from the calls down.
+//! A node: all roles in one process. It serves health endpoints first, then starts from the log upwards. It drains in
+//! the reverse order.
 //!
-//! The same steps start a directory's first life and every later one: what exists is opened,
-//! what is missing on a first start is made.
+//! The first start and later starts take the same steps: open what exists and create what is missing.
 
 mod admin;
 mod disk_watch;
@@ -46,12 +45,12 @@ use roles::Roles;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long groups that are led here may take to find another leader when the node stops.
+/// How long a stopping node waits for leadership transfers.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often a node that waits for the catalog says so.
+/// How often a node logs that it is waiting for the catalog.
 const WAITING_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A node, and what of it has started.
+/// A node and its started components.
 pub struct Node {
     env: Env,
     work: Env,
@@ -66,10 +65,10 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node of which nothing has started, and which answers pages.
+    /// Creates a node that only serves its health and metrics endpoints.
     ///
     /// # Errors
-    /// [`StartError`] when it cannot be told who may call.
+    /// [`StartError`] if the users file is invalid or the listener is unusable.
     pub fn new(
         env: Env,
         config: &NodeConfig,
@@ -86,11 +85,11 @@ impl Node {
         Ok(Node { env, work, writable, health, memory, frontends, log, peers, metadata, storage })
     }
 
-    /// Starts every role over `directory` and serves on `listeners`. Health says when. Where the
-    /// future is dropped, what has started waits for [`Node::drain`].
+    /// Starts every role on `directory`, serves on `listeners`, and marks the node as serving. If the future is
+    /// dropped, the started components run until [`Node::drain`].
     ///
     /// # Errors
-    /// [`StartError`] says what could not be started and what to do.
+    /// [`StartError`] names the component that failed.
     pub async fn start(
         &mut self,
         config: &NodeConfig,
@@ -156,8 +155,8 @@ impl Node {
         Ok(bound)
     }
 
-    /// Stops what has started: leadership goes to other nodes, then the calls end, then the
-    /// controllers; then it flushes. Pages are answered until the end.
+    /// Transfers leadership, finishes client requests, stops the controllers and flushes. The health endpoints respond
+    /// until the end.
     ///
     /// # Errors
     /// [`Stragglers`] names tasks that did not end within `deadline`.
@@ -165,7 +164,7 @@ impl Node {
         self.hand_over(deadline).await;
         let groups = [self.frontends.calls(), self.work.tasks];
         let stopped = shut_down_in_order(&*self.env.clock, &groups, deadline).await;
-        // A put that has outlived its connection is refused instead of begun.
+        // Reject puts that outlived their connection instead of starting them.
         self.writable.refuse("the node is draining".to_owned());
         if let Some(storage) = &self.storage {
             storage.shutdown().await;
@@ -185,7 +184,7 @@ impl Node {
         stopped
     }
 
-    /// Lets other nodes lead before this one stops: else they would have to miss it first.
+    /// Transfers leadership before stopping, which spares the other nodes an election timeout.
     async fn hand_over(&self, deadline: Duration) {
         let timeout = HANDOVER_TIMEOUT.min(deadline / 4);
         if let Some(storage) = &self.storage {
@@ -197,7 +196,7 @@ impl Node {
     }
 }
 
-/// Makes the cluster where this node is to: its first, and alone in it so far.
+/// Bootstraps the cluster if this node is its founder and still its only member.
 async fn bootstrap_founder(
     config: &NodeConfig,
     identity: &Identity,
@@ -218,7 +217,7 @@ async fn bootstrap_founder(
     Ok(metadata.bootstrap(first).await?)
 }
 
-/// Waits until this node is in its own view of the catalog: the catalog's leader brings it.
+/// Waits until this node appears in its own replica of the catalog, which the catalog's leader fills.
 async fn wait_for_catalog(view: &ViewWatch, identity: &Identity, env: &Env) {
     let node = identity.node;
     loop {

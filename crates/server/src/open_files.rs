@@ -1,5 +1,5 @@
-//! The process's limit of open files, and how clients and the node itself share it: a log or a store that meets the
-//! limit ends the node.
+//! Divides the process's open file limit between clients and the node. The node exits if its log or a store hits the
+//! limit.
 
 use crate::config::NodeConfig;
 use crate::node::QUOTA_BYTES_MAX;
@@ -7,20 +7,20 @@ use anabranch_cluster::PeerOptions;
 use anabranch_store::StoreOptions;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Data groups that a node has in a cluster of three and more, whatever the first one was told. Source:
-/// docs/internals/adr/0007-membership.md, two for each node, with three members each.
+/// The data groups per node in a cluster of three or more, regardless of `groups`: two groups per node with three
+/// replicas each. Source: docs/internals/adr/0007-membership.md.
 const GROUPS_MIN: u32 = 6;
-/// What a store has open beside its tables: its manifest, its own log, what it is writing.
+/// A store's open files other than SSTs: its MANIFEST, its info log and files being written.
 const STORE_NON_TABLE_FILES: u64 = 16;
-/// Connections to other nodes, snapshots on their way, listeners, whatever else.
+/// Outgoing peer connections, snapshot transfers, listeners and the rest.
 const OTHER_FILES: u64 = 256;
-/// Clients get one part in so many in any case: hardly a store has all the tables open that it may.
+/// Clients always get at least this share, because stores rarely open all the files that they may.
 const CLIENT_SHARE_DIVISOR: u64 = 8;
-/// Fewer connections than this are warned of.
+/// A lower connection limit is logged as a warning.
 const CONNECTIONS_FEW: usize = 1_000;
 
-/// Raises the soft limit to the hard one: shells and service managers hand out 1,024, which a
-/// node of many groups and connections uses up.
+/// Raises the soft limit to the hard limit. The usual default of 1,024 is too low for a node with many groups and
+/// connections.
 pub fn raise_limit() {
     let limit = getrlimit(Resource::Nofile);
     if limit.current == limit.maximum {
@@ -32,7 +32,7 @@ pub fn raise_limit() {
     }
 }
 
-/// How many connections clients may have: `wanted`, or what the limit leaves them. Warns when that is little.
+/// Returns the client connection limit: `wanted`, or less if the open file limit requires it.
 pub(crate) fn connections_max(config: &NodeConfig, wanted: usize) -> usize {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return wanted };
     let connections = left_for_clients(limit, config).min(wanted);
@@ -46,7 +46,7 @@ fn left_for_clients(limit: u64, config: &NodeConfig) -> usize {
     let stores = u64::from(config.groups.max(GROUPS_MIN)) + 1;
     let of_store = u64::from(StoreOptions::default().open_files_max) + STORE_NON_TABLE_FILES;
     let of_log = QUOTA_BYTES_MAX / config.log.segment_bytes;
-    // As many may have no call yet as have one.
+    // Peers may have as many connections without an RPC yet as with one.
     let of_peers = 2 * PeerOptions::default().connections_max as u64;
     let own = stores * of_store + of_log + of_peers + OTHER_FILES;
     let left = limit.saturating_sub(own).max(limit / CLIENT_SHARE_DIVISOR);
@@ -60,7 +60,7 @@ mod tests {
     use std::path::Path;
 
     #[test]
-    fn the_soft_limit_ends_where_the_hard_one_is() {
+    fn the_soft_limit_is_raised_to_the_hard_limit() {
         raise_limit();
         let limit = getrlimit(Resource::Nofile);
         assert_eq!(limit.current, limit.maximum);

@@ -1,35 +1,34 @@
-//! Ends this process with the one that started it, however that one ends.
+//! Makes this process exit when its parent does, even if the parent is killed.
 //!
-//! Only for the nodes of `anabranch dev --nodes`: their parent says who it is. A node that somebody
-//! else starts lives on its own.
+//! This applies only to the children of `anabranch dev --nodes`, which set [`PARENT_VARIABLE`].
 
 use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
 use std::io::{self, Read};
 
-/// The variable by which a parent asks its child to end with it: its pid.
+/// The variable in which a parent passes its pid to a child that should exit with it.
 pub const PARENT_VARIABLE: &str = "ANABRANCH_PARENT";
 
-/// Where the process was asked to, it ends with its parent from now on: at once, as by `kill -9`,
-/// which loses nothing (I1). The kernel sees to that; where it cannot, and in case it does not, a
-/// thread waits for the end of stdin, which the parent holds open as long as it lives.
+/// If [`PARENT_VARIABLE`] is set, arranges for SIGKILL when the parent exits. That loses no data (I1).
 ///
-/// To be called before anything is opened.
+/// Linux sends the signal itself. As a portable fallback, a thread waits for EOF on stdin, which the parent holds open.
+///
+/// Call this before opening anything.
 ///
 /// # Errors
-/// The variable is not a pid, or the system refuses.
+/// The variable is not a pid, or a system call failed.
 pub fn end_with_parent() -> io::Result<()> {
     let Some(text) = std::env::var_os(PARENT_VARIABLE) else { return Ok(()) };
     let parent = text.to_str().and_then(|text| text.parse().ok()).and_then(Pid::from_raw);
     let parent = parent.ok_or_else(|| io::Error::other(format!("{PARENT_VARIABLE} is not the pid of a process")))?;
     #[cfg(target_os = "linux")]
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
-    // It may have ended before the kernel was asked to tell.
+    // The parent may have exited before the death signal was set.
     if getppid() != Some(parent) {
         end_now();
     }
     std::thread::Builder::new().name("parent".to_owned()).spawn(|| {
         let mut bytes = [0; 64];
-        // It writes nothing; whatever ends the reading means that it is gone.
+        // The parent never writes, so EOF or an error means that it has exited.
         while matches!(io::stdin().read(&mut bytes), Ok(1..)) {}
         end_now();
     })?;
@@ -37,7 +36,7 @@ pub fn end_with_parent() -> io::Result<()> {
 }
 
 fn end_now() {
-    // Not refused to any process for itself; the exit is for a system that says otherwise.
+    // A process can always signal itself. The abort is a safeguard.
     let _killed = kill_process(getpid(), Signal::KILL);
     std::process::abort();
 }

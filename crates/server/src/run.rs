@@ -1,6 +1,6 @@
-//! The life of a running node: until a signal or a failure, then drain, then out.
+//! Runs a node until a signal or a task failure, then drains it.
 //!
-//! Knows nothing of the node's parts: the assembly hands in how to drain them.
+//! The caller supplies the drain function, so this module does not depend on the node's components.
 
 mod signals;
 
@@ -11,19 +11,18 @@ use anabranch_runtime::{Clock, Stragglers, TaskFailure, TaskGroup};
 use std::future::Future;
 use std::time::Duration;
 
-/// Why a node ended other than by a clean stop.
+/// Why a node did not stop cleanly.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// A part that the node cannot do without has failed; the rest was drained.
+    /// An essential task failed. The rest of the node was drained.
     #[error(transparent)]
     TaskFailed(#[from] TaskFailure),
-    /// A second signal came while the node drained; it was obeyed at once.
+    /// A second signal interrupted the drain.
     #[error("stopped by a second {0} before the node had drained")]
     StoppedTwice(StopSignal),
 }
 
-/// What `start` gives; none when a signal came before. What has started then is left to be
-/// drained.
+/// Returns the result of `start`, or `None` if a signal arrives first. The caller must then drain what has started.
 pub async fn start_unless_stopped<T>(signals: &mut Signals, start: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         signal = signals.next() => {
@@ -34,8 +33,7 @@ pub async fn start_unless_stopped<T>(signals: &mut Signals, start: impl Future<O
     }
 }
 
-/// Runs until a signal comes or a task of `tasks` fails, then drains as [`drain_unless_signalled`]
-/// does.
+/// Runs until a signal arrives or one of `tasks` fails, then calls [`drain_unless_signalled`].
 ///
 /// # Errors
 /// [`RunError`].
@@ -61,12 +59,11 @@ where
     failure.map_or(Ok(()), |failure| Err(RunError::TaskFailed(failure)))
 }
 
-/// Drains: readiness goes first, then `drain` stops the parts in its order within
-/// `drain_timeout`. A drain that does not finish is warned of and no error: to the data it is a
-/// crash, which loses nothing (I1).
+/// Fails the readiness probe, then runs `drain` with `drain_timeout`. An incomplete drain is only a warning: like a
+/// crash, it loses no data (I1).
 ///
 /// # Errors
-/// [`RunError::StoppedTwice`] at the next signal.
+/// [`RunError::StoppedTwice`] if another signal arrives.
 pub async fn drain_unless_signalled<D, F>(
     signals: &mut Signals,
     health: &Health,
@@ -88,8 +85,7 @@ where
     Ok(())
 }
 
-/// Shuts down `groups` one after the other, all within `deadline`. Each gets what the ones
-/// before it have left; the last ones are told to stop even when nothing is left.
+/// Shuts down `groups` in order, within one shared `deadline`. Later groups are cancelled even if no time is left.
 ///
 /// # Errors
 /// [`Stragglers`] names the tasks of all groups that did not end in time.

@@ -1,7 +1,6 @@
-//! What a node tells about itself and its cluster: for `anabranch status` and `GET /status`, as
-//! JSON or tables.
+//! The status of a node and its cluster, for `anabranch status` and `GET /status`.
 //!
-//! Ids of 128 bits are texts, since JSON numbers are not wide enough.
+//! 128-bit IDs are strings, because they do not fit in JSON numbers.
 
 mod table;
 mod text;
@@ -18,17 +17,17 @@ pub struct NodeStatus {
     pub version: String,
     /// The cluster's id, 32 hexadecimal digits.
     pub cluster: String,
-    /// The number of the node that tells this.
+    /// The ID of the reporting node.
     pub node: u64,
-    /// Whether clients may be sent to it.
+    /// Whether the node is ready for clients.
     pub ready: bool,
-    /// Why not; empty when ready.
+    /// Why it is not ready. Empty if it is.
     pub reasons: Vec<String>,
     /// Seconds since it started.
     pub uptime_seconds: u64,
-    /// Every node of the cluster, by number.
+    /// All nodes of the cluster, ordered by ID.
     pub nodes: Vec<NodeEntry>,
-    /// The replication groups that have a replica on the telling node, by number.
+    /// The groups with a replica on the reporting node, ordered by ID.
     pub groups: Vec<GroupStatus>,
     /// Which group holds which shard.
     pub shards: Vec<ShardEntry>,
@@ -37,34 +36,33 @@ pub struct NodeStatus {
 /// One node of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEntry {
-    /// Its number.
+    /// The node ID.
     pub id: u64,
-    /// Its process; known of the telling node only.
+    /// The process ID. Set only for the reporting node.
     pub pid: Option<u32>,
     /// Where clients reach it.
     pub addresses: Vec<String>,
-    /// What is wanted of it.
+    /// The state that was set for it.
     pub state: NodeState,
     /// What fails together with it; empty where nobody has said.
     pub zone: String,
-    /// How many replicas it has, that of the catalog and those that it has yet to delete included; none
-    /// where that is not known.
+    /// Its replica count if known, including the catalog and replicas that await deletion.
     pub replicas: Option<u32>,
-    /// How many groups it leads; none where that is not known.
+    /// The number of groups that it leads, if known.
     pub leads: Option<u32>,
 }
 
-/// What is wanted of a node.
+/// The administrative state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeState {
-    /// It takes its part: new replicas and leadership.
+    /// It can lead groups and get new replicas.
     Active,
-    /// It leads no group and gets no new replicas, but keeps those that it has.
+    /// It keeps its replicas, but leads no group and gets no new ones.
     Draining,
-    /// Its replicas move to other nodes. With none left the cluster forgets it, and it may be stopped for good.
+    /// Its replicas are moving to other nodes. Once it has none, the cluster removes it and it can be shut down.
     Decommissioning,
-    /// Its directory is gone: another one came under its address. Its replicas are replaced.
+    /// Its data is gone: a node with a new directory took its address. Its replicas are being replaced.
     Lost,
 }
 
@@ -79,47 +77,47 @@ impl fmt::Display for NodeState {
     }
 }
 
-/// One replication group, as the replica on the telling node sees it.
+/// A replication group, as the reporting node's replica sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupStatus {
-    /// Its number; 0 is the catalog's.
+    /// The group ID. The catalog is group 0.
     pub id: u32,
     /// Every replica and its node.
     pub replicas: Vec<ReplicaEntry>,
-    /// The node that leads, where one is known.
+    /// The leader's node ID, if known.
     pub leader: Option<u64>,
-    /// The present term.
+    /// The current Raft term.
     pub term: u64,
-    /// The newest entry that is applied.
+    /// The last applied log index.
     pub applied: Option<u64>,
-    /// Up to where the applied state is on disk; `flushed <= applied`.
+    /// The last log index whose state is flushed to disk. `flushed <= applied`.
     pub flushed: Option<u64>,
-    /// Why the replica stopped, when it did, or what is damaged in its state.
+    /// Why the replica stopped, or what is corrupt in its state.
     pub failure: Option<String>,
 }
 
 /// One replica of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaEntry {
-    /// Its number, never used again.
+    /// The replica ID. IDs are never reused.
     pub id: u64,
     /// The node it lives on.
     pub node: u64,
     /// Whether it votes.
     pub state: ReplicaState,
-    /// How many entries of the log it still has to get; none where that is not known.
+    /// How many log entries it is behind, if known.
     pub lag_entries: Option<u64>,
 }
 
-/// A replica's part in its group.
+/// A replica's role in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ReplicaState {
-    /// Commits need its vote.
+    /// It counts towards the quorum.
     Voter,
     /// It is catching up and has no vote.
     Learner,
-    /// It is on its way out, or moved and to go once the new one votes; only `group ls` knows.
+    /// It is being removed, or will be once its replacement votes. Only `group ls` reports this.
     Leaving,
 }
 
@@ -135,7 +133,7 @@ pub struct ShardEntry {
 }
 
 impl NodeStatus {
-    /// One JSON document that ends with a line break.
+    /// Serializes the status as a JSON document with a trailing newline.
     pub fn to_json(&self) -> String {
         let mut text = serde_json::to_string_pretty(self).expect("a status is numbers and texts");
         text.push('\n');

@@ -1,28 +1,28 @@
-//! The threads that serve a node's calls: how many there are.
+//! Sizes the node's async runtime.
 
 use std::io;
 use tokio::runtime::{Builder, Runtime};
 
-/// Says how many, in the place of what is found here; tokio reads it.
+/// Overrides the thread count. Tokio reads it.
 pub const VARIABLE: &str = "TOKIO_WORKER_THREADS";
 
-/// Threads for each of `nodes` nodes on this machine; none where [`VARIABLE`] says how many.
+/// Returns the worker threads for each of `nodes` nodes on this machine, or `None` if [`VARIABLE`] is set.
 pub fn per_node(nodes: usize) -> Option<usize> {
-    // What a container may use of the machine counts, rounded down.
+    // This respects a container's CPU quota, rounded down.
     let cores = || std::thread::available_parallelism().map_or(1, usize::from);
     std::env::var_os(VARIABLE).is_none().then(|| share(cores(), nodes))
 }
 
-/// With more threads than there are cores for, they mostly wake each other. Two at the least: one may be held up by a
-/// write into the store while the other answers heartbeats.
+/// Threads beyond the core count mostly add wakeups. The minimum is two, so that one can send heartbeats while a store
+/// write blocks the other.
 fn share(cores: usize, nodes: usize) -> usize {
     (cores / nodes).max(2)
 }
 
-/// What a node runs on; without `workers`, tokio knows how many.
+/// Builds a node's runtime. With `None`, tokio picks the thread count.
 ///
 /// # Errors
-/// What the system says.
+/// An operating system error.
 pub fn runtime(workers: Option<usize>) -> io::Result<Runtime> {
     let mut builder = Builder::new_multi_thread();
     if let Some(workers) = workers {
@@ -41,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_less_than_two_cores_has_two_threads_for_its_calls() {
+    fn a_node_with_one_core_gets_two_threads() {
         let node = runtime(Some(share(1, 1))).expect("threads");
         assert_eq!(node.metrics().num_workers(), 2);
     }

@@ -1,4 +1,4 @@
-//! The binary's contract with whoever starts it: output and exit codes.
+//! The binary's output and exit codes.
 
 use anabranch_server::config::{EXAMPLE, NodeConfig};
 use std::path::Path;
@@ -13,7 +13,7 @@ fn text(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn config_example_prints_a_configuration_that_is_taken() {
+fn config_example_prints_a_valid_configuration() {
     let output = anabranch(&["config", "example"]);
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(0), EXAMPLE.to_owned()));
     assert!(NodeConfig::from_toml(Path::new("node.toml"), &text(&output.stdout)).is_ok());
@@ -42,8 +42,7 @@ fn wrong_usage_goes_to_stderr_with_exit_code_2() {
     }
 }
 
-/// The example with `line` in the place of the one that begins with `key`, and the number of that
-/// line.
+/// Returns the example with the line that starts with `key` replaced by `line`, and that line's number.
 fn example_with(key: &str, line: &str) -> (String, usize) {
     let position = EXAMPLE.lines().position(|known| known.starts_with(key)).expect("a key of the example");
     let lines: Vec<_> = EXAMPLE.lines().enumerate().map(|(at, old)| if at == position { line } else { old }).collect();
@@ -51,7 +50,7 @@ fn example_with(key: &str, line: &str) -> (String, usize) {
 }
 
 #[test]
-fn options_that_cannot_be_are_misuse_and_make_nothing() {
+fn invalid_options_are_usage_errors_and_create_nothing() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let data_dir = scratch.path().join("data");
     let dev = ["dev", "--data-dir", data_dir.to_str().expect("text")];
@@ -70,7 +69,7 @@ fn options_that_cannot_be_are_misuse_and_make_nothing() {
 }
 
 #[test]
-fn ports_that_not_all_nodes_can_have_are_misuse_and_make_nothing() {
+fn ports_beyond_65535_are_a_usage_error_and_create_nothing() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let data_dir = scratch.path().join("data");
     let dev = ["dev", "--nodes", "3", "--listen", "127.0.0.1:65530", "--data-dir"];
@@ -81,7 +80,7 @@ fn ports_that_not_all_nodes_can_have_are_misuse_and_make_nothing() {
 }
 
 #[test]
-fn a_configuration_that_cannot_be_is_misuse_and_told_with_its_line() {
+fn an_invalid_configuration_is_a_usage_error_with_its_line() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let file = scratch.path().join("node.toml");
     for (key, line, told) in [
@@ -103,9 +102,9 @@ fn a_configuration_that_cannot_be_is_misuse_and_told_with_its_line() {
 }
 
 #[test]
-fn a_server_joins_or_makes_a_cluster_as_its_options_say_whatever_is_in_the_variables() {
+fn bootstrap_and_join_flags_override_their_variables() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
-    // Refused in any case: who joins needs a port for other nodes, and who makes a cluster gets as far as the users.
+    // Both modes fail, with different errors: joining lacks `peer_listen`, and bootstrapping lacks the users file.
     let config = "data_dir = \"data\"\nlisten = \"127.0.0.1:0\"\nusers_file = \"users.toml\"\n\
                   credentials = [{ access_key = \"a\", secret_key = \"b\" }]";
     let (joins, makes_one) = ("cluster.join: needs peer_listen", "cannot read users.toml");
@@ -127,7 +126,7 @@ fn a_server_joins_or_makes_a_cluster_as_its_options_say_whatever_is_in_the_varia
 }
 
 #[test]
-fn a_node_that_does_not_answer_is_a_failure() {
+fn an_unreachable_node_exits_with_1() {
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
     let endpoint = format!("http://{}", nobody.expect("a free port"));
     assert_eq!(anabranch(&["status", "--endpoint", &endpoint]).status.code(), Some(1));

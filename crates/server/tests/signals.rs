@@ -1,4 +1,4 @@
-//! Signals belong to the whole process, so this one story has a process of its own.
+//! Signals affect the whole process, so this test has its own binary.
 
 use anabranch_runtime::Env;
 use anabranch_server::health::{Health, Phase};

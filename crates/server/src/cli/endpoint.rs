@@ -1,22 +1,22 @@
-//! The node that `anabranch status` asks.
+//! The URL of the node that a command connects to.
 
 use std::fmt;
 use std::net::SocketAddr;
 use std::str::FromStr;
 
-/// `http://HOST:PORT`; only plain HTTP is spoken here.
+/// A URL of the form `http://HOST:PORT`. HTTPS is not supported.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
     host: String,
 }
 
-/// The text is no endpoint.
+/// The text is not a valid endpoint URL.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("an endpoint is written http://HOST:PORT, not {0:?}")]
 pub struct InvalidEndpoint(String);
 
 impl Endpoint {
-    /// `HOST:PORT`, to connect to and to name in the request.
+    /// Returns `HOST:PORT`, for connecting and for the `host` header.
     pub fn host(&self) -> &str {
         &self.host
     }
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_refused() {
+    fn other_urls_are_rejected() {
         for text in
             ["", "127.0.0.1:4567", "https://a:1", "http://a", "http://:1", "http://a:b", "http://a:1/x", "http://a b:1"]
         {

@@ -1,41 +1,41 @@
-//! Flags of the commands that look after a running cluster.
+//! Flags of the commands that manage a running cluster.
 
 use super::ClientArgs;
 use clap::{Args, Subcommand, value_parser};
 
-/// What is done with nodes.
+/// The subcommands of `anabranch node`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum NodeCommand {
-    /// List the nodes, with what is wanted of them and what they have.
+    /// List the nodes with their state, replica count and number of groups led.
     Ls(ClientArgs),
-    /// Let a node lead no group and get no new replicas: before it is stopped for a while.
+    /// Move leadership off a node and place no new replicas on it. Use before a temporary stop.
     Drain(NodeArgs),
-    /// Let a node take its part again, whatever it was told before.
+    /// Cancel a drain or decommission and return the node to service.
     Undrain(NodeArgs),
-    /// Move the replicas of a node to others: before it is stopped for good.
+    /// Move all replicas off a node. Use before removing it permanently.
     Decommission(NodeArgs),
 }
 
 /// Flags of a command about one node.
 #[derive(Debug, Clone, Args)]
 pub struct NodeArgs {
-    /// The node's number, as `anabranch node ls` shows it.
+    /// Node ID, as shown by `anabranch node ls`.
     #[arg(value_name = "ID", value_parser = value_parser!(u64).range(1..))]
     pub id: u64,
-    /// Wait until it is done, and tell how far it is.
+    /// Wait for completion and report progress on stderr.
     #[arg(long)]
     pub wait: bool,
-    /// Whom to ask.
+    /// The endpoint and the output format.
     #[command(flatten)]
     pub client: ClientArgs,
 }
 
-/// What is done with replication groups.
+/// The subcommands of `anabranch group`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum GroupCommand {
     /// List the groups, with their leaders and replicas.
     Ls(ClientArgs),
-    /// Compare what the replicas of each group have applied; ends with 1 where they differ.
+    /// Compare the applied state of each group's replicas. Exits with 1 if they differ.
     Verify(ClientArgs),
     /// Move a replica of a group from one node to another.
     Move(MoveArgs),
@@ -44,31 +44,31 @@ pub enum GroupCommand {
 /// Flags of `anabranch group move`.
 #[derive(Debug, Clone, Args)]
 pub struct MoveArgs {
-    /// The number of a data group; the catalog has a replica on every node.
+    /// ID of a data group. The catalog cannot be moved: it has a replica on every node.
     #[arg(value_name = "GROUP", value_parser = data_group)]
     pub group: u32,
-    /// The node that has a replica of it.
+    /// ID of the node that holds the replica.
     #[arg(long, value_name = "NODE", value_parser = value_parser!(u64).range(1..))]
     pub from: u64,
-    /// The node that is to have it.
+    /// ID of the node to move the replica to.
     #[arg(long, value_name = "NODE", value_parser = value_parser!(u64).range(1..))]
     pub to: u64,
-    /// Wait until it is done, and tell how far it is.
+    /// Wait for completion and report progress on stderr.
     #[arg(long)]
     pub wait: bool,
-    /// Whom to ask.
+    /// The endpoint and the output format.
     #[command(flatten)]
     pub client: ClientArgs,
 }
 
-/// What is told of shards.
+/// The subcommands of `anabranch shard`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum ShardCommand {
-    /// List the shards of on-demand streams that are full, and the keys that alone are more than a shard takes.
+    /// List the overloaded shards of on-demand streams, and keys that exceed a shard's capacity on their own.
     Hot(ClientArgs),
 }
 
-/// The text is no data group.
+/// The text is not the ID of a data group.
 #[derive(Debug, thiserror::Error)]
 #[error("a group that moves is a number from 1 on: the catalog has a replica on every node")]
 struct NotADataGroup;
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_catalog_is_refused_where_a_group_is_to_move() {
+    fn the_catalog_group_cannot_be_moved() {
         assert_eq!(data_group("4").ok(), Some(4));
         for text in ["catalog", "0", "-1", "four"] {
             assert!(data_group(text).is_err(), "{text}");

@@ -1,4 +1,4 @@
-//! How `anabranch server` is told what an empty directory is to do: by an option or by its variable.
+//! The `--bootstrap` and `--join` options of `anabranch server`.
 
 use crate::config::{ClusterStart, HostPort};
 use clap::builder::BoolishValueParser;
@@ -6,21 +6,20 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 
-/// What an empty directory does in the place of what the configuration file says.
+/// Overrides how the configuration file says that an empty data directory gets a cluster.
 #[derive(Debug, Clone)]
 pub struct StartArgs {
-    /// None where nobody has said it.
+    /// `None` if neither option is set.
     pub start: Option<ClusterStart>,
 }
 
-/// The options, as they are written.
+/// The options before conflicts between them are resolved.
 #[derive(Debug, Args)]
 struct RawStartArgs {
-    /// Make a new cluster where the directory is empty; the file's list and join do not count then.
+    /// Create a new cluster if the data directory is empty. Overrides `join` and `nodes` in the file.
     #[arg(long, env = "ANABRANCH_BOOTSTRAP", value_parser = BoolishValueParser::new())]
     bootstrap: bool,
-    /// Join the cluster of this node, at its peer_listen, in the place of what the file says; may be
-    /// given often.
+    /// Join the cluster through the node with this peer address. Overrides the file. Repeatable.
     #[arg(long, env = "ANABRANCH_JOIN", value_name = "HOST:PORT", value_delimiter = ',')]
     join: Vec<HostPort>,
 }
@@ -36,8 +35,8 @@ impl Args for StartArgs {
 }
 
 impl FromArgMatches for StartArgs {
-    /// Where both are asked for, an option wins over a variable. A rule of clap's own would take a variable that says
-    /// no for one that asks.
+    /// If both are set, a flag overrides a variable. Clap's `conflicts_with` does not fit: it would count
+    /// `ANABRANCH_BOOTSTRAP=false` as set.
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         let RawStartArgs { bootstrap, join } = RawStartArgs::from_arg_matches(matches)?;
         let is_option = |name: &str| matches.value_source(name) == Some(ValueSource::CommandLine);

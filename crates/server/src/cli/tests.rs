@@ -2,7 +2,7 @@ use super::*;
 use clap::CommandFactory;
 use clap::error::ErrorKind;
 
-/// The flags of all subcommands, whether or not the binary has them.
+/// The subcommands whose options all have environment variables.
 #[derive(Debug, Parser)]
 #[command(name = "anabranch", version)]
 enum AllCommands {
@@ -25,7 +25,7 @@ fn the_command_line_is_sound() {
 }
 
 #[test]
-fn dev_without_flags_keeps_data_here_with_the_limits_of_aws() {
+fn dev_defaults_to_a_local_directory_and_the_aws_limits() {
     let config = dev(&[]).expect("no flags").config().expect("the defaults");
     assert_eq!(config.data_dir, DataDirChoice::Kept(PathBuf::from("./anabranch-data")));
     assert_eq!((config.listen, config.tls_listen), (LISTEN_DEFAULT, Some(TLS_LISTEN_DEFAULT)));
@@ -35,7 +35,7 @@ fn dev_without_flags_keeps_data_here_with_the_limits_of_aws() {
 }
 
 #[test]
-fn a_further_node_is_told_of_one_port_and_takes_the_next_for_tls() {
+fn the_tls_port_defaults_to_the_port_after_listen() {
     for (listen, tls) in [("127.0.0.1:5000", "127.0.0.1:5001"), ("0.0.0.0:4567", "127.0.0.1:4568")] {
         let config = dev(&["--listen", listen]).expect("an address").config().expect("a valid value");
         assert_eq!(config.tls_listen, tls.parse().ok(), "{listen}");
@@ -83,7 +83,7 @@ fn the_flags_of_a_cluster_reach_the_configuration() {
 }
 
 #[test]
-fn several_nodes_choose_what_a_single_one_is_told() {
+fn nodes_conflicts_with_the_flags_of_a_single_node() {
     assert_eq!(dev(&["--nodes", "9", "--ephemeral", "--listen", "127.0.0.1:0"]).expect("they fit").nodes, Some(9));
     for flags in [
         &["--nodes", "0"] as &[&str],
@@ -111,7 +111,7 @@ fn every_option_has_an_environment_variable_of_its_name() {
 }
 
 #[test]
-fn wrong_usage_is_exit_code_2_and_tells_the_rule() {
+fn a_usage_error_exits_with_2_and_states_the_rule() {
     for (flags, rule) in [
         (["--stream", "orders"], "a stream is written NAME:SHARDS, not \"orders\""),
         (["--stream", "orders:0"], "a stream has 1 to 20000 shards, not \"0\""),
@@ -128,7 +128,7 @@ fn wrong_usage_is_exit_code_2_and_tells_the_rule() {
 }
 
 #[test]
-fn flags_that_do_not_fit_together_are_refused() {
+fn conflicting_flags_are_rejected() {
     let args = dev(&["--groups", "0"]).expect("a number");
     assert_eq!(args.config().expect_err("no groups").to_string(), "groups must be from 1 to 1024");
     let args = dev(&["--peer-listen", "192.0.2.1:1"]).expect("an address");
@@ -145,7 +145,7 @@ fn server_needs_a_configuration_file() {
 }
 
 #[test]
-fn a_server_makes_a_cluster_or_joins_one() {
+fn a_server_either_bootstraps_or_joins() {
     let server =
         |more: &[&str]| AllCommands::try_parse_from(["anabranch", "server", "--config", "f"].iter().chain(more));
     assert!(server(&["--bootstrap"]).is_ok() && server(&["--join", "a:1,b:2"]).is_ok());

@@ -1,7 +1,7 @@
-//! Asks a node: one HTTP request, one answer.
+//! A minimal HTTP client for a node's admin API.
 //!
-//! Plain HTTP/1.0: the whole answer ends with the connection. Calls of operators are signed where the
-//! environment has credentials, in the variables that AWS tools read.
+//! It uses HTTP/1.0, so a response ends when the connection closes. Requests are signed if the standard AWS environment
+//! variables hold credentials.
 
 use crate::cli::Endpoint;
 use crate::endpoints::Endpoints;
@@ -16,69 +16,69 @@ use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-/// How long a node may take to answer what it does at once.
+/// The timeout for a request that a node completes immediately.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
-/// The largest answer that is read: 20,000 shards take about 3 MiB.
+/// The response size limit. The status of 20,000 shards takes about 3 MiB.
 const RESPONSE_BYTES_MAX: u64 = 64 << 20;
-/// Whose signatures are accepted in every region where nobody said otherwise.
+/// The signing region if the environment sets none.
 const REGION_DEFAULT: &str = "us-east-1";
 
-/// A node's answer.
+/// An HTTP response.
 #[derive(Debug)]
 pub(super) struct Response {
-    /// Its first line.
+    /// The status line.
     pub(super) first_line: String,
-    /// The status in it; none where there is none.
+    /// `None` if the status line is malformed.
     pub(super) status: Option<u16>,
     pub(super) body: String,
 }
 
-/// A call was not done.
+/// An admin request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// Nobody answers.
+    /// The node did not respond.
     #[error("no answer from {endpoint}: is the node running?")]
     Unreachable {
-        /// Who was asked.
+        /// The node's URL.
         endpoint: Endpoint,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// The node says no.
+    /// The node rejected the request.
     #[error("{endpoint} refused: {message}")]
     Rejected {
-        /// Who was asked.
+        /// The node's URL.
         endpoint: Endpoint,
-        /// The code.
+        /// The error code.
         code: String,
-        /// Why.
+        /// The error message.
         message: String,
     },
-    /// Somebody else answers, or a node of another version.
+    /// The response came from another program or an incompatible version.
     #[error("{endpoint} did not answer as an anabranch node: {reason}")]
     NotANode {
-        /// Who was asked.
+        /// The node's URL.
         endpoint: Endpoint,
-        /// What is wrong with the answer.
+        /// What is wrong with the response.
         reason: String,
     },
-    /// The credentials of the environment cannot be used.
+    /// The credentials in the environment are invalid.
     #[error("{0}")]
     Credentials(&'static str),
-    /// It was begun, and the cluster has given it up.
+    /// The cluster started the operation and then abandoned it.
     #[error("{0}")]
     Aborted(String),
-    /// The node that answers leaves the cluster, and hears nothing more of it then.
+    /// The node at the endpoint is leaving the cluster, so it will not see the operation finish.
     #[error("node {0} answers, which leaves the cluster and will not see the end: ask another one by --endpoint")]
     EndpointLeaving(u64),
 }
 
 impl CallError {
-    /// Whether asking again may go better.
+    /// Whether a retry may succeed.
     pub(super) fn is_retryable(&self) -> bool {
         match self {
-            // An address may lead to several nodes.
+            // The endpoint may be a load balancer in front of several nodes.
             CallError::Unreachable { .. } | CallError::EndpointLeaving(_) => true,
             CallError::Rejected { code, .. } => code == "Unavailable" || code == "ServiceUnavailable",
             CallError::NotANode { .. } | CallError::Credentials(_) | CallError::Aborted(_) => false,
@@ -86,7 +86,7 @@ impl CallError {
     }
 }
 
-/// Makes calls of an operator to one node.
+/// Sends admin requests to one node.
 pub(super) struct Client {
     endpoint: Endpoint,
     signer: Option<CallSigner>,
@@ -94,10 +94,10 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// Calls the node at `endpoint`, with the credentials of the environment where it has some.
+    /// Creates a client that signs with the environment's credentials, if there are any.
     ///
     /// # Errors
-    /// [`CallError::Credentials`] where it has half of them.
+    /// [`CallError::Credentials`] if they are incomplete or invalid.
     pub(super) fn new(endpoint: &Endpoint, env: &Env) -> Result<Self, CallError> {
         Ok(Client { endpoint: endpoint.clone(), signer: signer()?, env: env.clone() })
     }
@@ -137,7 +137,7 @@ impl Client {
     }
 }
 
-/// The credentials of the environment.
+/// Builds a signer from the environment's credentials.
 fn signer() -> Result<Option<CallSigner>, CallError> {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
@@ -156,15 +156,15 @@ fn signer() -> Result<Option<CallSigner>, CallError> {
     }
 }
 
-/// How long a node may take to answer a call of `path`: longer than it looks itself.
+/// Returns the timeout for `path`. It exceeds the node's own time limit for the operation.
 fn timeout(path: &str) -> Duration {
     if path == GROUP_VERIFY { COMPARE_MAX + TIMEOUT } else { TIMEOUT }
 }
 
-/// Sends `request` and reads the answer to its end, of which each part has to come within `timeout`.
+/// Sends `request` and reads the whole response. `timeout` applies to each read.
 ///
 /// # Errors
-/// Nobody answers, or not in time.
+/// The connection failed or timed out.
 pub(super) fn exchange(endpoint: &Endpoint, request: &str, timeout: Duration) -> io::Result<Response> {
     let mut connection = connect(endpoint, timeout)?;
     connection.set_read_timeout(Some(timeout))?;
@@ -177,7 +177,7 @@ pub(super) fn exchange(endpoint: &Endpoint, request: &str, timeout: Duration) ->
     Ok(Response { first_line: first_line.to_owned(), status, body: body.to_owned() })
 }
 
-/// A connection to the first of the endpoint's addresses that takes one within `timeout`.
+/// Connects to the first of the endpoint's addresses that accepts within `timeout`.
 fn connect(endpoint: &Endpoint, timeout: Duration) -> io::Result<TcpStream> {
     let mut last_error = io::ErrorKind::AddrNotAvailable.into();
     for address in endpoint.host().to_socket_addrs()? {
@@ -195,7 +195,7 @@ mod tests {
     use crate::endpoints::admin::GROUP_LIST;
 
     #[test]
-    fn a_comparison_is_waited_for_longer_than_a_node_may_look() {
+    fn the_timeout_of_verify_exceeds_the_nodes_own_limit() {
         assert!(timeout(GROUP_VERIFY) > COMPARE_MAX);
         assert_eq!(timeout(GROUP_LIST), TIMEOUT);
     }

@@ -1,8 +1,8 @@
-//! `anabranch dev --nodes N`: full nodes as processes on this machine, and their parent.
+//! `anabranch dev --nodes N`: runs a local cluster, one child process per node.
 //!
-//! The parent starts what is down, says where everything is, and ends the nodes that it has started
-//! when it ends. It never starts one again, and it knows nothing of what the nodes do among
-//! themselves: the first node makes a cluster, the others join it.
+//! The parent starts the nodes that are not running, prints their addresses, and stops its children when it exits. It
+//! never restarts a node and takes no part in the cluster. The first node bootstraps the cluster and the others join
+//! it.
 
 mod child;
 mod directory;
@@ -26,25 +26,25 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use supervisor::Supervisor;
 
-/// How long the last lines of the nodes may take to be passed on.
+/// How long to wait for the children's remaining output.
 const OUTPUT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Runs `nodes` nodes until the parent is told to stop, or all of them have ended.
+/// Runs `nodes` nodes until the parent gets a stop signal or all nodes have exited.
 ///
 /// # Errors
-/// Whatever kept them from starting, or that not all have drained.
+/// A node failed to start or to drain.
 pub fn run(args: &DevArgs, nodes: u8) -> anyhow::Result<()> {
-    // What no node would take is told once, before anything is made. Ports are the plan's.
+    // Report invalid flags once, before anything is created. The plan validates the ports.
     let any_port = Some(SocketAddr::new(args.listen.ip(), 0));
     let config = DevArgs { tls_listen: any_port, ..args.clone() }.config()?;
-    // On this very thread, which starts the children: it ends last.
+    // Children must be spawned on this thread, because it exits last (see `Child::spawn`).
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let env = Env::system();
     let result = runtime.block_on(async {
         let options = TelemetryOptions { otlp_endpoint: None, ..config.telemetry.options(None) };
         let telemetry = anabranch_telemetry::init(&options)?;
         let result = run_in(args, nodes, &env).await;
-        // Tasks that still read are those of nodes that have said all.
+        // All children have exited, so any remaining reader has nothing to forward.
         let _stragglers = env.tasks.shutdown(OUTPUT_FLUSH_TIMEOUT).await;
         drop(telemetry);
         result
@@ -56,7 +56,7 @@ pub fn run(args: &DevArgs, nodes: u8) -> anyhow::Result<()> {
 async fn run_in(args: &DevArgs, nodes: u8, env: &Env) -> anyhow::Result<()> {
     let signals = Signals::install()?;
     let plan = ClusterPlan::new(args, nodes, &*env.random).map_err(|error| match error {
-        // The exit code of misuse is known by its own type.
+        // `main` picks the exit code for usage errors by downcasting to `ConfigError`.
         ClusterError::Config(misuse) => anyhow::Error::from(misuse),
         failure => failure.into(),
     })?;

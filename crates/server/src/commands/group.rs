@@ -1,4 +1,4 @@
-//! `anabranch group`: lists replication groups, and moves a replica.
+//! `anabranch group`: lists and verifies replication groups, and moves replicas.
 
 use super::client::{CallError, Client};
 use super::waiting::{Progress, print_progress, wait};
@@ -9,19 +9,19 @@ use anabranch_runtime::Env;
 use serde::Serialize;
 use std::time::Duration;
 
-/// How long a node may not have heard of a move that another one has begun: the endpoint may lead to several.
+/// How long a node may lag in seeing a move that another node started. The endpoint may lead to several nodes.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What was done.
+/// The command's JSON output.
 #[derive(Debug, Serialize)]
 struct Outcome {
     #[serde(flatten)]
     replica: MoveReplica,
-    /// Whether nothing is left to do; without `--wait` that was not looked at.
+    /// Whether the operation is known to be complete. Only `--wait` checks.
     finished: bool,
 }
 
-/// Does `command`; what is to be printed.
+/// Runs `command` and returns its output.
 ///
 /// # Errors
 /// [`CallError`].
@@ -41,7 +41,7 @@ fn list(args: &ClientArgs) -> Result<String, CallError> {
     })
 }
 
-/// Replicas that have applied the same are the same (I9).
+/// Replicas have different state at the same log index, which violates I9.
 #[derive(Debug, thiserror::Error)]
 #[error("replicas of group {0} differ: stop writing to it and keep the directories of its nodes")]
 struct ReplicasDiffer(u32);
@@ -78,7 +78,7 @@ fn move_replica(args: &MoveArgs) -> anyhow::Result<String> {
     })
 }
 
-/// How far `replica` is, which was told to move so long ago.
+/// Returns the progress of a move that was requested `begun_ago`.
 ///
 /// # Errors
 /// [`CallError::Aborted`].
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_is_told_from_its_first_step_to_its_last() {
+    fn every_step_of_a_move_is_reported() {
         use ReplicaState::{Learner, Leaving, Voter};
         let replica = MoveReplica { group: 4, from: 1, to: 3 };
         let (old, other) = ((1, Leaving, Some(0)), (2, Voter, Some(0)));
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_for_a_move_that_was_given_up_ends_with_an_error() {
+    fn waiting_for_an_aborted_move_fails() {
         use ReplicaState::{Leaving, Voter};
         let replica = MoveReplica { group: 4, from: 1, to: 3 };
         let (old, other) = ((1, Voter, Some(0)), (2, Voter, Some(0)));
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_yet_to_hear_of_a_move_does_not_give_it_up() {
+    fn a_move_that_a_node_has_not_seen_yet_is_not_reported_as_aborted() {
         let replica = MoveReplica { group: 4, from: 1, to: 3 };
         let before = group_with(&[(1, ReplicaState::Voter, Some(0)), (2, ReplicaState::Voter, Some(0))]);
         let reported = progress(&before, replica, Duration::from_millis(20));

@@ -1,4 +1,4 @@
-//! `anabranch node`: lists nodes, and tells one what is wanted of it.
+//! `anabranch node`: lists nodes and changes their state.
 
 use super::client::{CallError, Client};
 use super::waiting::{Progress, print_progress, wait};
@@ -8,16 +8,16 @@ use crate::status::{NodeEntry, NodeState, nodes_to_text};
 use anabranch_runtime::Env;
 use serde::Serialize;
 
-/// What was done.
+/// The command's JSON output.
 #[derive(Debug, Serialize)]
 struct Outcome {
     node: u64,
     state: NodeState,
-    /// Whether nothing is left to do; without `--wait` that was not looked at.
+    /// Whether the operation is known to be complete. Only `--wait` checks.
     finished: bool,
 }
 
-/// Does `command`; what is to be printed.
+/// Runs `command` and returns its output.
 ///
 /// # Errors
 /// [`CallError`].
@@ -46,7 +46,7 @@ fn set_state(args: &NodeArgs, state: NodeState) -> anyhow::Result<String> {
         check_endpoint_stays(&nodes, args.id, state).map(|()| progress(&nodes, args.id, state))
     };
     if args.wait {
-        // Nothing is begun whose end would not be told.
+        // Fail before changing anything if this endpoint cannot report completion.
         poll()?;
     }
     let Empty {} = client.call(NODE_STATE, &SetNodeState { node: args.id, state })?;
@@ -60,12 +60,12 @@ fn set_state(args: &NodeArgs, state: NodeState) -> anyhow::Result<String> {
     })
 }
 
-/// Whether the node that tells of `nodes` will see it when node `id` has become what `state` says.
+/// Checks that the node that returned `nodes` will stay in the cluster to see node `id` reach `state`.
 ///
 /// # Errors
 /// [`CallError::EndpointLeaving`].
 fn check_endpoint_stays(nodes: &[NodeEntry], id: u64, state: NodeState) -> Result<(), CallError> {
-    // Each node knows its own process only.
+    // Only the responding node has a pid in the list.
     let leaves = |node: &&NodeEntry| node.pid.is_some() && (node.id == id || node.state == NodeState::Decommissioning);
     match nodes.iter().find(leaves) {
         Some(node) if state == NodeState::Decommissioning => Err(CallError::EndpointLeaving(node.id)),
@@ -73,10 +73,10 @@ fn check_endpoint_stays(nodes: &[NodeEntry], id: u64, state: NodeState) -> Resul
     }
 }
 
-/// How far node `id` is with becoming what `state` says.
+/// Returns the progress of node `id` towards `state`.
 fn progress(nodes: &[NodeEntry], id: u64, state: NodeState) -> Progress {
     let Some(node) = nodes.iter().find(|node| node.id == id) else {
-        // The catalog forgets a node once it has no replicas.
+        // The catalog removes a node once it has no replicas.
         let gone = state == NodeState::Decommissioning;
         return if gone { Progress::Finished } else { Progress::At(format!("node {id} is not known yet")) };
     };
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_may_go_for_good_when_it_has_no_replicas() {
+    fn a_node_is_decommissioned_when_it_has_no_replicas() {
         let at = |replicas| progress(&[entry(3, replicas, Some(0))], 3, NodeState::Decommissioning);
         assert_eq!(at(Some(1)), Progress::At("node 3 is decommissioning: replicas that it still has: 1".to_owned()));
         assert_eq!(at(Some(0)), Progress::Finished);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn who_leaves_is_not_asked_for_the_end_of_a_node() {
+    fn a_leaving_node_cannot_report_the_end_of_a_decommission() {
         let told_by =
             |id, state| [entry(3, Some(4), None), NodeEntry { pid: Some(42), state, ..entry(id, None, None) }];
         let asked =

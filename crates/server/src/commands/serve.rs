@@ -1,4 +1,4 @@
-//! `anabranch dev` and `anabranch server`: config, build, run, drain.
+//! `anabranch dev` and `anabranch server`: start a node, run it, drain it.
 
 use crate::config::{DataDirChoice, NodeConfig};
 use crate::data_dir::{DataDir, Opened};
@@ -13,20 +13,20 @@ use anabranch_telemetry::{Metrics, Telemetry};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often histograms are folded; nobody may be scraping.
+/// How often histogram samples are aggregated. Without a scraper they would pile up.
 const FOLD_INTERVAL: Duration = Duration::from_secs(5);
-/// How long those may take that ask to join while this directory has no cluster itself.
+/// How long to wait for in-flight join requests when the pre-cluster peer server stops.
 const JOIN_SERVER_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Runs a node until it is told to stop.
+/// Runs a node until it gets a stop signal.
 ///
 /// # Errors
-/// Whatever kept it from starting, or made it stop by itself.
+/// The node failed to start, or one of its tasks failed.
 pub fn serve(config: &NodeConfig) -> anyhow::Result<()> {
     let runtime = workers::runtime(workers::per_node(1))?;
     let env = Env::system();
     let RunOutcome { result, telemetry, directory } = runtime.block_on(run(config, env));
-    // Outside of async code, while the runtime lives: the last spans are sent now.
+    // Flushes the last spans. This must happen outside async code and before the runtime shuts down.
     drop(telemetry);
     runtime.shutdown_timeout(Duration::from_secs(1));
     if let Some(directory) = directory {
@@ -35,7 +35,7 @@ pub fn serve(config: &NodeConfig) -> anyhow::Result<()> {
     result
 }
 
-/// How a node ended, and what outlives its runtime.
+/// The result of running a node, and the resources that must outlive its tasks.
 struct RunOutcome {
     result: anyhow::Result<()>,
     telemetry: Option<Telemetry>,
@@ -114,7 +114,7 @@ fn open_directory(config: &NodeConfig, env: &Env) -> anyhow::Result<Opened> {
     })
 }
 
-/// A directory with an identity: its own, or the one that a cluster gives it.
+/// Returns the data directory with an identity. An empty directory first joins or bootstraps a cluster.
 async fn ensure_identity(
     config: &NodeConfig,
     opened: Opened,

@@ -1,4 +1,4 @@
-//! `anabranch shard`: tells which shards have more to do than they should.
+//! `anabranch shard`: finds overloaded shards.
 
 use super::client::{CallError, Client};
 use crate::cli::{ClientArgs, Output, ShardCommand};
@@ -7,7 +7,7 @@ use crate::operations::HotShards;
 use crate::status::hot_shards_to_text;
 use anabranch_runtime::Env;
 
-/// Does `command`; what is to be printed.
+/// Runs `command` and returns its output.
 ///
 /// # Errors
 /// [`CallError`].

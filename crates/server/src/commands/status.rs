@@ -1,41 +1,41 @@
-//! `anabranch status`: asks a node for its status and prints it.
+//! `anabranch status`: fetches and prints a node's status.
 
 use super::client::{TIMEOUT, exchange};
 use crate::cli::{ClientArgs, Endpoint, Output};
 use crate::health::ProbeResult;
 use crate::status::NodeStatus;
 
-/// The node did not tell its status.
+/// The status could not be fetched.
 #[derive(Debug, thiserror::Error)]
 pub enum StatusError {
-    /// Nobody answers.
+    /// The node did not respond.
     #[error("no answer from {endpoint}: is the node running?")]
     Unreachable {
-        /// Who was asked.
+        /// The node's URL.
         endpoint: Endpoint,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: std::io::Error,
     },
-    /// It has none yet.
+    /// The node is still starting.
     #[error("{endpoint} has no status to tell: {}", reasons.join("; "))]
     NotReady {
-        /// Who was asked.
+        /// The node's URL.
         endpoint: Endpoint,
-        /// What the node says.
+        /// Why the node is not ready.
         reasons: Vec<String>,
     },
-    /// Somebody else answers, or a node of another version.
+    /// The response came from another program or an incompatible version.
     #[error("{endpoint} did not answer as an anabranch node: {reason}")]
     NotANode {
-        /// Who was asked.
+        /// The node's URL.
         endpoint: Endpoint,
-        /// What is wrong with the answer.
+        /// What is wrong with the response.
         reason: String,
     },
 }
 
-/// The node's status, as it is to be printed.
+/// Runs the command and returns its output.
 ///
 /// # Errors
 /// [`StatusError`].
@@ -47,7 +47,7 @@ pub fn status(args: &ClientArgs) -> Result<String, StatusError> {
     })
 }
 
-/// The status that the node at `endpoint` tells.
+/// Fetches the status of the node at `endpoint`.
 ///
 /// # Errors
 /// [`StatusError`].
@@ -57,7 +57,7 @@ pub fn fetch_status(endpoint: &Endpoint) -> Result<NodeStatus, StatusError> {
         .map_err(|error| StatusError::NotANode { endpoint: endpoint.clone(), reason: error.to_string() })
 }
 
-/// The text of the page.
+/// Returns the body of `GET /status`.
 fn get(endpoint: &Endpoint) -> Result<String, StatusError> {
     let unreachable = |source| StatusError::Unreachable { endpoint: endpoint.clone(), source };
     let request = format!("GET /status HTTP/1.0\r\nhost: {}\r\n\r\n", endpoint.host());

@@ -1,30 +1,30 @@
-//! Waits for what the cluster does, and tells on stderr how far it is.
+//! Implements `--wait`: polls the cluster and reports progress on stderr.
 
 use super::client::CallError;
 use anabranch_runtime::Env;
 use std::io::{self, Write};
 use std::time::Duration;
 
-/// How often it is looked how far things are.
+/// How often to poll.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the same is told again, as a sign of life.
+/// How often to repeat an unchanged progress message.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(10);
-/// How long nobody may answer: far above the time in which a cluster finds another leader.
+/// How long to retry while the cluster is unavailable. A leader election takes far less.
 const UNAVAILABLE_MAX: Duration = Duration::from_secs(60);
 
-/// How far something is.
+/// The progress of an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Progress {
-    /// Nothing is left to do.
+    /// The operation is complete.
     Finished,
-    /// As the text says.
+    /// The operation is still running. The text describes its state.
     At(String),
 }
 
-/// Looks until it is finished, however long that takes, and says by `report` how far it is.
+/// Polls until the operation finishes, with no time limit, and passes progress messages to `report`.
 ///
 /// # Errors
-/// The first that does not pass by itself; one that does, after a minute without an answer.
+/// The first non-retryable error, or a retryable one after [`UNAVAILABLE_MAX`] without a successful poll.
 pub(super) async fn wait(
     env: &Env,
     mut poll: impl FnMut() -> Result<Progress, CallError>,
@@ -51,7 +51,7 @@ pub(super) async fn wait(
     }
 }
 
-/// A line on stderr; nobody may be reading.
+/// Prints a line to stderr and ignores write errors.
 pub(super) fn print_progress(text: &str) {
     let _written = writeln!(io::stderr(), "{text}");
 }
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn progress_is_told_once_and_again_as_a_sign_of_life() {
+    async fn progress_is_reported_on_change_and_repeated_periodically() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
         let (mut polls, mut reported) = (0, Vec::new());
         let poll = || {
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_silence_passes_but_not_for_ever() {
+    async fn an_unreachable_node_is_retried_for_a_limited_time() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
         let mut polls = 0;
         let poll = || {
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_node_that_leaves_ends_the_waiting_only_where_no_other_one_answers() {
+    async fn a_leaving_node_fails_the_wait_only_if_no_other_node_responds() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
         let mut polls = 0;
         let poll = || {
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_refusal_ends_the_waiting() {
+    async fn a_non_retryable_error_ends_the_wait() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
         let refused = || CallError::Credentials("no");
         assert!(wait(&env, || Err(refused()), |_| ()).await.is_err());

@@ -1,7 +1,6 @@
-//! How a node comes to its cluster, and how the other nodes reach it.
+//! Cluster settings: how a node gets a cluster, and how other nodes reach it.
 //!
-//! Says what was asked for. Whether a directory belongs to a cluster already is for the start to
-//! see (D14): such a directory goes back to that cluster, whatever is said here.
+//! A data directory that already belongs to a cluster always rejoins that cluster, whatever these settings say (D14).
 
 use super::{HostPort, NodeConfig, Violation};
 use anabranch_types::NodeId;
@@ -9,29 +8,28 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-/// The most nodes of a static list.
+/// The maximum length of a static node list.
 pub const STATIC_NODES_MAX: usize = 64;
-/// The most characters of a zone's name.
+/// The maximum length of a zone name.
 const ZONE_CHARS_MAX: usize = 64;
 
-/// How an empty directory gets its cluster. One that has a cluster never bootstraps again (D14).
+/// How a node with an empty data directory gets a cluster. A node that has one never bootstraps again (D14).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClusterStart {
-    /// `dev`: an empty directory becomes the first node of a new cluster.
+    /// Bootstrap a new cluster. The default of `dev`.
     Alone,
-    /// `server`: the same, and somebody has said so.
+    /// Bootstrap a new cluster. `server` does this only on request.
     Bootstrap,
-    /// Not at all: only a directory that belongs to a cluster is started.
+    /// Fail. Only a directory that already belongs to a cluster can start.
     Existing,
-    /// It joins the cluster of these members, asked in this order at their listeners for nodes. A
-    /// directory that has a cluster tells them at each start where it is now. Never empty.
+    /// Join through these peer addresses, tried in order. Never empty. A node that is already a member sends them its
+    /// current address at each start.
     Join(Vec<HostPort>),
-    /// It is one of these nodes. All have the same list, and the one of the lowest id makes the
-    /// cluster.
+    /// Form a cluster from a list that is the same on all nodes. The node with the lowest ID bootstraps it.
     Static {
-        /// This node; one of `nodes`.
+        /// This node. It is in `nodes`.
         own: NodeId,
-        /// Every node: ids and addresses are unique.
+        /// All nodes, with unique IDs and addresses.
         nodes: Vec<StaticNode>,
     },
 }
@@ -39,14 +37,14 @@ pub enum ClusterStart {
 /// A node of a static list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StaticNode {
-    /// Its number, from 1.
+    /// The node ID, from 1.
     pub id: NodeId,
-    /// Where the others reach it.
+    /// Its peer address.
     pub peer: HostPort,
 }
 
 impl ClusterStart {
-    /// The entry of this node in its static list; none without a list.
+    /// This node's entry in the static list, if there is a list.
     fn own_entry(&self) -> Option<&StaticNode> {
         match self {
             ClusterStart::Static { own, nodes } => nodes.iter().find(|node| node.id == *own),
@@ -54,7 +52,7 @@ impl ClusterStart {
         }
     }
 
-    /// The static list; empty without one.
+    /// The static list, or an empty slice.
     fn static_nodes(&self) -> &[StaticNode] {
         match self {
             ClusterStart::Static { nodes, .. } => nodes,
@@ -64,14 +62,14 @@ impl ClusterStart {
 }
 
 impl NodeConfig {
-    /// Where the other nodes reach this one, whose listener for nodes is bound to `bound`: what it was
-    /// told to tell them, else its entry in the static list, else `bound`.
+    /// Returns the address at which other nodes reach this one: `advertise_peer`, else its entry in the static list,
+    /// else `bound`, the address of its peer listener.
     pub fn advertised_peer(&self, bound: SocketAddr) -> String {
         let advertised = self.advertise_peer.as_ref().or_else(|| self.cluster.own_entry().map(|own| &own.peer));
         advertised.map_or_else(|| bound.to_string(), |address| address.as_str().to_owned())
     }
 
-    /// The first rule about clusters that this configuration breaks.
+    /// Returns the first cluster rule that this configuration violates.
     pub(super) fn cluster_violation(&self) -> Option<Violation> {
         let listens = self.peer_listen.is_some();
         let rules = [
@@ -116,7 +114,7 @@ impl NodeConfig {
         None
     }
 
-    /// Port 0 is any free port, twice never the same.
+    /// Port 0 picks a free port, so it never conflicts.
     fn peers_share_a_port(&self) -> bool {
         let Some(address) = self.peer_listen.filter(|address| address.port() != 0) else { return false };
         address == self.listen || self.tls_listen == Some(address)
@@ -126,7 +124,7 @@ impl NodeConfig {
         self.peer_listen.is_none_or(|address| address.ip().is_loopback())
     }
 
-    /// An address that means every address of this machine means none to another one.
+    /// Other nodes cannot connect to a wildcard address such as `0.0.0.0`.
     fn is_reachable_by_peers(&self) -> bool {
         let advertised = self.advertise_peer.is_some() || self.cluster.own_entry().is_some();
         advertised || self.peer_listen.is_none_or(|address| !address.ip().is_unspecified())

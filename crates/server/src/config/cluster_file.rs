@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// The table's keys, as they are written.
+/// The table as it is deserialized.
 #[derive(Deserialize, Default)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct ClusterFile {
@@ -29,10 +29,10 @@ struct StaticNodeFile {
 }
 
 impl ClusterFile {
-    /// How an empty directory gets its cluster.
+    /// How a node with an empty data directory gets a cluster.
     ///
     /// # Errors
-    /// The rule that the keys break together.
+    /// The keys conflict or are incomplete.
     pub(super) fn start(&self) -> Result<ClusterStart, Violation> {
         let violation = |key, rule| Err(Violation { key, element: 0, rule: Cow::Borrowed(rule) });
         match (self.bootstrap, self.join.as_slice(), self.nodes.as_slice(), self.node_id) {
@@ -51,10 +51,10 @@ impl ClusterFile {
         }
     }
 
-    /// The secret of the named file.
+    /// Reads `secret_file` if it is set.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The file is unreadable or holds no valid secret.
     pub(super) fn secret(&self) -> Result<Option<PeerSecret>, Violation> {
         let secret = self.secret_file.as_deref().map(PeerSecret::from_file).transpose();
         secret.map_err(|error| Violation {

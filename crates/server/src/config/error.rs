@@ -1,4 +1,4 @@
-//! Why a configuration cannot be used, always with the place to look at.
+//! Configuration errors, with the line and key that caused them.
 
 use super::Violation;
 use std::borrow::Cow;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-/// A configuration that cannot be used.
+/// The configuration is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file cannot be read.
@@ -15,27 +15,26 @@ pub enum ConfigError {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: std::io::Error,
     },
-    /// The file is no TOML, has a key that there is none of, a value of another kind, or values that
-    /// do not fit together.
+    /// The file has a syntax error, an unknown key or an invalid value.
     #[error("{path}:{line}: {}{message}", key.as_ref().map(|key| format!("{key}: ")).unwrap_or_default(), path = path.display())]
     InFile {
         /// The file.
         path: PathBuf,
         /// The line, from 1.
         line: usize,
-        /// The key or table on that line, where it has one.
+        /// The key or table on that line, if any.
         key: Option<String>,
-        /// What is wrong; no values of secrets.
+        /// What is wrong. Never contains a secret.
         message: String,
     },
-    /// Each value of the command line may stand, but not all of them together.
+    /// The flags are out of range or conflict with each other.
     #[error("{key} {rule}")]
     Invalid {
-        /// The key, with its tables.
+        /// The dotted path of the key.
         key: &'static str,
         /// The rule it breaks.
         rule: Cow<'static, str>,
@@ -43,15 +42,14 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// Places a parser's error in the file's `text`.
+    /// Locates a parse error in the file's `text`.
     pub(super) fn from_parse_error(path: &Path, text: &str, error: &toml::de::Error) -> Self {
         let (line, key) = place(text, error.span().unwrap_or(0..0));
         let message = without_value(error.message()).replace('\n', " ");
         ConfigError::InFile { path: path.to_owned(), line, key, message }
     }
 
-    /// Places a broken rule in the file's `text`: at its key, or at the table where the key is left
-    /// out.
+    /// Locates a violation in the file's `text`: at its key, or at the enclosing table if the key is omitted.
     pub(super) fn from_violation(path: &Path, text: &str, violation: &Violation) -> Self {
         let span = DeTable::parse(text).map(|document| span_of(document.get_ref(), violation)).unwrap_or(0..0);
         let (line, _) = place(text, span);
@@ -60,8 +58,8 @@ impl ConfigError {
     }
 }
 
-/// What the parser says, without the value where that is of the wrong kind: a secret may stand anywhere by mistake.
-/// Source: serde, `de::Error::invalid_type` and `de::Unexpected`: the kind, the value in quotes, what was expected.
+/// Removes the offending value from a type error, because it may be a misplaced secret. Source: serde's
+/// `de::Error::invalid_type` prints the type, the quoted value and what was expected.
 fn without_value(message: &str) -> Cow<'_, str> {
     let repeats = message.starts_with("invalid type: ") || message.starts_with("invalid value: ");
     match message.rsplit_once(", expected ") {
@@ -73,7 +71,7 @@ fn without_value(message: &str) -> Cow<'_, str> {
     }
 }
 
-/// Where the key of `violation` is, or the innermost table on the way to it.
+/// Returns the span of the violation's key, or of the innermost table on its path.
 fn span_of(document: &DeTable<'_>, violation: &Violation) -> Range<usize> {
     let (mut table, mut span) = (document, 0..0);
     for name in violation.key.split('.') {
@@ -101,8 +99,8 @@ fn place(text: &str, span: Range<usize>) -> (usize, Option<String>) {
     (line + 1, key)
 }
 
-/// The key before the equals sign or in the brackets; none where it is not plainly one, for
-/// the line might then be anything, also a secret.
+/// Returns the key before `=` or the table name in brackets. Returns `None` unless it is a bare key, because the line
+/// might hold a secret.
 fn key_of(line: &str) -> Option<String> {
     let line = line.trim();
     let table = line.strip_prefix('[').map(|rest| rest.trim_start_matches('[').split(']').next().unwrap_or(rest));

@@ -1,7 +1,6 @@
 //! The configuration file that `anabranch config example` prints.
 
-/// A complete configuration that starts as it stands. Keys in comments are optional and show
-/// a value of the right form.
+/// A complete, working configuration. Commented-out keys are optional and show an example value.
 pub const EXAMPLE: &str = r#"# Configuration of `anabranch server`.
 # Every key is checked: one that is not known here is refused with its line.
 

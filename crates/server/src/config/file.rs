@@ -1,4 +1,4 @@
-//! The configuration file of `anabranch server`: TOML, in which every key is known.
+//! The TOML configuration file of `anabranch server`. Unknown keys are errors.
 
 use super::cluster_file::ClusterFile;
 use super::{
@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-/// The file's keys, as they are written.
+/// The file as it is deserialized.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct FileConfig {
@@ -55,12 +55,12 @@ struct FileConfig {
     encryption: EncryptionFile,
 }
 
-/// What the command line and the environment say beside the file.
+/// Settings from the command line and the environment.
 #[derive(Debug, Clone, Default)]
 pub struct ConfigOverrides {
-    /// In the place of the file's `bootstrap`, `join` and `nodes`.
+    /// Replaces the file's `bootstrap`, `join` and `nodes`.
     pub start: Option<ClusterStart>,
-    /// Where the file names no `secret_file`.
+    /// Used if the file sets no `secret_file`.
     pub secret: Option<PeerSecret>,
 }
 
@@ -85,14 +85,14 @@ impl NodeConfig {
     /// Reads the file at `path`.
     ///
     /// # Errors
-    /// [`ConfigError`] with the line and the key, where there is one.
+    /// [`ConfigError`], with the line and key if they are known.
     pub fn from_file(path: &Path, overrides: ConfigOverrides) -> Result<Self, ConfigError> {
         let text = std::fs::read_to_string(path)
             .map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
         NodeConfig::from_toml_with_overrides(path, &text, overrides)
     }
 
-    /// Reads `text`, the content of the file at `path`, with nothing beside it.
+    /// Parses `text`, the contents of the file at `path`, without overrides.
     ///
     /// # Errors
     /// As [`NodeConfig::from_file`].
@@ -114,7 +114,7 @@ impl NodeConfig {
 }
 
 impl NodeConfig {
-    /// Reads the users file once, so that one that cannot be used is told before anything starts.
+    /// Reads the users file once, so that an invalid one is reported before anything starts.
     fn check_users(&self) -> Result<(), ConfigError> {
         let (Access::Credentials(own), Some(path)) = (&self.access, &self.users_file) else { return Ok(()) };
         UsersFile::new(path, own).poll().transpose().map(drop)
@@ -137,7 +137,7 @@ impl FileConfig {
             zone: self.cluster.zone,
             account: self.account,
             limits: self.limits,
-            // Who lifts the limits of shards has no use for those of calls.
+            // `call_limits` defaults to the value of `limits`.
             call_limits: self.call_limits.unwrap_or(match self.limits {
                 ShardLimits::Aws => CallLimits::Aws,
                 ShardLimits::Off => CallLimits::Off,
@@ -179,7 +179,7 @@ fn account<'de, D: Deserializer<'de>>(deserializer: D) -> Result<AccountId, D::E
     AccountId::parse(&text).ok_or_else(|| D::Error::custom("an account is twelve digits in quotes"))
 }
 
-/// Operations and their rates; those that are left out have AWS's.
+/// Deserializes rates by operation. Omitted operations keep the AWS rate.
 fn calls_per_second<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CallsPerSecond, D::Error> {
     let mut rates = CallsPerSecond::default();
     for (operation, per_second) in BTreeMap::<String, NonZeroU32>::deserialize(deserializer)? {
@@ -188,7 +188,7 @@ fn calls_per_second<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CallsP
     Ok(rates)
 }
 
-/// A text of the file that has a form of its own.
+/// Deserializes a string through `FromStr`.
 fn parsed<'de, D: Deserializer<'de>, T: FromStr<Err: Display>>(deserializer: D) -> Result<Option<T>, D::Error> {
     String::deserialize(deserializer)?.parse().map(Some).map_err(D::Error::custom)
 }

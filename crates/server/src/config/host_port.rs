@@ -1,11 +1,11 @@
-//! Where a listener is reached by others, written `HOST:PORT`.
+//! A network address of the form `HOST:PORT`.
 
 use anabranch_catalog::limits::ADDRESS_BYTES_MAX;
 use serde::de::{Deserializer, Error};
 use std::fmt;
 use std::str::FromStr;
 
-/// A host, by name or number, and a port from 1. A name is looked up when it is connected to.
+/// A host name or IP address, and a non-zero port. The name is resolved on each connection.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostPort(String);
 
@@ -15,7 +15,7 @@ pub struct HostPort(String);
 pub struct InvalidHostPort(String);
 
 impl HostPort {
-    /// As it is written.
+    /// The address as `HOST:PORT`.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -28,7 +28,7 @@ impl FromStr for HostPort {
         let invalid = || InvalidHostPort(text.chars().take(200).collect());
         let (host, port) = text.rsplit_once(':').ok_or_else(invalid)?;
         let number = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-        // Without brackets, nobody can tell the port from the last group of an IPv6 address.
+        // An IPv6 address needs brackets. Otherwise its last group looks like the port.
         let host_fits = match number {
             Some(number) => number.parse::<std::net::Ipv6Addr>().is_ok(),
             None => {
@@ -61,14 +61,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_numbers_with_a_port_are_addresses() {
+    fn host_names_and_ip_addresses_with_a_port_are_accepted() {
         for text in ["127.0.0.1:4569", "[::1]:4569", "anabranch-0.anabranch_peers.svc:65535", "a:1"] {
             assert_eq!(text.parse::<HostPort>().expect(text).as_str(), text);
         }
     }
 
     #[test]
-    fn everything_else_is_no_address() {
+    fn malformed_addresses_are_rejected() {
         let long = format!("{}:1", "a".repeat(ADDRESS_BYTES_MAX));
         for text in ["", "a", ":1", "a:", "a:0", "a:65536", "a:+1", "::1:4569", "[a]:1", "http://a:1", "a b:1", &long] {
             assert!(text.parse::<HostPort>().is_err(), "{text}");

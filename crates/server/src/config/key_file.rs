@@ -1,19 +1,19 @@
-//! Where a node has the master keys of encrypted streams.
+//! The location of the master keys of encrypted streams.
 
 use std::path::PathBuf;
 
-/// The name of a key file that nobody has named, in the data directory.
+/// The default name of the key file in the data directory.
 pub const KEY_FILE_DEFAULT: &str = "master-keys";
 
-/// The node's key file. All nodes of a cluster need the same.
+/// The node's key file. All nodes of a cluster need the same keys.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum KeyFileChoice {
-    /// None: streams can neither be encrypted nor, where they are, be read here.
+    /// No key file. The node can neither encrypt streams nor read encrypted ones.
     #[default]
     None,
-    /// This one, which somebody has made.
+    /// An existing file.
     Given(PathBuf),
-    /// This one, or [`KEY_FILE_DEFAULT`] in the data directory; made where it is missing and nothing depends
-    /// on what was in it.
+    /// This file, or [`KEY_FILE_DEFAULT`] in the data directory. It is created if it is missing and no stream needs its
+    /// keys.
     CreateIfMissing(Option<PathBuf>),
 }

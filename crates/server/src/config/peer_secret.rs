@@ -1,4 +1,4 @@
-//! The secret that the nodes of a cluster share: read from a file or a variable, never printed.
+//! The shared cluster secret. It is read from a file or a variable and never printed.
 
 use anabranch_cluster::SharedSecret;
 use std::fmt;
@@ -6,34 +6,34 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-/// The variable that holds the secret itself. There is no flag: whoever lists processes would see it.
+/// The variable that holds the secret. There is no flag for it, because the process list would expose it.
 pub const SECRET_VARIABLE: &str = "ANABRANCH_SECRET";
 
-/// What is longer is not a secret but a mistake.
+/// A longer secret is probably the wrong file.
 const SECRET_BYTES_MAX: usize = 4_096;
-/// The most that is read of a file: a few secrets.
+/// The file size limit, enough for a few secrets.
 const FILE_BYTES_MAX: u64 = 16_384;
-/// The line between two secrets. A line break alone does not part them: random bytes have some, and so has long base64.
+/// The line that separates secrets. A newline alone cannot: random bytes and wrapped base64 contain newlines.
 const SEPARATOR: &[u8] = b"---";
 
-/// What the nodes of a cluster know and nobody else does (D14): 16 to 4,096 bytes. While it changes there are several:
-/// the node proves itself with the first, and takes each of them from others.
+/// The shared cluster secret (D14), 16 to 4,096 bytes. During a rotation there are several: the node authenticates with
+/// the first and accepts any of them from its peers.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PeerSecret(Vec<Vec<u8>>);
 
-/// There is no secret where one should be. The secret itself is not told.
+/// The secret is invalid. The error never contains it.
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidPeerSecret {
     /// The file cannot be read.
     #[error("names a file that cannot be read: {0}")]
     Unreadable(#[from] std::io::Error),
-    /// It is too short to protect anything, or too long to be one.
+    /// The secret is too short or too long.
     #[error("must hold a secret of 16 to {SECRET_BYTES_MAX} bytes, not {0}")]
     Length(usize),
 }
 
 impl PeerSecret {
-    /// Keeps the secrets in `bytes`, each without the line break that editors put at the end.
+    /// Parses the secrets in `bytes` and strips a trailing newline from each.
     ///
     /// # Errors
     /// [`InvalidPeerSecret::Length`].
@@ -56,7 +56,7 @@ impl PeerSecret {
         PeerSecret::new(&bytes)
     }
 
-    /// The secret of the variable [`SECRET_VARIABLE`]; none where it is not set.
+    /// Reads the secret from [`SECRET_VARIABLE`]. Returns `None` if the variable is not set.
     ///
     /// # Errors
     /// [`InvalidPeerSecret::Length`].
@@ -64,7 +64,7 @@ impl PeerSecret {
         std::env::var_os(SECRET_VARIABLE).map(|text| PeerSecret::new(text.as_encoded_bytes())).transpose()
     }
 
-    /// The secret, as proofs between nodes are made with it.
+    /// Returns the secret in the form that peer authentication uses.
     pub fn shared(&self) -> SharedSecret {
         let secrets = self.0.iter().map(|secret| SharedSecret::new(secret).expect("its length was checked"));
         secrets.reduce(SharedSecret::or).expect("there is one at the least")
@@ -76,7 +76,7 @@ fn without_line_break(bytes: &[u8]) -> &[u8] {
     bytes.strip_suffix(b"\r").unwrap_or(bytes)
 }
 
-/// The secret that has these lines.
+/// Joins `lines` into one secret and checks its length.
 fn secret_of(lines: &[&[u8]]) -> Result<Vec<u8>, InvalidPeerSecret> {
     let bytes: Vec<u8> = lines.concat();
     let secret = without_line_break(&bytes);
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_of_dashes_parts_secrets_and_a_line_break_does_not() {
+    fn a_line_of_dashes_separates_secrets_and_a_newline_does_not() {
         let other: &[u8] = b"two lines\nof one - --- -\n---- secret";
         for end in ["\n", "\r\n"] {
             let between = format!("{end}---{end}");
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_not_short_not_endless_and_not_printed() {
+    fn a_secret_has_a_bounded_length_and_is_redacted() {
         assert!(matches!(PeerSecret::new(b"0123456789abcde\n"), Err(InvalidPeerSecret::Length(15))));
         assert!(PeerSecret::new(&[7; 4_096]).is_ok());
         assert!(matches!(PeerSecret::new(&[7; 4_097]), Err(InvalidPeerSecret::Length(4_097))));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_holds_a_secret_or_is_refused() {
+    fn a_missing_or_oversized_secret_file_is_rejected() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let file = scratch.path().join("secret");
         assert!(matches!(PeerSecret::from_file(&file), Err(InvalidPeerSecret::Unreadable(_))));

@@ -1,32 +1,32 @@
-//! What the account may have, and what its streams may be asked for: the table `[quotas]`.
+//! The `[quotas]` table: account quotas and limits on stream updates.
 
 use anabranch_catalog::ScalingRules;
 use anabranch_types::limits;
 
-/// The most of anything that the account can have. Source: AWS API reference, the bounds of DescribeLimits.
+/// The upper bound of an account quota. Source: AWS API reference, the bounds of DescribeLimits.
 const COUNT_MAX: u32 = 1_000_000;
-/// The most consumers that a stream can have.
+/// The upper bound of `consumers_per_stream`.
 const CONSUMERS_MAX: u32 = 1_000;
 
-/// What the account may have. All nodes of a cluster should say the same.
+/// The account's quotas. They should be the same on all nodes.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct QuotaConfig {
-    /// Open shards of all of its streams, 1 to 1,000,000.
+    /// Open shards across all streams, 1 to 1,000,000.
     pub shards: u32,
     /// Registered consumers of each stream, 1 to 1,000.
     pub consumers_per_stream: u32,
     /// On-demand streams, 1 to 1,000,000.
     pub on_demand_streams: u32,
-    /// Changes of a stream's mode within a day, 1 or 2; 0 for as many as come.
+    /// Mode changes per stream per day, 1 or 2. 0 means unlimited.
     pub stream_mode_changes_per_day: u32,
-    /// Calls of UpdateShardCount that a stream takes within a day, 1 to 10; 0 for as many as come.
+    /// UpdateShardCount calls per stream per day, 1 to 10. 0 means unlimited.
     pub shard_count_updates_per_day: u32,
-    /// Such a call asks for at most so many times the open shards; 0 for any number.
+    /// The largest factor by which UpdateShardCount may increase the open shards. 0 means unlimited.
     pub shard_count_update_growth: u32,
-    /// Such a call asks for at least one in so many of the open shards; 0 for any number.
+    /// The largest factor by which UpdateShardCount may reduce the open shards. 0 means unlimited.
     pub shard_count_update_shrinking: u32,
-    /// Such a call asks for at most so many shards, 1 to 20,000.
+    /// The largest target of UpdateShardCount, 1 to 20,000.
     pub shard_count_update_target: u32,
 }
 
@@ -43,12 +43,12 @@ impl Default for QuotaConfig {
 }
 
 impl QuotaConfig {
-    /// As much of everything as can be said.
+    /// Returns the highest possible quotas.
     pub fn lifted() -> Self {
         QuotaConfig::with_scaling(ScalingRules::NONE)
     }
 
-    /// The rules of UpdateShardCount, and as much as can be said of everything else.
+    /// Returns the given UpdateShardCount rules, with all other quotas at their maximum.
     fn with_scaling(rules: ScalingRules) -> Self {
         QuotaConfig {
             shards: COUNT_MAX,
@@ -62,7 +62,7 @@ impl QuotaConfig {
         }
     }
 
-    /// What calls of UpdateShardCount are judged by.
+    /// Returns the rules for UpdateShardCount.
     pub fn scaling(&self) -> ScalingRules {
         ScalingRules {
             calls_per_day: self.shard_count_updates_per_day,
@@ -72,7 +72,7 @@ impl QuotaConfig {
         }
     }
 
-    /// Each key that has bounds, whether its value is within them, and what they are.
+    /// Returns, for each bounded key: its path, whether its value is in range, and the rule.
     pub(super) fn rules(&self) -> [(&'static str, bool, &'static str); 6] {
         let is_count = |value: u32| (1..=COUNT_MAX).contains(&value);
         let (consumers, target) = (self.consumers_per_stream, self.shard_count_update_target);

@@ -1,14 +1,14 @@
-//! A secret that no log, error or debug output shows.
+//! A secret that never appears in logs, errors or debug output.
 
 use serde::de::{Deserializer, Error, Visitor};
 use std::fmt;
 
-/// The secret half of a credential: 1 to 128 bytes.
+/// The secret key of a credential: 1 to 128 bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Keeps `text`; none when it is empty or longer than 128 bytes.
+    /// Returns `None` if `text` is empty or longer than 128 bytes.
     pub fn new(text: &str) -> Option<Self> {
         (1..=128).contains(&text.len()).then(|| Secret(text.to_owned()))
     }
@@ -31,7 +31,7 @@ impl<'de> serde::Deserialize<'de> for Secret {
     }
 }
 
-/// Refuses other kinds without repeating the value, which serde does unless told.
+/// Rejects other types without quoting the value, which serde does by default.
 struct SecretVisitor;
 
 const NOT_TEXT: &str = "a secret is a text in quotes";

@@ -11,7 +11,7 @@ use std::str::FromStr;
 pub struct StreamSpec {
     /// Its name.
     pub name: StreamName,
-    /// How many shards it starts with, at most `SHARDS_PER_ACCOUNT_MAX`.
+    /// The initial shard count, at most `SHARDS_PER_ACCOUNT_MAX`.
     pub shards: NonZeroU32,
 }
 
@@ -21,10 +21,10 @@ pub enum InvalidStreamSpec {
     /// There is no colon.
     #[error("a stream is written NAME:SHARDS, not {0:?}")]
     NoColon(String),
-    /// The part before the colon.
+    /// The stream name is invalid.
     #[error(transparent)]
     Name(#[from] InvalidStreamName),
-    /// The part behind the colon.
+    /// The shard count is invalid.
     #[error("a stream has 1 to {SHARDS_PER_ACCOUNT_MAX} shards, not {0:?}")]
     Shards(String),
 }
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn each_part_is_refused_with_its_own_error() {
+    fn each_invalid_part_has_its_own_error() {
         let error = |text: &str| text.parse::<StreamSpec>().expect_err(text);
         assert_eq!(error("orders"), InvalidStreamSpec::NoColon("orders".to_owned()));
         assert!(matches!(error("a b:1"), InvalidStreamSpec::Name(_)));

@@ -5,7 +5,7 @@ fn parse(text: &str) -> Result<NodeConfig, ConfigError> {
     NodeConfig::from_toml(Path::new("node.toml"), text)
 }
 
-/// The message that the example gets when `key = …` is replaced by `line`.
+/// Returns the error for the example with `key = …` replaced by `line`.
 fn refusal(key: &str, line: &str) -> String {
     let position = EXAMPLE.lines().position(|known| known.starts_with(key)).expect("a key of the example");
     let changed: Vec<_> =
@@ -15,7 +15,7 @@ fn refusal(key: &str, line: &str) -> String {
 }
 
 #[test]
-fn the_example_is_taken_as_it_is_printed() {
+fn the_example_is_valid() {
     let config = parse(EXAMPLE).expect("the example");
     assert_eq!(config.data_dir, DataDirChoice::Kept(PathBuf::from(DATA_DIR_DEFAULT)));
     assert_eq!((config.listen, config.tls_listen), (LISTEN_DEFAULT, Some(TLS_LISTEN_DEFAULT)));
@@ -34,7 +34,7 @@ fn the_example_shows_the_defaults() {
 }
 
 #[test]
-fn the_optional_keys_of_the_example_have_the_right_form() {
+fn the_optional_keys_of_the_example_are_valid() {
     let commented = [
         "[tls]",
         "certificate =",
@@ -61,8 +61,8 @@ fn the_optional_keys_of_the_example_have_the_right_form() {
     assert_eq!((config.advertise_peer, config.zone.as_str()), (Some(host("node-1.example:4569")), "rack-1"));
 }
 
-/// The example with its line that bootstraps replaced by `line`s of its comments, and no secret.
-fn example_that_instead(starts: &[&str]) -> String {
+/// Returns the example without `bootstrap`, and with the lines that begin with one of `starts` uncommented.
+fn example_uncommenting(starts: &[&str]) -> String {
     let uncomment = |line: &str| {
         let bare = line.strip_prefix("# ").filter(|bare| starts.iter().any(|start| bare.starts_with(start)));
         bare.unwrap_or(line).replace("bootstrap = true", "")
@@ -71,23 +71,23 @@ fn example_that_instead(starts: &[&str]) -> String {
 }
 
 #[test]
-fn the_other_starts_that_the_example_shows_are_taken() {
-    let config = parse(&example_that_instead(&["peer_listen =", "join ="])).expect("it joins");
+fn the_examples_alternatives_to_bootstrap_are_valid() {
+    let config = parse(&example_uncommenting(&["peer_listen =", "join ="])).expect("it joins");
     assert_eq!(config.cluster, ClusterStart::Join(vec![host("node-1.example:4569"), host("node-2.example:4569")]));
-    let config = parse(&example_that_instead(&["peer_listen =", "node_id =", "nodes ="])).expect("a list");
+    let config = parse(&example_uncommenting(&["peer_listen =", "node_id =", "nodes ="])).expect("a list");
     let ClusterStart::Static { own, nodes } = config.cluster else { panic!("{:?}", config.cluster) };
     assert_eq!((own, nodes.len()), (NodeId(1), 2));
 }
 
 #[test]
-fn the_least_configuration_gets_defaults() {
+fn a_minimal_configuration_gets_defaults() {
     let least = "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]";
     let config = parse(least).expect("all that is required");
     assert_eq!((config.tls_listen, config.groups), (None, GROUPS_DEFAULT));
 }
 
 #[test]
-fn calls_are_counted_where_shards_have_limits_unless_it_is_said() {
+fn call_limits_defaults_to_the_value_of_limits() {
     let least = "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]\n";
     let calls = |more: &str| parse(&format!("{least}{more}")).expect("known keys").call_limits;
     assert_eq!(calls(""), CallLimits::Aws);
@@ -97,7 +97,7 @@ fn calls_are_counted_where_shards_have_limits_unless_it_is_said() {
 }
 
 #[test]
-fn the_rate_of_a_call_that_is_counted_can_be_another() {
+fn the_rate_of_a_limited_operation_is_configurable() {
     let other = parse(&EXAMPLE.replace("CreateStream = 5", "CreateStream = 50")).expect("a number");
     let mut expected = CallsPerSecond::default();
     expected.set("CreateStream", std::num::NonZeroU32::new(50).expect("from 1")).expect("counted");
@@ -109,7 +109,7 @@ fn the_rate_of_a_call_that_is_counted_can_be_another() {
 }
 
 #[test]
-fn an_unknown_key_is_refused_with_its_line() {
+fn an_unknown_key_is_reported_with_its_line() {
     let message = refusal("groups", "gruops = 4");
     assert!(message.starts_with("HERE gruops: unknown field `gruops`, expected one of "), "{message}");
     let message = refusal("segment_bytes", "segment_size = 4");
@@ -117,7 +117,7 @@ fn an_unknown_key_is_refused_with_its_line() {
 }
 
 #[test]
-fn a_value_of_another_kind_is_refused_with_its_line_and_key() {
+fn a_value_of_the_wrong_type_is_reported_with_its_line_and_key() {
     assert!(refusal("groups", "groups = \"four\"").starts_with("HERE groups: invalid type"));
     assert!(refusal("listen", "listen = \"localhost\"").starts_with("HERE listen: "));
     assert_eq!(refusal("account", "account = \"12\""), "HERE account: an account is twelve digits in quotes");
@@ -138,7 +138,7 @@ fn a_missing_key_is_named() {
 }
 
 #[test]
-fn values_that_do_not_fit_together_are_refused_with_line_key_and_rule() {
+fn an_invalid_value_is_reported_with_its_line_key_and_rule() {
     assert_eq!(refusal("groups", "groups = 0"), "HERE groups: must be from 1 to 1024");
     assert_eq!(refusal("shards", "shards = 0"), "HERE quotas.shards: must be from 1 to 1000000");
     assert_eq!(
@@ -172,14 +172,14 @@ fn values_that_do_not_fit_together_are_refused_with_line_key_and_rule() {
     assert!(refusal("access_key", "access_key = \"a b\"").starts_with("HERE credentials.access_key: must be "));
 }
 
-/// What is refused in a file of the least keys and `more`, whose first line is the fourth.
+/// Returns the error for a minimal file followed by `more`, which starts on line 4.
 fn refusal_of(more: &str) -> String {
     let least = "data_dir = \"d\"\nlisten = \"[::1]:1\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]";
     parse(&format!("{least}\n{more}")).expect_err(more).to_string()
 }
 
 #[test]
-fn a_rule_is_placed_however_its_key_is_written() {
+fn a_violation_is_located_in_any_toml_key_syntax() {
     for text in ["log.segment_bytes = 1", "log = { segment_bytes = 1 }", "\"log\".segment_bytes = 1"] {
         assert!(refusal_of(text).starts_with("node.toml:4: log.segment_bytes: must be "), "{text}");
     }
@@ -187,7 +187,7 @@ fn a_rule_is_placed_however_its_key_is_written() {
 }
 
 #[test]
-fn a_rule_about_a_key_that_is_left_out_is_placed_at_its_table() {
+fn a_violation_of_an_omitted_key_is_located_at_its_table() {
     let message = refusal_of("\n[memory]\nbudget_bytes = 67108864\n[tls]\ncertificate = \"c\"\nkey = \"k\"");
     assert_eq!(message, "node.toml:7: tls: needs tls_listen");
     let message = refusal_of("\n[memory]\nbudget_bytes = 268435456");
@@ -195,7 +195,7 @@ fn a_rule_about_a_key_that_is_left_out_is_placed_at_its_table() {
 }
 
 #[test]
-fn a_server_without_credentials_is_refused() {
+fn a_server_without_credentials_is_rejected() {
     let nobody = "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = []";
     assert_eq!(
         parse(nobody).expect_err("nobody may call").to_string(),
@@ -204,7 +204,7 @@ fn a_server_without_credentials_is_refused() {
 }
 
 #[test]
-fn two_secrets_of_one_access_key_are_refused_at_the_second() {
+fn a_duplicate_access_key_is_reported_at_its_second_occurrence() {
     let twice = "[[credentials]]\naccess_key = \"anabranch\"\nsecret_key = \"other\"\n";
     let error = parse(&format!("{EXAMPLE}{twice}")).expect_err("the key is listed twice").to_string();
     let line = EXAMPLE.lines().count() + 2;
@@ -212,7 +212,7 @@ fn two_secrets_of_one_access_key_are_refused_at_the_second() {
 }
 
 #[test]
-fn telemetry_that_cannot_be_is_refused_with_its_line() {
+fn invalid_telemetry_settings_are_reported_with_their_line() {
     let message = refusal("log_filter", "log_filter = \"anabranch=loud\"");
     assert!(message.starts_with("HERE log_filter: log filter \"anabranch=loud\" is not valid"), "{message}");
     let message = refusal("log_format", "otlp_endpoint = \"localhost:4317\"");
@@ -234,7 +234,7 @@ fn no_output_shows_a_secret() {
 }
 
 #[test]
-fn credentials_of_another_kind_are_refused_and_not_repeated() {
+fn credentials_of_the_wrong_type_are_rejected_without_being_quoted() {
     for written in [
         "\"KEY:SECRET, expected SECRET\"",
         "[\"KEY:SECRET\"]",
@@ -249,20 +249,20 @@ fn credentials_of_another_kind_are_refused_and_not_repeated() {
 }
 
 #[test]
-fn a_file_that_is_not_there_is_named() {
+fn a_missing_file_is_named() {
     let error =
         NodeConfig::from_file(Path::new("/nowhere/node.toml"), ConfigOverrides::default()).expect_err("no file");
     assert_eq!(error.to_string(), "cannot read /nowhere/node.toml");
 }
 
 #[test]
-fn the_example_makes_a_cluster_that_no_other_node_reaches() {
+fn the_example_bootstraps_a_standalone_node() {
     let config = parse(EXAMPLE).expect("the example");
     assert_eq!((config.cluster, config.peer_listen, config.zone.as_str()), (ClusterStart::Bootstrap, None, ""));
 }
 
 #[test]
-fn a_server_that_is_told_nothing_makes_no_cluster() {
+fn a_server_does_not_bootstrap_by_default() {
     let least = "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]";
     assert_eq!(parse(least).expect("all that is required").cluster, ClusterStart::Existing);
 }
@@ -271,7 +271,7 @@ fn host(text: &str) -> HostPort {
     text.parse().expect(text)
 }
 
-/// The least keys and a `[cluster]` table, whose first key is on line 5.
+/// Returns a minimal file with a `[cluster]` table whose first key is on line 5.
 fn with_cluster(keys: &str) -> String {
     let least = "data_dir = \"d\"\nlisten = \"[::1]:1\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]";
     format!("{least}\n[cluster]\n{keys}")
@@ -291,7 +291,7 @@ fn the_keys_of_a_cluster_reach_the_configuration() {
     assert_eq!(config.secret, PeerSecret::new(b"sixteen bytes or more").ok());
 }
 
-/// Three nodes, of which this is the one of number `own`.
+/// Returns a configuration with a static list of nodes 3 and 7, in which this node is `own`.
 fn static_list(own: u64) -> String {
     with_cluster(&format!(
         "peer_listen = \"127.0.0.1:2\"\nnode_id = {own}\nnodes = [\n{{ id = 3, peer = \"c:1\" }},\n{{ id = 7, peer = \"a:1\" }},\n]"
@@ -299,7 +299,7 @@ fn static_list(own: u64) -> String {
 }
 
 #[test]
-fn a_node_of_a_static_list_is_reached_where_the_list_says() {
+fn a_node_advertises_its_address_from_the_static_list() {
     let config = parse(&static_list(7)).expect("a list");
     let bound = "127.0.0.1:2".parse().expect("an address");
     assert_eq!(config.advertised_peer(bound), "a:1");
@@ -312,7 +312,7 @@ fn a_node_of_a_static_list_is_reached_where_the_list_says() {
 }
 
 #[test]
-fn a_static_list_is_refused_at_its_wrong_entry() {
+fn an_invalid_static_list_is_reported_at_the_offending_entry() {
     let refusal = |text: &str| parse(text).expect_err(text).to_string();
     assert_eq!(refusal(&static_list(5)), "node.toml:6: cluster.node_id: must be one of nodes");
     let twice = static_list(3).replace("id = 7", "id = 3");
@@ -330,7 +330,7 @@ fn a_static_list_is_refused_at_its_wrong_entry() {
 }
 
 #[test]
-fn the_keys_of_a_cluster_that_do_not_go_together_are_refused_with_line_and_rule() {
+fn conflicting_cluster_keys_are_reported_with_line_and_rule() {
     let list = "nodes = [{ id = 1, peer = \"a:1\" }]";
     for (keys, told) in [
         ("peer_listen = \"0.0.0.0:1\"", "5: cluster.peer_listen: beyond loopback needs secret_file"),
@@ -352,7 +352,7 @@ fn the_keys_of_a_cluster_that_do_not_go_together_are_refused_with_line_and_rule(
 }
 
 #[test]
-fn a_listener_on_every_address_tells_the_others_where_it_is() {
+fn a_wildcard_peer_address_requires_advertise_peer() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let secret = scratch.path().join("secret");
     std::fs::write(&secret, "sixteen bytes or more").expect("written");
@@ -363,7 +363,7 @@ fn a_listener_on_every_address_tells_the_others_where_it_is() {
 }
 
 #[test]
-fn the_command_line_wins_over_how_the_file_starts_a_cluster() {
+fn the_command_line_overrides_how_the_file_starts_a_cluster() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let file = scratch.path().join("node.toml");
     std::fs::write(&file, static_list(7)).expect("written");

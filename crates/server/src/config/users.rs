@@ -1,7 +1,7 @@
-//! The users file: who may call beside the node's own credentials, and what each of them may do.
+//! The users file: additional users, their keys and their policies.
 //!
-//! It is a file of its own because it may change while the node runs: the node looks at it again and again, and goes on
-//! with what it last understood.
+//! It is separate from the configuration because the node reloads it while running. If a new version is invalid, the
+//! node keeps the last valid one.
 
 use super::{ConfigError, Credential, Violation};
 use crate::file_watch::ChangeDetector;
@@ -14,21 +14,21 @@ use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The most that is read of the file: thousands of users with policies of their own.
+/// The file size limit, enough for thousands of users with their own policies.
 const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// Somebody who may call.
+/// A user in the users file.
 #[derive(Debug, Clone)]
 pub struct User {
-    /// The name in the user's ARN, and in the certificate of a client that comes with one.
+    /// The name in the user's ARN and client certificate.
     pub name: Arc<str>,
-    /// What the user may do; none for everything.
+    /// The user's policies. `None` allows everything.
     pub policies: Option<Arc<[Policy]>>,
-    /// What the user signs with; none for who comes with a certificate only.
+    /// The user's access keys. Empty for a user who only has a certificate.
     pub keys: Vec<Credential>,
 }
 
-/// The file's keys, as they are written.
+/// The file as it is deserialized.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RawUsersFile {
@@ -47,23 +47,22 @@ struct RawUser {
     keys: Vec<Credential>,
 }
 
-/// The file as it was seen last.
+/// Polls the users file for changes.
 #[derive(Debug)]
 pub struct UsersFile {
     path: PathBuf,
-    /// The node's own credentials, whose access keys nobody else can have.
+    /// The credentials in the configuration. Users cannot reuse their access keys.
     own: Vec<Credential>,
     seen: ChangeDetector<Result<String, ErrorKind>>,
 }
 
 impl UsersFile {
-    /// The file at `path`, which was not looked at yet.
+    /// Creates a poller for the file at `path`. Does not read it yet.
     pub fn new(path: &Path, own: &[Credential]) -> Self {
         UsersFile { path: path.to_owned(), own: own.to_vec(), seen: ChangeDetector::default() }
     }
 
-    /// Who the users are: at the first look, and whenever two looks in a row have found the same that is not as
-    /// before.
+    /// Returns the users on the first poll, and whenever two consecutive polls find the same changed contents.
     pub fn poll(&mut self) -> Option<Result<Vec<User>, ConfigError>> {
         let read = read(&self.path);
         if !self.seen.is_new(read.as_ref().map(String::clone).map_err(io::Error::kind)) {
@@ -85,7 +84,7 @@ fn read(path: &Path) -> io::Result<String> {
     Ok(text)
 }
 
-/// Reads `text`, the content of the file at `path`.
+/// Parses `text`, the contents of the file at `path`.
 fn users(path: &Path, text: &str, own: &[Credential]) -> Result<Vec<User>, ConfigError> {
     let raw: RawUsersFile = toml::from_str(text).map_err(|error| ConfigError::from_parse_error(path, text, &error))?;
     let to_error = |violation: Violation| ConfigError::from_violation(path, text, &violation);
@@ -115,14 +114,14 @@ fn users(path: &Path, text: &str, own: &[Credential]) -> Result<Vec<User>, Confi
     Ok(users)
 }
 
-/// What no other user can have.
+/// The user names and access keys that are already in use.
 struct UsedNames<'a> {
     names: BTreeSet<&'a str>,
     keys: BTreeSet<&'a str>,
 }
 
 impl<'a> UsedNames<'a> {
-    /// Whether the user can be, beside those before.
+    /// Checks that the user's name and keys are valid and unused, and records them.
     ///
     /// # Errors
     /// The key and the rule that it breaks.

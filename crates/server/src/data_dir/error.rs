@@ -1,10 +1,10 @@
-//! Why a directory cannot be used.
+//! Data directory errors.
 
 use anabranch_types::ClusterId;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A directory that cannot be used.
+/// The data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
     /// Another process uses it.
@@ -12,20 +12,20 @@ pub enum DataDirError {
     Locked {
         /// The directory.
         path: PathBuf,
-        /// The process, where it could be read.
+        /// The holder's pid, if it could be read.
         pid: Option<u32>,
     },
-    /// A newer program has written it (D15).
+    /// A newer version of Anabranch wrote the file (D15).
     #[error("{path} has format {found}, this program knows up to {known}: use a newer program", path = path.display())]
     NewerFormat {
         /// The identity file.
         path: PathBuf,
         /// The version in the file.
         found: u64,
-        /// The newest version this program reads.
+        /// The newest version that this build reads.
         known: u64,
     },
-    /// The identity cannot be understood.
+    /// The identity file cannot be parsed.
     #[error("{path} is damaged: {reason}; restore it from a backup, a new one would lose the directory's data", path = path.display())]
     Corrupt {
         /// The identity file.
@@ -33,36 +33,36 @@ pub enum DataDirError {
         /// What is wrong.
         reason: String,
     },
-    /// There are other files but no identity: a lost one, or not our directory.
+    /// The directory has files but no identity. Either the identity was lost or this is not a data directory.
     #[error("directory {path} holds {found:?} but no {missing}: give an empty directory or restore the file", path = path.display())]
     NoIdentity {
         /// The directory.
         path: PathBuf,
         /// The file that should be there.
         missing: &'static str,
-        /// One of the files that are.
+        /// One of the files that were found.
         found: String,
     },
-    /// The disk refused.
+    /// An I/O error.
     #[error("cannot {action} {path}", path = path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
-        /// On which file.
+        /// The file.
         path: PathBuf,
-        /// What the disk said.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
 }
 
-/// The directory belongs to another cluster than the one that was met (D14).
+/// The directory belongs to a different cluster than its peer (D14).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the directory belongs to cluster {directory}, not to cluster {met}")]
 pub struct ClusterMismatch {
     /// The cluster of the directory.
     pub directory: ClusterId,
-    /// The cluster that was met.
+    /// The peer's cluster.
     pub met: ClusterId,
 }
 

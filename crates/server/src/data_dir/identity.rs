@@ -1,16 +1,16 @@
-//! Who a directory is: written once, read at every start.
+//! The identity of a data directory. It is written once and read at every start.
 //!
 //! ```text
-//! format = 2                  version of this file and of the directory's layout (D15)
+//! format = 2                  the version of this file and of the directory layout (D15)
 //! cluster_id = "<32 hex>"
 //! node_id = 2
-//! incarnation = "<32 hex>"    another one for every directory that was ever made (D14)
-//! metadata_replica = 17       its replica of the catalog
+//! incarnation = "<32 hex>"    random, unique to this directory (D14)
+//! metadata_replica = 17       the node's replica of the catalog
 //! ```
-//! The first node of a cluster has replica 1, and its file format 1, which has no such line.
+//! A cluster's first node has replica 1. It writes format 1, which has no `metadata_replica`.
 //!
-//! A directory that wants to join notes its incarnation in a file of its own before it asks, so that
-//! asking again after a crash is the same directory's asking.
+//! A joining node saves its incarnation in a separate file before it sends the request. The cluster then recognizes a
+//! retry after a crash.
 
 use super::{ClusterMismatch, DataDirError};
 use anabranch_catalog::Catalog;
@@ -21,27 +21,27 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-/// The newest format that this program reads.
+/// The newest format that this build reads.
 pub const FORMAT_VERSION: u64 = 2;
-/// Without the replica of the catalog: that of a cluster's first node.
+/// The format of a cluster's first node, without `metadata_replica`.
 const FORMAT_FOUNDER: u64 = 1;
 
 pub(super) const IDENTITY_FILE: &str = "identity.toml";
-/// The identity until it is durable; a crash may leave it behind.
+/// The temporary file for writing the identity. A crash may leave it behind.
 pub(super) const UNFINISHED_FILE: &str = "identity.toml.new";
-/// The incarnation of a directory that asks to join.
+/// Holds the incarnation of a joining node.
 pub(super) const JOINING_FILE: &str = "joining.toml";
-/// The same until it is durable.
+/// The temporary file for writing [`JOINING_FILE`].
 pub(super) const JOINING_UNFINISHED_FILE: &str = "joining.toml.new";
 
-/// Who a directory is.
+/// The identity of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
     /// The cluster it belongs to.
     pub cluster: ClusterId,
-    /// The node whose directory it is.
+    /// The node ID.
     pub node: NodeId,
-    /// This very directory, or a copy of it: no predecessor.
+    /// Distinguishes this directory, and copies of it, from earlier directories of the node.
     pub incarnation: Incarnation,
     /// Its replica of the catalog.
     pub metadata_replica: ReplicaId,
@@ -72,7 +72,7 @@ struct JoiningFile {
 }
 
 impl Identity {
-    /// The first node of a new cluster.
+    /// Generates the identity of a new cluster's first node.
     pub(super) fn new_cluster(random: &dyn Random) -> Self {
         Identity {
             cluster: ClusterId(random.u128()),
@@ -82,7 +82,7 @@ impl Identity {
         }
     }
 
-    /// Refuses to take part in another cluster than the directory's own.
+    /// Checks that `met` is the directory's cluster.
     ///
     /// # Errors
     /// [`ClusterMismatch`].
@@ -90,7 +90,7 @@ impl Identity {
         if met == self.cluster { Ok(()) } else { Err(ClusterMismatch { directory: self.cluster, met }) }
     }
 
-    /// Whether its node made the cluster.
+    /// Whether this node bootstrapped the cluster.
     pub fn is_founder(&self) -> bool {
         self.metadata_replica == Catalog::FIRST_METADATA_REPLICA
     }
@@ -108,7 +108,7 @@ impl Identity {
         )
     }
 
-    /// Reads the text of a file whose format is known.
+    /// Parses a file in a supported format.
     fn from_text(text: &str) -> Result<Self, String> {
         let file: IdentityFile = toml::from_str(text).map_err(|error| error.message().to_owned())?;
         if file.node_id == 0 {
@@ -128,19 +128,19 @@ impl Identity {
     }
 }
 
-/// Exactly 32 lower-case hexadecimal digits.
+/// Parses exactly 32 lower-case hexadecimal digits.
 fn hex(key: &str, text: &str) -> Result<u128, String> {
     let valid = text.len() == 32 && text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
     let value = if valid { u128::from_str_radix(text, 16).ok() } else { None };
     value.ok_or_else(|| format!("{key} is not 32 hexadecimal digits"))
 }
 
-/// The identity in `directory`; none when it has none yet.
+/// Reads the identity in `directory`, if it has one.
 pub(super) fn read(directory: &Path) -> Result<Option<Identity>, DataDirError> {
     read_file(&directory.join(IDENTITY_FILE), Identity::from_text)
 }
 
-/// The incarnation of a directory that has asked to join, or is about to.
+/// Reads the incarnation of a joining node, or generates and saves one.
 pub(super) fn joining(directory: &Path, random: &dyn Random) -> Result<Incarnation, DataDirError> {
     let of_text = |text: &str| {
         let file: JoiningFile = toml::from_str(text).map_err(|error| error.message().to_owned())?;
@@ -155,14 +155,14 @@ pub(super) fn joining(directory: &Path, random: &dyn Random) -> Result<Incarnati
     Ok(incarnation)
 }
 
-/// Makes `identity` the directory's, durably: the file is whole or absent after a crash.
+/// Writes `identity` atomically and durably.
 pub(super) fn write(directory: &Path, identity: &Identity) -> Result<(), DataDirError> {
     write_file(directory, UNFINISHED_FILE, IDENTITY_FILE, &identity.to_text())?;
     remove_joining_file(directory)
 }
 
-/// For a directory that has an identity. Who empties it by hand may leave the file behind: the cluster would
-/// take what comes back for the node that it knows, with all that the node has acknowledged.
+/// Call once the directory has an identity. If the file stayed and an operator deleted the rest, the node would rejoin
+/// under its old incarnation. The cluster would then assume that it still has everything it acknowledged.
 pub(super) fn remove_joining_file(directory: &Path) -> Result<(), DataDirError> {
     let path = directory.join(JOINING_FILE);
     match fs::remove_file(&path) {

@@ -1,4 +1,4 @@
-//! One process at a time: a file that is locked while a directory is used.
+//! The lock file that limits a directory to one process.
 
 use super::DataDirError;
 use rustix::fs::FlockOperation;
@@ -7,7 +7,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::path::Path;
 
 pub(super) const LOCK_FILE: &str = "LOCK";
-/// The most that is read of a lock's text.
+/// The read limit for the lock file.
 const LOCK_TEXT_BYTES_MAX: u64 = 32;
 
 /// Locks the directory against every other process.
@@ -28,8 +28,8 @@ pub(crate) fn lock(path: &Path) -> Result<File, DataDirError> {
     Ok(file)
 }
 
-/// Locks the directory itself, which systemd's cleaner of temporary files passes over then: it deletes what nobody
-/// has touched for days, such as a log's spare segments. Source: tmpfiles.d(5), age.
+/// Locks the directory itself, so that systemd-tmpfiles skips it. Otherwise it deletes files that are untouched for
+/// days, such as spare log segments. Source: tmpfiles.d(5), age.
 pub(crate) fn lock_against_tmp_cleanup(path: &Path) -> Result<File, DataDirError> {
     let failed = |source| DataDirError::io("lock", path, source);
     let directory = File::open(path).map_err(failed)?;
@@ -37,8 +37,8 @@ pub(crate) fn lock_against_tmp_cleanup(path: &Path) -> Result<File, DataDirError
     Ok(directory)
 }
 
-/// Whether a process uses the directory at `path`. Asking holds the lock for a moment, so that
-/// whoever starts there in that moment is refused.
+/// Whether a process holds the directory at `path`. The probe briefly takes the lock, so a node that starts at that
+/// moment fails.
 pub(crate) fn is_held(path: &Path) -> Result<bool, DataDirError> {
     let file_path = path.join(LOCK_FILE);
     let failed = |source| DataDirError::io("look at", &file_path, source);
@@ -54,7 +54,7 @@ pub(crate) fn is_held(path: &Path) -> Result<bool, DataDirError> {
     }
 }
 
-/// None where the holder is writing its pid right now.
+/// Returns `None` if the holder has not written its pid yet.
 fn pid_in(file: File) -> Option<u32> {
     let mut text = String::new();
     file.take(LOCK_TEXT_BYTES_MAX).read_to_string(&mut text).ok()?;

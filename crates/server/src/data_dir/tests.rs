@@ -12,7 +12,7 @@ fn open(path: &Path, seed: u64) -> Result<DataDir, DataDirError> {
     DataDir::open(path, &SeededRandom::new(seed))
 }
 
-/// The error of a directory whose identity file holds `text`.
+/// Returns the error for a directory whose identity file holds `text`.
 fn error_of(text: &str) -> DataDirError {
     let scratch = scratch();
     fs::write(scratch.path().join(IDENTITY_FILE), text).expect("written");
@@ -29,7 +29,7 @@ fn a_directory_keeps_the_identity_of_its_first_start() {
 }
 
 #[test]
-fn a_directory_that_joins_is_the_same_one_however_often_it_asks() {
+fn a_joining_directory_keeps_its_incarnation_across_restarts() {
     let scratch = scratch();
     let asking = |seed: u64| {
         let Opened::Empty(directory) = Opened::at(scratch.path()).expect("locked") else { panic!("no identity yet") };
@@ -50,7 +50,7 @@ fn a_directory_that_joins_is_the_same_one_however_often_it_asks() {
 }
 
 #[test]
-fn a_new_directory_is_for_its_user_only() {
+fn only_the_owner_can_access_a_new_directory() {
     let scratch = scratch();
     let path = scratch.path().join("data");
     let _open = open(&path, 1).expect("made");
@@ -59,7 +59,7 @@ fn a_new_directory_is_for_its_user_only() {
 }
 
 #[test]
-fn a_file_in_the_place_of_the_directory_is_refused() {
+fn a_file_instead_of_a_directory_is_rejected() {
     let scratch = scratch();
     let path = scratch.path().join("data");
     fs::write(&path, "x").expect("written");
@@ -67,7 +67,7 @@ fn a_file_in_the_place_of_the_directory_is_refused() {
 }
 
 #[test]
-fn two_directories_are_never_the_same() {
+fn two_directories_get_different_identities() {
     let (left, right) = (scratch(), scratch());
     let left = *open(left.path(), 1).expect("made").identity();
     let right = *open(right.path(), 2).expect("made").identity();
@@ -86,21 +86,21 @@ fn a_second_process_is_refused_with_the_pid_of_the_first() {
 }
 
 #[test]
-fn a_directory_that_is_left_to_the_end_stays_locked() {
+fn a_directory_can_stay_locked_until_exit() {
     let scratch = scratch();
     open(scratch.path(), 1).expect("made").keep_locked_until_exit();
     assert!(matches!(open(scratch.path(), 1), Err(DataDirError::Locked { .. })));
 }
 
 #[test]
-fn a_newer_format_is_refused_with_both_versions() {
+fn a_newer_format_is_rejected_with_both_versions() {
     let error = error_of("format = 7\nsomething_new = true\n");
     assert!(matches!(error, DataDirError::NewerFormat { found: 7, known: FORMAT_VERSION, .. }), "{error}");
     assert!(error.to_string().contains("has format 7, this program knows up to 2"), "{error}");
 }
 
 #[test]
-fn a_damaged_identity_is_refused_and_never_replaced() {
+fn a_corrupt_identity_is_rejected_and_never_replaced() {
     let hex = "0".repeat(32);
     let whole = format!("format = 1\ncluster_id = \"{hex}\"\nnode_id = 1\nincarnation = \"{hex}\"\n");
     for corrupt in [
@@ -120,7 +120,7 @@ fn a_damaged_identity_is_refused_and_never_replaced() {
 }
 
 #[test]
-fn bytes_that_are_no_text_are_damage() {
+fn an_identity_that_is_not_utf8_is_corrupt() {
     let scratch = scratch();
     fs::write(scratch.path().join(IDENTITY_FILE), [0xff, 0xfe]).expect("written");
     assert!(matches!(open(scratch.path(), 1), Err(DataDirError::Corrupt { .. })));
@@ -136,14 +136,14 @@ fn data_without_an_identity_gets_no_new_one() {
 }
 
 #[test]
-fn a_key_file_may_be_there_before_its_node() {
+fn a_key_file_may_exist_before_the_identity() {
     let scratch = scratch();
     fs::write(scratch.path().join("master-keys"), "anabranch-keys 1\n").expect("written");
     assert!(matches!(Opened::at(scratch.path()), Ok(Opened::Empty(_))));
 }
 
 #[test]
-fn an_identity_that_a_crash_left_unfinished_is_made_anew() {
+fn a_partly_written_identity_is_replaced() {
     let scratch = scratch();
     fs::write(scratch.path().join(identity::UNFINISHED_FILE), "form").expect("written");
     fs::create_dir(scratch.path().join("lost+found")).expect("made");
@@ -152,7 +152,7 @@ fn an_identity_that_a_crash_left_unfinished_is_made_anew() {
 }
 
 #[test]
-fn another_cluster_is_refused_by_name() {
+fn another_cluster_is_rejected_with_both_ids() {
     let scratch = scratch();
     let identity = *open(scratch.path(), 1).expect("made").identity();
     assert_eq!(identity.check_cluster(identity.cluster), Ok(()));
@@ -161,7 +161,7 @@ fn another_cluster_is_refused_by_name() {
 }
 
 #[test]
-fn an_ephemeral_directory_is_kept_from_cleaners_and_gone_after_use() {
+fn an_ephemeral_directory_is_locked_against_cleanup_and_deleted_on_drop() {
     let Opened::Empty(directory) = Opened::ephemeral(&anabranch_runtime::OsRandom).expect("made") else {
         panic!("it is new");
     };

@@ -1,4 +1,4 @@
-//! The calls of operators, beside the pages.
+//! The admin API.
 //!
 //! ```text
 //! POST /admin/v1/node/list    {}                                    {"nodes": [node, …]}
@@ -8,9 +8,8 @@
 //! POST /admin/v1/group/move   {"group": 4, "from": 1, "to": 3}      {}
 //! POST /admin/v1/shard/hot    {}                                    {"shards": [hot shard, …], "unknown": 0}
 //! ```
-//! Nodes and groups are those of `/status`. An error is `{"error": code, "message": text}`: 400
-//! BadRequest, 404 NotFound, 409 Refused, 501 NotServed, 503 Unavailable. Who may call is the door's
-//! to say.
+//! Nodes and groups have the same form as in `/status`. An error is `{"error": code, "message": text}`, with 400
+//! BadRequest, 404 NotFound, 409 Refused, 501 NotServed or 503 Unavailable. The HTTP server authenticates the caller.
 
 use super::Endpoints;
 use crate::operations::{Comparison, OperationError, OperationFuture, Operations, ReplicaMove};
@@ -38,64 +37,64 @@ pub const GROUP_MOVE: &str = "/admin/v1/group/move";
 /// The path of `shard hot`.
 pub const SHARD_HOT: &str = "/admin/v1/shard/hot";
 
-/// A call without parameters, and an answer without members.
+/// An empty request or response body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Empty {}
 
-/// What is wanted of a node.
+/// The request to change a node's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SetNodeState {
-    /// Its number.
+    /// The node ID.
     pub node: u64,
-    /// What it is to do.
+    /// The new state.
     pub state: NodeState,
 }
 
-/// Which replica is to move.
+/// The request to move a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MoveReplica {
     /// The group's number.
     pub group: u32,
-    /// The number of the node that has the replica.
+    /// The ID of the source node.
     pub from: u64,
-    /// The number of the node that is to have it.
+    /// The ID of the target node.
     pub to: u64,
 }
 
 /// All nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeList {
-    /// By number.
+    /// Ordered by ID.
     pub nodes: Vec<NodeEntry>,
 }
 
 /// All groups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupList {
-    /// By number.
+    /// Ordered by ID.
     pub groups: Vec<GroupStatus>,
 }
 
 /// All data groups, compared.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Comparisons {
-    /// By number.
+    /// Ordered by ID.
     pub groups: Vec<Comparison>,
 }
 
-/// A call that was refused.
+/// The body of an error response.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct ErrorBody {
-    /// The code.
+    /// The error code.
     pub error: String,
-    /// Why.
+    /// The error message.
     pub message: String,
 }
 
-/// The call at `path`; none where there is none.
+/// Returns the handler for `path`, if there is one.
 pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<LocalCall> {
     match path {
         NODE_LIST => {
@@ -130,7 +129,7 @@ async fn done(request: OperationFuture<'_, ()>) -> Result<Empty, OperationError>
     request.await.map(|()| Empty {})
 }
 
-/// A call whose body is an `I` and whose answer is what `operate` makes of it.
+/// Builds a handler that parses the body as `I`, runs `operate` and serializes the result.
 fn call<I, O, F>(endpoints: &Endpoints, operate: fn(I, Arc<dyn Operations>) -> F) -> LocalCall
 where
     I: DeserializeOwned + Send + 'static,
@@ -167,7 +166,7 @@ fn to_response(result: Result<impl Serialize, OperationError>) -> LocalPage {
 }
 
 impl Endpoints {
-    /// Who does what operators ask for; the answer in their stead while there is nobody.
+    /// Returns the operations, or an error response if they are not set.
     fn operations(&self) -> Result<Arc<dyn Operations>, LocalPage> {
         match (self.operations.get(), self.health.has_started().ok) {
             (Some(operations), _) => Ok(Arc::clone(operations)),

@@ -1,5 +1,4 @@
-//! A page that costs something to make, and what bounds that cost whoever asks: it is made off
-//! the async workers, once at a time, and kept for a while.
+//! Bounds the cost of an expensive endpoint. Its response is rendered on a blocking thread, one at a time, and cached.
 
 use anabranch_runtime::Clock;
 use bytes::Bytes;
@@ -7,28 +6,28 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// Makes the text of a page. May take long; runs on a thread for blocking work.
+/// Renders a response body. May be slow, so it runs on a blocking thread.
 pub type Render = Arc<dyn Fn() -> String + Send + Sync>;
 
-/// A rendering that is shared by all who ask for it. Cheap to clone.
+/// A cached response body that all clients share. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct RenderCache {
     render: Render,
     clock: Arc<dyn Clock>,
-    /// How long a rendering is shown again. Who asks before it is begun shares it in any case.
+    /// How long a body is reused. Requests that arrived before its rendering began always share it.
     fresh_for: Duration,
-    /// Locked while a rendering is made.
+    /// Locked while rendering.
     last: Arc<Mutex<Option<Rendered>>>,
 }
 
 struct Rendered {
-    /// Node time at the beginning of the rendering, and at its end.
+    /// The monotonic times at which rendering began and ended.
     begun: Duration,
     ended: Duration,
     text: Bytes,
 }
 
-/// The rendering panicked, or the process ends.
+/// Rendering panicked, or the runtime is shutting down.
 #[derive(Debug, thiserror::Error)]
 #[error("the page could not be made")]
 pub(super) struct RenderFailed;
@@ -38,8 +37,8 @@ impl RenderCache {
         RenderCache { render, clock, fresh_for, last: Arc::default() }
     }
 
-    /// The text, at most as old as it may be shown again, or begun after this was asked. Whoever goes away while it is
-    /// made does not start it anew for the next: the lock goes with the work.
+    /// Returns a body that is still fresh or whose rendering began after this call. The blocking task holds the lock,
+    /// so a cancelled request does not cause a second, concurrent rendering.
     ///
     /// # Errors
     /// [`RenderFailed`].
@@ -72,7 +71,7 @@ mod tests {
 
     const FRESH_FOR: Duration = Duration::from_secs(1);
 
-    /// A rendering that shows how often it was made, and the world that its time comes from.
+    /// Returns a cache whose body is the number of renderings, and the environment with its clock.
     fn counting(fresh_for: Duration) -> (RenderCache, Env) {
         let (env, made) = (Env::simulated(Timestamp::EPOCH, 1), AtomicUsize::new(0));
         let render = Arc::new(move || (made.fetch_add(1, Ordering::SeqCst) + 1).to_string());
@@ -80,7 +79,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_rendering_is_shown_again_until_its_time_is_over() {
+    async fn a_body_is_reused_until_it_expires() {
         let (page, env) = counting(FRESH_FOR);
         for _ in 0..1000 {
             assert_eq!(page.get().await.expect("made"), "1");
@@ -92,14 +91,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_page_that_is_not_kept_is_made_for_each() {
+    async fn an_uncached_body_is_rendered_for_each_request() {
         let (page, _) = counting(Duration::ZERO);
         assert_eq!(page.get().await.expect("made"), "1");
         assert_eq!(page.get().await.expect("made"), "2");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn those_who_wait_while_a_page_is_made_share_the_next_one() {
+    async fn requests_that_wait_during_a_rendering_share_the_next_one() {
         let (page, env) = counting(Duration::ZERO);
         let being_made = Arc::clone(&page.last).lock_owned().await;
         let mut waiting = Box::pin(futures::future::join_all((0..8).map(|_| page.get())));
@@ -112,7 +111,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     #[allow(clippy::disallowed_methods, reason = "clients are tasks of their test")]
-    async fn who_goes_away_does_not_start_a_second_rendering() {
+    async fn a_cancelled_request_does_not_cause_a_second_rendering() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
         let (begun, has_begun) = mpsc::channel();
         let (finish, may_finish) = mpsc::channel::<()>();

@@ -1,4 +1,4 @@
-//! What operators ask of this node, which asks the catalog.
+//! Implements the admin operations on a node, mostly through the catalog.
 
 mod hot_shards;
 mod report;
@@ -21,13 +21,13 @@ use report::{group_status, node_entry};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long one node may take to tell about its replicas.
+/// How long a node may take to report on its replicas.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often replicas of a busy group are looked at to be seen at the same entry.
+/// How many times to sample a busy group's replicas to catch them at the same log index.
 const COMPARE_ATTEMPTS: u32 = 20;
-/// Between two looks.
+/// The pause between two samples.
 const COMPARE_PAUSE: Duration = Duration::from_millis(100);
-/// Whoever asks waits for as long as this may take.
+/// Clients wait for at least `COMPARE_MAX`.
 const _: () = assert!(
     (REPORT_TIMEOUT.as_millis() + COMPARE_PAUSE.as_millis()) * COMPARE_ATTEMPTS as u128 <= COMPARE_MAX.as_millis(),
 );
@@ -50,7 +50,7 @@ impl Operations for NodeOperations {
             let reports = collect_reports(&self.router, map, REPORT_TIMEOUT).await;
             let leaders = leaders_of(&reports);
             let leads = |node: NodeId| leaders.values().filter(|(leader, _)| *leader == node).count();
-            // Of a node that does not answer, nobody knows what it leads; if all others led, it leads nothing.
+            // What an unresponsive node leads is unknown, unless every group has a known leader.
             let all_known = leaders.len() + 1 == map.groups().count();
             let entry = |node: &anabranch_catalog::Node| {
                 let known = all_known || reports.contains_key(&node.id);
@@ -83,7 +83,7 @@ impl Operations for NodeOperations {
         Box::pin(async move {
             let map = &self.view.load().map;
             let mut reports = collect_reports(&self.router, map, REPORT_TIMEOUT).await;
-            // The catalog's group is nobody's data group.
+            // Data group reports omit the catalog, so add its report under an unused node ID.
             reports.entry(NodeId(0)).or_default().push(self.own_metadata.report());
             let leaders = leaders_of(&reports);
             let any = |id: GroupId| reports.values().flatten().find(|report| report.group == id);
@@ -120,7 +120,7 @@ impl Operations for NodeOperations {
             let replica =
                 old.ok_or_else(|| OperationError::NotFound(format!("replica of group {group} on node {from}")))?;
             if let Some(node) = self.router.node(to) {
-                // The group would wait for it for minutes, and get no other replica meanwhile.
+                // The group would wait minutes for an unresponsive target, and could add no other replica meanwhile.
                 let reported = tokio::time::timeout(REPORT_TIMEOUT, node.report()).await;
                 if !matches!(reported, Ok(Ok(_))) {
                     let reason = format!("group {group} does not move to node {to}, which does not answer");
@@ -131,7 +131,7 @@ impl Operations for NodeOperations {
                 propose(&self.metadata, &MoveReplica { group, replica, node: to }).await.map_err(unavailable)?;
             let new = proposed.map_err(|refused| OperationError::Rejected(refused.to_string()))?.replica;
             tracing::info!(%group, %from, %to, replica = %new, "replica is moving");
-            // Whoever waits for the end asks this node how far it is.
+            // Catch up with the catalog, because `--wait` polls this node next.
             self.metadata.version().await.map_err(unavailable)?;
             Ok(())
         })
@@ -139,7 +139,7 @@ impl Operations for NodeOperations {
 }
 
 impl NodeOperations {
-    /// Looks until two replicas differ or all were seen at the same entry, or [`COMPARE_ATTEMPTS`] times.
+    /// Samples until two replicas differ or all are at the same log index, at most [`COMPARE_ATTEMPTS`] times.
     async fn compare_group(&self, row: &Group) -> Comparison {
         let voters: Vec<NodeId> = row.members().map(|member| member.node).collect();
         let (mut replicas, mut seen) = (Vec::new(), BTreeMap::new());
@@ -161,8 +161,8 @@ impl NodeOperations {
     }
 }
 
-/// Whether a group's replicas agree, by those of `count` that answered now, and by the hashes that any had
-/// before, which `seen` has by entry.
+/// Whether a group's `count` replicas agree, or `None` if that is undecided. `states` is the current sample. `seen`
+/// collects the hashes of all samples by log index.
 fn agree(states: &[(NodeId, StateHash)], count: usize, seen: &mut BTreeMap<u64, u64>) -> Option<bool> {
     if states.iter().any(|(_, state)| *seen.entry(state.applied).or_insert(state.hash) != state.hash) {
         return Some(false);
@@ -179,7 +179,7 @@ fn unavailable(error: NodeError) -> OperationError {
     OperationError::Unavailable(error.to_string())
 }
 
-/// `status` with the replicas that the catalog has: those included that the group's leader has yet to add.
+/// Replaces the replicas in `status` with the catalog's, which include those that the leader has not added yet.
 fn as_recorded(group: &Group, status: GroupStatus) -> GroupStatus {
     let entry = |replica: &Replica| {
         let reported = status.replicas.iter().find(|reported| reported.id == replica.id.0);
@@ -198,7 +198,7 @@ fn as_recorded(group: &Group, status: GroupStatus) -> GroupStatus {
     GroupStatus { replicas, ..status }
 }
 
-/// Of a group that nobody tells of.
+/// The status of a group for which no replica responded.
 fn unknown(group: &Group) -> GroupStatus {
     GroupStatus {
         id: group.id.0,
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_replicas_that_differ_are_enough_though_a_third_does_not_answer() {
+    fn two_differing_replicas_decide_even_if_a_third_does_not_respond() {
         let of = |states: &[(u64, u64)], seen: &mut BTreeMap<u64, u64>| {
             let state = |(applied, hash): &(u64, u64)| (NodeId(1), StateHash { applied: *applied, hash: *hash });
             agree(&states.iter().map(state).collect::<Vec<_>>(), 3, seen)

@@ -1,8 +1,7 @@
-//! Refuses writes while the disk is nearly full, and takes them again when there is room; tells
-//! the metrics that, and what the log has done.
+//! Rejects puts while the disk is nearly full, and exports disk and log metrics.
 //!
-//! The node stays ready: replicas fill their disks alike, so that no node would be left for readers, nor for
-//! the calls that make room.
+//! The node stays ready. Replicas fill their disks at the same rate, so failing readiness would leave no node for reads
+//! or for the requests that free space.
 
 use crate::metrics;
 use anabranch_cluster::Writable;
@@ -12,17 +11,17 @@ use anabranch_walog::{Space, Walog};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// How often the disk is looked at: at 1 GiB/s of writes, 200 MiB pass between two looks.
+/// At 1 GiB/s, 200 MiB are written between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Puts stop when less than this part of the file system is available (D3: at 95 %).
+/// Puts stop when less than this share of the file system is available (D3).
 const AVAILABLE_PERCENT_MIN: u64 = 5;
-/// They go on above this, so that a disk at the edge does not flap.
+/// Puts resume above this share. The gap prevents flapping.
 const AVAILABLE_PERCENT_RESUME: u64 = 6;
-/// Below this part, and below twice what flushes need, the log keeps no segments for reuse.
+/// Below this share, or below twice the flush reserve, the log keeps no spare segments.
 const SPARES_PERCENT_MIN: u64 = 10;
 
-/// Watches the file system of `data_dir` until the node stops. What the log keeps free is for the flushes
-/// that have to happen before it can be purged.
+/// Watches the file system of `data_dir` until the node stops. The log's free-space reserve is for the flushes that
+/// must precede a purge.
 pub(super) fn start(env: &Env, data_dir: &Path, log: &Walog, writable: &Writable) {
     env.disk_room.look_at(&env.fs, data_dir);
     let (data_dir, log, writable) = (data_dir.to_owned(), log.clone(), writable.clone());
@@ -30,20 +29,19 @@ pub(super) fn start(env: &Env, data_dir: &Path, log: &Walog, writable: &Writable
     env.tasks.spawn("disk-watch", OnFailure::ShutDown, async move { watch.run().await });
 }
 
-/// What pulls of snapshots leave available on the file system of `data_dir`: with it the log begins another segment, of
-/// `segment_bytes`, and puts that were refused are taken again.
+/// Returns the space that snapshot transfers must leave free: enough for puts to resume and for one more log segment.
 pub(super) fn snapshot_reserve(data_dir: &Path, log: &Walog, segment_bytes: u64) -> LeftFree {
     let (data_dir, log) = (data_dir.to_owned(), log.clone());
     LeftFree::new(move || {
         let flush_reserve = log.keep_free_bytes();
-        // A disk that cannot be looked at has no room for pulls anyway.
+        // If `statvfs` fails, a transfer cannot start anyway.
         let for_puts =
             FileSystem::of(&data_dir).map_or(flush_reserve, |disk| disk.required_for_puts(flush_reserve, true));
         for_puts + segment_bytes
     })
 }
 
-/// How many bytes a file system has.
+/// The available and total bytes of a file system.
 struct FileSystem {
     available: u64,
     all: u64,
@@ -56,7 +54,7 @@ impl FileSystem {
         Ok(FileSystem { available: bytes(stat.f_bavail), all: bytes(stat.f_blocks) })
     }
 
-    /// What has to be available for puts to be taken: `flush_reserve` at the least, and more once they are `rejecting`.
+    /// Returns the free space required to accept puts: at least `flush_reserve`, and more while `rejecting`.
     fn required_for_puts(&self, flush_reserve: u64, rejecting: bool) -> u64 {
         let percent = if rejecting { AVAILABLE_PERCENT_RESUME } else { AVAILABLE_PERCENT_MIN };
         let flush_reserve = flush_reserve + if rejecting { flush_reserve / 8 } else { 0 };
@@ -96,7 +94,7 @@ impl DiskWatch {
         }
     }
 
-    /// Why writes are to be refused; none when there is room.
+    /// Returns the reason to reject puts, or `None` if there is enough space.
     fn shortage(&self) -> Option<String> {
         let disk = match FileSystem::of(&self.data_dir) {
             Ok(disk) => disk,

@@ -1,4 +1,4 @@
-//! What keeps a node from starting. Each message says what to do.
+//! Startup errors.
 
 use crate::config::ConfigError;
 use crate::data_dir::DataDirError;
@@ -8,22 +8,22 @@ use anabranch_storage::HostingError;
 use anabranch_types::{AFTER_A_LOSS, GroupId};
 use std::path::PathBuf;
 
-/// A node did not start. Nothing was deleted.
+/// A node failed to start. No data was deleted.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// A socket is not what it was bound as.
+    /// A listening socket is unusable.
     #[error("cannot read the address of a listener")]
     Listener(#[from] std::io::Error),
-    /// The users file cannot be used any more.
+    /// The users file became invalid after the configuration was checked.
     #[error(transparent)]
     Users(#[from] ConfigError),
     /// The log cannot be opened.
     #[error("cannot open the log")]
     Log(#[from] anabranch_walog::OpenError),
-    /// A part of the log is damaged, and there is no other replica to rebuild it from.
+    /// Part of the log is corrupt.
     #[error("the log is damaged: {reason}. Its files are kept in {dir}; nothing is served from them")]
     Quarantined {
-        /// What was found.
+        /// The corruption that was found.
         reason: String,
         /// The log's directory.
         dir: PathBuf,
@@ -33,11 +33,11 @@ pub enum StartError {
     Store {
         /// The group.
         group: GroupId,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: anabranch_store::HomeError,
     },
-    /// What the stores share cannot be made.
+    /// The resources that all stores share cannot be created.
     #[error("cannot prepare the state stores")]
     SharedStore(#[source] anabranch_store::OpenError),
     /// The catalog cannot be read.
@@ -46,10 +46,10 @@ pub enum StartError {
     /// The metadata service did not start.
     #[error("the metadata service did not start")]
     Metadata(#[from] MetadataError),
-    /// The directory cannot be made a node's.
+    /// The data directory cannot be initialized.
     #[error(transparent)]
     Directory(#[from] DataDirError),
-    /// The directory is empty and nothing was said about a cluster.
+    /// The directory is empty, and neither bootstrap nor join is configured.
     #[error(
         "{dir} belongs to no cluster: start it with --bootstrap to make a new one, or with --join to add it to one"
     )]
@@ -57,28 +57,28 @@ pub enum StartError {
         /// The data directory.
         dir: PathBuf,
     },
-    /// The cluster does not take the node.
+    /// The cluster rejected the node.
     #[error("the cluster does not take this node: {reason}")]
     Rejected {
-        /// What it says.
+        /// The reason given.
         reason: String,
     },
-    /// The zone does not fit the catalog.
+    /// The zone name is invalid.
     #[error(transparent)]
     Zone(#[from] anabranch_catalog::InvalidZone),
-    /// The cluster does not know this node, or knows another one by its id.
+    /// The cluster does not know this node, or has a different node with its ID.
     #[error(transparent)]
     NotAMember(#[from] anabranch_metadata::NotAMember),
     /// Replicas did not start.
     #[error("a replica did not start")]
     Hosting(#[from] HostingError),
-    /// The catalog's replica stopped by itself, before the node had started.
+    /// The catalog's replica stopped during startup.
     #[error("the catalog cannot be followed: {reason}")]
     CatalogStopped {
-        /// What it says.
+        /// The reason given.
         reason: String,
     },
-    /// The cluster was made in this directory, but its log holds no catalog.
+    /// The node has had the catalog, but its log no longer contains it.
     #[error("the log in {dir} has lost the catalog of a cluster that exists: {AFTER_A_LOSS}")]
     CatalogLost {
         /// The data directory.
@@ -92,21 +92,21 @@ pub enum StartError {
         /// The data directory.
         dir: PathBuf,
     },
-    /// A stream of the command line could not be created.
+    /// A stream from `--stream` could not be created.
     #[error("stream {name} could not be created: {reason}")]
     Stream {
         /// Its name.
         name: String,
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// No certificate.
+    /// The TLS certificate cannot be loaded or generated.
     #[error("no certificate for the TLS port")]
     Tls(#[from] TlsError),
-    /// An address does not fit the catalog.
+    /// An address is invalid.
     #[error(transparent)]
     Address(#[from] anabranch_catalog::InvalidAddress),
-    /// A part panicked while it was opened.
+    /// A component panicked during startup.
     #[error("a part of the node failed while it was opened: {0}")]
     Panicked(String),
 }

@@ -1,5 +1,5 @@
-//! The ports of a node, from their bind to the end of its drain: pages all the time, calls while
-//! the node serves.
+//! The node's client-facing ports. Health and metrics endpoints are served from bind to exit. The AWS and gRPC APIs are
+//! served only between startup and drain.
 
 mod auth;
 mod certificate;
@@ -23,12 +23,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-/// How long those who read a page at the very end may take.
+/// How long in-flight endpoint requests may take when the server closes.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Of the drain time, the most that is kept back from open requests for the parts behind the door.
+/// The most drain time that is reserved for storage and metadata, after client requests.
 const DRAIN_RESERVE_MAX: Duration = Duration::from_secs(5);
 
-/// The ports of a node, bound before anything else so that a taken one is told at once.
+/// A node's listeners. They are bound first, so that a port conflict is reported immediately.
 pub struct Listeners {
     plain: TcpListener,
     pub(super) tls: Option<TcpListener>,
@@ -53,14 +53,14 @@ impl Listeners {
         Ok(Listeners { plain, tls, peer })
     }
 
-    /// Where they are, with the ports that were free.
+    /// Returns the bound addresses, with port 0 resolved.
     pub(crate) fn bound(&self) -> std::io::Result<Bound> {
         let tls = self.tls.as_ref().map(TcpListener::local_addr).transpose()?;
         let peer = self.peer.as_ref().map(TcpListener::local_addr).transpose()?;
         Ok(Bound { plain: self.plain.local_addr()?, tls, peer })
     }
 
-    /// Another handle to the listener for nodes, whose queue of connections both share.
+    /// Duplicates the peer listener. Both handles share one accept queue.
     pub(crate) fn clone_peer_listener(&self) -> std::io::Result<Option<TcpListener>> {
         self.peer.as_ref().map(clone_listener).transpose()
     }
@@ -70,7 +70,7 @@ fn clone_listener(listener: &TcpListener) -> std::io::Result<TcpListener> {
     TcpListener::from_std(listener.as_fd().try_clone_to_owned()?.into())
 }
 
-/// The doors on their ports.
+/// The API frontends and the HTTP server that they share.
 pub(super) struct Frontends {
     env: Env,
     door: Arc<AwsDoor<Guard>>,
@@ -79,7 +79,7 @@ pub(super) struct Frontends {
 }
 
 impl Frontends {
-    /// Accepts on the port without TLS: from now on pages are answered and calls are told to come back.
+    /// Starts accepting on the plaintext port. Endpoints respond, and API requests get a retryable error.
     pub(super) fn open(
         config: &NodeConfig,
         env: Env,
@@ -102,7 +102,7 @@ impl Frontends {
         Ok(Frontends { env, door, endpoints, identities })
     }
 
-    /// The same on the port with TLS, whose certificate may have to be made in the node's directory.
+    /// Starts accepting on the TLS port. May generate a self-signed certificate in the data directory.
     pub(super) fn open_tls(
         &self,
         config: &NodeConfig,
@@ -122,24 +122,24 @@ impl Frontends {
         Ok(())
     }
 
-    /// Lets operators in.
+    /// Enables the admin API.
     pub(super) fn set_operations(&self, operations: NodeOperations) {
         self.endpoints.set_operations(Arc::new(operations));
     }
 
-    /// Lets calls in, and tells the status.
+    /// Enables the client APIs and `/status`.
     pub(super) fn serve_calls(&self, gateway: Gateway, reporter: Reporter) {
         self.endpoints.set_status(Arc::new(move || reporter.status().to_json()));
         self.endpoints.add_metrics(Arc::new(gateway.shard_metrics()));
         self.door.open(Guard::new(gateway, Arc::clone(&self.identities)));
     }
 
-    /// The tasks that serve calls; the first to stop.
+    /// The tasks that serve API requests. They are stopped first.
     pub(super) fn calls(&self) -> TaskGroup {
         self.door.calls()
     }
 
-    /// Stops accepting, the last thing of all.
+    /// Stops accepting connections. This is the last step of a drain.
     pub(super) async fn close(self) {
         if let Err(stragglers) = self.env.tasks.shutdown(CLOSE_TIMEOUT).await {
             tracing::debug!(%stragglers, "connections for pages were cut off");
@@ -163,15 +163,15 @@ fn aws_options(
     options
 }
 
-/// Streams may use half of the time that open requests get; what they do not answer by then is not
-/// known to their clients.
+/// Produce streams get half of the drain time for requests. Records that are unacknowledged by then have an unknown
+/// outcome.
 fn grpc_options(config: &NodeConfig, verification: Verification, drain: Duration) -> GrpcOptions {
     let mut options = GrpcOptions::new(config.account, verification);
     options.timeouts.produce_drain = options.timeouts.produce_drain.min(drain / 2);
     options
 }
 
-/// Who the self-signed certificate is for.
+/// Returns the subject names of the self-signed certificate.
 fn tls_names(config: &NodeConfig) -> Vec<String> {
     let mut names = vec!["localhost".to_owned(), "127.0.0.1".to_owned(), "::1".to_owned()];
     if let Some(address) = config.tls_listen.filter(|address| !address.ip().is_unspecified()) {
@@ -190,7 +190,7 @@ mod tests {
     use anabranch_types::Timestamp;
     use std::path::Path;
 
-    /// How long open requests may take when the whole drain may take `drain_timeout`.
+    /// Returns the share of `drain_timeout` that in-flight requests get.
     fn requests_get(drain_timeout: Duration) -> Duration {
         let example = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");
         let endpoints = Endpoints::new(Health::new(), Arc::new(String::new), Env::simulated(Timestamp::EPOCH, 1).clock);

@@ -19,12 +19,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How long the metadata group may take to apply again what it lost.
+/// How long the metadata group may take to replay its log.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Room that the flush of a group needs beside its data: table indexes, the manifest, the engine's own log.
+/// Disk space that a group's flush needs in addition to its data: SST indexes, the MANIFEST and RocksDB's info log.
 pub(super) const GROUP_SLACK_BYTES: u64 = 4 << 20;
-/// Rows of a catalog of 100,000 shards.
+/// Enough for a catalog of 100,000 shards.
 const CATALOG_RESERVE_BYTES: u64 = 32 << 20;
 
 /// Where groups keep their state, and what their stores share.
@@ -54,20 +54,20 @@ impl Stores {
         })
     }
 
-    /// Of all groups, the catalog's too: they share what may be in flight.
+    /// The options of all groups, including the catalog's. They share one in-flight limit.
     pub(super) fn group_options(&self) -> &GroupOptions {
         &self.group_options
     }
 
-    /// What the disk must have left for flushing all that may be unflushed, beside [`GROUP_SLACK_BYTES`] for
-    /// each group: the memtables and half as much for tables in the making, and the catalog.
+    /// Returns the disk space needed to flush all unflushed state: the memtables, half as much again for SST files
+    /// being written, and the catalog. Each group also needs [`GROUP_SLACK_BYTES`].
     pub(super) fn flush_reserve_bytes(config: &NodeConfig) -> u64 {
         let memtables = config.memory.memtable_bytes;
         memtables + memtables / 2 + CATALOG_RESERVE_BYTES
     }
 
-    /// The same, for a node that others reach: entries are kept for followers, and snapshots travel. Pulls of them
-    /// leave `left_free`.
+    /// Configures the groups for a node with peers: they retain entries for followers and transfer snapshots. Incoming
+    /// snapshots leave `left_free` on the disk.
     pub(super) fn connected(mut self, transport: Arc<dyn Transport>, left_free: LeftFree, env: &Env) -> Self {
         let snapshots = SnapshotOptions { left_free, ..SnapshotOptions::in_dir(self.data_dir.join("groups")) };
         self.group_options = GroupOptions {
@@ -90,17 +90,17 @@ impl Stores {
     async fn open(&self, group: GroupId) -> Result<(Arc<dyn Store>, Arc<dyn StoreHome>), StartError> {
         let home = Arc::new(RocksHome::new(self.place(group), self.options.clone(), Arc::clone(&self.shared)));
         let opening = Arc::clone(&home);
-        // The store makes its directory itself, and syncs the name of what it made.
+        // The store creates and syncs its own directory.
         let opened = tokio::task::spawn_blocking(move || opening.open()).await?;
         Ok((opened.map_err(|source| StartError::Store { group, source })?, home))
     }
 }
 
-/// Refuses a directory that has made its cluster but whose log knows nothing of the catalog: making
-/// the cluster once more would hide a loss (D8, D14).
+/// Rejects a directory that has had the catalog but whose log no longer contains it. Bootstrapping again would hide the
+/// data loss (D8, D14).
 pub(super) fn check_not_lost(log: &Walog, directory: &DataDir) -> Result<(), StartError> {
     let catalog = log.group(GroupId::METADATA).state();
-    // One that was killed while it took in its first copy of the catalog has voted or heard of a leader by then.
+    // A node that was killed while installing its first snapshot has no entries, but it has saved a vote.
     let is_empty = catalog.last.is_none() && catalog.vote.is_none();
     if is_empty && directory.is_bootstrapped() {
         return Err(StartError::CatalogLost { dir: directory.path().to_owned() });
@@ -108,15 +108,15 @@ pub(super) fn check_not_lost(log: &Walog, directory: &DataDir) -> Result<(), Sta
     Ok(())
 }
 
-/// This node's replica of the catalog as it is on disk.
+/// Opens this node's replica of the catalog from disk.
 pub(super) async fn open_catalog(stores: &Stores, level: u16) -> Result<CatalogMachine, StartError> {
     let (store, home) = stores.open(GroupId::METADATA).await?;
     let machine = tokio::task::spawn_blocking(move || CatalogMachine::open(store, Some(home))).await??;
     Ok(machine.at_level(level))
 }
 
-/// Starts this node's replica of the metadata group. That of a new cluster's first node is a group
-/// of its own and waited for; others may need nodes that are not there yet.
+/// Starts this node's replica of the metadata group. Waits for it only if it is the sole member, because a larger group
+/// may need nodes that are still down.
 pub(super) async fn start_metadata_group(
     identity: &Identity,
     machine: CatalogMachine,
@@ -137,7 +137,7 @@ pub(super) async fn start_metadata_group(
     Ok(start.await.map_err(MetadataError::from)?)
 }
 
-/// Where the data groups of this node keep their replicas.
+/// Opens and deletes the files of this node's data group replicas.
 pub(super) struct NodeFiles {
     pub stores: Stores,
     pub log: Walog,
@@ -160,11 +160,11 @@ impl ReplicaFiles for NodeFiles {
     fn delete(&self, group: GroupId) -> BoxFuture<'_, Result<(), FilesError>> {
         let (place, snapshots) = (self.stores.place(group), self.stores.group_options.snapshots.clone());
         Box::pin(async move {
-            // The log first: with its removal the catalog's word of it is on disk, so that a node that is
-            // killed in between deletes the rest and does not try to start the replica.
+            // Remove the log first. That also syncs the catalog entry that ordered the removal, so after a crash the
+            // node deletes the rest instead of starting the replica.
             let (done, removed) = oneshot::channel();
             self.log.group(group).remove(Box::new(move |result| {
-                // Nobody waits any more when the node stops; the removal is repeated.
+                // The receiver is gone if the node is stopping. The next start repeats the removal.
                 let _ = done.send(result);
             }));
             removed.await??;
@@ -186,7 +186,7 @@ mod tests {
     use std::sync::mpsc;
 
     #[test]
-    fn a_node_that_has_voted_has_not_lost_the_catalog_though_it_was_killed_with_its_first_copy() {
+    fn a_saved_vote_shows_that_the_catalog_was_not_lost() {
         let scratch = tempfile::tempdir().expect("a directory");
         let directory = DataDir::open(scratch.path(), &SeededRandom::new(1)).expect("made");
         let (segment_bytes, quota_bytes, entry_bytes_max) = (1 << 20, 4 << 20, 256 << 10);

@@ -1,5 +1,5 @@
-//! How a directory that belongs to no cluster comes to one (D14): it founds one where that was asked
-//! for, or asks the members that it was told of. A node tells them where it is.
+//! Gets a cluster for an empty data directory, by bootstrapping or joining (D14). Also sends a member's current
+//! addresses to its configured peers.
 
 use super::error::StartError;
 use crate::config::{ClusterStart, HostPort, NodeConfig};
@@ -11,18 +11,18 @@ use anabranch_cluster::{ClusterView, JoinReply, JoinRequest, NodeIdentity, PeerO
 use anabranch_runtime::{Backoff, BackoffLimits, Env, OnFailure};
 use std::time::Duration;
 
-/// How long one member may take to answer: it asks the catalog, which may elect a leader meanwhile.
+/// The timeout for one join request. The member forwards it to the catalog, which may have to elect a leader.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Waits between two rounds of asking.
+/// The backoff between rounds of join requests.
 const JOIN_BACKOFF: BackoffLimits =
     BackoffLimits { first: Duration::from_millis(100), longest: Duration::from_secs(2), waits_max: None };
-/// Until members are told once more where a node is that the catalog knows elsewhere.
+/// How long to wait for the catalog to show this node's addresses before sending them again.
 const ADVERTISE_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Makes the directory a node's. Asks until it is answered; to be dropped when the node is told to stop.
+/// Gives the directory an identity. Retries indefinitely, so drop the future to cancel it.
 ///
 /// # Errors
-/// [`StartError`] when nobody asked for a cluster, or the cluster refuses the directory.
+/// [`StartError`] if neither bootstrap nor join is configured, or the cluster rejects the node.
 pub(crate) async fn join_or_bootstrap(
     config: &NodeConfig,
     directory: EmptyDir,
@@ -42,14 +42,14 @@ pub(crate) async fn join_or_bootstrap(
             let client = JoinClient::new(config, &directory, bound, env)?;
             let is_lowest = nodes.iter().all(|node| *own <= node.id);
             let others = configured_members(&config.cluster);
-            // The others may have founded it long ago, and this directory be a new one.
+            // Check with the others first: the cluster may already exist, and this directory may be a replacement.
             let welcome = client.join_any(&others, |none_has_a_cluster| is_lowest && none_has_a_cluster).await?;
             client.assign_identity(directory, welcome)
         }
     }
 }
 
-/// What is asked, and how.
+/// Sends join requests.
 struct JoinClient<'a> {
     request: JoinRequest,
     options: PeerOptions,
@@ -64,8 +64,8 @@ impl<'a> JoinClient<'a> {
         Ok(JoinClient { request, options: peer_options(config), env })
     }
 
-    /// Asks the members in turn until one has answered; none when `give_up` says so to a round in
-    /// which all of them (or not all) have said that they have no cluster.
+    /// Tries the members in turn until one accepts. After each round, `give_up` is called with whether all of them
+    /// reported having no cluster. Returns `None` if it returns true.
     async fn join_any(
         &self,
         members: &[HostPort],
@@ -92,7 +92,7 @@ impl<'a> JoinClient<'a> {
         }
     }
 
-    /// Founds a cluster where nobody has one.
+    /// Stores the identity from `welcome`, or bootstraps a cluster if there is none.
     fn assign_identity(&self, directory: EmptyDir, welcome: Option<Welcome>) -> Result<DataDir, StartError> {
         let Some(Welcome { cluster, node, metadata_replica }) = welcome else {
             return Ok(directory.bootstrap(&*self.env.random)?);
@@ -103,8 +103,8 @@ impl<'a> JoinClient<'a> {
     }
 }
 
-/// Tells the configured members where this node is: at every start, and until its own view of the catalog says the
-/// same. Where all have moved, their catalogs lead nowhere, and have no leader that could record more.
+/// Sends this node's addresses to the configured members at every start, until its own catalog shows them. If all nodes
+/// changed address, their catalogs are stale and no leader could be elected to update them.
 pub(super) fn advertise_addresses(
     config: &NodeConfig,
     identity: &Identity,
@@ -129,7 +129,7 @@ pub(super) fn advertise_addresses(
     Ok(())
 }
 
-/// Tells one member, which passes it on to the catalog.
+/// Sends the addresses to one member, which forwards them to the catalog.
 async fn advertise_to(member: &HostPort, request: &JoinRequest, options: PeerOptions, view: &ViewWatch, env: &Env) {
     let node = request.caller.node;
     let is_known = |view: &ClusterView| view.map.node(node).is_some_and(|own| own.addresses == request.addresses);
@@ -145,7 +145,7 @@ async fn advertise_to(member: &HostPort, request: &JoinRequest, options: PeerOpt
     }
 }
 
-/// The members that the configuration names, but for this node where it knows which one it is.
+/// Returns the members in the configuration, without this node if it can be identified.
 fn configured_members(cluster: &ClusterStart) -> Vec<HostPort> {
     match cluster {
         ClusterStart::Join(members) => members.clone(),
@@ -156,7 +156,7 @@ fn configured_members(cluster: &ClusterStart) -> Vec<HostPort> {
     }
 }
 
-/// Where clients and other nodes reach this one.
+/// Returns the addresses at which clients and peers reach this node.
 pub(super) fn addresses(config: &NodeConfig, bound: Bound) -> Result<NodeAddresses, StartError> {
     let peer = bound.peer.map(|address| config.advertised_peer(address)).unwrap_or_default();
     Ok(NodeAddresses::new(&peer, &bound.plain.to_string())?)

@@ -1,4 +1,4 @@
-//! The node's master keys: found, or made where no stream can miss any.
+//! Opens the node's master key file, and creates it if no stream depends on missing keys.
 
 use crate::config::{KEY_FILE_DEFAULT, KeyFileChoice, NodeConfig};
 use crate::data_dir::DataDir;
@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 
-/// What the gateway asks for keys. A node without them serves all but encrypted streams, so nothing here keeps it
-/// from starting: it says what is missing.
+/// Returns the gateway's KMS. Missing keys are logged but do not fail the start, because the node can still serve
+/// unencrypted streams.
 pub(super) fn open(config: &NodeConfig, directory: &DataDir, view: &ClusterView, env: &Env) -> Arc<dyn Kms> {
     let (path, may_create) = match &config.key_file {
         KeyFileChoice::None => {
@@ -19,7 +19,7 @@ pub(super) fn open(config: &NodeConfig, directory: &DataDir, view: &ClusterView,
             return Arc::new(NoKeys);
         }
         KeyFileChoice::Given(path) => (path.clone(), false),
-        // A file of its own would not be that of the others.
+        // In a multi-node cluster, a newly generated file would differ from the other nodes' files.
         KeyFileChoice::CreateIfMissing(None) => {
             (directory.path().join(KEY_FILE_DEFAULT), view.map.nodes().count() <= 1)
         }
@@ -45,7 +45,7 @@ pub(super) fn open(config: &NodeConfig, directory: &DataDir, view: &ClusterView,
     Arc::new(file)
 }
 
-/// The master keys behind the data keys of all streams.
+/// Returns the master keys that wrap the data keys of any stream.
 fn needed(view: &ClusterView) -> BTreeSet<KmsKeyId> {
     view.map.streams().flat_map(|stream| stream.data_keys()).map(|key| key.wrapped.master.clone()).collect()
 }

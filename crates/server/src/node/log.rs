@@ -10,11 +10,11 @@ use anabranch_walog::{OnPoison, Options, Walog};
 use std::path::Path;
 use std::sync::Arc;
 
-/// A start reads all of the log: minutes for so much.
+/// Startup reads the whole log, which takes minutes at this size.
 pub(crate) const QUOTA_BYTES_MAX: u64 = 32 << 30;
 
-/// Opens the log and recovers what it holds. Its writer's first failed write or sync ends the
-/// process: what is on disk is then known only after reading it again (D3).
+/// Opens and recovers the log. The first failed write or sync exits the process, because only recovery can determine
+/// what reached the disk (D3).
 pub(super) async fn open(
     config: &NodeConfig,
     directory: &DataDir,
@@ -26,8 +26,8 @@ pub(super) async fn open(
         quota_bytes: quota_bytes(directory.path()),
         segment_bytes: config.log.segment_bytes,
         cache_bytes: memory.log_cache_bytes,
-        // An eighth of the budget as well, of what nobody counts. It grows that large only while a purge waits for a
-        // replica that is getting a copy of the state.
+        // Also an eighth of the budget, taken from the untracked share. The index grows this large only while a purge
+        // waits for a snapshot transfer.
         index_bytes: memory.log_cache_bytes,
         keep_free_bytes: Stores::flush_reserve_bytes(config),
         keep_free_bytes_per_group: GROUP_SLACK_BYTES,
@@ -47,8 +47,8 @@ pub(super) async fn open(
     Ok(log)
 }
 
-/// The most that the log may take, of which half is kept for a replica that is getting a copy of the state. On a large disk
-/// copies are large and take long, so it is a tenth of it.
+/// Returns the log's size limit. Half of it may be retained during a snapshot transfer. Larger disks have larger,
+/// slower snapshots, so the limit is a tenth of the disk.
 fn quota_bytes(dir: &Path) -> u64 {
     let disk_bytes = rustix::fs::statvfs(dir).map_or(0, |stat| stat.f_blocks.saturating_mul(stat.f_frsize));
     (disk_bytes / 10).clamp(Options::default().quota_bytes, QUOTA_BYTES_MAX)

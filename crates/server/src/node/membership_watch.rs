@@ -1,5 +1,4 @@
-//! Says that this node is not ready once its cluster has let it go, and while the others refuse its secret: it can
-//! serve nothing then.
+//! Marks the node as not ready once the cluster has removed it, and while its peers reject its secret.
 
 use super::peers::PeerNet;
 use crate::health::Health;
@@ -8,13 +7,12 @@ use anabranch_runtime::{Env, OnFailure};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often the others are asked something. Nobody tells a node that it was removed, and one without clients would
-/// not hear of it.
+/// How often to contact the peers. A removed node is not notified, so an idle one would otherwise never find out.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a start waits for their first answer. They may be down.
+/// How long startup waits for the first check. The peers may be down.
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Watches until the node stops, or is let go.
+/// Watches until the node stops or is removed from the cluster.
 pub(super) fn watch(net: &PeerNet, metadata: &MetadataRouter, health: &Health, env: &Env) {
     let (let_go, links) = (Arc::clone(&net.options.let_go), net.links.clone());
     let (metadata, health) = (metadata.clone(), health.clone());
@@ -42,8 +40,8 @@ async fn poll_peers(links: &PeerLinks, metadata: &MetadataRouter, health: &Healt
     }
 }
 
-/// Asks before the node says that it is ready: whoever restarts one node after the other goes on then, and would give
-/// the next one the same wrong secret.
+/// Checks the secret before the node reports ready. Otherwise a rolling restart would continue and give the next node
+/// the same wrong secret.
 pub(super) async fn check_secret_at_start(net: &PeerNet, metadata: &MetadataRouter, health: &Health) {
     if net.options.secret.is_some() {
         let reply = tokio::time::timeout(FIRST_CHECK_TIMEOUT, metadata.version()).await;
@@ -51,7 +49,8 @@ pub(super) async fn check_secret_at_start(net: &PeerNet, metadata: &MetadataRout
     }
 }
 
-/// Of two nodes the one that leads goes on by itself, though the other one refuses its secret.
+/// Callers pass true only if the catalog is unreachable too: in a two-node cluster the leader keeps serving even if its
+/// peer rejects its secret.
 fn set_readiness(is_secret_refused: bool, health: &Health) {
     if is_secret_refused {
         health.unready("peers", "the other nodes refuse this one's secret: start it with theirs");
@@ -66,7 +65,7 @@ mod tests {
     use crate::health::Phase;
 
     #[test]
-    fn a_node_whose_secret_the_others_refuse_is_not_ready_until_one_takes_it() {
+    fn a_node_is_not_ready_while_its_peers_reject_its_secret() {
         let health = Health::new();
         health.enter(Phase::Serving);
         set_readiness(true, &health);

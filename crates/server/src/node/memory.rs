@@ -1,9 +1,8 @@
-//! What the parts of a node may occupy: shares of one budget (D16).
+//! Divides the node's memory budget between its components (D16).
 //!
-//! Memtables and the log have fixed shares, because what they hold cannot be refused any more when
-//! memory gets short. The rest is for clients: bodies of their requests, the commands made of them,
-//! records on their way back, calls of other nodes; when it is used up, they are told to come back.
-//! A part is left for what nobody counts, so that the node as a whole stays within its budget.
+//! Memtables and the log have fixed shares, because they cannot reject data that is already accepted. A further share
+//! is left for untracked allocations. The rest covers request bodies, the commands built from them, responses and peer
+//! RPCs. Clients are throttled when that is exhausted.
 
 use crate::config::NodeConfig;
 use anabranch_consensus::InFlight;
@@ -11,34 +10,33 @@ use anabranch_runtime::{Env, MemoryBudget, OnFailure};
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 use std::time::Duration;
 
-/// The log's cache of entries for followers that lag is one part in so many of the budget.
+/// The share of the budget for the log's entry cache, which serves lagging followers.
 const CACHE_DIVISOR: u64 = 8;
-/// So are the commands that are on their way to disk.
+/// The share for commands that are being written to disk.
 const IN_FLIGHT_DIVISOR: u64 = 16;
-/// And so is what nobody counts: buffers of connections, what clients without credentials may occupy, blocks that scans
-/// look at, the log's index of entries, the requests that replicas remember, what the allocator keeps.
+/// The share for untracked memory: connection buffers, unauthenticated clients, blocks pinned by scans, the log index,
+/// deduplication state and allocator overhead.
 const UNTRACKED_DIVISOR: u64 = 8;
-/// Of what is left for clients, one part in so many is for records that are sealed on their way to storage: puts
-/// wait for it with their requests in hand, and would wait for one another if both came out of one budget.
+/// The part of the clients' share that is for encrypted copies of records. Puts wait for it while holding request
+/// memory, so a single budget could deadlock.
 const ENCRYPTION_DIVISOR: u64 = 4;
-/// A command on its way to disk is held as it was proposed, in the batch that is written, and in memory that the disk
-/// reads from.
+/// An in-flight command exists three times: as proposed, in the write batch, and in the I/O buffer.
 const COPIES_IN_FLIGHT: u64 = 3;
 /// How often the gauges are set.
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The shares, in bytes. Together with what nobody counts they are the budget.
+/// The shares in bytes. Together with the untracked share they add up to the budget.
 #[derive(Debug, Clone)]
 pub(super) struct MemoryShares {
-    /// State that is not flushed.
+    /// Unflushed state.
     pub memtable_bytes: u64,
     /// Entries that the log keeps in memory.
     pub log_cache_bytes: u64,
-    /// Commands on their way to disk.
+    /// Commands that are being written to disk.
     pub in_flight: InFlight,
-    /// Requests and answers.
+    /// Requests and responses.
     pub requests: MemoryBudget,
-    /// Records of encrypted streams, sealed, until their groups have answered.
+    /// Encrypted records, until their groups respond.
     pub encryption: MemoryBudget,
 }
 
@@ -63,14 +61,15 @@ impl MemoryShares {
         }
     }
 
-    /// Bytes of records that puts to a group may hold while it does not answer: half of what requests
-    /// have. A record is held three and a third times: in its request, decoded, in its command. Of the share of
-    /// sealed ones it is less than half.
+    /// Returns the record bytes that puts to an unresponsive group may hold.
+    ///
+    /// They may use half of the request share, and a record takes 3⅓ times its size: in the request, decoded, and in
+    /// the command. The result is less than half of the encryption share.
     pub fn stalled_group_bytes_max(&self) -> usize {
         usize::try_from(self.requests.usage().bytes_max / 2 * 3 / 10).unwrap_or(usize::MAX)
     }
 
-    /// Tells, as metrics, what requests and answers occupy. Ends with `env`.
+    /// Exports the usage of the request share as metrics until `env` stops.
     pub fn export_metrics(&self, env: &Env) {
         describe_gauge!("anabranch_memory_requests_bytes", Unit::Bytes, "memory that requests and answers hold");
         describe_gauge!("anabranch_memory_requests_bytes_max", Unit::Bytes, "their share of the node's budget");
@@ -105,9 +104,9 @@ mod tests {
     use anabranch_types::{SEAL_BYTES, limits};
     use std::path::Path;
 
-    /// The most that a request costs: a body of 16 MiB, two and a half times (`aws-api`).
+    /// The peak cost of a request: 2.5 times a 16 MiB body (see `aws-api`).
     const LARGEST_REQUEST_BYTES: usize = 40 << 20;
-    /// The most that one call's records are when they are sealed.
+    /// The maximum encrypted size of one request's records.
     const LARGEST_SEALED_BYTES: usize =
         limits::PUT_RECORDS_BYTES_MAX as usize + limits::PUT_RECORDS_COUNT_MAX * SEAL_BYTES;
 
@@ -118,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shares_are_the_budget_and_the_largest_request_fits_the_least_one() {
+    fn the_shares_add_up_and_the_largest_request_fits_the_smallest_budget() {
         let MemoryConfig { budget_bytes, .. } = MemoryConfig::default();
         let usual = shares(MemoryConfig::default());
         let counted =

@@ -1,5 +1,4 @@
-//! The node's part in the network between nodes: its listener, its ways to the others, and what they
-//! may call of it.
+//! The node's peer network: its listener, its connections to other nodes, and the services that it offers them.
 
 use super::error::StartError;
 use crate::config::{NodeConfig, PeerSecret};
@@ -15,16 +14,16 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-/// How long the other nodes' open calls may take at the end.
+/// How long in-flight peer RPCs may take at shutdown.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How this node talks to others.
+/// Returns the options for peer connections.
 pub(super) fn peer_options(config: &NodeConfig) -> PeerOptions {
     let secret = config.secret.as_ref().map(PeerSecret::shared);
     PeerOptions { secret, ..PeerOptions::default() }
 }
 
-/// Its ways to the others and what it shows them.
+/// The outgoing links to peers and the services offered to them.
 pub(super) struct PeerNet {
     pub links: PeerLinks,
     pub served: Served,
@@ -33,7 +32,7 @@ pub(super) struct PeerNet {
 }
 
 impl PeerNet {
-    /// Listens, where there is a listener; roles are served once they have started.
+    /// Starts the peer server if there is a listener. Each role is served once it has started.
     pub fn start(
         config: &NodeConfig,
         directory: &DataDir,
@@ -57,7 +56,7 @@ impl PeerNet {
         PeerNet { links, served, options, tasks: env.tasks }
     }
 
-    /// Talks to nobody any more.
+    /// Closes all peer connections.
     pub async fn close(self) {
         if let Err(left) = self.tasks.shutdown(CLOSE_TIMEOUT).await {
             tracing::debug!(%left, "calls of other nodes were cut off");
@@ -65,7 +64,7 @@ impl PeerNet {
     }
 }
 
-/// Tells those that ask to join, while this directory belongs to no cluster itself. Ends with `env`.
+/// Responds to join requests with `NoCluster` while this node has no cluster. Runs until `env` stops.
 pub(crate) fn serve_without_cluster(
     config: &NodeConfig,
     directory: &EmptyDir,
@@ -81,7 +80,7 @@ pub(crate) fn serve_without_cluster(
     Ok(())
 }
 
-/// Of a directory that belongs to none.
+/// The peer services of a node without a cluster.
 struct NoCluster;
 
 impl JoinNode for NoCluster {

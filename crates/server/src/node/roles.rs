@@ -1,4 +1,4 @@
-//! The roles of a node and their ways to those of the others.
+//! Connects the node's storage and metadata roles to each other and to the other nodes.
 
 use super::admin::NodeOperations;
 use super::error::StartError;
@@ -15,7 +15,7 @@ use anabranch_runtime::{Env, OnFailure};
 use anabranch_storage::{Hosting, Storage};
 use std::sync::Arc;
 
-/// What calls groups and the catalog, wherever they are led.
+/// The routers that reach data groups and the catalog, whichever node leads them.
 pub(super) struct Roles {
     identity: Identity,
     view: ViewWatch,
@@ -28,7 +28,7 @@ pub(super) struct Roles {
 }
 
 impl Roles {
-    /// Ties the roles together and lets other nodes call them.
+    /// Connects the roles and serves them to peers.
     pub fn start(
         identity: Identity,
         net: &PeerNet,
@@ -58,8 +58,8 @@ impl Roles {
         Roles { identity, view: view.clone(), service, router, metadata: leaders }
     }
 
-    /// Tells the catalog where this node is. A node that is alone in its group is told of before it
-    /// serves; another one may have to wait for a majority, and serves meanwhile.
+    /// Records this node's addresses and zone in the catalog. A sole member waits for the update. In a larger cluster
+    /// it may need a majority, so it runs in the background.
     pub async fn announce(
         &self,
         config: &NodeConfig,
@@ -80,7 +80,7 @@ impl Roles {
         Ok(())
     }
 
-    /// What operators may ask.
+    /// Returns the implementation of the admin operations.
     pub fn operations(&self, metadata: &Metadata, env: &Env) -> NodeOperations {
         NodeOperations {
             this: self.identity.node,

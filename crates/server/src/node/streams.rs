@@ -1,5 +1,4 @@
-//! The streams that a node looks for before it serves: any of its account, and those that the command line asks for,
-//! which it creates where they do not exist.
+//! Startup steps for streams: checks that the configured account matches them, and creates those from `--stream`.
 
 use super::error::StartError;
 use crate::config::NodeConfig;
@@ -10,11 +9,11 @@ use anabranch_runtime::Env;
 use anabranch_types::{AccountId, RequestId};
 use std::time::Duration;
 
-/// How long the catalog is left alone between two tries, each of which looks for its leader.
+/// The pause between attempts. Each attempt looks for the catalog's leader.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Waits while all streams are of another account: a node would serve none of them, and readers would take them for
-/// deleted. It does not end, and its groups keep its vote.
+/// Waits while all streams belong to another account. The node would serve none of them, so readers would conclude that
+/// they were deleted. It waits instead of exiting, so that its groups keep its vote.
 pub(super) async fn wait_for_own_account(own: AccountId, view: &ViewWatch, health: &Health) {
     let Some(theirs) = other_account(own, &view.load().map) else { return };
     let reason = format!("this node is configured for {own}, and the cluster's streams are of {theirs}: set `account`");
@@ -24,7 +23,7 @@ pub(super) async fn wait_for_own_account(own: AccountId, view: &ViewWatch, healt
     health.ready("account");
 }
 
-/// Whose the streams are when none is of `own`.
+/// Returns the streams' account if no stream belongs to `own`.
 fn other_account(own: AccountId, map: &ShardMap) -> Option<AccountId> {
     let mut accounts = map.streams().map(|stream| stream.stream.account);
     let first = accounts.next().filter(|first| *first != own)?;
@@ -41,7 +40,7 @@ pub(super) async fn create_configured(
         let request = RequestId(env.random.u128());
         let reply = loop {
             match metadata.create_stream(request, config.account, spec.name.clone(), spec.shards).await {
-                // The catalog has no majority, or has lost its leader: as long as nodes are missing.
+                // The catalog has no leader or no majority. Retry until enough nodes are up.
                 Err(error @ (NodeError::NotLeader { .. } | NodeError::Unknown { .. })) => {
                     tracing::info!(stream = %spec.name, %error, "the catalog is asked again to create a stream");
                     env.sleep(RETRY_INTERVAL).await;

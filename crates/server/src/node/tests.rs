@@ -3,7 +3,7 @@ use crate::config::{DataDirChoice, EXAMPLE};
 use std::path::Path;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drained_node_refuses_puts_that_have_outlived_their_connection() {
+async fn a_drained_node_rejects_puts_that_outlived_their_connection() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let example = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");
     let data_dir = DataDirChoice::Kept(scratch.path().to_owned());

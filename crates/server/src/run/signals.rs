@@ -7,9 +7,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 /// A signal that asks the node to stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StopSignal {
-    /// SIGTERM: a supervisor.
+    /// SIGTERM, usually from a process supervisor.
     Terminate,
-    /// SIGINT: a person at a terminal.
+    /// SIGINT, usually from Ctrl-C.
     Interrupt,
 }
 
@@ -22,8 +22,7 @@ impl fmt::Display for StopSignal {
     }
 }
 
-/// Takes over SIGTERM and SIGINT from the moment it is made: from then on they stop nothing
-/// by themselves.
+/// Handles SIGTERM and SIGINT. Once it is installed, they no longer terminate the process.
 #[derive(Debug)]
 pub struct Signals {
     terminate: Signal,
@@ -31,10 +30,10 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Starts listening; to be called inside the async runtime, before anything is opened.
+    /// Installs the handlers. Call it inside the async runtime, before opening anything.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An operating system error.
     pub fn install() -> io::Result<Self> {
         Ok(Signals { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }

@@ -10,7 +10,7 @@ fn world() -> Env {
     Env::simulated(Timestamp::EPOCH, 1)
 }
 
-/// A task of `group` that writes `name` down when it is told to stop, and then takes `pause`.
+/// Spawns a task in `group` that, once cancelled, sleeps for `pause` and then records `name`.
 fn spawn_worker(
     env: &Env,
     group: &TaskGroup,
@@ -27,7 +27,7 @@ fn spawn_worker(
 }
 
 #[tokio::test(start_paused = true)]
-async fn groups_stop_in_the_order_that_is_written() {
+async fn groups_stop_in_the_given_order() {
     let env = world();
     let ended = Arc::default();
     let (doors, storage) = (env.tasks.child("doors"), env.tasks.child("storage"));
@@ -38,7 +38,7 @@ async fn groups_stop_in_the_order_that_is_written() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_group_takes_from_the_time_of_the_next_and_both_are_named() {
+async fn a_slow_group_uses_up_the_next_groups_time_and_both_are_named() {
     let env = world();
     let ended = Arc::default();
     let (doors, storage) = (env.tasks.child("doors"), env.tasks.child("storage"));

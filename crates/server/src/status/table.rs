@@ -1,19 +1,19 @@
-//! Columns for people: a head, rows, each column as wide as its widest cell.
+//! A text table in which each column is as wide as its widest cell.
 
 use std::fmt;
 
-/// Rows under a head.
+/// A header and its rows.
 pub(super) struct Table {
     rows: Vec<Vec<String>>,
 }
 
 impl Table {
-    /// A table with this head and no rows yet.
+    /// Creates a table with only a header.
     pub(super) fn new(head: &[&str]) -> Self {
         Table { rows: vec![head.iter().map(|cell| (*cell).to_owned()).collect()] }
     }
 
-    /// Adds a row of as many cells as the head has.
+    /// Adds a row. It must have as many cells as the header.
     pub(super) fn push(&mut self, row: Vec<String>) {
         assert_eq!(row.len(), self.rows[0].len(), "cells of a row and of the head");
         self.rows.push(row);

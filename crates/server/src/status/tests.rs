@@ -36,7 +36,7 @@ fn status() -> NodeStatus {
 }
 
 #[test]
-fn people_get_one_aligned_row_per_group() {
+fn the_status_has_one_aligned_row_per_group() {
     let expected = "\
 cluster 00ff00ff00ff00ff00ff00ff00ff00ff
 node 1 is not ready (disk: nearly full), up 1d 2h, version 0.1.0
@@ -52,7 +52,7 @@ catalog  1       3     120      -        0       7@1       running
 }
 
 #[test]
-fn people_see_how_far_a_node_has_come_with_what_it_was_told() {
+fn the_node_table_shows_the_progress_of_a_drain() {
     let zoned = NodeEntry { zone: "rack-1".to_owned(), ..node(1, NodeState::Draining, Some(4), Some(2)) };
     let nodes =
         [zoned, node(2, NodeState::Draining, Some(4), Some(0)), node(3, NodeState::Decommissioning, Some(1), Some(0))];
@@ -66,7 +66,7 @@ NODE  PID  STATE            ZONE    REPLICAS  LEADS  ADDRESSES
 }
 
 #[test]
-fn people_see_which_replica_is_behind() {
+fn the_group_table_shows_replica_lag() {
     let mut group = status().groups[0].clone();
     group.replicas = vec![
         replica(7, 1, ReplicaState::Voter, Some(0)),
@@ -80,14 +80,14 @@ fn people_see_which_replica_is_behind() {
 }
 
 #[test]
-fn machines_get_json_that_reads_back() {
+fn the_json_output_round_trips() {
     let json = status().to_json();
     assert!(json.ends_with("}\n"), "{json}");
     assert_eq!(serde_json::from_str::<NodeStatus>(&json).expect("our own JSON"), status());
 }
 
 #[test]
-fn uptime_is_told_in_its_two_largest_units() {
+fn uptime_is_shown_in_its_two_largest_units() {
     for (seconds, text) in
         [(0, "0s"), (59, "59s"), (61, "1m 1s"), (3_600, "1h 0m"), (86_399, "23h 59m"), (90_000, "1d 1h")]
     {
@@ -96,7 +96,7 @@ fn uptime_is_told_in_its_two_largest_units() {
 }
 
 #[test]
-fn people_see_hot_shards_and_the_keys_that_no_split_helps() {
+fn the_hot_shard_table_shows_hot_keys() {
     let key = |partition_key: Option<&str>| HotKey {
         hash_key: "98765".to_owned(),
         load_percent: 171,

@@ -1,11 +1,11 @@
-//! The status as tables for people.
+//! Formats the status as text tables.
 
 use super::table::Table;
 use super::{GroupStatus, NodeEntry, NodeState, NodeStatus, ReplicaEntry, ReplicaState};
 use crate::operations::{Comparison, HotShards};
 
 impl NodeStatus {
-    /// Tables for people; shards are counted per group, not listed.
+    /// Formats the status as tables. Shards are counted per group, not listed.
     pub fn to_text(&self) -> String {
         let state = if self.ready { "ready".to_owned() } else { format!("not ready ({})", self.reasons.join("; ")) };
         let mut groups = Table::new(&["GROUP", "LEADER", "TERM", "APPLIED", "FLUSHED", "SHARDS", "REPLICAS", "STATE"]);
@@ -78,7 +78,7 @@ pub fn hot_shards_to_text(report: &HotShards) -> String {
             shard.refused_per_second.to_string(),
             or_dash(hot.map(|key| &key.hash_key)),
             or_dash(hot.map(|key| percent(key.load_percent))),
-            // Whatever a writer chose: a terminal is not to obey it.
+            // The key is client input, so escape terminal control sequences.
             or_dash(hot.and_then(|key| key.partition_key.as_ref()).map(|key| key.escape_debug())),
         ]);
     }
@@ -90,7 +90,7 @@ pub fn hot_shards_to_text(report: &HotShards) -> String {
 }
 
 impl NodeEntry {
-    /// How far it has come with what it was told.
+    /// The state to display. A draining node that leads no group is shown as drained.
     fn state_word(&self) -> &'static str {
         match (self.state, self.leads) {
             (NodeState::Active, _) => "active",
@@ -102,7 +102,7 @@ impl NodeEntry {
     }
 }
 
-/// Number, leader, term, applied, flushed, replicas, state.
+/// Returns the ID, leader, term, applied index, flushed index, replicas and state.
 fn cells(group: &GroupStatus) -> [String; 7] {
     let replicas: Vec<_> = group.replicas.iter().map(replica_to_text).collect();
     [

@@ -1,4 +1,4 @@
-//! The certificate of a node, renewed while it runs.
+//! Reloading the TLS certificate of a running node.
 
 use crate::node::{Node, connect};
 use rcgen::{CertifiedKey, generate_simple_self_signed};
@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-/// Writes another certificate of `localhost` and its key.
+/// Writes a new certificate and key for `localhost`.
 fn renew(folder: &Path) -> CertificateDer<'static> {
     let CertifiedKey { cert, signing_key } =
         generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
@@ -21,7 +21,7 @@ fn renew(folder: &Path) -> CertificateDer<'static> {
 }
 
 /// Whether a client that trusts this certificate alone can connect.
-fn is_shown(address: SocketAddr, certificate: &CertificateDer<'static>) -> bool {
+fn is_presented(address: SocketAddr, certificate: &CertificateDer<'static>) -> bool {
     let mut roots = RootCertStore::empty();
     roots.add(certificate.clone()).expect("a certificate");
     let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
@@ -35,7 +35,7 @@ fn is_shown(address: SocketAddr, certificate: &CertificateDer<'static>) -> bool 
 }
 
 #[test]
-fn a_renewed_certificate_is_shown_without_a_restart_and_a_broken_one_is_not() {
+fn a_renewed_certificate_is_used_without_a_restart_and_an_invalid_one_is_not() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let first = renew(scratch.path());
     let file = scratch.path().join("node.toml");
@@ -49,14 +49,14 @@ fn a_renewed_certificate_is_shown_without_a_restart_and_a_broken_one_is_not() {
     let ready = node.line();
     let address = ready.split(" tls=https://").nth(1).and_then(|rest| rest.split(' ').next());
     let address = address.and_then(|text| text.parse().ok()).expect("a port with TLS");
-    assert!(is_shown(address, &first));
+    assert!(is_presented(address, &first));
 
     fs::write(scratch.path().join("tls.crt"), "no certificate").expect("written");
     node.logged("the renewed certificate cannot be used");
-    assert!(is_shown(address, &first));
+    assert!(is_presented(address, &first));
 
     let second = renew(scratch.path());
     node.logged("the certificate was renewed");
-    assert!(is_shown(address, &second) && !is_shown(address, &first));
+    assert!(is_presented(address, &second) && !is_presented(address, &first));
     node.stop();
 }

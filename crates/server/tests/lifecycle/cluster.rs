@@ -1,4 +1,4 @@
-//! `anabranch dev --nodes` as a process: its lines, and the processes of its nodes.
+//! A test harness for `anabranch dev --nodes`.
 
 use crate::node::{End, Node};
 use rustix::fs::FlockOperation;
@@ -10,10 +10,10 @@ use std::process::Command;
 use std::sync::mpsc;
 use std::time::Duration;
 
-/// Far above what the end of a killed process needs.
+/// Far longer than a killed process needs to exit.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What the line of a node says.
+/// A parsed `anabranch node` line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeLine {
     pub id: u64,
@@ -47,7 +47,7 @@ impl NodeLine {
         kill_process(pid, Signal::KILL).expect("it runs");
     }
 
-    /// Waits until the process has ended: the kernel unlocks its directory then.
+    /// Waits for the process to exit, which releases its directory lock.
     pub fn wait_until_gone(&self) {
         let lock = File::open(Path::new(&self.data).join("LOCK")).expect("the node has made it");
         let (gone, is_gone) = mpsc::channel();
@@ -55,7 +55,7 @@ impl NodeLine {
         is_gone.recv_timeout(TIMEOUT).expect("the node ends").expect("a lock");
     }
 
-    /// Starts the node again as a person would, by its start command in a shell.
+    /// Restarts the node by running its start command in a shell.
     pub fn start_in_a_shell(&self) -> Node {
         let mut shell = Command::new("sh");
         Node::start_by(shell.arg("-c").arg(format!("exec {}", self.start)))
@@ -71,7 +71,7 @@ impl Cluster {
         Cluster(Node::start(data_dir, &[&["--nodes", &nodes.to_string()], more].concat()))
     }
 
-    /// The same, with a stdout that nobody reads.
+    /// Starts it with a closed stdout.
     pub fn start_unheard(data_dir: &Path, nodes: u8) -> Self {
         Cluster(Node::start_unheard(data_dir, &["--nodes", &nodes.to_string()]))
     }
@@ -85,7 +85,7 @@ impl Cluster {
         lines
     }
 
-    /// Waits until the parent logs a message that begins so.
+    /// Waits for the parent to log a message that starts with `begin`.
     pub fn wait_until_told(&mut self, begin: &str) {
         self.0.logged(begin);
     }
@@ -94,12 +94,12 @@ impl Cluster {
         self.0.signal(signal);
     }
 
-    /// Waits until it ends by itself.
+    /// Waits for it to exit.
     pub fn end(&mut self) -> End {
         self.0.end()
     }
 
-    /// Tells it to stop and waits until it has.
+    /// Sends SIGTERM and waits for a clean exit.
     pub fn stop(self) {
         self.0.stop();
     }

@@ -7,7 +7,7 @@ use std::net::TcpListener;
 use std::path::Path;
 
 #[test]
-fn a_parent_says_where_its_nodes_are_and_drains_them() {
+fn a_parent_prints_its_nodes_addresses_and_drains_them() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut cluster = Cluster::start(&scratch.path().join("data"), 1, &[]);
     let [node] = &cluster.ready(1)[..] else { unreachable!("one was asked for") };
@@ -32,7 +32,7 @@ fn nodes_end_with_a_parent_that_is_killed() {
 }
 
 #[test]
-fn a_parent_never_starts_a_node_again_but_its_start_command_does() {
+fn a_parent_never_restarts_a_node_but_the_start_command_does() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let data_dir = scratch.path().join("it's a $HOME of \"one\" node");
     let mut cluster = Cluster::start(&data_dir, 1, &["--stream", "kept:1"]);
@@ -60,7 +60,7 @@ fn a_parent_never_starts_a_node_again_but_its_start_command_does() {
 }
 
 #[test]
-fn a_cluster_that_is_started_again_has_its_ports_and_its_data() {
+fn a_restarted_cluster_keeps_its_ports_and_data() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut cluster = Cluster::start(scratch.path(), 1, &["--stream", "kept:2"]);
     let before = cluster.ready(1);
@@ -83,7 +83,7 @@ fn a_cluster_that_is_started_again_has_its_ports_and_its_data() {
 }
 
 #[test]
-fn a_parent_that_is_told_to_stop_while_nodes_start_ends_well() {
+fn a_parent_that_is_stopped_during_startup_exits_cleanly() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut cluster = Cluster::start(scratch.path(), 1, &[]);
     cluster.wait_until_told("the node is started");
@@ -93,7 +93,7 @@ fn a_parent_that_is_told_to_stop_while_nodes_start_ends_well() {
 }
 
 #[test]
-fn a_parent_whose_lines_nobody_reads_runs_until_it_is_told_to_stop() {
+fn a_parent_with_a_closed_stdout_keeps_running() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut cluster = Cluster::start_unheard(scratch.path(), 1);
     cluster.wait_until_told("nobody reads stdout");
@@ -116,7 +116,7 @@ fn a_node_that_cannot_start_ends_the_parent_with_its_reason() {
 }
 
 #[test]
-fn a_directory_of_a_single_node_is_not_taken() {
+fn a_single_nodes_directory_is_rejected() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut node = crate::node::Node::start(scratch.path(), &[]);
     node.ready();

@@ -1,11 +1,11 @@
-//! A node that drains, held there by a request that has not come in full.
+//! A draining node. An incomplete request keeps it from exiting.
 
 use crate::node::{Node, call, connect, page, wait_until_draining};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-/// A call without its body, which the node waits for.
+/// Sends a request without its body, which the node then waits for.
 fn begin_call(address: SocketAddr) -> BufReader<TcpStream> {
     let mut connection = connect(address);
     let target = "x-amz-target: Kinesis_20131202.ListStreams\r\ncontent-type: application/x-amz-json-1.1";
@@ -21,14 +21,14 @@ fn begin_call(address: SocketAddr) -> BufReader<TcpStream> {
     connection
 }
 
-/// Tells `node` to stop, and waits until it drains.
+/// Sends SIGTERM and waits until the node drains.
 fn drain(node: &Node, address: SocketAddr) {
     node.signal(Signal::TERM);
     wait_until_draining(address);
 }
 
 #[test]
-fn a_draining_node_answers_pages_and_what_it_has() {
+fn a_draining_node_serves_endpoints_and_finishes_in_flight_requests() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut node = Node::start(&scratch.path().join("data"), &[]);
     let address = node.ready();

@@ -1,4 +1,4 @@
-//! The gRPC API of a real node, on the port of everything else.
+//! The gRPC API of a real node, on the shared client port.
 
 use crate::node::{Node, page};
 use anabranch_proto::v1::consumers_client::ConsumersClient;
@@ -65,13 +65,13 @@ async fn follow(link: &Link, shard: &str) -> Streaming<FollowResponse> {
     RecordsClient::new(link.clone()).follow(request).await.expect("followed").into_inner()
 }
 
-/// More than the limits of two shards let pass at once: the node has to try some again.
+/// Enough to exceed the limits of two shards, so that the node has to retry some records.
 const BATCHES: u64 = 40;
 const BATCH_RECORDS: u64 = 100;
 const KEYS: u64 = 17;
 
 #[tokio::test]
-async fn what_is_produced_is_followed_in_the_order_of_its_keys_until_the_node_drains() {
+async fn produced_records_are_followed_in_key_order_until_the_node_drains() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut node = Node::start(directory.path(), &[]);
     let address = node.ready();
@@ -136,7 +136,7 @@ async fn what_is_produced_is_followed_in_the_order_of_its_keys_until_the_node_dr
 }
 
 #[tokio::test]
-async fn a_stream_is_settled_tagged_and_read_by_a_consumer_until_that_is_gone() {
+async fn a_stream_is_configured_tagged_and_read_by_a_consumer_until_it_is_deregistered() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut node = Node::start(directory.path(), &[]);
     let link = Link::to(node.ready()).await;

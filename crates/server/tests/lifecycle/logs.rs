@@ -1,11 +1,11 @@
-//! A node that logs more than anybody reads.
+//! A node whose stderr is not read.
 
 use crate::cluster::Cluster;
 use crate::node::{Node, page};
 use rustix::process::Signal;
 use std::net::SocketAddr;
 
-/// Lines of its log that a node has lost.
+/// Returns the number of log lines that the node dropped.
 fn lines_dropped(address: SocketAddr) -> u64 {
     let (_, metrics) = page(address, "/metrics");
     let mut counts =
@@ -14,20 +14,20 @@ fn lines_dropped(address: SocketAddr) -> u64 {
 }
 
 #[test]
-fn a_cluster_stops_while_nobody_reads_its_log() {
+fn a_cluster_stops_while_its_stderr_is_blocked() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut cluster = Cluster::start(&scratch.path().join("data"), 1, &["--log-filter", "debug"]);
     let nodes = cluster.ready(1);
-    // The parent takes no more of them, as nobody takes any from it.
+    // The parent's stderr is blocked, so it stops reading the node's.
     while lines_dropped(nodes[0].api) == 0 {}
     cluster.signal(Signal::TERM);
     assert_eq!(cluster.end().code, Some(0));
 }
 
 #[test]
-fn a_node_serves_and_stops_while_nobody_reads_its_log() {
+fn a_node_serves_and_stops_while_its_stderr_is_blocked() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
-    // Thousands of lines a second, also when nothing is asked of it.
+    // At debug level even an idle node logs thousands of lines per second.
     let mut node = Node::start(&scratch.path().join("data"), &["--log-filter", "debug"]);
     let address = node.ready();
     while lines_dropped(address) == 0 {}

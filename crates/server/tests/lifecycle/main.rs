@@ -1,5 +1,4 @@
-//! The binary as a process of its own: what it answers and how it ends while it starts, serves and
-//! drains.
+//! Tests of the binary as a process: its responses and exit codes while it starts, serves and drains.
 #![allow(clippy::disallowed_methods, reason = "tests have real time, and only to end what hangs")]
 
 mod certificate;

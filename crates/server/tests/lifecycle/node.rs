@@ -1,4 +1,4 @@
-//! One node as a process: started, asked, signalled, waited for.
+//! A test harness for one node process.
 
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -8,19 +8,19 @@ use std::process::{Child, ChildStderr, Command, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::Duration;
 
-/// Far above what anything here needs; it only ends a test that hangs.
+/// Only ends a hung test. Nothing here takes nearly this long.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A running node, which logs JSON. Killed when it is dropped.
+/// A running node that logs JSON. It is killed on drop.
 pub struct Node {
     child: Child,
     stdout: Box<dyn BufRead>,
     stderr: BufReader<ChildStderr>,
-    /// Dropped to call off the watchdog.
+    /// Dropping this cancels the watchdog.
     _watchdog: Sender<()>,
 }
 
-/// How a node ended, and all that it printed since it was last listened to.
+/// A node's exit code and its unread output.
 #[derive(Debug)]
 pub struct End {
     pub code: Option<i32>,
@@ -34,19 +34,19 @@ impl Node {
         Node::start_with(data_dir, more, &[])
     }
 
-    /// The same, with environment variables.
+    /// Starts it with extra environment variables.
     pub fn start_with(data_dir: &Path, more: &[&str], variables: &[(&str, &Path)]) -> Self {
         Node::start_by(dev(data_dir, more).envs(variables.iter().copied()))
     }
 
-    /// The same, with a stdout that nobody reads.
+    /// Starts it with a closed stdout.
     pub fn start_unheard(data_dir: &Path, more: &[&str]) -> Self {
         let (reader, writer) = io::pipe().expect("a pipe");
         drop(reader);
         Node::spawn(&mut dev(data_dir, more), writer.into())
     }
 
-    /// What `command` starts.
+    /// Runs `command` as the node.
     pub fn start_by(command: &mut Command) -> Self {
         Node::spawn(command, Stdio::piped())
     }
@@ -73,27 +73,27 @@ impl Node {
         Pid::from_child(&self.child).as_raw_nonzero().get()
     }
 
-    /// Waits for a line of its stdout; empty at the end.
+    /// Reads a line from stdout. Returns an empty string at EOF.
     pub fn line(&mut self) -> String {
         let mut line = String::new();
         self.stdout.read_line(&mut line).expect("stdout is text");
         line
     }
 
-    /// Waits until it is ready; where it then serves.
+    /// Waits for the ready line and returns the API address.
     pub fn ready(&mut self) -> SocketAddr {
         let line = self.line();
         let address = line.strip_prefix("anabranch ready api=http://").and_then(|rest| rest.split(' ').next());
         address.and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("no ready line: {line:?}"))
     }
 
-    /// Waits until it answers pages, which is before it is ready; where it does.
+    /// Waits until the health endpoints are served, which is before the node is ready. Returns their address.
     pub fn listening(&mut self) -> SocketAddr {
         let fields = self.logged("answering pages");
         fields["address"].as_str().and_then(|text| text.parse().ok()).expect("an address")
     }
 
-    /// Waits until it logs a message that begins so; its fields.
+    /// Waits for a log message that starts with `begin`, and returns its fields.
     pub fn logged(&mut self, begin: &str) -> serde_json::Value {
         loop {
             let mut line = String::new();
@@ -109,7 +109,7 @@ impl Node {
         kill_process(Pid::from_child(&self.child), signal).expect("it runs");
     }
 
-    /// Waits until it ends by itself.
+    /// Waits for it to exit.
     pub fn end(&mut self) -> End {
         let (mut stdout, mut stderr) = (String::new(), String::new());
         self.stdout.read_to_string(&mut stdout).expect("stdout is text");
@@ -117,7 +117,7 @@ impl Node {
         End { code: self.child.wait().expect("a child can be waited for").code(), stdout, stderr }
     }
 
-    /// Tells it to stop and waits until it has.
+    /// Sends SIGTERM and waits for a clean exit.
     pub fn stop(mut self) {
         self.signal(Signal::TERM);
         let end = self.end();
@@ -135,21 +135,21 @@ fn dev(data_dir: &Path, more: &[&str]) -> Command {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // Both fail only when it has been waited for already.
+        // Both fail only if the child has already been reaped.
         let _killed = self.child.kill();
         let _waited = self.child.wait();
     }
 }
 
-/// A connection that gives up in the end.
+/// Connects with a read timeout.
 pub fn connect(address: SocketAddr) -> TcpStream {
     let connection = TcpStream::connect(address).expect("it listens");
     connection.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     connection
 }
 
-/// Status and body of one request on a connection of its own; none when the node closes it, as it
-/// may do at the moment when it begins to drain.
+/// Sends one request on a new connection and returns the status and body. Returns `None` if the node closes the
+/// connection, as it may when it starts to drain.
 fn try_ask(address: SocketAddr, request: &str) -> Option<(u16, String)> {
     let mut connection = connect(address);
     let mut answer = String::new();
@@ -163,21 +163,21 @@ fn ask(address: SocketAddr, request: &str) -> (u16, String) {
     try_ask(address, request).expect("an answer")
 }
 
-/// Status and text of a page.
+/// Returns the status and body of `GET path`.
 pub fn page(address: SocketAddr, path: &str) -> (u16, String) {
     ask(address, &format!("GET {path} HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n"))
 }
 
-/// A call without a signature.
+/// An unsigned API request.
 const CALL: &str = "POST / HTTP/1.1\r\nhost: node\r\nx-amz-target: Kinesis_20131202.ListStreams\r\n\
                     content-type: application/x-amz-json-1.1\r\nconnection: close\r\ncontent-length: 2\r\n\r\n{}";
 
-/// Status and error of a call without a signature.
+/// Sends an unsigned API request and returns the status and body.
 pub fn call(address: SocketAddr) -> (u16, String) {
     ask(address, CALL)
 }
 
-/// Waits until the node, which was told to stop, takes no more calls.
+/// Waits until the node rejects API requests because it is draining.
 pub fn wait_until_draining(address: SocketAddr) {
     while try_ask(address, CALL).is_none_or(|(status, _)| status != 503) {}
 }

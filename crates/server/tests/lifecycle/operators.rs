@@ -1,11 +1,10 @@
-//! Commands that look after a cluster, against a node that runs.
+//! The admin commands, against a running node.
 
 use crate::node::Node;
 use std::net::SocketAddr;
 use std::process::{Command, Output};
 
-/// `anabranch` with these arguments and a node to ask, without the credentials of whoever runs the
-/// tests, but with `credentials`.
+/// Runs `anabranch` against the node at `address`. `credentials` replace any in the test's environment.
 fn anabranch(arguments: &[&str], address: SocketAddr, credentials: &[(&str, &str)]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_anabranch"));
     for name in ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION", "AWS_DEFAULT_REGION"] {
@@ -24,7 +23,7 @@ fn failure(arguments: &[&str], address: SocketAddr, credentials: &[(&str, &str)]
 }
 
 #[test]
-fn a_node_lists_itself_and_its_groups_and_is_not_drained_while_it_is_the_last() {
+fn a_node_lists_itself_and_its_groups_and_the_last_node_cannot_drain() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut node = Node::start(scratch.path(), &[]);
     let address = node.ready();
@@ -45,18 +44,18 @@ fn a_node_lists_itself_and_its_groups_and_is_not_drained_while_it_is_the_last() 
 }
 
 #[test]
-fn a_node_is_not_asked_for_its_own_end() {
+fn waiting_for_a_decommission_through_the_same_node_is_rejected() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut node = Node::start(scratch.path(), &[]);
     let address = node.ready();
-    // Told before the catalog is asked, which would refuse it as the last active one.
+    // The CLI fails before it contacts the catalog, which would reject removing the last active node.
     let (code, reason) = failure(&["node", "decommission", "1", "--wait"], address, &[]);
     assert!(code == Some(1) && reason.contains("ask another one by --endpoint"), "{reason}");
     node.stop();
 }
 
 #[test]
-fn operations_on_what_is_not_there_are_refused_by_name() {
+fn operations_on_missing_nodes_and_groups_name_them() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut node = Node::start(scratch.path(), &[]);
     let address = node.ready();
@@ -74,7 +73,7 @@ fn operations_on_what_is_not_there_are_refused_by_name() {
 }
 
 #[test]
-fn a_server_takes_operations_from_who_signs_with_its_credentials() {
+fn a_server_accepts_only_signed_admin_requests() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let file = scratch.path().join("node.toml");
     let config = format!(
@@ -101,7 +100,7 @@ fn a_server_takes_operations_from_who_signs_with_its_credentials() {
 }
 
 #[test]
-fn what_is_no_node_and_no_group_is_misuse() {
+fn invalid_node_and_group_ids_are_usage_errors() {
     let address = "127.0.0.1:1".parse().expect("an address");
     for arguments in [
         &["node"] as &[&str],

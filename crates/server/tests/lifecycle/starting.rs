@@ -1,5 +1,4 @@
-//! A node that is starting: held there by a cluster that does not answer, or by a store that waits to be read; and one
-//! that is started with little.
+//! A starting node. An unresponsive cluster or a blocked store keeps it from finishing.
 
 use crate::node::{Node, call, connect, page};
 use rustix::fs::{CWD, FileType, Mode};
@@ -9,7 +8,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The first file that the store of the catalog reads: which of its files are valid.
+/// Finds `CURRENT`, the first file that the catalog's store reads.
 fn first_file(data_dir: &Path) -> PathBuf {
     let mut folders = vec![data_dir.join("groups/00000")];
     while let Some(folder) = folders.pop() {
@@ -26,7 +25,7 @@ fn first_file(data_dir: &Path) -> PathBuf {
 }
 
 #[test]
-fn a_node_that_asks_to_join_answers_pages_so_that_nobody_takes_it_for_dead() {
+fn a_joining_node_passes_the_liveness_probe() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let member = silent.local_addr().expect("it is bound").to_string();
@@ -41,14 +40,14 @@ fn a_node_that_asks_to_join_answers_pages_so_that_nobody_takes_it_for_dead() {
 }
 
 #[test]
-fn a_starting_node_answers_pages_and_stops_at_once_when_told() {
+fn a_starting_node_serves_endpoints_and_stops_promptly() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let data_dir = scratch.path().join("data");
     let mut node = Node::start(&data_dir, &["--stream", "kept:1"]);
     node.ready();
     node.stop();
 
-    // A pipe without a writer: whoever opens it waits.
+    // Opening a FIFO without a writer blocks.
     let (current, aside) = (first_file(&data_dir), scratch.path().join("aside"));
     fs::rename(&current, &aside).expect("moved");
     rustix::fs::mknodat(CWD, &current, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).expect("a pipe");
@@ -76,7 +75,7 @@ fn a_starting_node_answers_pages_and_stops_at_once_when_told() {
 }
 
 #[test]
-fn a_node_of_another_account_than_its_clusters_streams_serves_no_client_and_says_why() {
+fn a_node_configured_for_the_wrong_account_serves_no_clients_and_reports_why() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut node = Node::start(scratch.path(), &["--stream", "kept:1"]);
     node.ready();

@@ -1,4 +1,4 @@
-//! A collector of traces that is reached by TLS only.
+//! Exporting traces to a collector over TLS.
 
 use crate::node::{Node, call};
 use rcgen::{CertifiedKey, generate_simple_self_signed};
@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// How every HTTP/2 connection begins. Source: RFC 9113, section 3.4.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Speaks HTTP/2 over TLS as `localhost`; whoever is to trust it finds its certificate at `path`.
+/// Returns a TLS configuration for HTTP/2 as `localhost`, and writes its certificate to `path`.
 fn collector_identity(path: &Path) -> Arc<ServerConfig> {
     let CertifiedKey { cert, signing_key } =
         generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
@@ -31,7 +31,7 @@ fn collector_identity(path: &Path) -> Arc<ServerConfig> {
 }
 
 #[test]
-fn traces_leave_for_a_collector_behind_tls() {
+fn traces_are_exported_over_tls() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let certificate = scratch.path().join("collector.pem");
     let identity = collector_identity(&certificate);

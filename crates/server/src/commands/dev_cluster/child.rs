@@ -1,7 +1,6 @@
-//! A node as a child process: started, listened to, told to end, waited for.
+//! A node as a child process.
 //!
-//! One task owns the process; the [`Child`] is its handle. Whatever ends the parent ends the child
-//! as well (`parent.rs`).
+//! One task owns the process, and [`Child`] is its handle. The child exits whenever the parent does (see `parent.rs`).
 
 use super::node::Ready;
 use super::start_command::StartCommand;
@@ -15,43 +14,43 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use tokio::process::{ChildStdin, Command};
 use tokio::sync::{mpsc, watch};
 
-/// A line of a child is cut after so many bytes.
+/// Longer output lines are split.
 const LINE_BYTES_MAX: u64 = 1 << 20;
 
-/// What becomes of nodes.
+/// A change in the state of the nodes.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// The groups of a new cluster have their replicas.
+    /// Every group of a new cluster has all its replicas.
     Replicated,
     /// A node is ready.
     Ready {
-        /// The number of its directory.
+        /// The number of the node's directory.
         number: u8,
-        /// Its process.
+        /// Its process ID.
         pid: u32,
-        /// What it says.
+        /// Its ready line.
         ready: Ready,
     },
-    /// A child has ended.
+    /// A child exited.
     Ended {
-        /// The number of its directory.
+        /// The number of the node's directory.
         number: u8,
-        /// How.
+        /// The exit status.
         status: ExitStatus,
     },
-    /// The process that used a node's directory has ended; it was not a child.
+    /// An externally started node exited.
     Left {
         /// The number of the directory.
         number: u8,
     },
-    /// The process that uses a node's directory does not answer; it is not a child.
+    /// An externally started process holds a node's directory but does not respond.
     Unresponsive {
         /// The number of the directory.
         number: u8,
     },
 }
 
-/// What a child is to do.
+/// The state that the parent wants a child to be in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Order {
     Run,
@@ -59,21 +58,20 @@ enum Order {
     End,
 }
 
-/// A running child. Dropping the handle ends the process at once.
+/// A running child. Dropping the handle kills the process.
 #[derive(Debug)]
 pub(super) struct Child {
-    /// Its process.
     pub(super) pid: u32,
     orders: watch::Sender<Order>,
 }
 
 impl Child {
-    /// Starts node `number` of `nodes`; what becomes of it comes by `events`. To be called on the thread that
-    /// ends last of this process: the kernel takes the end of the thread that starts a child for
-    /// the parent's.
+    /// Starts node `number` of `nodes` and reports on it through `events`.
+    ///
+    /// Call this on the thread that exits last: Linux sends the parent-death signal when the spawning thread exits.
     ///
     /// # Errors
-    /// What the system says.
+    /// An operating system error.
     pub(super) fn spawn(
         number: u8,
         nodes: usize,
@@ -89,7 +87,7 @@ impl Child {
             process.env(workers::VARIABLE, threads.to_string());
         }
         process.args(command.arguments()).env(PARENT_VARIABLE, std::process::id().to_string());
-        // A signal of the terminal goes to the parent alone, which passes it on once.
+        // In its own process group the child misses terminal signals. The parent forwards them exactly once.
         process.process_group(0).kill_on_drop(true);
         let mut process = process.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let pid = process.id().ok_or_else(|| io::Error::other("it ended at once"))?;
@@ -111,18 +109,18 @@ impl Child {
         Ok(Child { pid, orders })
     }
 
-    /// Tells it to drain and to end.
+    /// Sends SIGTERM.
     pub(super) fn drain(&self) {
         self.orders.send_replace(Order::Drain);
     }
 
-    /// Ends it at once.
+    /// Sends SIGKILL.
     pub(super) fn end(&self) {
         self.orders.send_replace(Order::End);
     }
 }
 
-/// Waits for the end of the child and does what it is told until then.
+/// Waits for the child to exit, and signals it on request in the meantime.
 async fn supervise(
     number: u8,
     mut process: tokio::process::Child,
@@ -134,7 +132,7 @@ async fn supervise(
     loop {
         tokio::select! {
             status = process.wait() => {
-                // Nobody listens any more when the parent ends.
+                // The receiver is gone if the parent is exiting.
                 let _sent = events.send(Event::Ended { number, status: status? }).await;
                 return Ok(());
             }
@@ -147,7 +145,7 @@ async fn supervise(
     }
 }
 
-/// The process is not waited for yet, so its pid is its own.
+/// The process has not been reaped, so its pid cannot have been reused.
 fn send(pid: Option<u32>, order: Order) -> io::Result<()> {
     let pid = pid.and_then(|pid| i32::try_from(pid).ok()).and_then(Pid::from_raw);
     let signal = match order {
@@ -161,7 +159,7 @@ fn send(pid: Option<u32>, order: Order) -> io::Result<()> {
     }
 }
 
-/// Waits for the child's ready line; what else it says on stdout is passed on to stderr.
+/// Turns the child's ready line into an event and forwards the rest of its stdout to stderr.
 async fn listen(number: u8, pid: u32, stdout: impl AsyncRead + Unpin, events: &mpsc::Sender<Event>) -> io::Result<()> {
     let mut lines = BufReader::new(stdout);
     while let Some(line) = next_line(&mut lines).await? {
@@ -183,7 +181,7 @@ async fn forward_stderr(number: u8, stderr: impl AsyncRead + Unpin) -> io::Resul
     Ok(())
 }
 
-/// The next line without its end; none at the end.
+/// Reads a line without its newline. Returns `None` at EOF.
 async fn next_line<R: AsyncRead + Unpin>(lines: &mut BufReader<R>) -> io::Result<Option<Vec<u8>>> {
     let mut line = Vec::new();
     if lines.take(LINE_BYTES_MAX).read_until(b'\n', &mut line).await? == 0 {
@@ -193,10 +191,11 @@ async fn next_line<R: AsyncRead + Unpin>(lines: &mut BufReader<R>) -> io::Result
     Ok(Some(line))
 }
 
-/// One write, so that the lines of nodes do not mix; on a thread that may wait for whoever reads them.
+/// Uses a single write so that the nodes' lines do not interleave. The write may block, so it runs on a blocking
+/// thread.
 async fn write_prefixed(number: u8, line: &[u8]) {
     let text = [format!("[node {number}] ").as_bytes(), line, b"\n"].concat();
-    // Where stderr has gone, there is nobody to tell.
+    // A failure to write to stderr cannot be reported.
     let _written = tokio::task::spawn_blocking(move || io::stderr().write_all(&text)).await;
 }
 
@@ -205,7 +204,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn lines_are_read_one_by_one_and_the_last_one_without_its_end() {
+    async fn the_last_line_needs_no_newline() {
         let mut lines = BufReader::new(&b"one\n\ntwo"[..]);
         let mut read = Vec::new();
         while let Some(line) = next_line(&mut lines).await.expect("bytes") {

@@ -1,10 +1,10 @@
-//! The directory of a cluster on one machine: one directory per node in it.
+//! The directory of a local cluster, with one subdirectory per node.
 //!
 //! ```text
 //! LOCK          held while a parent uses the directory
-//! nodes.json    free ports that were given (`remembered.rs`)
-//! master-keys   the keys of encrypted streams, unless another file was named
-//! node-1/ …     the directories of the nodes
+//! nodes.json    the randomly assigned ports (`ports_file.rs`)
+//! master-keys   the keys of encrypted streams, unless --key-file is set
+//! node-1/ …     the nodes' data directories
 //! ```
 
 use super::error::ClusterError;
@@ -14,23 +14,23 @@ use anabranch_runtime::Random;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-/// The most nodes of a cluster on one machine.
+/// The maximum size of a local cluster.
 pub(super) const NODES_MAX: u8 = 9;
 
-/// A locked directory of a cluster. An ephemeral one is removed when it is dropped.
+/// A locked cluster directory. An ephemeral one is deleted on drop.
 #[derive(Debug)]
 pub(super) struct ClusterDir {
     path: PathBuf,
     ephemeral: bool,
-    /// Closing them unlocks it.
+    /// Closing these files releases the lock.
     locks: Vec<File>,
 }
 
 impl ClusterDir {
-    /// Locks the directory at `path` for a cluster of `nodes` nodes; makes it where there is none.
+    /// Locks the directory at `path` for a cluster of `nodes` nodes, and creates it if needed.
     ///
     /// # Errors
-    /// [`ClusterError`] when it is used, is not of a cluster, or is of one with more nodes.
+    /// [`ClusterError`] if it is locked, belongs to a single node, or holds a larger cluster.
     pub(super) fn open(path: &Path, nodes: u8) -> Result<Self, ClusterError> {
         let path = PathBuf::from(absolute("data_dir", path)?);
         if DataDir::has_identity(&path) {
@@ -45,7 +45,7 @@ impl ClusterDir {
         }
     }
 
-    /// A new directory below the machine's temporary one.
+    /// Creates a directory under the system's temporary directory.
     ///
     /// # Errors
     /// As [`ClusterDir::open`].
@@ -57,12 +57,12 @@ impl ClusterDir {
         Ok(directory)
     }
 
-    /// Where it is.
+    /// The directory's path.
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The directory of node `number`, as a text: the whole path is one.
+    /// The data directory of node `number`. The path is known to be UTF-8.
     pub(super) fn node(&self, number: u8) -> String {
         format!("{}/node-{number}", self.path.display())
     }
@@ -75,7 +75,7 @@ impl ClusterDir {
     /// Whether a process uses the directory of node `number`.
     ///
     /// # Errors
-    /// The disk refuses.
+    /// An I/O error.
     pub(super) fn is_node_running(&self, number: u8) -> Result<bool, DataDirError> {
         is_held(Path::new(&self.node(number)))
     }
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_of_a_single_node_is_refused_with_the_way_to_grow_it() {
+    fn a_single_nodes_directory_is_rejected_with_instructions_to_grow_it() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         drop(DataDir::open(scratch.path(), &SeededRandom::new(1)).expect("made"));
         let error = ClusterDir::open(scratch.path(), 3).expect_err("a node lives there").to_string();
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ephemeral_directory_goes_with_its_parent() {
+    fn an_ephemeral_directory_is_deleted_on_drop() {
         let directory = ClusterDir::ephemeral(1, &SeededRandom::new(1)).expect("made");
         let path = directory.path().to_owned();
         assert!(path.is_dir());

@@ -1,4 +1,4 @@
-//! Why the nodes of `anabranch dev --nodes` were not started, or have ended.
+//! The errors of `anabranch dev --nodes`.
 
 use super::ports::NoFreePort;
 use super::ports_file::PortsFileError;
@@ -9,10 +9,10 @@ use std::io;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 
-/// What a cluster on one machine did not survive.
+/// Why a local cluster failed to start or stopped.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ClusterError {
-    /// The command line is not understood.
+    /// The command line is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// The directory holds the data of one node.
@@ -25,84 +25,84 @@ pub(super) enum ClusterError {
         /// The directory.
         path: PathBuf,
     },
-    /// There are more nodes than are to be started.
+    /// The directory holds more nodes than `--nodes`.
     #[error("directory {path} has a node {found}, so that {nodes} are too few to start: give --nodes {found}", path = path.display())]
     TooFew {
         /// The directory.
         path: PathBuf,
-        /// The highest number of a node in it.
+        /// The highest node number in it.
         found: u8,
-        /// How many were asked for.
+        /// The value of `--nodes`.
         nodes: u8,
     },
-    /// The directory cannot be made.
+    /// The directory cannot be created.
     #[error("cannot make {path}", path = path.display())]
     Directory {
         /// The directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
     /// A directory cannot be used.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// The ports that were given cannot be read or written.
+    /// `nodes.json` cannot be read or written.
     #[error(transparent)]
     PortsFile(#[from] PortsFileError),
     /// No port is free.
     #[error(transparent)]
     NoFreePort(#[from] NoFreePort),
-    /// Somebody else has a port.
+    /// A node's port cannot be bound.
     #[error("node {number} cannot be started where {}", port_source(*from_ports_file))]
     Port {
-        /// The number of its directory.
+        /// The number of the node's directory.
         number: u8,
-        /// Whether `nodes.json` says which port it is.
+        /// Whether the port came from `nodes.json`.
         from_ports_file: bool,
-        /// The port.
+        /// The underlying error.
         #[source]
         source: ListenError,
     },
-    /// The program does not start.
+    /// The child process could not be spawned.
     #[error("node {number} cannot be started: {start}")]
     Spawn {
-        /// The number of its directory.
+        /// The number of the node's directory.
         number: u8,
-        /// How it was to be started.
+        /// The start command.
         start: String,
-        /// Why not.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// This program does not know where it is.
+    /// The path of this executable is unknown.
     #[error("cannot tell where this program is")]
     Program(#[source] io::Error),
-    /// A node ended before it was ready; what it said is above.
+    /// A node exited before it was ready. Its output precedes this error.
     #[error("node {number} ended before it was ready, {status}: {start}")]
     EndedEarly {
-        /// The number of its directory.
+        /// The number of the node's directory.
         number: u8,
-        /// How.
+        /// The exit status.
         status: ExitStatus,
-        /// How it was started.
+        /// The start command.
         start: String,
     },
-    /// A process uses a node's directory but does not answer where that node should.
+    /// A process holds a node's directory but does not respond at the node's address.
     #[error(
         "the directory of node {number} is used by a process that does not answer at {endpoint}: stop it, or start it \
          by the start command of the node"
     )]
     Unresponsive {
-        /// The number of its directory.
+        /// The number of the node's directory.
         number: u8,
-        /// Where it should answer.
+        /// The node's URL.
         endpoint: String,
     },
-    /// Nothing is left to be waited for.
+    /// All children have exited.
     #[error("every node that was started has ended")]
     AllEnded,
-    /// Not every node has drained well.
+    /// A node failed while draining.
     #[error("not every node has drained: {}", .0.join(", "))]
     NotDrained(Vec<String>),
 }

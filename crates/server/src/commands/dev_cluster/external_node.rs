@@ -1,4 +1,4 @@
-//! A node that runs already, started by its start command: waited for, but never ended.
+//! A node that was already running when the parent started. The parent waits for it but never stops it.
 
 use super::child::Event;
 use super::node::{NodePlan, Ready};
@@ -12,18 +12,17 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How often it is asked whether it is ready.
+/// How often to poll the node's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a process may use the directory without an answer: far above the time from taking the
-/// directory to answering pages.
+/// How long a process may hold the directory without responding. A node normally serves `/status` much sooner.
 const UNRESPONSIVE_MAX: Duration = Duration::from_secs(20);
 
-/// Tells by `events` once the node of `plan` is ready, or its process has gone or does not answer.
+/// Sends an event once the node of `plan` is ready, has exited or is unresponsive.
 pub(super) fn watch(plan: &NodePlan, events: &mpsc::Sender<Event>, env: &Env) {
     let (plan, events, task_env) = (plan.clone(), events.clone(), env.clone());
     env.tasks.spawn("node-found", OnFailure::Log, async move {
         let event = wait(&plan, &task_env).await;
-        // Nobody listens any more when the parent ends.
+        // The receiver is gone if the parent is exiting.
         let _sent = events.send(event).await;
     });
 }
@@ -41,7 +40,7 @@ async fn wait(plan: &NodePlan, env: &Env) -> Event {
             }
             Ok(_) | Err(StatusError::NotReady { .. } | StatusError::NotANode { .. }) => has_responded = true,
             Err(StatusError::Unreachable { .. }) => {
-                // Only one that does not answer is looked at: looking holds its lock for a moment.
+                // Probing briefly takes the lock, so only probe a node that does not respond.
                 if !is_held(Path::new(&plan.directory)).unwrap_or(true) {
                     return Event::Left { number };
                 }
@@ -63,7 +62,7 @@ pub(super) async fn fetch_node_status(plan: &NodePlan) -> Result<NodeStatus, Sta
     fetched.await.unwrap_or_else(|error| Err(StatusError::NotANode { endpoint, reason: error.to_string() }))
 }
 
-/// What the telling node says of itself.
+/// Extracts the responding node's pid and addresses.
 fn ready_of(status: &NodeStatus) -> Option<(u32, Ready)> {
     let own = status.nodes.iter().find(|node| node.id == status.node)?;
     let address = |scheme: &str| own.addresses.iter().find(|address| address.starts_with(scheme)).cloned();

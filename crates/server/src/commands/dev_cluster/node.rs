@@ -1,4 +1,4 @@
-//! One node of `anabranch dev --nodes`: where it is to be, and the line that says where it is.
+//! One node of a local cluster: its planned addresses and the lines that announce them.
 
 use super::ports::Ports;
 use anabranch_types::NodeId;
@@ -8,21 +8,21 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 /// Where one node keeps its data and listens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct NodePlan {
-    /// The number of its directory, from 1. Its id in the cluster is another matter: nodes that join
-    /// side by side get theirs in the order in which they come.
+    /// The number of its directory, from 1. The node ID can differ: nodes that join concurrently get IDs in arrival
+    /// order.
     pub(super) number: u8,
-    /// Absolute.
+    /// An absolute path.
     pub(super) directory: String,
-    /// Where clients connect.
+    /// For clients.
     pub(super) api: SocketAddr,
-    /// The same with TLS.
+    /// For clients, over TLS.
     pub(super) tls: SocketAddr,
-    /// Where the other nodes connect; always on this machine only.
+    /// For other nodes. Always a loopback address.
     pub(super) peer: SocketAddr,
 }
 
 impl NodePlan {
-    /// Node `number` on `ports` of the addresses of the first node.
+    /// Plans node `number` with `ports` on the first node's IP addresses.
     pub(super) fn new(number: u8, directory: String, ports: Ports, api: IpAddr, tls: IpAddr) -> Self {
         NodePlan {
             number,
@@ -33,7 +33,7 @@ impl NodePlan {
         }
     }
 
-    /// Where this machine reaches its API.
+    /// The address at which this machine reaches the node's API.
     pub(super) fn local_api(&self) -> SocketAddr {
         let ip = self.api.ip();
         let from_here = match ip {
@@ -45,15 +45,15 @@ impl NodePlan {
     }
 }
 
-/// The nodes talk to each other on this machine, wherever their clients are.
+/// Peer traffic stays on loopback, whichever address clients use.
 pub(super) fn peer_ip(api: IpAddr) -> IpAddr {
     if api.is_loopback() { api } else { IpAddr::V4(Ipv4Addr::LOCALHOST) }
 }
 
-/// What a node has said when it was ready.
+/// The contents of a node's ready line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Ready {
-    /// Its id in the cluster.
+    /// The node ID.
     pub(super) id: NodeId,
     /// `http://HOST:PORT`.
     pub(super) api: String,
@@ -62,7 +62,7 @@ pub(super) struct Ready {
 }
 
 impl Ready {
-    /// Reads a ready line; none where `line` is something else.
+    /// Parses a ready line. Returns `None` for any other line.
     pub(super) fn read(line: &str) -> Option<Self> {
         let rest = line.strip_prefix("anabranch ready api=")?;
         let (api, rest) = rest.split_once(" tls=")?;
@@ -71,7 +71,7 @@ impl Ready {
         Some(Ready { id: NodeId(id.parse().ok()?), api: api.to_owned(), tls: tls.to_owned() })
     }
 
-    /// The line that says where the node is, which scripts wait for (docs/reference/cli.md).
+    /// Formats the `anabranch node` line, which scripts parse (docs/reference/cli.md).
     pub(super) fn node_line(&self, pid: u32, plan: &NodePlan, start: &impl fmt::Display) -> String {
         format!(
             "anabranch node id={} pid={pid} api={} tls={} peer={} data={} start=\"{start}\"",
@@ -79,7 +79,7 @@ impl Ready {
         )
     }
 
-    /// The line that one node prints when it is ready.
+    /// Formats the `anabranch ready` line.
     pub(super) fn ready_line(&self, plan: &NodePlan) -> String {
         format!("anabranch ready api={} tls={} node={} data={}", self.api, self.tls, self.id, plan.directory)
     }
@@ -99,7 +99,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_ready_line_of_a_node_is_read_and_said_again(
+        fn a_ready_line_round_trips(
             plain in any::<SocketAddr>(), tls in any::<SocketAddr>(), id in 1u64.., data in "/[ -~]{0,30}"
         ) {
             let line = Bound { plain, tls: Some(tls), peer: None }.ready_line(NodeId(id), Path::new(&data));
@@ -110,13 +110,13 @@ mod tests {
         }
 
         #[test]
-        fn no_line_is_too_odd_to_be_looked_at(line in "(anabranch ready api=)?[ -~]{0,60}") {
+        fn parsing_a_line_never_panics(line in "(anabranch ready api=)?[ -~]{0,60}") {
             let _read_or_not = Ready::read(&line);
         }
     }
 
     #[test]
-    fn the_line_of_a_node_says_where_it_is_and_how_it_is_started() {
+    fn the_node_line_has_the_addresses_and_the_start_command() {
         let ready =
             Ready { id: NodeId(3), api: "http://127.0.0.1:1".to_owned(), tls: "https://127.0.0.1:2".to_owned() };
         assert_eq!(
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_talk_to_each_other_on_this_machine_only() {
+    fn peer_traffic_stays_on_loopback() {
         for (api, from_here, peer) in [
             ("127.0.0.1", "127.0.0.1:1", "127.0.0.1:3"),
             ("0.0.0.0", "127.0.0.1:1", "127.0.0.1:3"),

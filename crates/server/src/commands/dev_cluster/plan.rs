@@ -1,4 +1,4 @@
-//! What is to run where, decided before anything is started.
+//! The layout of a local cluster, decided before any node starts.
 
 use super::directory::ClusterDir;
 use super::error::ClusterError;
@@ -11,16 +11,15 @@ use crate::config::{KEY_FILE_DEFAULT, StreamSpec};
 use anabranch_runtime::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The nodes of a cluster on this machine, in its locked directory.
+/// The nodes of a local cluster and its locked directory.
 #[derive(Debug)]
 pub(super) struct ClusterPlan {
-    /// By the numbers of their directories, from 1 without a gap.
+    /// Keyed by directory number, from 1 without gaps.
     pub(super) nodes: BTreeMap<u8, NodePlan>,
-    /// Their directory.
     pub(super) directory: ClusterDir,
-    /// Whether any port was free and is remembered.
+    /// Whether any port was picked at random and saved in `nodes.json`.
     pub(super) uses_ports_file: bool,
-    /// Streams that are created where they do not exist.
+    /// Streams to create at startup if they do not exist.
     streams: Vec<StreamSpec>,
     program: String,
     variables: Vec<String>,
@@ -28,11 +27,10 @@ pub(super) struct ClusterPlan {
 }
 
 impl ClusterPlan {
-    /// The cluster that `args` mean, of `nodes` nodes. Its ports are remembered where they were free
-    /// ones.
+    /// Plans a cluster of `nodes` nodes and saves any randomly picked ports.
     ///
     /// # Errors
-    /// [`ClusterError`]; nothing was started then.
+    /// [`ClusterError`]. No node has been started.
     pub(super) fn new(args: &DevArgs, nodes: u8, random: &dyn Random) -> Result<Self, ClusterError> {
         let ports = PortPlan::new(args.listen, args.tls_listen, nodes)?;
         let program = std::env::current_exe().map_err(ClusterError::Program)?;
@@ -54,13 +52,13 @@ impl ClusterPlan {
         })
     }
 
-    /// Whether the first node goes first, alone: it makes the cluster when nobody else has one.
+    /// Whether node 1 must start first to bootstrap the cluster, because no other node has data.
     pub(super) fn first_node_bootstraps(&self) -> bool {
         self.nodes.keys().all(|number| *number == 1 || !self.directory.has_node(*number))
     }
 
-    /// What starts node `number` at any time. It names the others, so that a node whose directory
-    /// is gone joins them and does not make a cluster of its own.
+    /// The command that restarts node `number`. It lists the other nodes, so that a node with a lost directory joins
+    /// them instead of creating a second cluster.
     pub(super) fn start_command(&self, number: u8) -> StartCommand {
         let others = self.nodes.values().filter(|node| node.number != number);
         let others: Vec<_> = others.map(|node| node.peer.to_string()).collect();
@@ -70,7 +68,7 @@ impl ClusterPlan {
         }
     }
 
-    /// The same for the node that makes the cluster, and with the streams to be made.
+    /// The command for this launch. It may also bootstrap the cluster and create streams.
     pub(super) fn launch_command(&self, number: u8, bootstraps: bool, creates_streams: bool) -> StartCommand {
         let command = if bootstraps { self.command(number) } else { self.start_command(number) };
         let streams = self.streams();
@@ -80,7 +78,7 @@ impl ClusterPlan {
         }
     }
 
-    /// The streams to be made, as options say them; empty where there are none.
+    /// The value for `--stream`. Empty if there are no streams to create.
     pub(super) fn streams(&self) -> String {
         self.streams.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
     }
@@ -113,7 +111,7 @@ fn plan_nodes(
     Ok(planned)
 }
 
-/// Variables that tell this process something which its nodes are told by their options.
+/// The `ANABRANCH_*` variables of this process. Children must not inherit them, because they get flags instead.
 fn own_variables() -> Vec<String> {
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     names.filter(|name| name.starts_with("ANABRANCH_")).collect()

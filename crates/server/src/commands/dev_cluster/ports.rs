@@ -1,4 +1,4 @@
-//! Which ports the nodes have: by a formula from the first node's, or any that are free.
+//! Assigns ports to nodes: at fixed offsets from the first node's ports, or at random.
 
 use super::directory::NODES_MAX;
 use crate::config::ConfigError;
@@ -9,34 +9,34 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::ops::Range;
 
-/// From one node's port to the next one's.
+/// The distance between the ports of consecutive nodes.
 const STEP: u16 = 10;
-/// From the API port of a node to its others.
+/// Offsets from a node's API port.
 const TLS_AFTER_API: u16 = 1;
 const PEER_AFTER_API: u16 = 2;
-/// Where free ports are looked for: below those that Linux gives to connections unless told
-/// otherwise (32768 on), so that a node that is down finds its ports again.
+/// The range for random ports. It is below Linux's default ephemeral range, so that an outgoing connection does not
+/// take the port of a stopped node.
 const FREE_RANGE: Range<u16> = 10_240..32_768;
-/// Tries before it is told that there are none.
+/// Attempts to find a free port.
 const ATTEMPTS_MAX: u32 = 1_000;
 
-/// The ports of one node; all three are different.
+/// The three distinct ports of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ports {
-    /// Where clients connect.
+    /// For clients.
     pub(super) api: u16,
-    /// The same with TLS.
+    /// For clients, over TLS.
     pub(super) tls: u16,
-    /// Where the other nodes connect.
+    /// For other nodes.
     pub(super) peer: u16,
 }
 
-/// One kind of port, of all nodes.
+/// How one kind of port is assigned across the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Choice {
-    /// The first node has this one, each further node the one [`STEP`] above.
+    /// The first node has this port. Each further node adds [`STEP`].
     Fixed(u16),
-    /// Each node has one that was free when it was chosen.
+    /// Each node gets a random free port.
     Free,
 }
 
@@ -56,11 +56,11 @@ pub(super) struct NoFreePort {
 }
 
 impl PortPlan {
-    /// For `nodes` nodes of which the first listens on `listen`, and with TLS on `tls_listen`, or
-    /// on the port after the other where nothing was said. Port 0 is a free one.
+    /// Plans ports for `nodes` nodes. The first listens on `listen` and `tls_listen`, which defaults to the next port.
+    /// Port 0 means a random free port.
     ///
     /// # Errors
-    /// [`ConfigError::Invalid`] when a port would be above 65535, or two would be the same.
+    /// [`ConfigError::Invalid`] if a port would exceed 65535 or be assigned twice.
     pub(super) fn new(listen: SocketAddr, tls_listen: Option<SocketAddr>, nodes: u8) -> Result<Self, ConfigError> {
         let high = || ConfigError::Invalid {
             key: "listen",
@@ -90,14 +90,13 @@ impl PortPlan {
         Ok(plan)
     }
 
-    /// Whether any port is a free one.
+    /// Whether any port is picked at random.
     pub(super) fn has_free(&self) -> bool {
         [self.api, self.tls, self.peer].contains(&Choice::Free)
     }
 
-    /// The ports of node `number`, of which a free one is what it was `before`, or else is chosen
-    /// now and added to `taken`. None is one that any node has by its number, also of nodes that the
-    /// cluster has yet to get.
+    /// Returns the ports of node `number`. A random port is reused from `before`, or else picked now and added to
+    /// `taken`. It never collides with the fixed port of any node, including nodes that are added later.
     ///
     /// # Errors
     /// [`NoFreePort`].
@@ -123,7 +122,7 @@ impl PortPlan {
         })
     }
 
-    /// The ports that nodes have by their numbers.
+    /// The fixed ports of all possible nodes.
     fn fixed(&self) -> BTreeSet<u16> {
         let kinds = [self.api, self.tls, self.peer].into_iter();
         let first = kinds.filter_map(|kind| if let Choice::Fixed(first) = kind { Some(first) } else { None });
@@ -167,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn each_node_has_its_ports_ten_above_those_of_the_one_before() {
+    fn consecutive_nodes_have_ports_ten_apart() {
         let fixed = plan(4567, None, 3).expect("they fit");
         assert_eq!(all(fixed, 3), [(4567, 4568, 4569), (4577, 4578, 4579), (4587, 4588, 4589)]);
         assert!(!fixed.has_free());
@@ -175,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn port_0_gives_ports_that_are_free_and_all_different() {
+    fn port_0_gives_distinct_free_ports() {
         let free = plan(0, None, 9).expect("any");
         assert!(free.has_free());
         let ports: Vec<_> = all(free, 9).into_iter().flat_map(|(api, tls, peer)| [api, tls, peer]).collect();
@@ -184,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_is_listened_on_is_not_free() {
+    fn a_bound_port_is_not_picked() {
         let (mut taken, random) = (BTreeSet::new(), SeededRandom::new(3));
         let first = free_port(&mut taken, IP, &random).expect("a free one");
         let _held = TcpListener::bind((IP, first)).expect("it is free");
@@ -193,8 +192,8 @@ mod tests {
     }
 
     #[test]
-    fn a_free_port_is_never_one_that_a_later_node_has_by_its_number() {
-        // What the first node is given, where nothing stands against it.
+    fn a_random_port_never_collides_with_a_later_nodes_fixed_port() {
+        // The port that the first node gets if nothing conflicts.
         let (chosen, _, _) = all(plan(0, None, 1).expect("any"), 1)[0];
         for later in 2..=NODES_MAX {
             let clashing = plan(0, Some(chosen - STEP * u16::from(later - 1)), 1).expect("they fit");
@@ -207,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_keeps_the_free_ports_that_it_had() {
+    fn a_node_keeps_its_random_ports() {
         let before = Ports { api: 1, tls: 2, peer: 3 };
         let (mut taken, random) = (BTreeSet::new(), SeededRandom::new(7));
         let again = plan(0, None, 1).expect("any").ports(1, Some(before), &mut taken, IP, &random);
@@ -217,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_that_are_none_or_the_same_are_refused() {
+    fn out_of_range_and_duplicate_ports_are_rejected() {
         assert!(plan(65_533, None, 1).is_ok() && plan(65_523, None, 2).is_ok());
         for (listen, nodes) in [(65_534, 1), (65_535, 1), (65_524, 2), (65_500, 9)] {
             assert!(plan(listen, None, nodes).expect_err("too high").starts_with("listen must leave room"));

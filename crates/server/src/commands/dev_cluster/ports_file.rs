@@ -1,10 +1,10 @@
-//! The free ports that the nodes were given, so that they find each other again.
+//! Saves randomly assigned ports, so that the nodes find each other after a restart.
 //!
-//! `nodes.json`, in the directory of the cluster:
+//! The format of `nodes.json`, in the cluster directory:
 //! ```text
 //! { "format": 1, "nodes": [ { "node": 1, "api": 20001, "tls": 20002, "peer": 20003 }, … ] }
 //! ```
-//! `node` is the number of the node's directory, `node-1`. Made anew as a whole, durably.
+//! `node` is the number of the node's directory, as in `node-1`. The file is replaced atomically.
 
 use super::ports::Ports;
 use serde::{Deserialize, Serialize};
@@ -13,7 +13,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-/// The newest format that this program reads, and the one it writes.
+/// The format version that this build writes, and the newest that it reads.
 const FORMAT_VERSION: u64 = 1;
 
 pub(super) const FILE: &str = "nodes.json";
@@ -22,18 +22,18 @@ const UNFINISHED_FILE: &str = "nodes.json.new";
 /// The file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PortsFileError {
-    /// The disk refused.
+    /// An I/O error.
     #[error("cannot {action} {path}", path = path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
-        /// On which file.
+        /// The file.
         path: PathBuf,
-        /// What the disk said.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// A newer program has written it (D15).
+    /// A newer version of Anabranch wrote the file (D15).
     #[error("{path} has format {found}, this program knows up to {FORMAT_VERSION}: use a newer program", path = path.display())]
     NewerFormat {
         /// The file.
@@ -41,7 +41,7 @@ pub(super) enum PortsFileError {
         /// Its version.
         found: u64,
     },
-    /// It cannot be understood.
+    /// The file cannot be parsed.
     #[error("{path} is damaged: {reason}; without it the nodes get new ports", path = path.display())]
     Corrupt {
         /// The file.
@@ -70,7 +70,7 @@ struct Entry {
     ports: Ports,
 }
 
-/// The ports of each node, by the number of its directory; none where there is no file.
+/// Reads the ports by directory number. Returns an empty map if the file does not exist.
 ///
 /// # Errors
 /// [`PortsFileError`].
@@ -90,7 +90,7 @@ pub(super) fn read(directory: &Path) -> Result<BTreeMap<u8, Ports>, PortsFileErr
     Ok(file.nodes.into_iter().map(|entry| (entry.node, entry.ports)).collect())
 }
 
-/// Remembers `ports`; the file is whole or as it was after a crash.
+/// Saves `ports` atomically and durably.
 ///
 /// # Errors
 /// [`PortsFileError::Io`].
@@ -115,7 +115,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_remembered_is_read_again(known in proptest::collection::btree_map(1u8..=9, any::<[u16; 3]>(), 0..9)) {
+        fn ports_round_trip(known in proptest::collection::btree_map(1u8..=9, any::<[u16; 3]>(), 0..9)) {
             let scratch = tempfile::tempdir().expect("a temporary directory");
             let ports = |[api, tls, peer]: [u16; 3]| Ports { api, tls, peer };
             let known: BTreeMap<u8, Ports> = known.into_iter().map(|(node, all)| (node, ports(all))).collect();
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_is_laid_out_as_it_is_documented() {
+    fn the_documented_format_is_read() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         assert!(read(scratch.path()).expect("no file").is_empty());
         let text = r#"{"format":1,"nodes":[{"node":1,"api":20001,"tls":20002,"peer":20003}]}"#;
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_a_newer_program_and_a_damaged_one_are_refused() {
+    fn a_newer_or_corrupt_file_is_rejected() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let refusal = |text: &str| {
             fs::write(scratch.path().join(FILE), text).expect("written");

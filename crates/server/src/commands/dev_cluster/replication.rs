@@ -1,4 +1,4 @@
-//! A new cluster is ready when its groups have their replicas: before, a record lies on one disk only.
+//! Waits for a new cluster's groups to get their replicas. Until then a record is stored on only one disk.
 
 use super::child::Event;
 use super::external_node::fetch_node_status;
@@ -8,19 +8,19 @@ use anabranch_runtime::{Env, OnFailure};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How often the first node is asked.
+/// How often to poll the first node.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Voters of a group on three nodes or more; fewer nodes leave it at one (docs/internals/adr/0007-membership.md).
+/// Voters per group with three or more nodes. With fewer nodes a group has one (docs/internals/adr/0007-membership.md).
 const VOTERS: usize = 3;
 
-/// Tells by `events` once every group that the first node of `nodes` knows has its voters.
+/// Sends an event once every group on the `first` of `nodes` nodes has all its voters.
 pub(super) fn watch(first: &NodePlan, nodes: usize, events: &mpsc::Sender<Event>, env: &Env) {
     let (first, events, task_env) = (first.clone(), events.clone(), env.clone());
     let voters = if nodes < VOTERS { 1 } else { VOTERS };
     env.tasks.spawn("replicas", OnFailure::Log, async move {
         loop {
             if fetch_node_status(&first).await.is_ok_and(|status| is_replicated(&status, voters)) {
-                // Nobody listens any more when the parent ends.
+                // The receiver is gone if the parent is exiting.
                 let _sent = events.send(Event::Replicated).await;
                 return;
             }

@@ -1,4 +1,4 @@
-//! The command that starts one node, to be run by the parent or by a person in a shell.
+//! The command that starts one node. The parent runs it, and a user can paste it into a shell.
 
 use super::node::NodePlan;
 use crate::cli::DevArgs;
@@ -9,24 +9,24 @@ use std::borrow::Cow;
 use std::fmt;
 use std::path::Path;
 
-/// A program and its arguments, each a text without control characters.
+/// A program and its arguments. None contains control characters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct StartCommand {
-    /// Variables that would say something else, to be taken away.
+    /// Environment variables to unset, because they would change the configuration.
     variables: Vec<String>,
-    /// The program first.
+    /// The program, then its arguments.
     words: Vec<String>,
 }
 
-/// What every node is told, as it was told to the parent.
+/// The parent's flags that every node gets.
 #[derive(Debug, Clone)]
 pub(super) struct SharedArgs(Vec<String>);
 
 impl SharedArgs {
-    /// Of `args`, all but what the parent decides itself, such as the `key_file` that all share.
+    /// Collects the flags from `args`, except those that the parent sets per node. All nodes share `key_file`.
     ///
     /// # Errors
-    /// [`ConfigError::Invalid`] when a path cannot be written in a line.
+    /// [`ConfigError::Invalid`] if a path cannot be printed on one line.
     pub(super) fn of(args: &DevArgs, key_file: &Path) -> Result<Self, ConfigError> {
         let mut words = Vec::new();
         let mut pass = |flag: &str, value: String| words.extend([flag.to_owned(), value]);
@@ -63,7 +63,7 @@ impl SharedArgs {
 }
 
 impl StartCommand {
-    /// What starts `node` with `program`; `variables` are taken away from it.
+    /// Builds the command that starts `node` with `program`, with `variables` unset.
     pub(super) fn new(program: &str, variables: &[String], node: &NodePlan, shared_args: &SharedArgs) -> Self {
         let fixed = [
             ("--data-dir", node.directory.clone()),
@@ -77,29 +77,27 @@ impl StartCommand {
         StartCommand { variables: variables.to_vec(), words }
     }
 
-    /// The same, with `value` for `flag`.
+    /// Appends `flag` and `value`.
     pub(super) fn with(mut self, flag: &str, value: String) -> Self {
         self.words.extend([flag.to_owned(), value]);
         self
     }
 
-    /// The program.
     pub(super) fn program(&self) -> &str {
         &self.words[0]
     }
 
-    /// What it is given.
     pub(super) fn arguments(&self) -> &[String] {
         &self.words[1..]
     }
 
-    /// The variables that it must not see.
+    /// The environment variables to unset.
     pub(super) fn variables(&self) -> &[String] {
         &self.variables
     }
 }
 
-/// As it is pasted into a POSIX shell: one line.
+/// Formats the command as one line for a POSIX shell.
 impl fmt::Display for StartCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.variables.is_empty() {
@@ -113,7 +111,7 @@ impl fmt::Display for StartCommand {
     }
 }
 
-/// One word of a POSIX shell that means `word`.
+/// Quotes `word` for a POSIX shell if needed.
 fn quoted(word: &str) -> Cow<'_, str> {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"_-./:=,@%+".contains(&b);
     if !word.is_empty() && word.bytes().all(plain) {
@@ -122,7 +120,7 @@ fn quoted(word: &str) -> Cow<'_, str> {
     Cow::Owned(format!("'{}'", word.replace('\'', r"'\''")))
 }
 
-/// `path` from the root, as a text of one line.
+/// Returns `path` as an absolute UTF-8 path without control characters.
 ///
 /// # Errors
 /// [`ConfigError::Invalid`] names `key`.
@@ -144,7 +142,7 @@ mod tests {
         StartCommand { variables: variables.iter().map(|&name| name.to_owned()).collect(), words: words.to_vec() }
     }
 
-    /// The words that a shell makes of `line`, whose first is `printf`.
+    /// Runs `line`, a `printf` command, and returns the arguments that the shell passed to it.
     fn words_in_a_shell(line: &str) -> Vec<String> {
         let output = Command::new("sh").arg("-c").arg(line).output().expect("a shell");
         assert!(output.status.success(), "{line}: {output:?}");
@@ -155,7 +153,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn a_shell_takes_every_word_as_it_was_meant(words in proptest::collection::vec("[ -~äß→]{0,20}", 1..6)) {
+        fn a_shell_parses_every_word_unchanged(words in proptest::collection::vec("[ -~äß→]{0,20}", 1..6)) {
             let printf = ["printf".to_owned(), "%s\\0".to_owned()].into_iter().chain(words.iter().cloned());
             let line = command(&[], &printf.collect::<Vec<_>>()).to_string();
             prop_assert_eq!(words_in_a_shell(&line), words);
@@ -163,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_shell_would_read_otherwise_is_quoted() {
+    fn words_with_special_characters_are_quoted() {
         for (word, line) in [
             ("/usr/bin/anabranch", "/usr/bin/anabranch"),
             ("", "''"),
@@ -177,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_that_would_say_something_else_are_taken_away() {
+    fn inherited_variables_are_unset() {
         let line = command(&["ANABRANCH_NODES"], &["sh", "-c", "printf %s \"$ANABRANCH_NODES\""].map(str::to_owned));
         let line = line.to_string();
         assert!(line.starts_with("env -u ANABRANCH_NODES sh -c "), "{line}");
@@ -186,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_no_line_can_hold_is_refused() {
+    fn a_path_with_a_newline_is_rejected() {
         assert_eq!(absolute("data_dir", Path::new("/a/b c")).expect("a path"), "/a/b c");
         assert!(absolute("data_dir", Path::new("c")).expect("a path").starts_with('/'));
         let error = absolute("data_dir", Path::new("/a\nb")).expect_err("two lines").to_string();

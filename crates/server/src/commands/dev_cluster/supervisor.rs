@@ -1,4 +1,4 @@
-//! The life of the parent: start what is down, say where everything is, wait, drain.
+//! The parent's main loop: start the nodes, print their addresses, wait for a signal, drain them.
 
 use super::child::{Child, Event};
 use super::error::ClusterError;
@@ -17,33 +17,33 @@ use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Events that are not looked at yet: a few per node.
+/// The capacity of the event queue: a few events per node.
 const EVENTS_MAX: usize = 64;
-/// How often it is said who is waited for.
+/// How often to log which nodes the parent is waiting for.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// How long the groups of a new cluster may take to get their replicas.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the ports of a process that has just ended may stay taken, and how often they are tried.
+/// How long to retry, and how often, while a process that just exited still holds its ports.
 const PORT_TIMEOUT: Duration = Duration::from_secs(2);
 const PORT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The nodes of a cluster and what has become of them.
+/// Tracks the nodes of a local cluster.
 pub(super) struct Supervisor {
     plan: ClusterPlan,
     env: Env,
     sender: mpsc::Sender<Event>,
     events: mpsc::Receiver<Event>,
-    /// Those that were started here and have not ended.
+    /// The running children.
     children: BTreeMap<u8, Child>,
-    /// Those that have said that they are ready, and their processes.
+    /// The nodes that are ready, with their pids.
     ready: BTreeMap<u8, (u32, Ready)>,
-    /// Whether the streams of the command line are some node's to create.
+    /// Whether a node has been given the `--stream` flags.
     streams_assigned: bool,
-    /// Whether any node was started here.
+    /// Whether this process has started any node.
     has_started: bool,
 }
 
-/// What came first.
+/// The next thing for the supervisor to handle.
 enum Next {
     Event(Event),
     Signal(StopSignal),
@@ -51,17 +51,16 @@ enum Next {
 }
 
 impl Supervisor {
-    /// The nodes of `plan`, of which none was started here.
     pub(super) fn new(plan: ClusterPlan, env: Env) -> Self {
         let (sender, events) = mpsc::channel(EVENTS_MAX);
         let (children, ready) = (BTreeMap::new(), BTreeMap::new());
         Supervisor { plan, env, sender, events, children, ready, streams_assigned: false, has_started: false }
     }
 
-    /// Starts the nodes, says where they are, and waits until it is told to stop.
+    /// Starts the nodes, prints their addresses, and runs until a stop signal.
     ///
     /// # Errors
-    /// What kept them from starting, that all have ended, or that not all have drained.
+    /// A node failed to start or to drain, or all nodes exited.
     pub(super) async fn run(mut self, mut signals: Signals) -> anyhow::Result<()> {
         let stopped = match self.start_all(&mut signals).await {
             Ok(Some(signal)) => Ok(signal),
@@ -78,19 +77,19 @@ impl Supervisor {
                 self.drain(&mut signals).await
             }
             Err(error) => {
-                // The reason is what counts, not how the others end.
+                // Report the original error, not the result of the drain.
                 let _drained = self.drain(&mut signals).await;
                 Err(error.into())
             }
         }
     }
 
-    /// Starts what is down; the signal that came before all were ready.
+    /// Starts the nodes that are not running. Returns the signal if one arrives before all are ready.
     async fn start_all(&mut self, signals: &mut Signals) -> Result<Option<StopSignal>, ClusterError> {
         let mut waves: Vec<Vec<u8>> = vec![self.plan.nodes.keys().copied().collect()];
         let first_alone = self.plan.first_node_bootstraps();
         if first_alone {
-            // One after the other, so that the ids follow the directories.
+            // Start them one at a time, so that node IDs match directory numbers.
             waves = self.plan.nodes.keys().map(|number| vec![*number]).collect();
         }
         for wave in waves {
@@ -110,8 +109,8 @@ impl Supervisor {
         if first_alone { self.wait_until_replicated(signals).await } else { Ok(None) }
     }
 
-    /// Waits until the groups of a new cluster have their replicas; the signal that came before. A
-    /// cluster that does not get there serves all the same.
+    /// Waits for a new cluster's groups to get their replicas. Returns the signal if one arrives first. A timeout is
+    /// not an error: the cluster serves with fewer replicas.
     async fn wait_until_replicated(&mut self, signals: &mut Signals) -> Result<Option<StopSignal>, ClusterError> {
         let Some(first) = self.plan.nodes.get(&1) else { return Ok(None) };
         replication::watch(first, self.plan.nodes.len(), &self.sender, &self.env);
@@ -148,7 +147,7 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Says which port is taken before the node has to.
+    /// Checks the node's ports first, so that the error can name the port and where it was configured.
     async fn wait_for_ports(&self, number: u8) -> Result<(), ClusterError> {
         let NodePlan { api, tls, peer, .. } = self.plan.nodes[&number];
         for address in [api, tls, peer] {
@@ -173,7 +172,7 @@ impl Supervisor {
         }
     }
 
-    /// Waits until all of `wave` are ready; the signal that came before.
+    /// Waits until all nodes in `wave` are ready. Returns the signal if one arrives first.
     async fn wait_until_ready(
         &mut self,
         wave: &BTreeSet<u8>,
@@ -206,7 +205,7 @@ impl Supervisor {
         }
     }
 
-    /// Streams are made by the first node that is started, which none was.
+    /// The first node that the parent starts creates the streams. Warns if it started none.
     fn warn_of_uncreated_streams(&self) {
         let streams = self.plan.streams();
         if !self.streams_assigned && !streams.is_empty() {
@@ -214,8 +213,8 @@ impl Supervisor {
         }
     }
 
-    /// Prints a line per node in the order of their ids, then the first node's ready line: all that
-    /// the parent ever prints on stdout.
+    /// Prints one line per node in ID order, then the first node's ready line. The parent prints nothing else to
+    /// stdout.
     fn announce(&self) {
         let mut nodes: Vec<_> = self.ready.iter().collect();
         nodes.sort_by_key(|(_, (_, ready))| ready.id);
@@ -227,7 +226,7 @@ impl Supervisor {
         }
     }
 
-    /// Waits for a signal. A node that ends is told of and stays down.
+    /// Waits for a signal. A node that exits is logged and not restarted.
     async fn watch(&mut self, signals: &mut Signals) -> Result<StopSignal, ClusterError> {
         loop {
             match self.next(signals).await {
@@ -251,7 +250,7 @@ impl Supervisor {
         tracing::warn!(node = number, id, pid = child.pid, %status, %start, "the node has ended; it is not started again");
     }
 
-    /// Drains the children; a second signal ends them at once.
+    /// Drains the children. A second signal kills them.
     async fn drain(&mut self, signals: &mut Signals) -> anyhow::Result<()> {
         let mut undrained = Vec::new();
         let mut second_signal = None;
@@ -286,7 +285,7 @@ impl Supervisor {
         }
     }
 
-    /// Whether the node did not yet know what SIGTERM asks for, and had begun nothing.
+    /// Whether SIGTERM arrived before the node installed its handler. Such a node had nothing to drain.
     fn terminated_during_startup(&self, number: u8, status: ExitStatus) -> bool {
         !self.ready.contains_key(&number) && status.signal() == Some(Signal::TERM.as_raw())
     }
@@ -300,7 +299,7 @@ impl Supervisor {
     }
 }
 
-/// `node 1, node 3`.
+/// Formats as `node 1, node 3`.
 fn listed(numbers: &[&u8]) -> String {
     numbers.iter().map(|number| format!("node {number}")).collect::<Vec<_>>().join(", ")
 }

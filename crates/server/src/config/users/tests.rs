@@ -1,10 +1,10 @@
 use super::*;
 use crate::config::Secret;
 
-/// The page that shows users a users file.
+/// The reference page, which contains an example users file.
 const PAGE: &str = include_str!("../../../../../docs/reference/access.md");
 
-/// A node's own credential.
+/// The credentials in the configuration.
 fn own() -> Vec<Credential> {
     vec![Credential { access_key: "anabranch".to_owned(), secret_key: Secret::new("secret").expect("short") }]
 }
@@ -27,14 +27,14 @@ fn the_example_has_users_of_every_kind() {
 }
 
 #[test]
-fn policies_that_are_left_out_are_not_policies_that_allow_nothing() {
+fn omitted_policies_differ_from_an_empty_list() {
     let users = parse("users = [{ name = \"a\" }, { name = \"b\", policies = [] }]").expect("two users");
     assert!(users[0].policies.is_none());
     assert_eq!(users[1].policies.as_deref().map(<[Policy]>::len), Some(0));
 }
 
 #[test]
-fn what_cannot_be_is_refused_with_its_place() {
+fn an_invalid_file_is_reported_with_line_and_key() {
     let taken = "users.toml:1: users.keys: access_key must be ";
     assert!(
         refused("users = [{ name = \"a\", keys = [{ access_key = \"anabranch\", secret_key = \"x\" }] }]")
@@ -51,13 +51,13 @@ fn what_cannot_be_is_refused_with_its_place() {
 }
 
 #[test]
-fn keys_of_another_kind_are_refused_and_not_repeated() {
+fn keys_of_the_wrong_type_are_rejected_without_being_quoted() {
     let message = refused("users = [{ name = \"a\", keys = [\"KEY:SECRET\"] }]");
     assert_eq!(message, "users.toml:1: users: invalid type: string, expected struct Credential");
 }
 
 #[test]
-fn a_file_is_read_again_only_when_it_says_something_else() {
+fn a_file_is_parsed_again_only_when_it_changes() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let path = scratch.path().join("users.toml");
     let mut file = UsersFile::new(&path, &own());

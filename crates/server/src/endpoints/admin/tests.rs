@@ -5,7 +5,7 @@ use anabranch_runtime::Env;
 use anabranch_types::Timestamp;
 use parking_lot::Mutex;
 
-/// A cluster that remembers what it was asked for; node 9 and group 9 are none of its.
+/// Records the requests that it gets. Node 9 does not exist.
 #[derive(Default)]
 struct RecordingCluster(Mutex<Vec<String>>);
 
@@ -49,7 +49,7 @@ async fn post(endpoints: &Endpoints, path: &str, body: &'static str) -> (u16, St
 }
 
 #[tokio::test]
-async fn what_is_asked_for_reaches_the_cluster() {
+async fn requests_reach_the_cluster() {
     let (endpoints, _) = endpoints();
     let request = Arc::new(RecordingCluster::default());
     endpoints.set_operations(Arc::clone(&request) as Arc<dyn Operations>);
@@ -62,7 +62,7 @@ async fn what_is_asked_for_reaches_the_cluster() {
 }
 
 #[tokio::test]
-async fn each_refusal_has_its_status_and_says_why() {
+async fn each_error_has_its_status_and_message() {
     let (endpoints, _) = endpoints();
     endpoints.set_operations(Arc::new(RecordingCluster::default()));
     for (path, body, status, told) in [
@@ -81,7 +81,7 @@ async fn each_refusal_has_its_status_and_says_why() {
 }
 
 #[tokio::test]
-async fn before_somebody_takes_operations_they_are_refused() {
+async fn requests_fail_until_the_operations_are_set() {
     let (endpoints, health) = endpoints();
     let (status, text) = post(&endpoints, NODE_LIST, "{}").await;
     assert!(status == 503 && text.contains("the node is starting"), "{status} {text}");
@@ -91,7 +91,7 @@ async fn before_somebody_takes_operations_they_are_refused() {
 }
 
 #[test]
-fn other_paths_are_left_to_the_door() {
+fn other_paths_are_not_admin_routes() {
     let (endpoints, _) = endpoints();
     for path in ["/", "/admin", "/admin/v1/node", "/admin/v1/node/list/", "/admin/v2/node/list"] {
         assert!(find(&endpoints, path).is_none(), "{path}");

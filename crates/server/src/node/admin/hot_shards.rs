@@ -1,4 +1,4 @@
-//! The shards of on-demand streams that have more to do than they should.
+//! Finds the overloaded shards of on-demand streams.
 
 use crate::operations::{HotKey, HotShard, HotShards};
 use anabranch_catalog::{ShardMap, StreamMap};
@@ -9,14 +9,14 @@ use anabranch_types::{HashKey, PartitionKey, ShardId};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How far back a hot key's records are looked for.
+/// How far back to look for a hot key's records.
 const LOOKBACK: Duration = Duration::from_secs(5);
-/// Records that are looked at: a hot key has most of them.
+/// The sample size. A hot key accounts for most of the sample.
 const RECORDS_MAX: usize = 200;
-/// Bytes that are taken from what the shard's readers get in a second.
+/// The sample's size limit. It counts against the shard's read throughput.
 const READ_BYTES_MAX: u64 = 64 << 10;
 
-/// Asks the leaders of the shards' groups, each for at most `timeout`.
+/// Collects loads from the group leaders. `timeout` applies to each request.
 pub(super) async fn hot_shards(map: &ShardMap, router: &Router, env: &Env, timeout: Duration) -> HotShards {
     let streams: Vec<Arc<StreamMap>> = map.streams().filter(|map| map.shards_least().is_some()).cloned().collect();
     let loads = collect_loads(router, &streams, env.clock.monotonic() + timeout).await;
@@ -50,8 +50,9 @@ fn hot_shard(map: &StreamMap, shard: &OpenShard) -> Option<HotShard> {
     })
 }
 
-/// The partition key that belongs to a hash key, as it is found on one of the shard's newest records; none when
-/// those are encrypted. The read waits for nothing, but counts as a follower's, which takes none of the readers' calls.
+/// Looks for the partition key of a hash key among the shard's newest records. Finds none if they are encrypted.
+///
+/// The read sets a minimal wait so that it counts as a long poll, which does not use the shard's GetRecords quota.
 async fn partition_key(
     map: &StreamMap,
     shard: ShardId,

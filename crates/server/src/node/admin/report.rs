@@ -1,4 +1,4 @@
-//! What the node tells about itself at `/status`.
+//! Builds the node's `/status` report.
 
 use crate::data_dir::{DataDir, Identity};
 use crate::health::Health;
@@ -11,7 +11,7 @@ use anabranch_runtime::Env;
 use anabranch_storage::Storage;
 use std::sync::Arc;
 
-/// Makes status reports.
+/// Builds status reports.
 pub(in crate::node) struct Reporter {
     identity: Identity,
     bound: Bound,
@@ -40,7 +40,7 @@ impl Reporter {
         }
     }
 
-    /// The node as it is now.
+    /// Returns the node's current status.
     pub fn status(&self) -> NodeStatus {
         let view = self.metadata.view().load();
         let readiness = self.health.is_ready();
@@ -93,9 +93,9 @@ fn replica(member: &MemberReport) -> ReplicaEntry {
     ReplicaEntry { id: member.replica.0, node: member.node.0, state, lag_entries: member.lag_entries }
 }
 
-/// What the catalog says of a node. How many groups it leads, no node knows alone.
+/// Returns the catalog's view of a node. `leads` is unset, because it takes reports from all nodes.
 pub(super) fn node_entry(node: &anabranch_catalog::Node, map: &ShardMap) -> NodeEntry {
-    // Whatever it still votes for, or has yet to delete.
+    // Includes replicas that the node has yet to delete.
     let replicas = map.groups().filter(|group| group.replicas.iter().any(|replica| replica.node == node.id));
     NodeEntry {
         id: node.id.0,
@@ -120,7 +120,7 @@ mod tests {
     use anabranch_types::{ClusterId, Incarnation, NodeId, Timestamp};
 
     #[test]
-    fn a_node_that_has_nothing_but_the_catalog_has_a_replica_still() {
+    fn the_catalog_counts_as_a_replica() {
         let (feature_level, now) = (FEATURE_LEVEL, Timestamp::EPOCH);
         let addresses = |peer| NodeAddresses::new(peer, "").expect("valid");
         let bootstrap = Bootstrap {

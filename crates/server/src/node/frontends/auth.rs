@@ -1,4 +1,4 @@
-//! Who may call: the node's own credentials, and the users of a file that may change while it runs.
+//! Client authentication: the configured credentials, and the users of the reloadable users file.
 
 use crate::config::{Access, ConfigError, Credential, NodeConfig, User, UsersFile};
 use crate::file_watch;
@@ -11,18 +11,17 @@ use arc_swap::ArcSwap;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Everybody whom a server lets in. Asked with every call, it answers without a lock.
+/// All known callers. Every request looks one up, so reads are lock-free.
 pub(super) struct Callers {
-    /// Those of the configuration: they may do everything.
+    /// The credentials in the configuration. They have full access.
     own: HashMap<String, SecretKey>,
-    /// Those of the users file.
     users: ArcSwap<Users>,
 }
 
-/// The users of the file, as they are asked for.
+/// The users file, indexed for lookup.
 #[derive(Default)]
 struct Users {
-    /// Whether there is a file at all: then who comes with a certificate is one of its users or nobody.
+    /// Whether a users file is configured. If so, a client certificate must name one of its users.
     has_file: bool,
     by_name: HashMap<Arc<str>, Identity>,
     keys: HashMap<String, (SecretKey, Identity)>,
@@ -41,7 +40,7 @@ impl Users {
     }
 }
 
-/// Who may call a node of this configuration, how they prove it, and the file to be followed.
+/// How a node authenticates and identifies its clients, and the users file to watch.
 pub(super) struct AuthConfig {
     pub verification: Verification,
     pub identities: Arc<dyn Identities>,
@@ -49,10 +48,10 @@ pub(super) struct AuthConfig {
 }
 
 impl AuthConfig {
-    /// `dev` takes any credentials in good form, `server` those it was given.
+    /// `dev` accepts any well-formed signature. `server` accepts only known credentials.
     ///
     /// # Errors
-    /// [`ConfigError`] for a users file that cannot be used: there is none to go on with.
+    /// [`ConfigError`] if the users file is invalid. At startup there is no earlier version to fall back on.
     pub fn of(config: &NodeConfig) -> Result<Self, ConfigError> {
         let own = match &config.access {
             Access::Anyone => {
@@ -75,7 +74,7 @@ impl AuthConfig {
 }
 
 impl Callers {
-    /// Goes by what `file` says from now on, whenever it says something else that can be understood.
+    /// Applies each valid new version of `file` until the node stops.
     pub async fn watch(self: Arc<Self>, file: UsersFile, env: Env) {
         metrics::users_file_rejected(false);
         file_watch::watch(file, UsersFile::poll, |users| self.apply(users), env).await;
@@ -134,14 +133,14 @@ mod tests {
         AuthConfig::of(&NodeConfig { users_file: users_file.map(Path::to_owned), ..example }).expect("users")
     }
 
-    /// Whether somebody is known, and then whether by a policy.
+    /// Returns the user's name and whether policies restrict it, or `None` for an unknown caller.
     fn identify(identities: &dyn Identities, name: &str, proof: Proof) -> Option<(String, bool)> {
         let principal = Principal { proof, ..Principal::of_access_key(name) };
         identities.identify(&principal).map(|identity| (identity.user.to_string(), identity.policies.is_some()))
     }
 
     #[test]
-    fn without_a_users_file_everybody_who_is_let_in_may_do_everything() {
+    fn without_a_users_file_every_authenticated_caller_has_full_access() {
         let identities = auth_config(None).identities;
         assert_eq!(identify(&*identities, "anabranch", Proof::Signature), Some(("anabranch".to_owned(), false)));
         assert_eq!(identify(&*identities, "any name", Proof::Certificate), Some(("any name".to_owned(), false)));
@@ -150,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn users_are_known_by_their_keys_and_by_their_certificates_and_operate_without_policies_only() {
+    fn users_are_identified_by_key_or_certificate_and_only_unrestricted_ones_are_operators() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let path = scratch.path().join("users.toml");
         std::fs::write(&path, USERS).expect("written");
@@ -166,7 +165,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_changed_file_is_in_force_and_a_broken_one_changes_nothing() {
+    async fn a_changed_file_is_applied_and_an_invalid_one_is_ignored() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let path = scratch.path().join("users.toml");
         std::fs::write(&path, USERS).expect("written");

@@ -1,4 +1,4 @@
-//! The certificate that was given for the TLS port. It is renewed while the node runs; who vouches for clients is not.
+//! Reloads the configured TLS certificate while the node runs. The client CA is not reloaded.
 
 use crate::config::TlsFiles;
 use crate::file_watch::{self, ChangeDetector};
@@ -6,7 +6,7 @@ use anabranch_aws_api::{TlsError, TlsIdentity};
 use anabranch_runtime::Env;
 use std::fs;
 
-/// The files, and what the port shows of them.
+/// The certificate files and the identity that the TLS port presents.
 pub(super) struct Certificate {
     files: TlsFiles,
     identity: TlsIdentity,
@@ -17,10 +17,10 @@ impl Certificate {
     /// Reads the files.
     ///
     /// # Errors
-    /// [`TlsError`] when they cannot be used: there is no certificate to go on with.
+    /// [`TlsError`] if they are invalid. At startup there is no earlier certificate to fall back on.
     pub fn open(files: &TlsFiles) -> Result<Self, TlsError> {
         let mut seen = ChangeDetector::default();
-        // First: what changes from here on is found by the next look.
+        // Take the baseline before loading, so that the next poll detects any change in between.
         seen.is_new(contents(files));
         let identity = match &files.client_authority {
             None => TlsIdentity::from_files(&files.certificate, &files.key)?,
@@ -29,12 +29,12 @@ impl Certificate {
         Ok(Certificate { files: files.clone(), identity, seen })
     }
 
-    /// What the port shows, now and later.
+    /// Returns the identity, which reflects later reloads.
     pub fn identity(&self) -> TlsIdentity {
         self.identity.clone()
     }
 
-    /// Shows new connections what the files hold from now on, whenever that is something else that can be used.
+    /// Presents each valid new certificate to new connections, until the node stops.
     pub async fn watch(self, env: Env) {
         let log_reload = |replaced: Result<(), TlsError>| match replaced {
             Ok(()) => tracing::info!("the certificate was renewed: new connections are shown the new one"),
@@ -49,7 +49,7 @@ impl Certificate {
     }
 }
 
-/// Of certificate and key; none of one that cannot be read.
+/// Reads the certificate and the key. An unreadable file gives `None`.
 fn contents(files: &TlsFiles) -> [Option<Vec<u8>>; 2] {
     [&files.certificate, &files.key].map(|path| fs::read(path).ok())
 }
