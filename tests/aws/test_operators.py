@@ -28,7 +28,7 @@ def a_node_may_be_wiped_as_soon_as_the_command_that_decommissions_it_ends(make_c
     asked = next(member for member in cluster.running() if member.id != leaving.id)
     words = ["node", "decommission", str(leaving.id), "--wait"]
     refused = operators.ask(leaving.api, *words)
-    assert refused.returncode == 1 and "ask another one by --endpoint" in refused.stderr, refused
+    assert refused.returncode == 1 and "use --endpoint to connect to another node" in refused.stderr, refused
     states = {node["state"] for node in operators.told(asked.api, "node", "ls")["nodes"]}
     assert states == {"active"}, "what is refused changes nothing"
     assert operators.told(asked.api, *words)["finished"]
@@ -86,7 +86,7 @@ def a_replica_moves_where_it_is_told_and_a_move_to_a_node_that_is_down_ends(make
 
     cluster.nodes[to].kill()
     group, holders, _, given_up = _move(cluster, to)
-    assert given_up.returncode == 1 and f"does not move to node {to}" in given_up.stderr, given_up
+    assert given_up.returncode == 1 and f"cannot move group {group} to node {to}" in given_up.stderr, given_up
     cluster.nodes[to].start()
     cluster.wait_settled()
     assert _groups(cluster.nodes[to].api)[group] == holders

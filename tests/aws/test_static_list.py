@@ -12,7 +12,7 @@ import servers
 LOWEST, MIDDLE, HIGHEST = 4, 7, 9
 STREAM = "used"
 ATTEMPTS = 5
-ASKS_AGAIN = "asking to join goes on"
+ASKS_AGAIN = "still trying to join the cluster"
 
 
 @pytest.fixture

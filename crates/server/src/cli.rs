@@ -267,7 +267,7 @@ fn invalid(key: &'static str, error: &InvalidPeerSecret) -> ConfigError {
 
 /// The text is not an account ID.
 #[derive(Debug, thiserror::Error)]
-#[error("an account is twelve digits")]
+#[error("an account ID must be 12 digits")]
 struct NotAnAccount;
 
 fn account(text: &str) -> Result<AccountId, NotAnAccount> {

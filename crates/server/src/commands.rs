@@ -13,7 +13,7 @@ pub use client::CallError;
 
 /// Serializes `value` as a JSON document with a trailing newline.
 fn json(value: &impl serde::Serialize) -> String {
-    let mut text = serde_json::to_string_pretty(value).expect("answers are numbers and texts");
+    let mut text = serde_json::to_string_pretty(value).expect("command output always serializes");
     text.push('\n');
     text
 }

@@ -276,7 +276,11 @@ impl NodeConfig {
             ("tls", self.tls.is_none() || self.tls_listen.is_some(), "needs tls_listen"),
             ("tls_listen", !self.shares_a_port(), "must not be the same as listen"),
             ("credentials", self.has_callers(), "must list at least one"),
-            ("credentials.access_key", invalid_access_key.is_none(), "must be 1 to 128 of [A-Za-z0-9_], and unique"),
+            (
+                "credentials.access_key",
+                invalid_access_key.is_none(),
+                "must be unique and 1 to 128 characters of [A-Za-z0-9_]",
+            ),
             ("drain_timeout_seconds", !self.drain_timeout.is_zero(), "must be at least 1"),
             (
                 "log.segment_bytes",

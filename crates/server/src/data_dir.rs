@@ -76,7 +76,7 @@ impl Opened {
     /// # Errors
     /// [`DataDirError`]. Only the lock file has been changed.
     pub fn at(path: &Path) -> Result<Self, DataDirError> {
-        create_durably(path).map_err(|source| DataDirError::io("make", path, source))?;
+        create_durably(path).map_err(|source| DataDirError::io("create", path, source))?;
         let locked = LockedDir { path: path.to_owned(), ephemeral: false, locks: vec![lock(path)?] };
         match identity::read(path)? {
             Some(identity) => {
@@ -197,7 +197,7 @@ impl DataDir {
         }
         let made = File::create(&mark).and_then(|file| file.sync_all());
         let made = made.and_then(|()| File::open(self.path())?.sync_all());
-        made.map_err(|source| DataDirError::io("make", &mark, source))
+        made.map_err(|source| DataDirError::io("create", &mark, source))
     }
 }
 
@@ -207,7 +207,7 @@ impl Drop for LockedDir {
             return;
         }
         if let Err(error) = fs::remove_dir_all(&self.path) {
-            tracing::warn!(path = %self.path.display(), %error, "the ephemeral directory stays behind");
+            tracing::warn!(path = %self.path.display(), %error, "cannot delete the ephemeral directory");
         }
     }
 }

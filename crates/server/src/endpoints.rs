@@ -121,13 +121,13 @@ impl fmt::Debug for Endpoints {
     }
 }
 
-fn ready_response(page: LocalPage) -> PageFuture {
-    Box::pin(std::future::ready(page))
+fn ready_response(response: LocalPage) -> PageFuture {
+    Box::pin(std::future::ready(response))
 }
 
 fn probe_response(verdict: &ProbeResult) -> LocalPage {
     let status = if verdict.ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    let body = serde_json::to_string(verdict).expect("a verdict is a bool and texts");
+    let body = serde_json::to_string(verdict).expect("a probe result always serializes");
     LocalPage { status, content_type: Endpoints::JSON_TYPE, body: Bytes::from(body) }
 }
 
@@ -157,8 +157,8 @@ mod tests {
 
     /// Returns the status and body of an existing endpoint.
     async fn get(endpoints: &Endpoints, path: &str) -> (u16, String) {
-        let page = endpoints.find(path).expect(path).await;
-        (page.status.as_u16(), String::from_utf8_lossy(&page.body).into_owned())
+        let response = endpoints.find(path).expect(path).await;
+        (response.status.as_u16(), String::from_utf8_lossy(&response.body).into_owned())
     }
 
     const STARTING: &str = r#"{"ok":false,"reasons":["the node is starting"]}"#;
@@ -184,9 +184,9 @@ mod tests {
     #[tokio::test]
     async fn metrics_are_shown_as_prometheus_text() {
         let (endpoints, _) = endpoints();
-        let page = endpoints.find("/metrics").expect("the page").await;
+        let response = endpoints.find("/metrics").expect("the page").await;
         assert_eq!(
-            (page.content_type, &*page.body),
+            (response.content_type, &*response.body),
             ("text/plain; version=0.0.4; charset=utf-8", &b"anabranch_up 1\n"[..])
         );
         endpoints.add_metrics(Arc::new(|| "anabranch_shards 2\n".to_owned()));
@@ -205,7 +205,7 @@ mod tests {
     async fn a_panic_while_rendering_returns_500() {
         let (endpoints, _) = endpoints();
         endpoints.set_status(Arc::new(|| panic!("a bug")));
-        assert_eq!(get(&endpoints, "/status").await, (500, "the page could not be made\n".to_owned()));
+        assert_eq!(get(&endpoints, "/status").await, (500, "failed to render the response\n".to_owned()));
     }
 
     #[test]

@@ -75,7 +75,7 @@ impl Health {
         let state = self.state.lock();
         match (state.started, state.phase) {
             (true, _) => ProbeResult::yes(),
-            (false, Phase::Draining) => ProbeResult::no("the node was told to stop before it had started"),
+            (false, Phase::Draining) => ProbeResult::no("the node was stopped during startup"),
             (false, Phase::Starting | Phase::Serving) => ProbeResult::no("the node is starting"),
         }
     }

@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 #[derive(Debug, thiserror::Error)]
 pub enum ListenError {
     /// Another process listens there.
-    #[error("port {} is taken: another process listens on {address}", address.port())]
+    #[error("port {} is in use: another process is listening on {address}", address.port())]
     PortTaken {
         /// The address as configured.
         address: SocketAddr,
@@ -69,7 +69,7 @@ pub fn announce_ready(bound: &Bound, node: NodeId, data_dir: &Path) {
 pub fn announce(line: &str) {
     let mut stdout = io::stdout().lock();
     if let Err(error) = writeln!(stdout, "{line}").and_then(|()| stdout.flush()) {
-        tracing::warn!(%error, line, "nobody reads stdout");
+        tracing::warn!(%error, line, "cannot write to stdout");
     }
 }
 
@@ -83,11 +83,11 @@ pub fn exposure_warning(config: &NodeConfig) -> Option<String> {
             let address = if plain { Some(config.listen) } else { tls };
             let address = address.map(|address| address.to_string()).unwrap_or_default();
             Some(format!(
-                "{address} is reachable from beyond this machine and takes any credentials: whoever reaches it can read, write and delete every stream"
+                "{address} is reachable from other machines and accepts any credentials: anyone who can connect can read, write and delete every stream"
             ))
         }
         Access::Credentials(_) if plain => Some(format!(
-            "{} is reachable from beyond this machine without TLS: whoever is on the way can read every record",
+            "{} is reachable from other machines without TLS: anyone on the network path can read every record",
             config.listen
         )),
         Access::Anyone | Access::Credentials(_) => None,
@@ -120,7 +120,10 @@ mod tests {
         let address = first.local_addr().expect("it is bound");
         let error = listen(address).await.expect_err("the port is taken");
         let port = address.port();
-        assert_eq!(error.to_string(), format!("port {port} is taken: another process listens on 127.0.0.1:{port}"));
+        assert_eq!(
+            error.to_string(),
+            format!("port {port} is in use: another process is listening on 127.0.0.1:{port}")
+        );
     }
 
     #[tokio::test]
@@ -150,7 +153,7 @@ mod tests {
             [("0.0.0.0:1", "127.0.0.1:2", "0.0.0.0:1"), ("127.0.0.1:1", "[::]:2", "[::]:2")]
         {
             let warning = exposure_warning(&config(listen, tls_listen, Some(Access::Anyone))).expect("a warning");
-            assert!(warning.starts_with(named) && warning.contains("takes any credentials"), "{warning}");
+            assert!(warning.starts_with(named) && warning.contains("accepts any credentials"), "{warning}");
         }
     }
 

@@ -77,7 +77,7 @@ impl Node {
         render_metrics: Render,
     ) -> Result<Self, StartError> {
         let (work, writable, health) = (env.in_group("work"), Writable::new(), health.clone());
-        let (memory, frontend_env) = (MemoryShares::of(config), env.in_group("doors"));
+        let (memory, frontend_env) = (MemoryShares::of(config), env.in_group("frontends"));
         memory.export_metrics(&frontend_env);
         let frontends =
             Frontends::open(config, frontend_env, (listeners, memory.requests.clone()), &health, render_metrics)?;
@@ -130,7 +130,7 @@ impl Node {
         tokio::select! {
             biased;
             () = wait_for_catalog(&view, &identity, &env) => {}
-            refusal = net.options.let_go.wait() => return Err(StartError::Rejected { reason: refusal.to_string() }),
+            rejection = net.options.let_go.wait() => return Err(StartError::Rejected { reason: rejection.to_string() }),
             reason = metadata.group().stopped() => return Err(StartError::CatalogStopped { reason }),
         }
         directory.mark_bootstrapped()?;
@@ -178,7 +178,7 @@ impl Node {
         if let Some(log) = self.log
             && let Err(error) = tokio::task::spawn_blocking(move || log.close()).await
         {
-            tracing::warn!(%error, "the log was not closed");
+            tracing::warn!(%error, "failed to close the log");
         }
         self.frontends.close().await;
         stopped
@@ -226,7 +226,7 @@ async fn wait_for_catalog(view: &ViewWatch, identity: &Identity, env: &Env) {
             return;
         }
         let waited = env.clock.monotonic();
-        tracing::info!(%node, ?waited, "waiting for the catalog: its leader has to reach this node's peer listener");
+        tracing::info!(%node, ?waited, "waiting for the catalog: its leader must be able to reach this node's peer address");
     }
 }
 

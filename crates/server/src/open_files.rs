@@ -28,7 +28,7 @@ pub fn raise_limit() {
     }
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
-        tracing::warn!(%error, "the limit of open files stays at {:?}", limit.current);
+        tracing::warn!(%error, "cannot raise the open file limit above {:?}", limit.current);
     }
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn connections_max(config: &NodeConfig, wanted: usize) -> usize {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return wanted };
     let connections = left_for_clients(limit, config).min(wanted);
     if connections < CONNECTIONS_FEW {
-        tracing::warn!(limit, connections, "few clients can connect: raise the hard limit of open files");
+        tracing::warn!(limit, connections, "the open file limit allows few client connections: raise the hard limit");
     }
     connections
 }

@@ -31,7 +31,7 @@ pub struct ReplicaMove {
 /// A comparison of the applied state of a group's replicas (I9).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Comparison {
-    /// The group's number.
+    /// The group ID.
     pub group: u32,
     /// The replicas that responded.
     pub replicas: Vec<AppliedState>,
@@ -97,7 +97,7 @@ pub enum OperationError {
     #[error("{0}")]
     Rejected(String),
     /// There is no leader or no quorum. Retry later.
-    #[error("not now: {0}")]
+    #[error("temporarily unavailable: {0}")]
     Unavailable(String),
 }
 

@@ -19,7 +19,7 @@ pub const PARENT_VARIABLE: &str = "ANABRANCH_PARENT";
 pub fn end_with_parent() -> io::Result<()> {
     let Some(text) = std::env::var_os(PARENT_VARIABLE) else { return Ok(()) };
     let parent = text.to_str().and_then(|text| text.parse().ok()).and_then(Pid::from_raw);
-    let parent = parent.ok_or_else(|| io::Error::other(format!("{PARENT_VARIABLE} is not the pid of a process")))?;
+    let parent = parent.ok_or_else(|| io::Error::other(format!("{PARENT_VARIABLE} is not a valid pid")))?;
     #[cfg(target_os = "linux")]
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
     // The parent may have exited before the death signal was set.

@@ -26,7 +26,7 @@ pub enum RunError {
 pub async fn start_unless_stopped<T>(signals: &mut Signals, start: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         signal = signals.next() => {
-            tracing::info!(%signal, "the node is told to stop while it starts");
+            tracing::info!(%signal, "stopping the node during startup");
             None
         }
         started = start => Some(started),
@@ -50,7 +50,7 @@ where
 {
     let failure = tokio::select! {
         signal = signals.next() => {
-            tracing::info!(%signal, "the node is told to stop");
+            tracing::info!(%signal, "stopping the node");
             None
         }
         failure = tasks.failure() => Some(failure),
@@ -78,7 +78,7 @@ where
     tokio::select! {
         drained = drain(drain_timeout) => match drained {
             Ok(()) => tracing::info!("the node has drained"),
-            Err(stragglers) => tracing::warn!(%stragglers, "the node has not drained in time"),
+            Err(stragglers) => tracing::warn!(%stragglers, "the node did not drain in time"),
         },
         signal = signals.next() => return Err(RunError::StoppedTwice(signal)),
     }

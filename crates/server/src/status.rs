@@ -135,7 +135,7 @@ pub struct ShardEntry {
 impl NodeStatus {
     /// Serializes the status as a JSON document with a trailing newline.
     pub fn to_json(&self) -> String {
-        let mut text = serde_json::to_string_pretty(self).expect("a status is numbers and texts");
+        let mut text = serde_json::to_string_pretty(self).expect("a status always serializes");
         text.push('\n');
         text
     }

@@ -64,7 +64,7 @@ fn invalid_options_are_usage_errors_and_create_nothing() {
     for endpoint in ["127.0.0.1:4567", "https://127.0.0.1:4567", "http://127.0.0.1:port"] {
         let output = anabranch(&["status", "--endpoint", endpoint]);
         assert_eq!(output.status.code(), Some(2), "{endpoint}");
-        assert!(text(&output.stderr).contains("an endpoint is written http://HOST:PORT"), "{endpoint}");
+        assert!(text(&output.stderr).contains("an endpoint must have the form http://HOST:PORT"), "{endpoint}");
     }
 }
 
@@ -75,15 +75,15 @@ fn ports_beyond_65535_are_a_usage_error_and_create_nothing() {
     let dev = ["dev", "--nodes", "3", "--listen", "127.0.0.1:65530", "--data-dir"];
     let output = anabranch(&[&dev[..], &[data_dir.to_str().expect("text")]].concat());
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(2), String::new()));
-    let told = "error: listen must leave room below 65536 for the ports of all --nodes\n";
-    assert!(text(&output.stderr).ends_with(told) && !data_dir.exists(), "{}", text(&output.stderr));
+    let message = "error: listen must be low enough that the ports of all --nodes stay below 65536\n";
+    assert!(text(&output.stderr).ends_with(message) && !data_dir.exists(), "{}", text(&output.stderr));
 }
 
 #[test]
 fn an_invalid_configuration_is_a_usage_error_with_its_line() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let file = scratch.path().join("node.toml");
-    for (key, line, told) in [
+    for (key, line, message) in [
         ("groups", "groups = 0", "groups: must be from 1 to 1024"),
         ("log_filter", "log_filter = \"anabranch=loud\"", "log_filter: log filter \"anabranch=loud\" is not valid"),
     ] {
@@ -96,7 +96,7 @@ fn an_invalid_configuration_is_a_usage_error_with_its_line() {
             .expect("the binary starts");
         assert_eq!(output.status.code(), Some(2), "{line}");
         let stderr = text(&output.stderr);
-        assert!(stderr.starts_with(&format!("error: node.toml:{number}: {told}")), "{stderr}");
+        assert!(stderr.starts_with(&format!("error: node.toml:{number}: {message}")), "{stderr}");
         assert!(!scratch.path().join("anabranch-data").exists(), "{line}");
     }
 }
@@ -107,27 +107,27 @@ fn bootstrap_and_join_flags_override_their_variables() {
     // Both modes fail, with different errors: joining lacks `peer_listen`, and bootstrapping lacks the users file.
     let config = "data_dir = \"data\"\nlisten = \"127.0.0.1:0\"\nusers_file = \"users.toml\"\n\
                   credentials = [{ access_key = \"a\", secret_key = \"b\" }]";
-    let (joins, makes_one) = ("cluster.join: needs peer_listen", "cannot read users.toml");
+    let (joins, bootstraps) = ("cluster.join: needs peer_listen", "cannot read users.toml");
     std::fs::write(scratch.path().join("node.toml"), config).expect("written");
-    let expect = |told: &str, variables: &[(&str, &str)], options: &[&str]| {
+    let expect = |message: &str, variables: &[(&str, &str)], options: &[&str]| {
         let mut server = Command::new(env!("CARGO_BIN_EXE_anabranch"));
         server.args(["server", "--config", "node.toml"]).args(options).envs(variables.iter().copied());
         let output = server.current_dir(scratch.path()).output().expect("the binary starts");
         let stderr = text(&output.stderr);
-        assert!(output.status.code() == Some(2) && stderr.contains(told), "{variables:?} {options:?}: {stderr}");
+        assert!(output.status.code() == Some(2) && stderr.contains(message), "{variables:?} {options:?}: {stderr}");
     };
     let (yes, no, join) =
         (("ANABRANCH_BOOTSTRAP", "true"), ("ANABRANCH_BOOTSTRAP", "false"), ("ANABRANCH_JOIN", "a:1"));
     expect(joins, &[no, join], &[]);
     expect(joins, &[no], &["--join", "a:1"]);
     expect(joins, &[yes], &["--join", "a:1"]);
-    expect(makes_one, &[join], &["--bootstrap"]);
+    expect(bootstraps, &[join], &["--bootstrap"]);
     expect("--join cannot be used with --bootstrap", &[yes, join], &[]);
 }
 
 #[test]
 fn an_unreachable_node_exits_with_1() {
-    let nobody = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-    let endpoint = format!("http://{}", nobody.expect("a free port"));
+    let unused = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
+    let endpoint = format!("http://{}", unused.expect("a free port"));
     assert_eq!(anabranch(&["status", "--endpoint", &endpoint]).status.code(), Some(1));
 }

@@ -12,7 +12,7 @@ pub struct Endpoint {
 
 /// The text is not a valid endpoint URL.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("an endpoint is written http://HOST:PORT, not {0:?}")]
+#[error("an endpoint must have the form http://HOST:PORT (got {0:?})")]
 pub struct InvalidEndpoint(String);
 
 impl Endpoint {

@@ -70,7 +70,7 @@ pub enum ShardCommand {
 
 /// The text is not the ID of a data group.
 #[derive(Debug, thiserror::Error)]
-#[error("a group that moves is a number from 1 on: the catalog has a replica on every node")]
+#[error("expected a data group ID of 1 or more; the catalog has a replica on every node and cannot be moved")]
 struct NotADataGroup;
 
 fn data_group(text: &str) -> Result<u32, NotADataGroup> {

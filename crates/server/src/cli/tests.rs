@@ -31,7 +31,7 @@ fn dev_defaults_to_a_local_directory_and_the_aws_limits() {
     assert_eq!((config.listen, config.tls_listen), (LISTEN_DEFAULT, Some(TLS_LISTEN_DEFAULT)));
     assert_eq!((config.limits, config.groups, config.access), (ShardLimits::Aws, 4, Access::Anyone));
     assert_eq!(config.quotas, QuotaConfig::default());
-    assert_eq!(config.call_limits, CallLimits::Off, "suites of tests make streams as fast as they can");
+    assert_eq!(config.call_limits, CallLimits::Off, "test suites create streams in bursts");
 }
 
 #[test]
@@ -113,9 +113,9 @@ fn every_option_has_an_environment_variable_of_its_name() {
 #[test]
 fn a_usage_error_exits_with_2_and_states_the_rule() {
     for (flags, rule) in [
-        (["--stream", "orders"], "a stream is written NAME:SHARDS, not \"orders\""),
-        (["--stream", "orders:0"], "a stream has 1 to 20000 shards, not \"0\""),
-        (["--account", "12"], "an account is twelve digits"),
+        (["--stream", "orders"], "a stream must have the form NAME:SHARDS (got \"orders\")"),
+        (["--stream", "orders:0"], "the shard count must be from 1 to 20000 (got \"0\")"),
+        (["--account", "12"], "an account ID must be 12 digits"),
         (["--log-format", "xml"], "a log format is text or json, not \"xml\""),
         (["--listen", "localhost"], "invalid socket address syntax"),
         (["--log-filter", "anabranch=loud"], "log filter \"anabranch=loud\" is not valid"),
@@ -132,7 +132,10 @@ fn conflicting_flags_are_rejected() {
     let args = dev(&["--groups", "0"]).expect("a number");
     assert_eq!(args.config().expect_err("no groups").to_string(), "groups must be from 1 to 1024");
     let args = dev(&["--peer-listen", "192.0.2.1:1"]).expect("an address");
-    assert_eq!(args.config().expect_err("no secret").to_string(), "peer_listen beyond loopback needs secret_file");
+    assert_eq!(
+        args.config().expect_err("no secret").to_string(),
+        "peer_listen needs secret_file unless it is a loopback address"
+    );
     let args = dev(&["--secret-file", "/nowhere/secret"]).expect("a path");
     let message = args.config().expect_err("no file").to_string();
     assert!(message.starts_with("secret_file names a file that cannot be read"), "{message}");

@@ -37,7 +37,7 @@ pub(super) struct Response {
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
     /// The node did not respond.
-    #[error("no answer from {endpoint}: is the node running?")]
+    #[error("no response from {endpoint}: check that the node is running")]
     Unreachable {
         /// The node's URL.
         endpoint: Endpoint,
@@ -46,7 +46,7 @@ pub enum CallError {
         source: io::Error,
     },
     /// The node rejected the request.
-    #[error("{endpoint} refused: {message}")]
+    #[error("{endpoint} rejected the request: {message}")]
     Rejected {
         /// The node's URL.
         endpoint: Endpoint,
@@ -56,7 +56,7 @@ pub enum CallError {
         message: String,
     },
     /// The response came from another program or an incompatible version.
-    #[error("{endpoint} did not answer as an anabranch node: {reason}")]
+    #[error("unexpected response from {endpoint}, which may not be an Anabranch node: {reason}")]
     NotANode {
         /// The node's URL.
         endpoint: Endpoint,
@@ -70,7 +70,7 @@ pub enum CallError {
     #[error("{0}")]
     Aborted(String),
     /// The node at the endpoint is leaving the cluster, so it will not see the operation finish.
-    #[error("node {0} answers, which leaves the cluster and will not see the end: ask another one by --endpoint")]
+    #[error("node {0} is leaving the cluster and cannot report completion: use --endpoint to connect to another node")]
     EndpointLeaving(u64),
 }
 
@@ -108,7 +108,7 @@ impl Client {
     /// [`CallError`].
     pub(super) fn call<O: DeserializeOwned>(&self, path: &str, input: &impl Serialize) -> Result<O, CallError> {
         let not_a_node = |reason| CallError::NotANode { endpoint: self.endpoint.clone(), reason };
-        let body = serde_json::to_string(input).expect("a call is numbers and texts");
+        let body = serde_json::to_string(input).expect("a request always serializes");
         let request = self.request(path, &body)?;
         let unreachable = |source| CallError::Unreachable { endpoint: self.endpoint.clone(), source };
         let response = exchange(&self.endpoint, &request, timeout(path)).map_err(unreachable)?;
@@ -132,7 +132,7 @@ impl Client {
         let Some(signer) = &self.signer else { return Ok(format!("{head}\r\n{body}")) };
         let post = Post { host, path, content_type, body: body.as_bytes() };
         let signed = signer.sign(&post, self.env.clock.wall());
-        let signed = signed.ok_or(CallError::Credentials("AWS_ACCESS_KEY_ID is no access key"))?;
+        let signed = signed.ok_or(CallError::Credentials("AWS_ACCESS_KEY_ID is not a valid access key ID"))?;
         Ok(format!("{head}x-amz-date: {}\r\nauthorization: {}\r\n\r\n{body}", signed.date, signed.authorization))
     }
 }
@@ -147,10 +147,10 @@ fn signer() -> Result<Option<CallSigner>, CallError> {
         (Some(_), None) => Err(CallError::Credentials("AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not")),
         (None, Some(_)) => Err(CallError::Credentials("AWS_SECRET_ACCESS_KEY is set, but AWS_ACCESS_KEY_ID is not")),
         (Some(key), Some(_)) if !key.bytes().all(|b| b.is_ascii_graphic()) => {
-            Err(CallError::Credentials("AWS_ACCESS_KEY_ID is no access key"))
+            Err(CallError::Credentials("AWS_ACCESS_KEY_ID is not a valid access key ID"))
         }
         (Some(key), Some(secret)) => {
-            let region = region.ok_or(CallError::Credentials("AWS_REGION is no region"))?;
+            let region = region.ok_or(CallError::Credentials("AWS_REGION is not a valid region"))?;
             Ok(Some(CallSigner::new(&key, SecretKey::new(secret), region)))
         }
     }
@@ -172,7 +172,7 @@ pub(super) fn exchange(endpoint: &Endpoint, request: &str, timeout: Duration) ->
     let mut text = String::new();
     connection.take(RESPONSE_BYTES_MAX).read_to_string(&mut text)?;
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
-    let first_line = head.lines().next().unwrap_or("an empty answer");
+    let first_line = head.lines().next().unwrap_or("empty response");
     let status = first_line.split_whitespace().nth(1).and_then(|status| status.parse().ok());
     Ok(Response { first_line: first_line.to_owned(), status, body: body.to_owned() })
 }

@@ -43,7 +43,7 @@ fn list(args: &ClientArgs) -> Result<String, CallError> {
 
 /// Replicas have different state at the same log index, which violates I9.
 #[derive(Debug, thiserror::Error)]
-#[error("replicas of group {0} differ: stop writing to it and keep the directories of its nodes")]
+#[error("replicas of group {0} differ: stop writing to it and preserve the data directories of its nodes")]
 struct ReplicasDiffer(u32);
 
 fn verify(args: &ClientArgs) -> anyhow::Result<String> {
@@ -74,7 +74,7 @@ fn move_replica(args: &MoveArgs) -> anyhow::Result<String> {
     Ok(match (args.client.output, args.wait) {
         (Output::Json, finished) => super::json(&Outcome { replica, finished }),
         (Output::Text, true) => format!("group {group} has moved from node {from} to node {to}\n"),
-        (Output::Text, false) => format!("group {group} moves from node {from} to node {to}\n"),
+        (Output::Text, false) => format!("group {group} is moving from node {from} to node {to}\n"),
     })
 }
 
@@ -93,18 +93,18 @@ fn progress(groups: &[GroupStatus], replica: MoveReplica, begun_ago: Duration) -
         (None, Some(ReplicaState::Voter)) => return Ok(Progress::Finished),
         (_, Some(ReplicaState::Learner)) => match on(to).and_then(|new| new.lag_entries) {
             Some(lag) => format!("group {group}: the replica on node {to} is {lag} entries behind"),
-            None => format!("group {group}: the replica on node {to} is learning"),
+            None => format!("group {group}: the replica on node {to} is catching up"),
         },
         (Some(ReplicaState::Leaving), Some(ReplicaState::Voter)) => {
-            format!("group {group}: the replica on node {to} votes, the one on node {from} is leaving")
+            format!("group {group}: the replica on node {to} is a voter, and the one on node {from} is leaving")
         }
-        (_, None) if begun_ago < PROPAGATION_TIMEOUT => format!("group {group}: node {to} is to get a replica"),
+        (_, None) if begun_ago < PROPAGATION_TIMEOUT => format!("group {group}: waiting for a replica on node {to}"),
         (_, None | Some(ReplicaState::Leaving)) => {
-            let why = "it left, or did not answer";
-            return Err(CallError::Aborted(format!("group {group} does not move to node {to}: {why}")));
+            let why = "the node left the cluster or did not respond";
+            return Err(CallError::Aborted(format!("cannot move group {group} to node {to}: {why}")));
         }
         (Some(ReplicaState::Voter | ReplicaState::Learner), Some(ReplicaState::Voter)) => {
-            let why = "it has lost another one";
+            let why = "the group lost another replica";
             return Err(CallError::Aborted(format!("group {group} keeps its replica on node {from}: {why}")));
         }
     }))
@@ -132,7 +132,7 @@ mod tests {
         let replica = MoveReplica { group: 4, from: 1, to: 3 };
         let (old, other) = ((1, Leaving, Some(0)), (2, Voter, Some(0)));
         for (replicas, reported) in [
-            (vec![old, other, (3, Learner, None)], "is learning"),
+            (vec![old, other, (3, Learner, None)], "is catching up"),
             (vec![old, other, (3, Learner, Some(120))], "120 entries behind"),
             (vec![old, other, (3, Voter, Some(0))], "the one on node 1 is leaving"),
         ] {
@@ -151,8 +151,8 @@ mod tests {
         let replica = MoveReplica { group: 4, from: 1, to: 3 };
         let (old, other) = ((1, Voter, Some(0)), (2, Voter, Some(0)));
         for (replicas, reported) in [
-            (vec![old, other], "does not move to node 3"),
-            (vec![old, other, (3, Leaving, None)], "does not move to node 3"),
+            (vec![old, other], "cannot move group 4 to node 3"),
+            (vec![old, other, (3, Leaving, None)], "cannot move group 4 to node 3"),
             (vec![old, (3, Voter, Some(0))], "keeps its replica on node 1"),
         ] {
             let error = progress(&group_with(&replicas), replica, PROPAGATION_TIMEOUT).expect_err("it was given up");

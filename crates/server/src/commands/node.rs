@@ -83,12 +83,12 @@ fn progress(nodes: &[NodeEntry], id: u64, state: NodeState) -> Progress {
     let left = |count: Option<u32>, of: &str| match count {
         Some(0) => Progress::Finished,
         Some(count) => Progress::At(format!("node {id} is {state}: {of} {count}")),
-        None => Progress::At(format!("node {id} is {state}: it is not known how far it is")),
+        None => Progress::At(format!("node {id} is {state}: progress unknown")),
     };
     match state {
         NodeState::Active => Progress::Finished,
-        NodeState::Draining => left(node.leads, "groups that it still leads:"),
-        NodeState::Decommissioning | NodeState::Lost => left(node.replicas, "replicas that it still has:"),
+        NodeState::Draining => left(node.leads, "groups still led:"),
+        NodeState::Decommissioning | NodeState::Lost => left(node.replicas, "replicas remaining:"),
     }
 }
 
@@ -99,8 +99,12 @@ fn to_text(done: &Outcome) -> String {
         (NodeState::Draining, true) => format!("node {node} has drained: it leads no group"),
         (NodeState::Draining, false) => format!("node {node} is draining"),
         (NodeState::Lost, _) => format!("node {node} is lost"),
-        (NodeState::Decommissioning, true) => format!("node {node} has no replicas left: it may be stopped for good"),
-        (NodeState::Decommissioning, false) => format!("node {node} is decommissioning: its replicas move away"),
+        (NodeState::Decommissioning, true) => {
+            format!("node {node} has no replicas left: it can be shut down permanently")
+        }
+        (NodeState::Decommissioning, false) => {
+            format!("node {node} is decommissioning: its replicas are moving to other nodes")
+        }
     }
 }
 
@@ -116,7 +120,7 @@ mod tests {
     #[test]
     fn a_node_has_drained_when_it_leads_nothing() {
         let at = |leads| progress(&[entry(3, Some(4), leads)], 3, NodeState::Draining);
-        assert_eq!(at(Some(2)), Progress::At("node 3 is draining: groups that it still leads: 2".to_owned()));
+        assert_eq!(at(Some(2)), Progress::At("node 3 is draining: groups still led: 2".to_owned()));
         assert_eq!(at(Some(0)), Progress::Finished);
         assert_ne!(at(None), Progress::Finished);
     }
@@ -124,7 +128,7 @@ mod tests {
     #[test]
     fn a_node_is_decommissioned_when_it_has_no_replicas() {
         let at = |replicas| progress(&[entry(3, replicas, Some(0))], 3, NodeState::Decommissioning);
-        assert_eq!(at(Some(1)), Progress::At("node 3 is decommissioning: replicas that it still has: 1".to_owned()));
+        assert_eq!(at(Some(1)), Progress::At("node 3 is decommissioning: replicas remaining: 1".to_owned()));
         assert_eq!(at(Some(0)), Progress::Finished);
         assert_ne!(at(None), Progress::Finished);
         assert_eq!(progress(&[], 3, NodeState::Decommissioning), Progress::Finished);
@@ -139,7 +143,7 @@ mod tests {
             |nodes: &[NodeEntry], state| check_endpoint_stays(nodes, 3, state).map_err(|error| error.to_string());
         let (active, leaving) = (told_by(1, NodeState::Active), told_by(1, NodeState::Decommissioning));
         assert_eq!(asked(&active, NodeState::Decommissioning), Ok(()));
-        let error = asked(&leaving, NodeState::Decommissioning).expect_err("it will not hear of the end");
+        let error = asked(&leaving, NodeState::Decommissioning).expect_err("a leaving node cannot report completion");
         assert!(error.starts_with("node 1 ") && error.contains("--endpoint"), "{error}");
         assert_eq!(asked(&leaving, NodeState::Draining), Ok(()));
         let itself = [NodeEntry { pid: Some(42), state: NodeState::Active, ..entry(3, Some(4), None) }];

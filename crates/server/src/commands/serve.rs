@@ -79,7 +79,7 @@ async fn run_in(
     listeners::warn_of_exposure(config);
     let health = Health::new();
     if opened.identity().is_none() {
-        health.unready("cluster", "the directory is empty and belongs to none yet");
+        health.unready("cluster", "the directory is empty and the node has not joined a cluster yet");
     }
     let listeners = Listeners::bind(config).await?;
     anabranch_consensus::metrics::describe();
@@ -131,7 +131,7 @@ async fn ensure_identity(
     }
     let joined = join_or_bootstrap(config, empty, listeners.bound()?, env).await;
     if let Err(left) = waiting.tasks.shutdown(JOIN_SERVER_SHUTDOWN_TIMEOUT).await {
-        tracing::debug!(%left, "answers to nodes that ask to join were cut off");
+        tracing::debug!(%left, "cancelled in-flight join requests");
     }
     Ok(joined?)
 }

@@ -9,7 +9,7 @@ use crate::status::NodeStatus;
 #[derive(Debug, thiserror::Error)]
 pub enum StatusError {
     /// The node did not respond.
-    #[error("no answer from {endpoint}: is the node running?")]
+    #[error("no response from {endpoint}: check that the node is running")]
     Unreachable {
         /// The node's URL.
         endpoint: Endpoint,
@@ -26,7 +26,7 @@ pub enum StatusError {
         reasons: Vec<String>,
     },
     /// The response came from another program or an incompatible version.
-    #[error("{endpoint} did not answer as an anabranch node: {reason}")]
+    #[error("unexpected response from {endpoint}, which may not be an Anabranch node: {reason}")]
     NotANode {
         /// The node's URL.
         endpoint: Endpoint,

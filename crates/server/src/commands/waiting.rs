@@ -90,9 +90,9 @@ mod tests {
             polls += 1;
             if polls < 50 { Err(silent()) } else { Ok(Progress::Finished) }
         };
-        wait(&env, poll, |_| ()).await.expect("somebody answers in the end");
+        wait(&env, poll, |_| ()).await.expect("the node responds eventually");
         let started = env.clock.monotonic();
-        let error = wait(&env, || Err(silent()), |_| ()).await.expect_err("nobody answers");
+        let error = wait(&env, || Err(silent()), |_| ()).await.expect_err("the node never responds");
         assert!(error.is_retryable() && env.clock.monotonic() - started >= UNAVAILABLE_MAX, "{error}");
     }
 
@@ -108,9 +108,11 @@ mod tests {
                 _ => Err(CallError::EndpointLeaving(3)),
             }
         };
-        wait(&env, poll, |_| ()).await.expect("another one answers now and then");
+        wait(&env, poll, |_| ()).await.expect("another node responds in between");
         let started = env.clock.monotonic();
-        let error = wait(&env, || Err(CallError::EndpointLeaving(3)), |_| ()).await.expect_err("nobody sees the end");
+        let error = wait(&env, || Err(CallError::EndpointLeaving(3)), |_| ())
+            .await
+            .expect_err("only the leaving node responds");
         assert!(
             matches!(error, CallError::EndpointLeaving(3)) && env.clock.monotonic() - started >= UNAVAILABLE_MAX,
             "{error}"

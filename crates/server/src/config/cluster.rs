@@ -77,13 +77,13 @@ impl NodeConfig {
             (
                 "cluster.peer_listen",
                 self.secret.is_some() || self.peers_are_local(),
-                "beyond loopback needs secret_file",
+                "needs secret_file unless it is a loopback address",
             ),
-            ("cluster.peer_listen", self.is_reachable_by_peers(), "on every address needs advertise_peer"),
+            ("cluster.peer_listen", self.is_reachable_by_peers(), "needs advertise_peer if it is a wildcard address"),
             ("cluster.advertise_peer", listens || self.advertise_peer.is_none(), "needs peer_listen"),
             ("cluster.join", listens || !matches!(self.cluster, ClusterStart::Join(_)), "needs peer_listen"),
             ("cluster.nodes", listens || self.cluster.static_nodes().is_empty(), "needs peer_listen"),
-            ("cluster.zone", zone_fits(&self.zone), "must be at most 64 of [A-Za-z0-9._-]"),
+            ("cluster.zone", zone_fits(&self.zone), "must be at most 64 characters of [A-Za-z0-9._-]"),
         ];
         let violation = rules.into_iter().find(|(_, holds, _)| !holds);
         let violation = violation.map(|(key, _, rule)| Violation { key, element: 0, rule: Cow::Borrowed(rule) });
@@ -94,22 +94,22 @@ impl NodeConfig {
         let ClusterStart::Static { nodes, .. } = &self.cluster else { return None };
         let violation = |key, element, rule| Some(Violation { key, element, rule: Cow::Borrowed(rule) });
         if nodes.len() > STATIC_NODES_MAX {
-            return violation("cluster.nodes", STATIC_NODES_MAX, "must be at most 64");
+            return violation("cluster.nodes", STATIC_NODES_MAX, "must have at most 64 entries");
         }
         let (mut ids, mut peers) = (BTreeSet::new(), BTreeSet::new());
         for (element, node) in nodes.iter().enumerate() {
             if node.id.0 == 0 || !ids.insert(node.id) {
-                return violation("cluster.nodes.id", element, "must be from 1, and unique");
+                return violation("cluster.nodes.id", element, "must be unique and at least 1");
             }
             if !peers.insert(&node.peer) {
                 return violation("cluster.nodes.peer", element, "must be unique");
             }
         }
         let Some(own) = self.cluster.own_entry() else {
-            return violation("cluster.node_id", 0, "must be one of nodes");
+            return violation("cluster.node_id", 0, "must be the id of an entry in nodes");
         };
         if self.advertise_peer.as_ref().is_some_and(|advertised| *advertised != own.peer) {
-            return violation("cluster.advertise_peer", 0, "must be what nodes says of this node");
+            return violation("cluster.advertise_peer", 0, "must match this node's entry in nodes");
         }
         None
     }

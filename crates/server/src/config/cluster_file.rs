@@ -36,9 +36,9 @@ impl ClusterFile {
     pub(super) fn start(&self) -> Result<ClusterStart, Violation> {
         let violation = |key, rule| Err(Violation { key, element: 0, rule: Cow::Borrowed(rule) });
         match (self.bootstrap, self.join.as_slice(), self.nodes.as_slice(), self.node_id) {
-            (true, [_, ..], _, _) => violation("cluster.join", "does not go with bootstrap"),
-            (true, _, [_, ..], _) => violation("cluster.nodes", "does not go with bootstrap"),
-            (_, [_, ..], [_, ..], _) => violation("cluster.nodes", "does not go with join"),
+            (true, [_, ..], _, _) => violation("cluster.join", "cannot be used with bootstrap"),
+            (true, _, [_, ..], _) => violation("cluster.nodes", "cannot be used with bootstrap"),
+            (_, [_, ..], [_, ..], _) => violation("cluster.nodes", "cannot be used with join"),
             (_, _, [], Some(_)) => violation("cluster.node_id", "needs nodes"),
             (_, _, [_, ..], None) => violation("cluster.nodes", "needs node_id"),
             (true, [], [], None) => Ok(ClusterStart::Bootstrap),

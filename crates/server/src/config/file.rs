@@ -171,12 +171,12 @@ fn default_groups() -> u32 {
 }
 
 fn default_drain_timeout_seconds() -> u32 {
-    u32::try_from(DRAIN_TIMEOUT_DEFAULT.as_secs()).expect("the default is seconds, not centuries")
+    u32::try_from(DRAIN_TIMEOUT_DEFAULT.as_secs()).expect("the default fits in u32")
 }
 
 fn account<'de, D: Deserializer<'de>>(deserializer: D) -> Result<AccountId, D::Error> {
     let text = String::deserialize(deserializer)?;
-    AccountId::parse(&text).ok_or_else(|| D::Error::custom("an account is twelve digits in quotes"))
+    AccountId::parse(&text).ok_or_else(|| D::Error::custom("an account ID must be a string of 12 digits"))
 }
 
 /// Deserializes rates by operation. Omitted operations keep the AWS rate.

@@ -11,7 +11,7 @@ pub struct HostPort(String);
 
 /// The text is not `HOST:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("an address is written HOST:PORT, not {0:?}")]
+#[error("an address must have the form HOST:PORT (got {0:?})")]
 pub struct InvalidHostPort(String);
 
 impl HostPort {

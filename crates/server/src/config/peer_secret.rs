@@ -28,7 +28,7 @@ pub enum InvalidPeerSecret {
     #[error("names a file that cannot be read: {0}")]
     Unreadable(#[from] std::io::Error),
     /// The secret is too short or too long.
-    #[error("must hold a secret of 16 to {SECRET_BYTES_MAX} bytes, not {0}")]
+    #[error("must hold a secret of 16 to {SECRET_BYTES_MAX} bytes (got {0})")]
     Length(usize),
 }
 
@@ -67,7 +67,7 @@ impl PeerSecret {
     /// Returns the secret in the form that peer authentication uses.
     pub fn shared(&self) -> SharedSecret {
         let secrets = self.0.iter().map(|secret| SharedSecret::new(secret).expect("its length was checked"));
-        secrets.reduce(SharedSecret::or).expect("there is one at the least")
+        secrets.reduce(SharedSecret::or).expect("there is at least one secret")
     }
 }
 

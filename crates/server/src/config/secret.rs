@@ -34,7 +34,7 @@ impl<'de> serde::Deserialize<'de> for Secret {
 /// Rejects other types without quoting the value, which serde does by default.
 struct SecretVisitor;
 
-const NOT_TEXT: &str = "a secret is a text in quotes";
+const NOT_TEXT: &str = "a secret must be a quoted string";
 
 impl<'de> Visitor<'de> for SecretVisitor {
     type Value = Secret;
@@ -44,7 +44,7 @@ impl<'de> Visitor<'de> for SecretVisitor {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Secret, E> {
-        Secret::new(text).ok_or_else(|| E::custom("a secret has 1 to 128 bytes"))
+        Secret::new(text).ok_or_else(|| E::custom("a secret must be 1 to 128 bytes"))
     }
 
     fn visit_i64<E: Error>(self, _: i64) -> Result<Secret, E> {

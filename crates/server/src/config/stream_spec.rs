@@ -19,13 +19,13 @@ pub struct StreamSpec {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidStreamSpec {
     /// There is no colon.
-    #[error("a stream is written NAME:SHARDS, not {0:?}")]
+    #[error("a stream must have the form NAME:SHARDS (got {0:?})")]
     NoColon(String),
     /// The stream name is invalid.
     #[error(transparent)]
     Name(#[from] InvalidStreamName),
     /// The shard count is invalid.
-    #[error("a stream has 1 to {SHARDS_PER_ACCOUNT_MAX} shards, not {0:?}")]
+    #[error("the shard count must be from 1 to {SHARDS_PER_ACCOUNT_MAX} (got {0:?})")]
     Shards(String),
 }
 

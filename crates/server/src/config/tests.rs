@@ -6,7 +6,7 @@ fn parse(text: &str) -> Result<NodeConfig, ConfigError> {
 }
 
 /// Returns the error for the example with `key = …` replaced by `line`.
-fn refusal(key: &str, line: &str) -> String {
+fn rejection(key: &str, line: &str) -> String {
     let position = EXAMPLE.lines().position(|known| known.starts_with(key)).expect("a key of the example");
     let changed: Vec<_> =
         EXAMPLE.lines().enumerate().map(|(at, old)| if at == position { line } else { old }).collect();
@@ -81,15 +81,16 @@ fn the_examples_alternatives_to_bootstrap_are_valid() {
 
 #[test]
 fn a_minimal_configuration_gets_defaults() {
-    let least = "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]";
-    let config = parse(least).expect("all that is required");
+    let minimal = "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]";
+    let config = parse(minimal).expect("all that is required");
     assert_eq!((config.tls_listen, config.groups), (None, GROUPS_DEFAULT));
 }
 
 #[test]
 fn call_limits_defaults_to_the_value_of_limits() {
-    let least = "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]\n";
-    let calls = |more: &str| parse(&format!("{least}{more}")).expect("known keys").call_limits;
+    let minimal =
+        "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]\n";
+    let calls = |more: &str| parse(&format!("{minimal}{more}")).expect("known keys").call_limits;
     assert_eq!(calls(""), CallLimits::Aws);
     assert_eq!(calls("limits = \"off\""), CallLimits::Off);
     assert_eq!(calls("limits = \"off\"\ncall_limits = \"aws\""), CallLimits::Aws);
@@ -102,47 +103,47 @@ fn the_rate_of_a_limited_operation_is_configurable() {
     let mut expected = CallsPerSecond::default();
     expected.set("CreateStream", std::num::NonZeroU32::new(50).expect("from 1")).expect("counted");
     assert_eq!(other.calls_per_second, expected);
-    let message = refusal("CreateStream", "PutRecord = 5");
+    let message = rejection("CreateStream", "PutRecord = 5");
     assert!(message.contains("calls of \"PutRecord\" are not counted"), "{message}");
-    let message = refusal("CreateStream", "CreateStream = 0");
+    let message = rejection("CreateStream", "CreateStream = 0");
     assert!(message.starts_with("HERE CreateStream: invalid value"), "{message}");
 }
 
 #[test]
 fn an_unknown_key_is_reported_with_its_line() {
-    let message = refusal("groups", "gruops = 4");
+    let message = rejection("groups", "gruops = 4");
     assert!(message.starts_with("HERE gruops: unknown field `gruops`, expected one of "), "{message}");
-    let message = refusal("segment_bytes", "segment_size = 4");
+    let message = rejection("segment_bytes", "segment_size = 4");
     assert!(message.starts_with("HERE segment_size: unknown field `segment_size`"), "{message}");
 }
 
 #[test]
 fn a_value_of_the_wrong_type_is_reported_with_its_line_and_key() {
-    assert!(refusal("groups", "groups = \"four\"").starts_with("HERE groups: invalid type"));
-    assert!(refusal("listen", "listen = \"localhost\"").starts_with("HERE listen: "));
-    assert_eq!(refusal("account", "account = \"12\""), "HERE account: an account is twelve digits in quotes");
-    assert!(refusal("limits", "limits = \"on\"").starts_with("HERE limits: unknown variant `on`"));
+    assert!(rejection("groups", "groups = \"four\"").starts_with("HERE groups: invalid type"));
+    assert!(rejection("listen", "listen = \"localhost\"").starts_with("HERE listen: "));
+    assert_eq!(rejection("account", "account = \"12\""), "HERE account: an account ID must be a string of 12 digits");
+    assert!(rejection("limits", "limits = \"on\"").starts_with("HERE limits: unknown variant `on`"));
     assert_eq!(
-        refusal("log_format", "log_format = \"xml\""),
+        rejection("log_format", "log_format = \"xml\""),
         "HERE log_format: a log format is text or json, not \"xml\""
     );
-    assert!(refusal("groups", "groups = ").starts_with("HERE groups: "));
+    assert!(rejection("groups", "groups = ").starts_with("HERE groups: "));
 }
 
 #[test]
 fn a_missing_key_is_named() {
-    let message = refusal("data_dir", "");
+    let message = rejection("data_dir", "");
     assert!(message.contains("missing field `data_dir`"), "{message}");
-    let message = refusal("secret_key", "");
+    let message = rejection("secret_key", "");
     assert!(message.contains("missing field `secret_key`"), "{message}");
 }
 
 #[test]
 fn an_invalid_value_is_reported_with_its_line_key_and_rule() {
-    assert_eq!(refusal("groups", "groups = 0"), "HERE groups: must be from 1 to 1024");
-    assert_eq!(refusal("shards", "shards = 0"), "HERE quotas.shards: must be from 1 to 1000000");
+    assert_eq!(rejection("groups", "groups = 0"), "HERE groups: must be from 1 to 1024");
+    assert_eq!(rejection("shards", "shards = 0"), "HERE quotas.shards: must be from 1 to 1000000");
     assert_eq!(
-        refusal("consumers_per_stream", "consumers_per_stream = 1001"),
+        rejection("consumers_per_stream", "consumers_per_stream = 1001"),
         "HERE quotas.consumers_per_stream: must be from 1 to 1000"
     );
     for (key, value, rule) in [
@@ -151,54 +152,54 @@ fn an_invalid_value_is_reported_with_its_line_key_and_rule() {
         ("shard_count_updates_per_day", 11, "must be from 0 to 10"),
         ("shard_count_update_target", 20_001, "must be from 1 to 20000"),
     ] {
-        assert_eq!(refusal(key, &format!("{key} = {value}")), format!("HERE quotas.{key}: {rule}"));
+        assert_eq!(rejection(key, &format!("{key} = {value}")), format!("HERE quotas.{key}: {rule}"));
     }
     assert_eq!(
-        refusal("tls_listen", "tls_listen = \"127.0.0.1:4567\""),
+        rejection("tls_listen", "tls_listen = \"127.0.0.1:4567\""),
         "HERE tls_listen: must not be the same as listen"
     );
     assert_eq!(
-        refusal("drain_timeout_seconds", "drain_timeout_seconds = 0"),
+        rejection("drain_timeout_seconds", "drain_timeout_seconds = 0"),
         "HERE drain_timeout_seconds: must be at least 1"
     );
     assert_eq!(
-        refusal("memtable_bytes", "memtable_bytes = 100663297"),
+        rejection("memtable_bytes", "memtable_bytes = 100663297"),
         "HERE memory.memtable_bytes: must be at most a quarter of memory.budget_bytes"
     );
     assert_eq!(
-        refusal("segment_bytes", "segment_bytes = 1"),
+        rejection("segment_bytes", "segment_bytes = 1"),
         "HERE log.segment_bytes: must be from 50331648 to 1073741824"
     );
-    assert!(refusal("access_key", "access_key = \"a b\"").starts_with("HERE credentials.access_key: must be "));
+    assert!(rejection("access_key", "access_key = \"a b\"").starts_with("HERE credentials.access_key: must be "));
 }
 
 /// Returns the error for a minimal file followed by `more`, which starts on line 4.
-fn refusal_of(more: &str) -> String {
-    let least = "data_dir = \"d\"\nlisten = \"[::1]:1\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]";
-    parse(&format!("{least}\n{more}")).expect_err(more).to_string()
+fn rejection_of(more: &str) -> String {
+    let minimal = "data_dir = \"d\"\nlisten = \"[::1]:1\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]";
+    parse(&format!("{minimal}\n{more}")).expect_err(more).to_string()
 }
 
 #[test]
 fn a_violation_is_located_in_any_toml_key_syntax() {
     for text in ["log.segment_bytes = 1", "log = { segment_bytes = 1 }", "\"log\".segment_bytes = 1"] {
-        assert!(refusal_of(text).starts_with("node.toml:4: log.segment_bytes: must be "), "{text}");
+        assert!(rejection_of(text).starts_with("node.toml:4: log.segment_bytes: must be "), "{text}");
     }
-    assert!(refusal_of("[log]\n\n# small\nsegment_bytes = 1").starts_with("node.toml:7: log.segment_bytes: "));
+    assert!(rejection_of("[log]\n\n# small\nsegment_bytes = 1").starts_with("node.toml:7: log.segment_bytes: "));
 }
 
 #[test]
 fn a_violation_of_an_omitted_key_is_located_at_its_table() {
-    let message = refusal_of("\n[memory]\nbudget_bytes = 67108864\n[tls]\ncertificate = \"c\"\nkey = \"k\"");
+    let message = rejection_of("\n[memory]\nbudget_bytes = 67108864\n[tls]\ncertificate = \"c\"\nkey = \"k\"");
     assert_eq!(message, "node.toml:7: tls: needs tls_listen");
-    let message = refusal_of("\n[memory]\nbudget_bytes = 268435456");
+    let message = rejection_of("\n[memory]\nbudget_bytes = 268435456");
     assert_eq!(message, "node.toml:5: memory.memtable_bytes: must be at most a quarter of memory.budget_bytes");
 }
 
 #[test]
 fn a_server_without_credentials_is_rejected() {
-    let nobody = "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = []";
+    let incomplete = "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = []";
     assert_eq!(
-        parse(nobody).expect_err("nobody may call").to_string(),
+        parse(incomplete).expect_err("no credentials").to_string(),
         "node.toml:3: credentials: must list at least one"
     );
 }
@@ -213,9 +214,9 @@ fn a_duplicate_access_key_is_reported_at_its_second_occurrence() {
 
 #[test]
 fn invalid_telemetry_settings_are_reported_with_their_line() {
-    let message = refusal("log_filter", "log_filter = \"anabranch=loud\"");
+    let message = rejection("log_filter", "log_filter = \"anabranch=loud\"");
     assert!(message.starts_with("HERE log_filter: log filter \"anabranch=loud\" is not valid"), "{message}");
-    let message = refusal("log_format", "otlp_endpoint = \"localhost:4317\"");
+    let message = rejection("log_format", "otlp_endpoint = \"localhost:4317\"");
     assert!(
         message.starts_with("HERE otlp_endpoint: otlp endpoint \"localhost:4317\" is not of the form"),
         "{message}"
@@ -227,10 +228,10 @@ fn no_output_shows_a_secret() {
     let config = parse(EXAMPLE).expect("the example");
     assert!(!format!("{config:?}").contains("replace-this-secret"));
     for line in ["secret_key = 7777777", "secret_key = 7777777.5", "secret_key = [7777777]", "secret_key = 7777777 x"] {
-        let message = refusal("secret_key", line);
+        let message = rejection("secret_key", line);
         assert!(!message.contains("7777777"), "{message}");
     }
-    assert_eq!(refusal("secret_key", "secret_key = \"\""), "HERE secret_key: a secret has 1 to 128 bytes");
+    assert_eq!(rejection("secret_key", "secret_key = \"\""), "HERE secret_key: a secret must be 1 to 128 bytes");
 }
 
 #[test]
@@ -263,8 +264,8 @@ fn the_example_bootstraps_a_standalone_node() {
 
 #[test]
 fn a_server_does_not_bootstrap_by_default() {
-    let least = "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]";
-    assert_eq!(parse(least).expect("all that is required").cluster, ClusterStart::Existing);
+    let minimal = "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]";
+    assert_eq!(parse(minimal).expect("all that is required").cluster, ClusterStart::Existing);
 }
 
 fn host(text: &str) -> HostPort {
@@ -273,8 +274,8 @@ fn host(text: &str) -> HostPort {
 
 /// Returns a minimal file with a `[cluster]` table whose first key is on line 5.
 fn with_cluster(keys: &str) -> String {
-    let least = "data_dir = \"d\"\nlisten = \"[::1]:1\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]";
-    format!("{least}\n[cluster]\n{keys}")
+    let minimal = "data_dir = \"d\"\nlisten = \"[::1]:1\"\ncredentials = [{ access_key = \"a\", secret_key = \"b\" }]";
+    format!("{minimal}\n[cluster]\n{keys}")
 }
 
 #[test]
@@ -307,45 +308,45 @@ fn a_node_advertises_its_address_from_the_static_list() {
     assert_eq!((*own, nodes.len(), nodes[0].id), (NodeId(7), 2, NodeId(3)));
     let alone = NodeConfig { cluster: ClusterStart::Bootstrap, ..config };
     assert_eq!(alone.advertised_peer(bound), "127.0.0.1:2");
-    let told = NodeConfig { advertise_peer: Some(host("b:1")), ..alone };
-    assert_eq!(told.advertised_peer(bound), "b:1");
+    let advertised = NodeConfig { advertise_peer: Some(host("b:1")), ..alone };
+    assert_eq!(advertised.advertised_peer(bound), "b:1");
 }
 
 #[test]
 fn an_invalid_static_list_is_reported_at_the_offending_entry() {
-    let refusal = |text: &str| parse(text).expect_err(text).to_string();
-    assert_eq!(refusal(&static_list(5)), "node.toml:6: cluster.node_id: must be one of nodes");
+    let rejection = |text: &str| parse(text).expect_err(text).to_string();
+    assert_eq!(rejection(&static_list(5)), "node.toml:6: cluster.node_id: must be the id of an entry in nodes");
     let twice = static_list(3).replace("id = 7", "id = 3");
-    assert_eq!(refusal(&twice), "node.toml:9: cluster.nodes.id: must be from 1, and unique");
+    assert_eq!(rejection(&twice), "node.toml:9: cluster.nodes.id: must be unique and at least 1");
     let zero = static_list(7).replace("id = 3", "id = 0");
-    assert_eq!(refusal(&zero), "node.toml:8: cluster.nodes.id: must be from 1, and unique");
+    assert_eq!(rejection(&zero), "node.toml:8: cluster.nodes.id: must be unique and at least 1");
     let same = static_list(7).replace("c:1", "a:1");
-    assert_eq!(refusal(&same), "node.toml:9: cluster.nodes.peer: must be unique");
+    assert_eq!(rejection(&same), "node.toml:9: cluster.nodes.peer: must be unique");
     let odd = static_list(7).replace("c:1", "c");
-    assert_eq!(refusal(&odd), "node.toml:8: an address is written HOST:PORT, not \"c\"");
-    let nobody = static_list(7).replace("node_id = 7", "");
-    assert_eq!(refusal(&nobody), "node.toml:8: cluster.nodes: needs node_id");
+    assert_eq!(rejection(&odd), "node.toml:8: an address must have the form HOST:PORT (got \"c\")");
+    let incomplete = static_list(7).replace("node_id = 7", "");
+    assert_eq!(rejection(&incomplete), "node.toml:8: cluster.nodes: needs node_id");
     let elsewhere = format!("{}\nadvertise_peer = \"c:1\"", static_list(7));
-    assert_eq!(refusal(&elsewhere), "node.toml:11: cluster.advertise_peer: must be what nodes says of this node");
+    assert_eq!(rejection(&elsewhere), "node.toml:11: cluster.advertise_peer: must match this node's entry in nodes");
 }
 
 #[test]
 fn conflicting_cluster_keys_are_reported_with_line_and_rule() {
     let list = "nodes = [{ id = 1, peer = \"a:1\" }]";
-    for (keys, told) in [
-        ("peer_listen = \"0.0.0.0:1\"", "5: cluster.peer_listen: beyond loopback needs secret_file"),
+    for (keys, expected) in [
+        ("peer_listen = \"0.0.0.0:1\"", "5: cluster.peer_listen: needs secret_file unless it is a loopback address"),
         ("peer_listen = \"[::1]:1\"", "5: cluster.peer_listen: must not be the same as listen or tls_listen"),
         ("advertise_peer = \"a:1\"", "5: cluster.advertise_peer: needs peer_listen"),
         ("join = [\"a:1\"]", "5: cluster.join: needs peer_listen"),
-        ("zone = \"a b\"", "5: cluster.zone: must be at most 64 of [A-Za-z0-9._-]"),
-        ("bootstrap = true\njoin = [\"a:1\"]", "6: cluster.join: does not go with bootstrap"),
-        (&format!("bootstrap = true\n{list}"), "6: cluster.nodes: does not go with bootstrap"),
-        (&format!("join = [\"a:1\"]\n{list}"), "6: cluster.nodes: does not go with join"),
+        ("zone = \"a b\"", "5: cluster.zone: must be at most 64 characters of [A-Za-z0-9._-]"),
+        ("bootstrap = true\njoin = [\"a:1\"]", "6: cluster.join: cannot be used with bootstrap"),
+        (&format!("bootstrap = true\n{list}"), "6: cluster.nodes: cannot be used with bootstrap"),
+        (&format!("join = [\"a:1\"]\n{list}"), "6: cluster.nodes: cannot be used with join"),
         ("node_id = 1", "5: cluster.node_id: needs nodes"),
         (&format!("node_id = 1\n{list}"), "6: cluster.nodes: needs peer_listen"),
     ] {
         let message = parse(&with_cluster(keys)).expect_err(keys).to_string();
-        assert_eq!(message, format!("node.toml:{told}"));
+        assert_eq!(message, format!("node.toml:{expected}"));
     }
     let message = parse(&with_cluster("secret_file = \"/nowhere/secret\"")).expect_err("no file").to_string();
     assert!(message.starts_with("node.toml:5: cluster.secret_file: names a file that cannot be read"), "{message}");
@@ -358,7 +359,7 @@ fn a_wildcard_peer_address_requires_advertise_peer() {
     std::fs::write(&secret, "sixteen bytes or more").expect("written");
     let keys = format!("secret_file = {secret:?}\npeer_listen = \"0.0.0.0:1\"");
     let message = parse(&with_cluster(&keys)).expect_err("no other node finds it").to_string();
-    assert_eq!(message, "node.toml:6: cluster.peer_listen: on every address needs advertise_peer");
+    assert_eq!(message, "node.toml:6: cluster.peer_listen: needs advertise_peer if it is a wildcard address");
     assert!(parse(&with_cluster(&format!("{keys}\nadvertise_peer = \"a:1\""))).is_ok());
 }
 

@@ -79,7 +79,7 @@ fn read(path: &Path) -> io::Result<String> {
     let mut text = String::new();
     File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_string(&mut text)?;
     if text.len() as u64 > FILE_BYTES_MAX {
-        return Err(io::Error::new(ErrorKind::FileTooLarge, format!("it has more than {FILE_BYTES_MAX} bytes")));
+        return Err(io::Error::new(ErrorKind::FileTooLarge, format!("the file is larger than {FILE_BYTES_MAX} bytes")));
     }
     Ok(text)
 }
@@ -134,7 +134,7 @@ impl<'a> UsedNames<'a> {
         }
         for key in &user.keys {
             if !key.has_valid_access_key() || !self.keys.insert(&key.access_key) {
-                let rule = "access_key must be 1 to 128 of [A-Za-z0-9_], and unique beside those of the configuration";
+                let rule = "access_key must be 1 to 128 characters of [A-Za-z0-9_], and unique across this file and the configuration";
                 return Err(("users.keys", Cow::Borrowed(rule)));
             }
         }

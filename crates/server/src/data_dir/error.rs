@@ -16,7 +16,7 @@ pub enum DataDirError {
         pid: Option<u32>,
     },
     /// A newer version of Anabranch wrote the file (D15).
-    #[error("{path} has format {found}, this program knows up to {known}: use a newer program", path = path.display())]
+    #[error("{path} has format {found}, but this version supports up to {known}: upgrade Anabranch", path = path.display())]
     NewerFormat {
         /// The identity file.
         path: PathBuf,
@@ -26,7 +26,7 @@ pub enum DataDirError {
         known: u64,
     },
     /// The identity file cannot be parsed.
-    #[error("{path} is damaged: {reason}; restore it from a backup, a new one would lose the directory's data", path = path.display())]
+    #[error("{path} is corrupt: {reason}. Restore it from a backup; a new identity would lose the directory's data", path = path.display())]
     Corrupt {
         /// The identity file.
         path: PathBuf,
@@ -34,7 +34,7 @@ pub enum DataDirError {
         reason: String,
     },
     /// The directory has files but no identity. Either the identity was lost or this is not a data directory.
-    #[error("directory {path} holds {found:?} but no {missing}: give an empty directory or restore the file", path = path.display())]
+    #[error("directory {path} contains {found:?} but no {missing}: use an empty directory or restore the file", path = path.display())]
     NoIdentity {
         /// The directory.
         path: PathBuf,

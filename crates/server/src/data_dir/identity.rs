@@ -117,7 +117,7 @@ impl Identity {
         let metadata_replica = match (file.format, file.metadata_replica) {
             (FORMAT_FOUNDER, None) => Catalog::FIRST_METADATA_REPLICA,
             (FORMAT_VERSION, Some(replica)) if replica > 0 => ReplicaId(replica),
-            (format, _) => return Err(format!("metadata_replica does not fit format {format}")),
+            (format, _) => return Err(format!("metadata_replica is invalid for format {format}")),
         };
         Ok(Identity {
             cluster: ClusterId(hex("cluster_id", &file.cluster_id)?),
@@ -178,7 +178,7 @@ fn read_file<T>(path: &Path, of_text: impl FnOnce(&str) -> Result<T, String>) ->
         Err(source) => return Err(DataDirError::io("read", path, source)),
     };
     let corrupt = |reason: String| DataDirError::Corrupt { path: path.to_owned(), reason };
-    let text = String::from_utf8(bytes).map_err(|_| corrupt("it is not text".to_owned()))?;
+    let text = String::from_utf8(bytes).map_err(|_| corrupt("it is not UTF-8".to_owned()))?;
     let FormatOnly { format } = toml::from_str(&text).map_err(|error| corrupt(error.message().to_owned()))?;
     if format > FORMAT_VERSION {
         return Err(DataDirError::NewerFormat { path: path.to_owned(), found: format, known: FORMAT_VERSION });

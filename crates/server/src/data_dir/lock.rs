@@ -41,7 +41,7 @@ pub(crate) fn lock_against_tmp_cleanup(path: &Path) -> Result<File, DataDirError
 /// moment fails.
 pub(crate) fn is_held(path: &Path) -> Result<bool, DataDirError> {
     let file_path = path.join(LOCK_FILE);
-    let failed = |source| DataDirError::io("look at", &file_path, source);
+    let failed = |source| DataDirError::io("inspect", &file_path, source);
     let file = match File::open(&file_path) {
         Ok(file) => file,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),

@@ -23,7 +23,7 @@ fn error_of(text: &str) -> DataDirError {
 fn a_directory_keeps_the_identity_of_its_first_start() {
     let scratch = scratch();
     let path = scratch.path().join("not/there/yet");
-    let first = *open(&path, 1).expect("made").identity();
+    let first = *open(&path, 1).expect("created").identity();
     let second = *open(&path, 2).expect("opened again").identity();
     assert_eq!((first, first.node), (second, NodeId(1)));
 }
@@ -33,7 +33,7 @@ fn a_joining_directory_keeps_its_incarnation_across_restarts() {
     let scratch = scratch();
     let asking = |seed: u64| {
         let Opened::Empty(directory) = Opened::at(scratch.path()).expect("locked") else { panic!("no identity yet") };
-        (directory.incarnation(&SeededRandom::new(seed)).expect("made"), directory)
+        (directory.incarnation(&SeededRandom::new(seed)).expect("created"), directory)
     };
     let (first, directory) = asking(1);
     drop(directory);
@@ -46,14 +46,14 @@ fn a_joining_directory_keeps_its_incarnation_across_restarts() {
 
     drop(directory);
     fs::remove_file(scratch.path().join("identity.toml")).expect("emptied by hand");
-    assert_ne!(asking(3).0, first, "it has lost what the cluster thinks it has, and is another one");
+    assert_ne!(asking(3).0, first, "an emptied directory gets a new incarnation");
 }
 
 #[test]
 fn only_the_owner_can_access_a_new_directory() {
     let scratch = scratch();
     let path = scratch.path().join("data");
-    let _open = open(&path, 1).expect("made");
+    let _open = open(&path, 1).expect("created");
     let mode = fs::metadata(&path).expect("it is there").permissions().mode();
     assert_eq!(mode & 0o777, 0o700);
 }
@@ -69,15 +69,15 @@ fn a_file_instead_of_a_directory_is_rejected() {
 #[test]
 fn two_directories_get_different_identities() {
     let (left, right) = (scratch(), scratch());
-    let left = *open(left.path(), 1).expect("made").identity();
-    let right = *open(right.path(), 2).expect("made").identity();
+    let left = *open(left.path(), 1).expect("created").identity();
+    let right = *open(right.path(), 2).expect("created").identity();
     assert!(left.cluster != right.cluster && left.incarnation != right.incarnation);
 }
 
 #[test]
-fn a_second_process_is_refused_with_the_pid_of_the_first() {
+fn a_second_process_is_rejected_with_the_pid_of_the_first() {
     let scratch = scratch();
-    let locked = open(scratch.path(), 1).expect("made");
+    let locked = open(scratch.path(), 1).expect("created");
     let error = open(scratch.path(), 1).expect_err("it is locked");
     let pid = std::process::id();
     assert_eq!(error.to_string(), format!("directory {} is locked by pid {pid}", scratch.path().display()));
@@ -88,7 +88,7 @@ fn a_second_process_is_refused_with_the_pid_of_the_first() {
 #[test]
 fn a_directory_can_stay_locked_until_exit() {
     let scratch = scratch();
-    open(scratch.path(), 1).expect("made").keep_locked_until_exit();
+    open(scratch.path(), 1).expect("created").keep_locked_until_exit();
     assert!(matches!(open(scratch.path(), 1), Err(DataDirError::Locked { .. })));
 }
 
@@ -96,7 +96,7 @@ fn a_directory_can_stay_locked_until_exit() {
 fn a_newer_format_is_rejected_with_both_versions() {
     let error = error_of("format = 7\nsomething_new = true\n");
     assert!(matches!(error, DataDirError::NewerFormat { found: 7, known: FORMAT_VERSION, .. }), "{error}");
-    assert!(error.to_string().contains("has format 7, this program knows up to 2"), "{error}");
+    assert!(error.to_string().contains("has format 7, but this version supports up to 2"), "{error}");
 }
 
 #[test]
@@ -129,8 +129,8 @@ fn an_identity_that_is_not_utf8_is_corrupt() {
 #[test]
 fn data_without_an_identity_gets_no_new_one() {
     let scratch = scratch();
-    fs::create_dir(scratch.path().join("log")).expect("made");
-    let error = open(scratch.path(), 1).expect_err("data of somebody");
+    fs::create_dir(scratch.path().join("log")).expect("created");
+    let error = open(scratch.path(), 1).expect_err("data without an identity");
     assert!(matches!(&error, DataDirError::NoIdentity { found, .. } if found == "log"), "{error}");
     assert!(!scratch.path().join(IDENTITY_FILE).exists());
 }
@@ -146,7 +146,7 @@ fn a_key_file_may_exist_before_the_identity() {
 fn a_partly_written_identity_is_replaced() {
     let scratch = scratch();
     fs::write(scratch.path().join(identity::UNFINISHED_FILE), "form").expect("written");
-    fs::create_dir(scratch.path().join("lost+found")).expect("made");
+    fs::create_dir(scratch.path().join("lost+found")).expect("created");
     let made = *open(scratch.path(), 1).expect("nothing was kept yet").identity();
     assert_eq!(identity::read(scratch.path()).expect("readable"), Some(made));
 }
@@ -154,7 +154,7 @@ fn a_partly_written_identity_is_replaced() {
 #[test]
 fn another_cluster_is_rejected_with_both_ids() {
     let scratch = scratch();
-    let identity = *open(scratch.path(), 1).expect("made").identity();
+    let identity = *open(scratch.path(), 1).expect("created").identity();
     assert_eq!(identity.check_cluster(identity.cluster), Ok(()));
     let met = ClusterId(5);
     assert_eq!(identity.check_cluster(met), Err(ClusterMismatch { directory: identity.cluster, met }));
@@ -162,10 +162,10 @@ fn another_cluster_is_rejected_with_both_ids() {
 
 #[test]
 fn an_ephemeral_directory_is_locked_against_cleanup_and_deleted_on_drop() {
-    let Opened::Empty(directory) = Opened::ephemeral(&anabranch_runtime::OsRandom).expect("made") else {
+    let Opened::Empty(directory) = Opened::ephemeral(&anabranch_runtime::OsRandom).expect("created") else {
         panic!("it is new");
     };
-    let directory = directory.bootstrap(&anabranch_runtime::OsRandom).expect("made");
+    let directory = directory.bootstrap(&anabranch_runtime::OsRandom).expect("created");
     let path = directory.path().to_owned();
     fs::write(path.join("data"), "x").expect("written");
     let cleaner = fs::File::open(&path).expect("it is there");

@@ -56,7 +56,7 @@ pub struct SetNodeState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MoveReplica {
-    /// The group's number.
+    /// The group ID.
     pub group: u32,
     /// The ID of the source node.
     pub from: u64,
@@ -155,7 +155,7 @@ where
 fn to_response(result: Result<impl Serialize, OperationError>) -> LocalPage {
     let (status, code, error) = match result {
         Ok(output) => {
-            let body = serde_json::to_vec(&output).expect("an answer is numbers and texts");
+            let body = serde_json::to_vec(&output).expect("a response always serializes");
             return LocalPage { status: StatusCode::OK, content_type: Endpoints::JSON_TYPE, body: Bytes::from(body) };
         }
         Err(error @ OperationError::NotFound(_)) => (StatusCode::NOT_FOUND, "NotFound", error),
@@ -170,11 +170,13 @@ impl Endpoints {
     fn operations(&self) -> Result<Arc<dyn Operations>, LocalPage> {
         match (self.operations.get(), self.health.has_started().ok) {
             (Some(operations), _) => Ok(Arc::clone(operations)),
-            (None, false) => {
-                Err(local_error(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", "not now: the node is starting"))
-            }
+            (None, false) => Err(local_error(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "Unavailable",
+                "temporarily unavailable: the node is starting",
+            )),
             (None, true) => {
-                Err(local_error(StatusCode::NOT_IMPLEMENTED, "NotServed", "this node does not take operations"))
+                Err(local_error(StatusCode::NOT_IMPLEMENTED, "NotServed", "this node does not serve the admin API"))
             }
         }
     }

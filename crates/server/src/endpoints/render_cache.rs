@@ -29,7 +29,7 @@ struct Rendered {
 
 /// Rendering panicked, or the runtime is shutting down.
 #[derive(Debug, thiserror::Error)]
-#[error("the page could not be made")]
+#[error("failed to render the response")]
 pub(super) struct RenderFailed;
 
 impl RenderCache {
@@ -73,40 +73,40 @@ mod tests {
 
     /// Returns a cache whose body is the number of renderings, and the environment with its clock.
     fn counting(fresh_for: Duration) -> (RenderCache, Env) {
-        let (env, made) = (Env::simulated(Timestamp::EPOCH, 1), AtomicUsize::new(0));
-        let render = Arc::new(move || (made.fetch_add(1, Ordering::SeqCst) + 1).to_string());
+        let (env, renderings) = (Env::simulated(Timestamp::EPOCH, 1), AtomicUsize::new(0));
+        let render = Arc::new(move || (renderings.fetch_add(1, Ordering::SeqCst) + 1).to_string());
         (RenderCache::new(render, Arc::clone(&env.clock), fresh_for), env)
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_body_is_reused_until_it_expires() {
-        let (page, env) = counting(FRESH_FOR);
+        let (cache, env) = counting(FRESH_FOR);
         for _ in 0..1000 {
-            assert_eq!(page.get().await.expect("made"), "1");
+            assert_eq!(cache.get().await.expect("created"), "1");
         }
         env.sleep(FRESH_FOR - Duration::from_millis(1)).await;
-        assert_eq!(page.get().await.expect("made"), "1");
+        assert_eq!(cache.get().await.expect("created"), "1");
         env.sleep(Duration::from_millis(1)).await;
-        assert_eq!(page.get().await.expect("made"), "2");
+        assert_eq!(cache.get().await.expect("created"), "2");
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_uncached_body_is_rendered_for_each_request() {
-        let (page, _) = counting(Duration::ZERO);
-        assert_eq!(page.get().await.expect("made"), "1");
-        assert_eq!(page.get().await.expect("made"), "2");
+        let (cache, _) = counting(Duration::ZERO);
+        assert_eq!(cache.get().await.expect("created"), "1");
+        assert_eq!(cache.get().await.expect("created"), "2");
     }
 
     #[tokio::test(start_paused = true)]
     async fn requests_that_wait_during_a_rendering_share_the_next_one() {
-        let (page, env) = counting(Duration::ZERO);
-        let being_made = Arc::clone(&page.last).lock_owned().await;
-        let mut waiting = Box::pin(futures::future::join_all((0..8).map(|_| page.get())));
+        let (cache, env) = counting(Duration::ZERO);
+        let rendering = Arc::clone(&cache.last).lock_owned().await;
+        let mut waiting = Box::pin(futures::future::join_all((0..8).map(|_| cache.get())));
         assert!(futures::poll!(waiting.as_mut()).is_pending());
         env.sleep(Duration::from_millis(1)).await;
-        drop(being_made);
-        assert!(waiting.await.into_iter().all(|text| text.expect("made") == "1"));
-        assert_eq!(page.get().await.expect("made"), "2");
+        drop(rendering);
+        assert!(waiting.await.into_iter().all(|text| text.expect("created") == "1"));
+        assert_eq!(cache.get().await.expect("created"), "2");
     }
 
     #[tokio::test(start_paused = true)]
@@ -118,13 +118,13 @@ mod tests {
         let may_finish = parking_lot::Mutex::new(may_finish);
         let render = Arc::new(move || {
             begun.send(std::thread::current().id()).expect("the test waits");
-            may_finish.lock().recv().expect("the test lets it go on");
+            may_finish.lock().recv().expect("the test releases it");
             "text".to_owned()
         });
-        let page = RenderCache::new(render, Arc::clone(&env.clock), FRESH_FOR);
+        let cache = RenderCache::new(render, Arc::clone(&env.clock), FRESH_FOR);
         let gone = {
-            let page = page.clone();
-            tokio::spawn(async move { page.get().await.map(drop) })
+            let cache = cache.clone();
+            tokio::spawn(async move { cache.get().await.map(drop) })
         };
         let (thread, has_begun) =
             tokio::task::spawn_blocking(move || (has_begun.recv(), has_begun)).await.expect("ends");
@@ -132,7 +132,7 @@ mod tests {
         gone.abort();
         assert!(gone.await.is_err());
 
-        let next = tokio::spawn(async move { page.get().await.expect("made") });
+        let next = tokio::spawn(async move { cache.get().await.expect("created") });
         finish.send(()).expect("the rendering waits");
         drop(finish);
         assert_eq!(next.await.expect("no panic"), "text");

@@ -69,7 +69,10 @@ impl Operations for NodeOperations {
                 NodeState::Draining => anabranch_catalog::NodeState::Draining,
                 NodeState::Decommissioning => anabranch_catalog::NodeState::Decommissioning,
                 NodeState::Lost => {
-                    return Err(OperationError::Rejected("a node is lost when another takes its address".to_owned()));
+                    return Err(OperationError::Rejected(
+                        "the state lost cannot be set: a node becomes lost when a new node takes its address"
+                            .to_owned(),
+                    ));
                 }
             };
             let known = self.view.load().map.node(node).map(|node| node.incarnation);
@@ -123,7 +126,7 @@ impl Operations for NodeOperations {
                 // The group would wait minutes for an unresponsive target, and could add no other replica meanwhile.
                 let reported = tokio::time::timeout(REPORT_TIMEOUT, node.report()).await;
                 if !matches!(reported, Ok(Ok(_))) {
-                    let reason = format!("group {group} does not move to node {to}, which does not answer");
+                    let reason = format!("cannot move group {group} to node {to}: the node does not respond");
                     return Err(OperationError::Rejected(reason));
                 }
             }
@@ -207,7 +210,7 @@ fn unknown(group: &Group) -> GroupStatus {
         term: 0,
         applied: None,
         flushed: None,
-        failure: Some("no replica of it answers".to_owned()),
+        failure: Some("no replica responds".to_owned()),
     }
 }
 

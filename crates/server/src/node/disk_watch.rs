@@ -87,10 +87,10 @@ impl DiskWatch {
         metrics::puts_rejected(shortage.is_some());
         if let Some(reason) = shortage {
             if self.writable.refuse(reason.clone()) {
-                tracing::error!(reason, "puts are refused until the disk has room");
+                tracing::error!(reason, "rejecting puts until disk space is freed");
             }
         } else if self.writable.allow() {
-            tracing::info!("the disk has room again, puts are taken");
+            tracing::info!("disk space is available; accepting puts again");
         }
     }
 
@@ -98,7 +98,7 @@ impl DiskWatch {
     fn shortage(&self) -> Option<String> {
         let disk = match FileSystem::of(&self.data_dir) {
             Ok(disk) => disk,
-            Err(error) => return Some(format!("the data directory cannot be looked at: {error}")),
+            Err(error) => return Some(format!("cannot read the free space of the data directory: {error}")),
         };
         metrics::disk_available(disk.available);
         let flush_reserve = self.log.keep_free_bytes();

@@ -21,7 +21,7 @@ pub enum StartError {
     #[error("cannot open the log")]
     Log(#[from] anabranch_walog::OpenError),
     /// Part of the log is corrupt.
-    #[error("the log is damaged: {reason}. Its files are kept in {dir}; nothing is served from them")]
+    #[error("the log is corrupt: {reason}. Its files are preserved in {dir} and will not be served")]
     Quarantined {
         /// The corruption that was found.
         reason: String,
@@ -50,15 +50,13 @@ pub enum StartError {
     #[error(transparent)]
     Directory(#[from] DataDirError),
     /// The directory is empty, and neither bootstrap nor join is configured.
-    #[error(
-        "{dir} belongs to no cluster: start it with --bootstrap to make a new one, or with --join to add it to one"
-    )]
+    #[error("{dir} belongs to no cluster: use --bootstrap to create a cluster, or --join to join an existing one")]
     NoCluster {
         /// The data directory.
         dir: PathBuf,
     },
     /// The cluster rejected the node.
-    #[error("the cluster does not take this node: {reason}")]
+    #[error("the cluster rejected this node: {reason}")]
     Rejected {
         /// The reason given.
         reason: String,
@@ -73,7 +71,7 @@ pub enum StartError {
     #[error("a replica did not start")]
     Hosting(#[from] HostingError),
     /// The catalog's replica stopped during startup.
-    #[error("the catalog cannot be followed: {reason}")]
+    #[error("the catalog replica stopped: {reason}")]
     CatalogStopped {
         /// The reason given.
         reason: String,
@@ -101,13 +99,13 @@ pub enum StartError {
         reason: String,
     },
     /// The TLS certificate cannot be loaded or generated.
-    #[error("no certificate for the TLS port")]
+    #[error("cannot load the certificate for the TLS port")]
     Tls(#[from] TlsError),
     /// An address is invalid.
     #[error(transparent)]
     Address(#[from] anabranch_catalog::InvalidAddress),
     /// A component panicked during startup.
-    #[error("a part of the node failed while it was opened: {0}")]
+    #[error("a component panicked during startup: {0}")]
     Panicked(String),
 }
 

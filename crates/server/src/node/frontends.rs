@@ -98,7 +98,7 @@ impl Frontends {
         if let Some((callers, file)) = watched_users {
             env.tasks.spawn("users_file", OnFailure::ShutDown, callers.watch(file, env.clone()));
         }
-        tracing::info!(%address, "answering pages; calls are refused until the node has started");
+        tracing::info!(%address, "serving health endpoints; API requests are rejected until the node has started");
         Ok(Frontends { env, door, endpoints, identities })
     }
 
@@ -142,7 +142,7 @@ impl Frontends {
     /// Stops accepting connections. This is the last step of a drain.
     pub(super) async fn close(self) {
         if let Err(stragglers) = self.env.tasks.shutdown(CLOSE_TIMEOUT).await {
-            tracing::debug!(%stragglers, "connections for pages were cut off");
+            tracing::debug!(%stragglers, "closed the remaining client connections");
         }
     }
 }

@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn a_saved_vote_shows_that_the_catalog_was_not_lost() {
         let scratch = tempfile::tempdir().expect("a directory");
-        let directory = DataDir::open(scratch.path(), &SeededRandom::new(1)).expect("made");
+        let directory = DataDir::open(scratch.path(), &SeededRandom::new(1)).expect("created");
         let (segment_bytes, quota_bytes, entry_bytes_max) = (1 << 20, 4 << 20, 256 << 10);
         let options = anabranch_walog::Options { segment_bytes, quota_bytes, entry_bytes_max, ..Default::default() };
         let log = Walog::open(Arc::new(StdFs), &scratch.path().join("log"), options).expect("opened");

@@ -81,13 +81,13 @@ impl<'a> JoinClient<'a> {
                     Ok(JoinReply::Welcome(welcome)) => return Ok(Some(welcome)),
                     Ok(JoinReply::NoCluster) => without_cluster += 1,
                     Ok(JoinReply::Refused { reason }) => return Err(StartError::Rejected { reason }),
-                    Err(error) => tracing::info!(%error, "no answer yet from a member of the cluster"),
+                    Err(error) => tracing::info!(%error, "no response from a cluster member; retrying"),
                 }
             }
             if give_up(without_cluster == members.len()) {
                 return Ok(None);
             }
-            tracing::info!(asked = members.len(), without_cluster, "asking to join goes on");
+            tracing::info!(asked = members.len(), without_cluster, "still trying to join the cluster");
             self.env.sleep(backoff.next_wait(&*self.env.random).unwrap_or(JOIN_BACKOFF.longest)).await;
         }
     }
@@ -119,7 +119,7 @@ pub(super) fn advertise_addresses(
     for member in configured_members(&config.cluster) {
         let (request, options) = (request.clone(), options.clone());
         let (view, task_env, stopping) = (view.clone(), env.clone(), env.tasks.stopping());
-        env.tasks.spawn("whereabouts", OnFailure::Log, async move {
+        env.tasks.spawn("advertise-addresses", OnFailure::Log, async move {
             tokio::select! {
                 () = stopping.cancelled() => {}
                 () = advertise_to(&member, &request, options, &view, &task_env) => {}
@@ -136,8 +136,8 @@ async fn advertise_to(member: &HostPort, request: &JoinRequest, options: PeerOpt
     loop {
         match join(member.as_str(), request, options.clone(), env, JOIN_TIMEOUT).await {
             Ok(JoinReply::Welcome(_) | JoinReply::NoCluster) => {}
-            Ok(JoinReply::Refused { reason }) => tracing::warn!(%member, reason, "this node is not taken"),
-            Err(error) => tracing::info!(%error, "no answer yet from a member of the cluster"),
+            Ok(JoinReply::Refused { reason }) => tracing::warn!(%member, reason, "a cluster member rejected this node"),
+            Err(error) => tracing::info!(%error, "no response from a cluster member; retrying"),
         }
         if view.wait_within(ADVERTISE_RETRY_INTERVAL, is_known).await.is_some() {
             return;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 pub(super) fn open(config: &NodeConfig, directory: &DataDir, view: &ClusterView, env: &Env) -> Arc<dyn Kms> {
     let (path, may_create) = match &config.key_file {
         KeyFileChoice::None => {
-            warn_of_missing_keys(&needed(view), "this node was given no key file");
+            warn_of_missing_keys(&needed(view), "no key file is configured");
             return Arc::new(NoKeys);
         }
         KeyFileChoice::Given(path) => (path.clone(), false),
@@ -29,17 +29,17 @@ pub(super) fn open(config: &NodeConfig, directory: &DataDir, view: &ClusterView,
     let needed = needed(view);
     if may_create && needed.is_empty() && !file.path().exists() {
         match file.make() {
-            Ok(()) => tracing::info!(path = %file.path().display(), "key file made: keep a copy of it"),
-            Err(error) => tracing::warn!(%error, "no key file could be made"),
+            Ok(()) => tracing::info!(path = %file.path().display(), "created the key file; back it up"),
+            Err(error) => tracing::warn!(%error, "cannot create the key file"),
         }
     }
     match file.read() {
         Ok(keys) => {
             let missing: BTreeSet<_> = needed.into_iter().filter(|id| !keys.has(id)).collect();
-            warn_of_missing_keys(&missing, "the key file of this node has not all of them");
+            warn_of_missing_keys(&missing, "the key file does not contain these keys");
             warn_if_readable_by_others(&file);
         }
-        Err(error) if needed.is_empty() => tracing::info!(%error, "no stream can be encrypted through this node"),
+        Err(error) if needed.is_empty() => tracing::info!(%error, "encryption is unavailable on this node"),
         Err(error) => warn_of_missing_keys(&needed, &error.to_string()),
     }
     Arc::new(file)
@@ -56,7 +56,7 @@ fn warn_of_missing_keys(missing: &BTreeSet<KmsKeyId>, reason: &str) {
         tracing::warn!(
             keys = keys.join(" "),
             reason,
-            "encrypted streams cannot be read or written through this node: give it the key file of the others"
+            "encrypted streams cannot be read or written through this node: copy the key file from another node"
         );
     }
 }
@@ -64,6 +64,6 @@ fn warn_of_missing_keys(missing: &BTreeSet<KmsKeyId>, reason: &str) {
 fn warn_if_readable_by_others(file: &KeyFile) {
     let mode = file.path().metadata().map(|metadata| metadata.permissions().mode());
     if mode.is_ok_and(|mode| mode & 0o077 != 0) {
-        tracing::warn!(path = %file.path().display(), "others on this machine can read the key file: chmod 600");
+        tracing::warn!(path = %file.path().display(), "other users can access the key file: run chmod 600 on it");
     }
 }

@@ -33,7 +33,7 @@ pub(super) async fn open(
         keep_free_bytes_per_group: GROUP_SLACK_BYTES,
         salt: env.random.u64(),
         on_poison: Some(OnPoison::new(|reason| {
-            tracing::error!(reason, "the log failed; the process ends, restart it once the disk is well");
+            tracing::error!(reason, "the log failed; exiting. Restart the node once the disk is healthy");
             anabranch_telemetry::end_logs();
             std::process::exit(1);
         })),

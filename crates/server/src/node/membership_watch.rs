@@ -17,15 +17,15 @@ pub(super) fn watch(net: &PeerNet, metadata: &MetadataRouter, health: &Health, e
     let (let_go, links) = (Arc::clone(&net.options.let_go), net.links.clone());
     let (metadata, health) = (metadata.clone(), health.clone());
     let (task_env, stopping) = (env.clone(), env.tasks.stopping());
-    env.tasks.spawn("let-go", OnFailure::ShutDown, async move {
+    env.tasks.spawn("membership-watch", OnFailure::ShutDown, async move {
         tokio::select! {
             () = stopping.cancelled() => {}
             () = poll_peers(&links, &metadata, &health, &task_env) => {}
-            refusal = let_go.wait() => {
-                health.unready("cluster", format!("it has let this node go: {refusal}"));
+            rejection = let_go.wait() => {
+                health.unready("cluster", format!("this node was removed from the cluster: {rejection}"));
                 tracing::error!(
-                    %refusal,
-                    "the cluster has let this node go: stop it. With an empty directory it can join as a new one"
+                    %rejection,
+                    "this node was removed from the cluster: stop it. It can join as a new node with an empty data directory"
                 );
             }
         }
@@ -53,7 +53,7 @@ pub(super) async fn check_secret_at_start(net: &PeerNet, metadata: &MetadataRout
 /// peer rejects its secret.
 fn set_readiness(is_secret_refused: bool, health: &Health) {
     if is_secret_refused {
-        health.unready("peers", "the other nodes refuse this one's secret: start it with theirs");
+        health.unready("peers", "the other nodes reject this node's secret: restart it with the cluster's secret");
     } else {
         health.ready("peers");
     }
@@ -70,7 +70,7 @@ mod tests {
         health.enter(Phase::Serving);
         set_readiness(true, &health);
         let reasons = health.is_ready().reasons;
-        assert_eq!(reasons, ["peers: the other nodes refuse this one's secret: start it with theirs"]);
+        assert_eq!(reasons, ["peers: the other nodes reject this node's secret: restart it with the cluster's secret"]);
         set_readiness(false, &health);
         assert!(health.is_ready().ok);
     }

@@ -71,13 +71,17 @@ impl MemoryShares {
 
     /// Exports the usage of the request share as metrics until `env` stops.
     pub fn export_metrics(&self, env: &Env) {
-        describe_gauge!("anabranch_memory_requests_bytes", Unit::Bytes, "memory that requests and answers hold");
-        describe_gauge!("anabranch_memory_requests_bytes_max", Unit::Bytes, "their share of the node's budget");
-        describe_counter!("anabranch_memory_refused_total", Unit::Count, "times that their share was used up");
+        describe_gauge!("anabranch_memory_requests_bytes", Unit::Bytes, "memory held by requests and responses");
+        describe_gauge!("anabranch_memory_requests_bytes_max", Unit::Bytes, "memory budget for requests and responses");
+        describe_counter!(
+            "anabranch_memory_refused_total",
+            Unit::Count,
+            "reservations rejected because the request budget was exhausted"
+        );
         describe_counter!(
             "anabranch_memory_claimed_back_total",
             Unit::Count,
-            "slow clients that lost theirs because others needed it"
+            "reservations reclaimed from slow clients"
         );
         let (requests, sleeping) = (self.requests.clone(), env.clone());
         env.tasks.spawn("memory_metrics", OnFailure::Log, async move {
@@ -129,6 +133,6 @@ mod tests {
         let least = shares(least);
         assert!(least.requests.free_bytes() > LARGEST_REQUEST_BYTES);
         assert!(least.encryption.free_bytes() > LARGEST_SEALED_BYTES);
-        assert!(least.stalled_group_bytes_max() < least.encryption.free_bytes() / 2, "others can seal beside it");
+        assert!(least.stalled_group_bytes_max() < least.encryption.free_bytes() / 2, "other groups can still encrypt");
     }
 }

@@ -59,7 +59,7 @@ impl PeerNet {
     /// Closes all peer connections.
     pub async fn close(self) {
         if let Err(left) = self.tasks.shutdown(CLOSE_TIMEOUT).await {
-            tracing::debug!(%left, "calls of other nodes were cut off");
+            tracing::debug!(%left, "cancelled in-flight peer RPCs");
         }
     }
 }
@@ -72,8 +72,8 @@ pub(crate) fn serve_without_cluster(
     env: &Env,
 ) -> Result<(), StartError> {
     let incarnation = directory.incarnation(&*env.random)?;
-    let nobody: Arc<dyn JoinNode> = Arc::new(NoCluster);
-    let served = Served { joining: Role::of(nobody), ..Served::default() };
+    let no_cluster: Arc<dyn JoinNode> = Arc::new(NoCluster);
+    let served = Served { joining: Role::of(no_cluster), ..Served::default() };
     let this = NodeIdentity::joining(incarnation);
     let server = PeerServer::new(this, served, Arc::new(NoCluster), peer_options(config), env.clone());
     env.tasks.spawn("peer_listener", OnFailure::ShutDown, Arc::new(server).serve(listener));

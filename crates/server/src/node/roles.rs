@@ -21,9 +21,9 @@ pub(super) struct Roles {
     view: ViewWatch,
     /// The metadata role of this node.
     pub service: MetadataService,
-    /// The storage nodes.
+    /// Routes to the leaders of data groups.
     pub router: Router,
-    /// The metadata service of the cluster.
+    /// Routes to the catalog's leader.
     pub metadata: MetadataRouter,
 }
 

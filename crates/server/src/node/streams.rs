@@ -16,8 +16,10 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// they were deleted. It waits instead of exiting, so that its groups keep its vote.
 pub(super) async fn wait_for_own_account(own: AccountId, view: &ViewWatch, health: &Health) {
     let Some(theirs) = other_account(own, &view.load().map) else { return };
-    let reason = format!("this node is configured for {own}, and the cluster's streams are of {theirs}: set `account`");
-    tracing::error!(reason, "no client is served");
+    let reason = format!(
+        "this node is configured for account {own}, but the cluster's streams belong to {theirs}: set `account`"
+    );
+    tracing::error!(reason, "not serving clients");
     health.unready("account", reason);
     view.wait(|view| other_account(own, &view.map).is_none()).await;
     health.ready("account");
@@ -42,7 +44,7 @@ pub(super) async fn create_configured(
             match metadata.create_stream(request, config.account, spec.name.clone(), spec.shards).await {
                 // The catalog has no leader or no majority. Retry until enough nodes are up.
                 Err(error @ (NodeError::NotLeader { .. } | NodeError::Unknown { .. })) => {
-                    tracing::info!(stream = %spec.name, %error, "the catalog is asked again to create a stream");
+                    tracing::info!(stream = %spec.name, %error, "cannot create the stream yet; retrying");
                     env.sleep(RETRY_INTERVAL).await;
                 }
                 answered => break answered,
@@ -50,7 +52,7 @@ pub(super) async fn create_configured(
         };
         match reply.map_err(|error| failed(error.to_string()))? {
             CreateStreamReply::Created => {}
-            CreateStreamReply::Exists => tracing::info!(stream = %spec.name, "stream exists, left as it is"),
+            CreateStreamReply::Exists => tracing::info!(stream = %spec.name, "the stream already exists"),
             CreateStreamReply::ShardLimit { current, limit } => {
                 return Err(failed(format!("the account has {current} of {limit} shards")));
             }

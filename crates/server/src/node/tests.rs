@@ -10,15 +10,15 @@ async fn a_drained_node_rejects_puts_that_outlived_their_connection() {
     let listen = "127.0.0.1:0".parse().expect("an address");
     let config = NodeConfig { data_dir, listen, tls_listen: None, groups: 1, ..example };
     let env = Env::system();
-    let directory = DataDir::open(scratch.path(), &*env.random).expect("made");
+    let directory = DataDir::open(scratch.path(), &*env.random).expect("created");
     let listeners = Listeners::bind(&config).await.expect("a free port");
 
     let (health, metrics) = (Health::new(), Arc::new(String::new));
-    let mut node = Node::new(env, &config, &listeners, &health, metrics).expect("it answers pages");
+    let mut node = Node::new(env, &config, &listeners, &health, metrics).expect("a new node");
     node.start(&config, &directory, listeners).await.expect("it starts");
     let writable = node.writable.clone();
     assert!(writable.check().is_ok());
     assert_eq!(node.drain(config.drain_timeout).await, Ok(()));
-    let refusal = writable.check().expect_err("it has drained").to_string();
-    assert!(refusal.contains("the node is draining"), "{refusal}");
+    let rejection = writable.check().expect_err("it has drained").to_string();
+    assert!(rejection.contains("the node is draining"), "{rejection}");
 }

@@ -30,10 +30,10 @@ fn spawn_worker(
 async fn groups_stop_in_the_given_order() {
     let env = world();
     let ended = Arc::default();
-    let (doors, storage) = (env.tasks.child("doors"), env.tasks.child("storage"));
+    let (frontends, storage) = (env.tasks.child("frontends"), env.tasks.child("storage"));
     spawn_worker(&env, &storage, "log", Duration::ZERO, &ended);
-    spawn_worker(&env, &doors, "listener", Duration::from_secs(3), &ended);
-    assert_eq!(shut_down_in_order(&*env.clock, &[doors, storage], DEADLINE).await, Ok(()));
+    spawn_worker(&env, &frontends, "listener", Duration::from_secs(3), &ended);
+    assert_eq!(shut_down_in_order(&*env.clock, &[frontends, storage], DEADLINE).await, Ok(()));
     assert_eq!(*ended.lock(), ["listener", "log"]);
 }
 
@@ -41,10 +41,10 @@ async fn groups_stop_in_the_given_order() {
 async fn a_slow_group_uses_up_the_next_groups_time_and_both_are_named() {
     let env = world();
     let ended = Arc::default();
-    let (doors, storage) = (env.tasks.child("doors"), env.tasks.child("storage"));
-    spawn_worker(&env, &doors, "listener", 2 * DEADLINE, &ended);
+    let (frontends, storage) = (env.tasks.child("frontends"), env.tasks.child("storage"));
+    spawn_worker(&env, &frontends, "listener", 2 * DEADLINE, &ended);
     spawn_worker(&env, &storage, "log", DEADLINE, &ended);
-    let left = shut_down_in_order(&*env.clock, &[doors, storage], DEADLINE).await;
+    let left = shut_down_in_order(&*env.clock, &[frontends, storage], DEADLINE).await;
     assert_eq!(left, Err(Stragglers(vec!["listener".to_owned(), "log".to_owned()])));
     assert_eq!(env.clock.monotonic().as_secs(), DEADLINE.as_secs());
 }

@@ -15,7 +15,7 @@ impl Table {
 
     /// Adds a row. It must have as many cells as the header.
     pub(super) fn push(&mut self, row: Vec<String>) {
-        assert_eq!(row.len(), self.rows[0].len(), "cells of a row and of the head");
+        assert_eq!(row.len(), self.rows[0].len(), "a row must have as many cells as the header");
         self.rows.push(row);
     }
 

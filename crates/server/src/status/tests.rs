@@ -119,6 +119,6 @@ orders  shardId-000000000008  180%  812        98765    171%      all\\u{1b}[2J
 ";
     assert_eq!(hot_shards_to_text(&report), expected);
     report.unknown = 2;
-    let unknown = "\nnot known of 2 shards: their groups do not answer, or shards have no limits\n";
+    let unknown = "\nload unknown for 2 shards: their groups do not respond, or shard limits are off\n";
     assert_eq!(hot_shards_to_text(&report), format!("{expected}{unknown}"));
 }

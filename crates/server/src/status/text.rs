@@ -84,7 +84,7 @@ pub fn hot_shards_to_text(report: &HotShards) -> String {
     }
     let unknown = match report.unknown {
         0 => String::new(),
-        count => format!("\nnot known of {count} shards: their groups do not answer, or shards have no limits\n"),
+        count => format!("\nload unknown for {count} shards: their groups do not respond, or shard limits are off\n"),
     };
     format!("{table}{unknown}")
 }

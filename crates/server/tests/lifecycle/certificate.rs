@@ -52,11 +52,11 @@ fn a_renewed_certificate_is_used_without_a_restart_and_an_invalid_one_is_not() {
     assert!(is_presented(address, &first));
 
     fs::write(scratch.path().join("tls.crt"), "no certificate").expect("written");
-    node.logged("the renewed certificate cannot be used");
+    node.logged("the new TLS certificate is invalid");
     assert!(is_presented(address, &first));
 
     let second = renew(scratch.path());
-    node.logged("the certificate was renewed");
+    node.logged("reloaded the TLS certificate");
     assert!(is_presented(address, &second) && !is_presented(address, &first));
     node.stop();
 }

@@ -72,8 +72,8 @@ impl Cluster {
     }
 
     /// Starts it with a closed stdout.
-    pub fn start_unheard(data_dir: &Path, nodes: u8) -> Self {
-        Cluster(Node::start_unheard(data_dir, &["--nodes", &nodes.to_string()]))
+    pub fn start_with_closed_stdout(data_dir: &Path, nodes: u8) -> Self {
+        Cluster(Node::start_with_closed_stdout(data_dir, &["--nodes", &nodes.to_string()]))
     }
 
     /// Waits for the lines of its `nodes` nodes and for the ready line, which names the first.
@@ -86,7 +86,7 @@ impl Cluster {
     }
 
     /// Waits for the parent to log a message that starts with `begin`.
-    pub fn wait_until_told(&mut self, begin: &str) {
+    pub fn wait_for_log(&mut self, begin: &str) {
         self.0.logged(begin);
     }
 

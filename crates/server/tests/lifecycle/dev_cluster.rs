@@ -1,7 +1,7 @@
 //! The parent of `anabranch dev --nodes` and its children.
 
 use crate::cluster::Cluster;
-use crate::node::page;
+use crate::node::get;
 use rustix::process::Signal;
 use std::net::TcpListener;
 use std::path::Path;
@@ -11,7 +11,7 @@ fn a_parent_prints_its_nodes_addresses_and_drains_them() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut cluster = Cluster::start(&scratch.path().join("data"), 1, &[]);
     let [node] = &cluster.ready(1)[..] else { unreachable!("one was asked for") };
-    assert_eq!((node.id, page(node.api, "/health/ready").0), (1, 200));
+    assert_eq!((node.id, get(node.api, "/health/ready").0), (1, 200));
     assert!(Path::new(&node.data).is_absolute() && node.data.ends_with("/data/node-1"), "{}", node.data);
 
     cluster.signal(Signal::TERM);
@@ -40,22 +40,22 @@ fn a_parent_never_restarts_a_node_but_the_start_command_does() {
     nodes[0].kill();
     let end = cluster.end();
     assert_eq!(end.code, Some(1), "{}", end.stderr);
-    let told = end.stderr.lines().find(|line| line.contains("the node has ended; it is not started again"));
-    let warning: serde_json::Value = serde_json::from_str(told.expect("a warning")).expect("a line of JSON");
+    let message = end.stderr.lines().find(|line| line.contains("the node exited and will not be restarted"));
+    let warning: serde_json::Value = serde_json::from_str(message.expect("a warning")).expect("a line of JSON");
     assert_eq!((&warning["level"], &warning["fields"]["pid"]), (&"WARN".into(), &nodes[0].pid.into()));
     assert_eq!(warning["fields"]["start"], nodes[0].start.as_str());
 
     let mut by_hand = nodes[0].start_in_a_shell();
     assert_eq!(by_hand.ready(), nodes[0].api);
-    let (status, text) = page(nodes[0].api, "/status");
+    let (status, text) = get(nodes[0].api, "/status");
     assert!(status == 200 && text.contains("kept"), "{status} {text}");
 
     let mut cluster = Cluster::start(&data_dir, 1, &["--stream", "late:1"]);
     let found = cluster.ready(1);
-    cluster.wait_until_told("no stream is created, for every node runs already");
+    cluster.wait_for_log("ignoring --stream because all nodes were already running");
     assert_eq!((found[0].pid, &found[0].start), (by_hand.pid(), &nodes[0].start));
     cluster.stop();
-    assert_eq!(page(nodes[0].api, "/health/ready").0, 200, "it is not the parent's to end");
+    assert_eq!(get(nodes[0].api, "/health/ready").0, 200, "the parent does not stop a node that it did not start");
     by_hand.stop();
 }
 
@@ -69,7 +69,7 @@ fn a_restarted_cluster_keeps_its_ports_and_data() {
     let mut cluster = Cluster::start(scratch.path(), 1, &[]);
     let after = cluster.ready(1);
     assert_eq!((after[0].api, after[0].peer, after[0].id), (before[0].api, before[0].peer, before[0].id));
-    let (_, text) = page(after[0].api, "/status");
+    let (_, text) = get(after[0].api, "/status");
     assert!(text.contains("kept"), "{text}");
     cluster.stop();
 
@@ -77,8 +77,9 @@ fn a_restarted_cluster_keeps_its_ports_and_data() {
     let end = Cluster::start(scratch.path(), 1, &[]).end();
     assert_eq!((end.code, end.stdout.as_str()), (Some(1), ""));
     let last = end.stderr.lines().last().unwrap_or_default();
-    let told = format!("port {} is taken: another process listens on {}", before[0].peer.port(), before[0].peer);
-    assert!(last.contains("node 1 cannot be started where nodes.json says") && last.contains(&told), "{last}");
+    let message =
+        format!("port {} is in use: another process is listening on {}", before[0].peer.port(), before[0].peer);
+    assert!(last.contains("cannot start node 1 on the port from nodes.json") && last.contains(&message), "{last}");
     drop(taken);
 }
 
@@ -86,7 +87,7 @@ fn a_restarted_cluster_keeps_its_ports_and_data() {
 fn a_parent_that_is_stopped_during_startup_exits_cleanly() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut cluster = Cluster::start(scratch.path(), 1, &[]);
-    cluster.wait_until_told("the node is started");
+    cluster.wait_for_log("started the node");
     cluster.signal(Signal::INT);
     let end = cluster.end();
     assert_eq!(end.code, Some(0), "{}", end.stderr);
@@ -95,8 +96,8 @@ fn a_parent_that_is_stopped_during_startup_exits_cleanly() {
 #[test]
 fn a_parent_with_a_closed_stdout_keeps_running() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
-    let mut cluster = Cluster::start_unheard(scratch.path(), 1);
-    cluster.wait_until_told("nobody reads stdout");
+    let mut cluster = Cluster::start_with_closed_stdout(scratch.path(), 1);
+    cluster.wait_for_log("cannot write to stdout");
     cluster.signal(Signal::TERM);
     let end = cluster.end();
     assert_eq!(end.code, Some(0), "{}", end.stderr);
@@ -109,10 +110,10 @@ fn a_node_that_cannot_start_ends_the_parent_with_its_reason() {
     std::fs::create_dir(&strange).and_then(|()| std::fs::write(strange.join("letter"), "dear")).expect("written");
     let end = Cluster::start(scratch.path(), 1, &[]).end();
     assert_eq!((end.code, end.stdout.as_str()), (Some(1), ""));
-    let reason = |line: &str| line.starts_with("[node 1] error: ") && line.contains("holds \"letter\"");
+    let reason = |line: &str| line.starts_with("[node 1] error: ") && line.contains("contains \"letter\"");
     assert!(end.stderr.lines().any(reason), "{}", end.stderr);
     let last = end.stderr.lines().last().unwrap_or_default();
-    assert!(last.starts_with("error: node 1 ended before it was ready, exit status: 1: "), "{last}");
+    assert!(last.starts_with("error: node 1 exited before it was ready (exit status: 1); "), "{last}");
 }
 
 #[test]
@@ -123,5 +124,5 @@ fn a_single_nodes_directory_is_rejected() {
     node.stop();
     let end = Cluster::start(scratch.path(), 3, &[]).end();
     assert_eq!(end.code, Some(1), "{}", end.stderr);
-    assert!(end.stderr.contains("is of a single node. To grow it"), "{}", end.stderr);
+    assert!(end.stderr.contains("belongs to a single node. To grow it"), "{}", end.stderr);
 }

@@ -1,6 +1,6 @@
 //! A draining node. An incomplete request keeps it from exiting.
 
-use crate::node::{Node, call, connect, page, wait_until_draining};
+use crate::node::{Node, call, connect, get, wait_until_draining};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -13,11 +13,11 @@ fn begin_call(address: SocketAddr) -> BufReader<TcpStream> {
         format!("POST / HTTP/1.1\r\nhost: node\r\n{target}\r\ncontent-length: 2\r\nexpect: 100-continue\r\n\r\n");
     connection.write_all(head.as_bytes()).expect("written");
     let mut connection = BufReader::new(connection);
-    let mut told = String::new();
-    while !told.ends_with("\r\n\r\n") {
-        connection.read_line(&mut told).expect("the node asks for the body");
+    let mut message = String::new();
+    while !message.ends_with("\r\n\r\n") {
+        connection.read_line(&mut message).expect("the node asks for the body");
     }
-    assert_eq!(told, "HTTP/1.1 100 Continue\r\n\r\n");
+    assert_eq!(message, "HTTP/1.1 100 Continue\r\n\r\n");
     connection
 }
 
@@ -36,16 +36,16 @@ fn a_draining_node_serves_endpoints_and_finishes_in_flight_requests() {
     drain(&node, address);
 
     let draining = r#"{"ok":false,"reasons":["the node is draining"]}"#.to_owned();
-    assert_eq!(page(address, "/health/ready"), (503, draining));
-    assert_eq!((page(address, "/health/live").0, page(address, "/health/startup").0), (200, 200));
-    assert_eq!((page(address, "/metrics").0, page(address, "/status").0), (200, 200));
+    assert_eq!(get(address, "/health/ready"), (503, draining));
+    assert_eq!((get(address, "/health/live").0, get(address, "/health/startup").0), (200, 200));
+    assert_eq!((get(address, "/metrics").0, get(address, "/status").0), (200, 200));
     let (status, error) = call(address);
     assert!(status == 503 && error.contains("ServiceUnavailable"), "{status} {error}");
 
     open.get_mut().write_all(b"{}").expect("written");
-    let mut answer = String::new();
-    open.read_to_string(&mut answer).expect("an answer, then the end");
-    assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains("MissingAuthenticationToken"), "{answer}");
+    let mut response = String::new();
+    open.read_to_string(&mut response).expect("an answer, then the end");
+    assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("MissingAuthenticationToken"), "{response}");
     let end = node.end();
     assert_eq!((end.code, end.stdout.as_str()), (Some(0), ""), "{}", end.stderr);
 }

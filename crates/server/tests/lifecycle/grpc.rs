@@ -1,6 +1,6 @@
 //! The gRPC API of a real node, on the shared client port.
 
-use crate::node::{Node, page};
+use crate::node::{Node, get};
 use anabranch_proto::v1::consumers_client::ConsumersClient;
 use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::records_client::RecordsClient;
@@ -55,7 +55,7 @@ fn orders() -> Option<StreamRef> {
     Some(StreamRef { by: Some(stream_ref::By::Name("orders".to_owned())) })
 }
 
-fn said(step: Step) -> ProduceRequest {
+fn step_request(step: Step) -> ProduceRequest {
     ProduceRequest { step: Some(step) }
 }
 
@@ -86,12 +86,16 @@ async fn produced_records_are_followed_in_key_order_until_the_node_drains() {
         followers.push(follow(&link, &shard.shard_id).await);
     }
 
-    let (says, heard) = mpsc::channel(4);
-    let messages = futures::stream::unfold(heard, |mut heard| async { heard.recv().await.map(|next| (next, heard)) });
-    says.send(said(Step::Open(ProduceOpen { stream: orders(), record_timeout: None }))).await.expect("room");
-    let mut answers = RecordsClient::new(link.clone()).produce(messages).await.expect("open").into_inner();
+    let (sender, receiver) = mpsc::channel(4);
+    let messages =
+        futures::stream::unfold(receiver, |mut receiver| async { receiver.recv().await.map(|next| (next, receiver)) });
+    sender
+        .send(step_request(Step::Open(ProduceOpen { stream: orders(), record_timeout: None })))
+        .await
+        .expect("the channel has capacity");
+    let mut responses = RecordsClient::new(link.clone()).produce(messages).await.expect("open").into_inner();
     // Nothing may be sent before there are credits for it.
-    let granted = answers.message().await.expect("answers").expect("credits").credits.expect("credits");
+    let granted = responses.message().await.expect("answers").expect("credits").credits.expect("credits");
     assert!(granted.records >= BATCHES * BATCH_RECORDS, "{granted:?}");
     tokio::spawn(async move {
         for batch in 1..=BATCHES {
@@ -102,15 +106,15 @@ async fn produced_records_are_followed_in_key_order_until_the_node_drains() {
                 ProduceRecord { number, entry: Some(PutEntry { partition_key, explicit_hash_key: None, data }) }
             };
             let records = (1..=BATCH_RECORDS).map(record).collect();
-            says.send(said(Step::Batch(ProduceBatch { batch, records }))).await.expect("the stream is open");
+            sender.send(step_request(Step::Batch(ProduceBatch { batch, records }))).await.expect("the stream is open");
         }
     });
     let mut stored = BTreeMap::new();
-    while let Some(message) = answers.message().await.expect("answers") {
+    while let Some(message) = responses.message().await.expect("answers") {
         assert_eq!(message.failed, Vec::new());
         stored.extend(message.stored.into_iter().map(|stored| (stored.number, stored.sequence_number)));
     }
-    assert_eq!(stored.len() as u64, BATCHES * BATCH_RECORDS, "each is answered, then the stream ends");
+    assert_eq!(stored.len() as u64, BATCHES * BATCH_RECORDS, "each record is acknowledged, then the stream ends");
 
     let mut by_key: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     let (mut followers, mut read) = (select_all(followers), 0);
@@ -125,7 +129,7 @@ async fn produced_records_are_followed_in_key_order_until_the_node_drains() {
     }
     assert_eq!(read, stored.len());
     assert!(by_key.values().all(|numbers| numbers.is_sorted()), "I4: {by_key:?}");
-    let (_, metrics) = page(address, "/metrics");
+    let (_, metrics) = get(address, "/metrics");
     assert!(metrics.contains("anabranch_grpc_calls_total"), "{metrics}");
     assert!(metrics.contains("anabranch_storage_records_refused_total{reason=\"throttled\"}"), "{metrics}");
 

@@ -1,13 +1,13 @@
 //! A node whose stderr is not read.
 
 use crate::cluster::Cluster;
-use crate::node::{Node, page};
+use crate::node::{Node, get};
 use rustix::process::Signal;
 use std::net::SocketAddr;
 
 /// Returns the number of log lines that the node dropped.
 fn lines_dropped(address: SocketAddr) -> u64 {
-    let (_, metrics) = page(address, "/metrics");
+    let (_, metrics) = get(address, "/metrics");
     let mut counts =
         metrics.lines().filter_map(|line| line.strip_prefix("anabranch_telemetry_log_lines_dropped_total "));
     counts.next().and_then(|count| count.parse().ok()).expect("they are counted")

@@ -40,7 +40,7 @@ impl Node {
     }
 
     /// Starts it with a closed stdout.
-    pub fn start_unheard(data_dir: &Path, more: &[&str]) -> Self {
+    pub fn start_with_closed_stdout(data_dir: &Path, more: &[&str]) -> Self {
         let (reader, writer) = io::pipe().expect("a pipe");
         drop(reader);
         Node::spawn(&mut dev(data_dir, more), writer.into())
@@ -89,7 +89,7 @@ impl Node {
 
     /// Waits until the health endpoints are served, which is before the node is ready. Returns their address.
     pub fn listening(&mut self) -> SocketAddr {
-        let fields = self.logged("answering pages");
+        let fields = self.logged("serving health endpoints");
         fields["address"].as_str().and_then(|text| text.parse().ok()).expect("an address")
     }
 
@@ -150,22 +150,22 @@ pub fn connect(address: SocketAddr) -> TcpStream {
 
 /// Sends one request on a new connection and returns the status and body. Returns `None` if the node closes the
 /// connection, as it may when it starts to drain.
-fn try_ask(address: SocketAddr, request: &str) -> Option<(u16, String)> {
+fn try_send(address: SocketAddr, request: &str) -> Option<(u16, String)> {
     let mut connection = connect(address);
-    let mut answer = String::new();
-    connection.write_all(request.as_bytes()).and_then(|()| connection.read_to_string(&mut answer)).ok()?;
-    let (head, body) = answer.split_once("\r\n\r\n")?;
+    let mut response = String::new();
+    connection.write_all(request.as_bytes()).and_then(|()| connection.read_to_string(&mut response)).ok()?;
+    let (head, body) = response.split_once("\r\n\r\n")?;
     let status = head.split(' ').nth(1)?.parse().ok()?;
     Some((status, body.to_owned()))
 }
 
-fn ask(address: SocketAddr, request: &str) -> (u16, String) {
-    try_ask(address, request).expect("an answer")
+fn send(address: SocketAddr, request: &str) -> (u16, String) {
+    try_send(address, request).expect("an answer")
 }
 
 /// Returns the status and body of `GET path`.
-pub fn page(address: SocketAddr, path: &str) -> (u16, String) {
-    ask(address, &format!("GET {path} HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n"))
+pub fn get(address: SocketAddr, path: &str) -> (u16, String) {
+    send(address, &format!("GET {path} HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n"))
 }
 
 /// An unsigned API request.
@@ -174,10 +174,10 @@ const CALL: &str = "POST / HTTP/1.1\r\nhost: node\r\nx-amz-target: Kinesis_20131
 
 /// Sends an unsigned API request and returns the status and body.
 pub fn call(address: SocketAddr) -> (u16, String) {
-    ask(address, CALL)
+    send(address, CALL)
 }
 
 /// Waits until the node rejects API requests because it is draining.
 pub fn wait_until_draining(address: SocketAddr) {
-    while try_ask(address, CALL).is_none_or(|(status, _)| status != 503) {}
+    while try_send(address, CALL).is_none_or(|(status, _)| status != 503) {}
 }

@@ -27,19 +27,20 @@ fn a_node_lists_itself_and_its_groups_and_the_last_node_cannot_drain() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut node = Node::start(scratch.path(), &[]);
     let address = node.ready();
-    let told = |arguments: &[&str]| {
+    let stdout_of = |arguments: &[&str]| {
         let output = anabranch(arguments, address, &[]);
         assert!(output.status.success(), "{arguments:?}: {output:?}");
         String::from_utf8(output.stdout).expect("text")
     };
-    assert!(told(&["node", "ls"]).contains("active"));
-    let groups: serde_json::Value = serde_json::from_str(&told(&["group", "ls", "--output", "json"])).expect("JSON");
+    assert!(stdout_of(&["node", "ls"]).contains("active"));
+    let groups: serde_json::Value =
+        serde_json::from_str(&stdout_of(&["group", "ls", "--output", "json"])).expect("JSON");
     assert_eq!(groups["groups"].as_array().map(Vec::len), Some(5), "{groups}");
     for leaving in ["drain", "decommission"] {
         let (code, reason) = failure(&["node", leaving, "1"], address, &[]);
         assert!(code == Some(1) && reason.ends_with("node 1 is the last active one"), "{reason}");
     }
-    assert_eq!(told(&["node", "undrain", "1"]), "node 1 is active\n");
+    assert_eq!(stdout_of(&["node", "undrain", "1"]), "node 1 is active\n");
     node.stop();
 }
 
@@ -50,7 +51,7 @@ fn waiting_for_a_decommission_through_the_same_node_is_rejected() {
     let address = node.ready();
     // The CLI fails before it contacts the catalog, which would reject removing the last active node.
     let (code, reason) = failure(&["node", "decommission", "1", "--wait"], address, &[]);
-    assert!(code == Some(1) && reason.contains("ask another one by --endpoint"), "{reason}");
+    assert!(code == Some(1) && reason.contains("use --endpoint to connect to another node"), "{reason}");
     node.stop();
 }
 
@@ -66,8 +67,8 @@ fn operations_on_missing_nodes_and_groups_name_them() {
         (&["group", "move", "1", "--from", "2", "--to", "1"], "there is no replica of group 1 on node 2"),
         (&["group", "move", "1", "--from", "1", "--to", "7"], "node 7"),
     ] {
-        let (code, told) = failure(arguments, address, &[]);
-        assert!(code == Some(1) && told.contains(reason), "{arguments:?}: {told}");
+        let (code, message) = failure(arguments, address, &[]);
+        assert!(code == Some(1) && message.contains(reason), "{arguments:?}: {message}");
     }
     node.stop();
 }
@@ -90,12 +91,12 @@ fn a_server_accepts_only_signed_admin_requests() {
     let undrain = ["node", "undrain", "1"];
     let done = anabranch(&undrain, address, &[(key, "operator"), (secret, "of this cluster")]);
     assert!(done.status.success(), "{done:?}");
-    let (code, told) = failure(&undrain, address, &[(key, "operator"), (secret, "of another one")]);
-    assert!(code == Some(1) && told.contains("signature"), "{told}");
-    let (code, told) = failure(&undrain, address, &[]);
-    assert!(code == Some(1) && told.contains("refused"), "{told}");
-    let (code, told) = failure(&undrain, address, &[(key, "operator")]);
-    assert!(code == Some(1) && told.contains("AWS_SECRET_ACCESS_KEY is not"), "{told}");
+    let (code, message) = failure(&undrain, address, &[(key, "operator"), (secret, "of another one")]);
+    assert!(code == Some(1) && message.contains("signature"), "{message}");
+    let (code, message) = failure(&undrain, address, &[]);
+    assert!(code == Some(1) && message.contains("rejected the request"), "{message}");
+    let (code, message) = failure(&undrain, address, &[(key, "operator")]);
+    assert!(code == Some(1) && message.contains("AWS_SECRET_ACCESS_KEY is not"), "{message}");
     node.stop();
 }
 

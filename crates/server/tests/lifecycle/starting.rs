@@ -1,6 +1,6 @@
 //! A starting node. An unresponsive cluster or a blocked store keeps it from finishing.
 
-use crate::node::{Node, call, connect, page};
+use crate::node::{Node, call, connect, get};
 use rustix::fs::{CWD, FileType, Mode};
 use rustix::process::Signal;
 use std::fs;
@@ -31,8 +31,8 @@ fn a_joining_node_passes_the_liveness_probe() {
     let member = silent.local_addr().expect("it is bound").to_string();
     let mut node = Node::start(&scratch.path().join("data"), &["--peer-listen", "127.0.0.1:0", "--join", &member]);
     let address = node.listening();
-    assert_eq!(page(address, "/health/live").0, 200);
-    let (status, ready) = page(address, "/health/ready");
+    assert_eq!(get(address, "/health/live").0, 200);
+    let (status, ready) = get(address, "/health/ready");
     assert!(status == 503 && ready.contains("cluster: the directory is empty"), "{status} {ready}");
     let (status, error) = call(address);
     assert!(status == 503 && error.contains("ServiceUnavailable"), "{status} {error}");
@@ -54,11 +54,11 @@ fn a_starting_node_serves_endpoints_and_stops_promptly() {
     let mut node = Node::start(&data_dir, &[]);
     let address = node.listening();
     let starting = r#"{"ok":false,"reasons":["the node is starting"]}"#.to_owned();
-    assert_eq!(page(address, "/health/startup"), (503, starting.clone()));
-    assert_eq!(page(address, "/health/ready"), (503, starting.clone()));
-    assert_eq!(page(address, "/status"), (503, starting));
-    assert_eq!(page(address, "/health/live").0, 200);
-    let (status, metrics) = page(address, "/metrics");
+    assert_eq!(get(address, "/health/startup"), (503, starting.clone()));
+    assert_eq!(get(address, "/health/ready"), (503, starting.clone()));
+    assert_eq!(get(address, "/status"), (503, starting));
+    assert_eq!(get(address, "/health/live").0, 200);
+    let (status, metrics) = get(address, "/metrics");
     assert!(status == 200 && metrics.contains("process_open_fds"), "{status} {metrics}");
     let (status, error) = call(address);
     assert!(status == 503 && error.contains("ServiceUnavailable"), "{status} {error}");
@@ -69,7 +69,7 @@ fn a_starting_node_serves_endpoints_and_stops_promptly() {
 
     fs::rename(&aside, &current).expect("moved back");
     let mut node = Node::start(&data_dir, &[]);
-    let (status, text) = page(node.ready(), "/status");
+    let (status, text) = get(node.ready(), "/status");
     assert!(status == 200 && text.contains("kept"), "{status} {text}");
     node.stop();
 }
@@ -82,8 +82,8 @@ fn a_node_configured_for_the_wrong_account_serves_no_clients_and_reports_why() {
     node.stop();
     let mut node = Node::start(scratch.path(), &["--account", "123456789012", "--stream", "own:1"]);
     let address = node.listening();
-    node.logged("no client is served");
-    let (status, ready) = page(address, "/health/ready");
+    node.logged("not serving clients");
+    let (status, ready) = get(address, "/health/ready");
     assert!(status == 503 && ready.contains("123456789012") && ready.contains("000000000000"), "{status} {ready}");
     assert_eq!(call(address).0, 503);
     node.stop();
@@ -98,7 +98,7 @@ fn idle_clients_leave_a_node_the_files_that_it_needs() {
     let mut node = Node::start_by(&mut shell);
     let address = node.ready();
     let _idle: Vec<_> = (0..200).map(|_| connect(address)).collect();
-    let (status, metrics) = page(address, "/metrics");
+    let (status, metrics) = get(address, "/metrics");
     assert!(status == 200 && metrics.contains("anabranch_aws_connections_refused_total"), "{status} {metrics}");
     node.stop();
 }

@@ -90,8 +90,8 @@ impl Child {
         // In its own process group the child misses terminal signals. The parent forwards them exactly once.
         process.process_group(0).kill_on_drop(true);
         let mut process = process.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-        let pid = process.id().ok_or_else(|| io::Error::other("it ended at once"))?;
-        let held_open = process.stdin.take().ok_or_else(|| io::Error::other("no pipe to it"))?;
+        let pid = process.id().ok_or_else(|| io::Error::other("the process exited immediately"))?;
+        let held_open = process.stdin.take().ok_or_else(|| io::Error::other("the process has no stdin pipe"))?;
         if let Some(stdout) = process.stdout.take() {
             let events = events.clone();
             tasks.spawn("node-stdout", OnFailure::Log, async move { listen(number, pid, stdout, &events).await });

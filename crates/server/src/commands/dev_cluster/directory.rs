@@ -87,7 +87,7 @@ impl Drop for ClusterDir {
             return;
         }
         if let Err(error) = fs::remove_dir_all(&self.path) {
-            tracing::warn!(path = %self.path.display(), %error, "the ephemeral directory stays behind");
+            tracing::warn!(path = %self.path.display(), %error, "cannot delete the ephemeral directory");
         }
     }
 }
@@ -98,21 +98,21 @@ mod tests {
     use anabranch_runtime::SeededRandom;
 
     fn start_node(directory: &ClusterDir, number: u8) -> DataDir {
-        DataDir::open(Path::new(&directory.node(number)), &SeededRandom::new(1)).expect("made")
+        DataDir::open(Path::new(&directory.node(number)), &SeededRandom::new(1)).expect("created")
     }
 
     #[test]
     fn a_single_nodes_directory_is_rejected_with_instructions_to_grow_it() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
-        drop(DataDir::open(scratch.path(), &SeededRandom::new(1)).expect("made"));
+        drop(DataDir::open(scratch.path(), &SeededRandom::new(1)).expect("created"));
         let error = ClusterDir::open(scratch.path(), 3).expect_err("a node lives there").to_string();
-        assert!(error.contains("is of a single node") && error.contains("--join"), "{error}");
+        assert!(error.contains("belongs to a single node") && error.contains("--join"), "{error}");
     }
 
     #[test]
     fn a_cluster_may_grow_but_never_start_with_fewer_nodes() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
-        let directory = ClusterDir::open(scratch.path(), 3).expect("made");
+        let directory = ClusterDir::open(scratch.path(), 3).expect("created");
         drop(start_node(&directory, 1));
         let running = start_node(&directory, 3);
         assert!(directory.has_node(1) && !directory.has_node(2));
@@ -126,14 +126,14 @@ mod tests {
     #[test]
     fn two_parents_do_not_share_a_directory() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
-        let _first = ClusterDir::open(scratch.path(), 1).expect("made");
+        let _first = ClusterDir::open(scratch.path(), 1).expect("created");
         let error = ClusterDir::open(scratch.path(), 1).expect_err("it is used").to_string();
         assert!(error.contains("is locked by"), "{error}");
     }
 
     #[test]
     fn an_ephemeral_directory_is_deleted_on_drop() {
-        let directory = ClusterDir::ephemeral(1, &SeededRandom::new(1)).expect("made");
+        let directory = ClusterDir::ephemeral(1, &SeededRandom::new(1)).expect("created");
         let path = directory.path().to_owned();
         assert!(path.is_dir());
         drop(directory);

@@ -17,16 +17,16 @@ pub(super) enum ClusterError {
     Config(#[from] ConfigError),
     /// The directory holds the data of one node.
     #[error(
-        "directory {path} is of a single node. To grow it, start that node with --peer-listen 127.0.0.1:4569 and \
-         others, each with a directory and ports of its own, with --peer-listen and --join 127.0.0.1:4569; \
-         or give another --data-dir", path = path.display()
+        "directory {path} belongs to a single node. To grow it, start that node with --peer-listen 127.0.0.1:4569, \
+         then start more nodes with their own --data-dir, --listen and --peer-listen, and --join 127.0.0.1:4569. \
+         For a new cluster, use another --data-dir", path = path.display()
     )]
     SingleNode {
         /// The directory.
         path: PathBuf,
     },
     /// The directory holds more nodes than `--nodes`.
-    #[error("directory {path} has a node {found}, so that {nodes} are too few to start: give --nodes {found}", path = path.display())]
+    #[error("directory {path} contains node {found}, so --nodes {nodes} is too few: use --nodes {found}", path = path.display())]
     TooFew {
         /// The directory.
         path: PathBuf,
@@ -36,7 +36,7 @@ pub(super) enum ClusterError {
         nodes: u8,
     },
     /// The directory cannot be created.
-    #[error("cannot make {path}", path = path.display())]
+    #[error("cannot create {path}", path = path.display())]
     Directory {
         /// The directory.
         path: PathBuf,
@@ -54,7 +54,7 @@ pub(super) enum ClusterError {
     #[error(transparent)]
     NoFreePort(#[from] NoFreePort),
     /// A node's port cannot be bound.
-    #[error("node {number} cannot be started where {}", port_source(*from_ports_file))]
+    #[error("cannot start node {number} on the port from {}", port_source(*from_ports_file))]
     Port {
         /// The number of the node's directory.
         number: u8,
@@ -65,7 +65,7 @@ pub(super) enum ClusterError {
         source: ListenError,
     },
     /// The child process could not be spawned.
-    #[error("node {number} cannot be started: {start}")]
+    #[error("cannot start node {number} with: {start}")]
     Spawn {
         /// The number of the node's directory.
         number: u8,
@@ -76,10 +76,10 @@ pub(super) enum ClusterError {
         source: io::Error,
     },
     /// The path of this executable is unknown.
-    #[error("cannot tell where this program is")]
+    #[error("cannot determine the path of this executable")]
     Program(#[source] io::Error),
     /// A node exited before it was ready. Its output precedes this error.
-    #[error("node {number} ended before it was ready, {status}: {start}")]
+    #[error("node {number} exited before it was ready ({status}); its start command is: {start}")]
     EndedEarly {
         /// The number of the node's directory.
         number: u8,
@@ -90,8 +90,8 @@ pub(super) enum ClusterError {
     },
     /// A process holds a node's directory but does not respond at the node's address.
     #[error(
-        "the directory of node {number} is used by a process that does not answer at {endpoint}: stop it, or start it \
-         by the start command of the node"
+        "the directory of node {number} is locked by a process that does not respond at {endpoint}: stop that process, \
+         or restart it with the node's start command"
     )]
     Unresponsive {
         /// The number of the node's directory.
@@ -100,13 +100,13 @@ pub(super) enum ClusterError {
         endpoint: String,
     },
     /// All children have exited.
-    #[error("every node that was started has ended")]
+    #[error("all started nodes have exited")]
     AllEnded,
     /// A node failed while draining.
-    #[error("not every node has drained: {}", .0.join(", "))]
+    #[error("some nodes did not drain: {}", .0.join(", "))]
     NotDrained(Vec<String>),
 }
 
 fn port_source(from_ports_file: bool) -> &'static str {
-    if from_ports_file { "nodes.json says" } else { "the options say" }
+    if from_ports_file { "nodes.json" } else { "the command line" }
 }

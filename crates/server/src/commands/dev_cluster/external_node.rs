@@ -20,7 +20,7 @@ const UNRESPONSIVE_MAX: Duration = Duration::from_secs(20);
 /// Sends an event once the node of `plan` is ready, has exited or is unresponsive.
 pub(super) fn watch(plan: &NodePlan, events: &mpsc::Sender<Event>, env: &Env) {
     let (plan, events, task_env) = (plan.clone(), events.clone(), env.clone());
-    env.tasks.spawn("node-found", OnFailure::Log, async move {
+    env.tasks.spawn("external-node", OnFailure::Log, async move {
         let event = wait(&plan, &task_env).await;
         // The receiver is gone if the parent is exiting.
         let _sent = events.send(event).await;

@@ -64,7 +64,7 @@ impl PortPlan {
     pub(super) fn new(listen: SocketAddr, tls_listen: Option<SocketAddr>, nodes: u8) -> Result<Self, ConfigError> {
         let high = || ConfigError::Invalid {
             key: "listen",
-            rule: Cow::Borrowed("must leave room below 65536 for the ports of all --nodes"),
+            rule: Cow::Borrowed("must be low enough that the ports of all --nodes stay below 65536"),
         };
         let choice = |port: u16| if port == 0 { Choice::Free } else { Choice::Fixed(port) };
         let after = |distance: u16| match listen.port() {
@@ -82,7 +82,7 @@ impl PortPlan {
                 let Choice::Fixed(first) = kind else { continue };
                 let port = of_node(first, number).ok_or_else(high)?;
                 if !seen.insert(port) {
-                    let rule = "must not be a port that --nodes gives to another listener";
+                    let rule = "must not be a port that --nodes assigns to another listener";
                     return Err(ConfigError::Invalid { key: "tls_listen", rule: Cow::Borrowed(rule) });
                 }
             }
@@ -111,7 +111,7 @@ impl PortPlan {
         let fixed = self.fixed();
         taken.extend(&fixed);
         let mut port = |choice: Choice, before: Option<u16>| match (choice, before) {
-            (Choice::Fixed(first), _) => Ok(of_node(first, number).expect("the plan was made for this node")),
+            (Choice::Fixed(first), _) => Ok(of_node(first, number).expect("`new` checked this node's ports")),
             (Choice::Free, Some(before)) if !fixed.contains(&before) => Ok(before),
             (Choice::Free, _) => free_port(taken, ip, random),
         };
@@ -137,7 +137,7 @@ fn of_node(first: u16, number: u8) -> Option<u16> {
 fn free_port(taken: &mut BTreeSet<u16>, ip: IpAddr, random: &dyn Random) -> Result<u16, NoFreePort> {
     let width = u64::from(FREE_RANGE.end - FREE_RANGE.start);
     for _ in 0..ATTEMPTS_MAX {
-        let above = u16::try_from(random.u64() % width).expect("the range is one of ports");
+        let above = u16::try_from(random.u64() % width).expect("an offset within the port range fits in u16");
         let port = FREE_RANGE.start + above;
         if !taken.contains(&port) && TcpListener::bind((ip, port)).is_ok() {
             taken.insert(port);
@@ -201,7 +201,7 @@ mod tests {
             assert!(api != chosen && peer != chosen, "node {later} is to have {chosen}");
             let before = Ports { api: chosen, tls: 1, peer: 2 };
             let again = clashing.ports(1, Some(before), &mut BTreeSet::from([chosen]), IP, &SeededRandom::new(7));
-            assert_ne!(again.expect("a free one").api, chosen, "it was free before the options were others");
+            assert_ne!(again.expect("a free one").api, chosen, "the saved port now collides with a fixed one");
         }
     }
 
@@ -219,11 +219,11 @@ mod tests {
     fn out_of_range_and_duplicate_ports_are_rejected() {
         assert!(plan(65_533, None, 1).is_ok() && plan(65_523, None, 2).is_ok());
         for (listen, nodes) in [(65_534, 1), (65_535, 1), (65_524, 2), (65_500, 9)] {
-            assert!(plan(listen, None, nodes).expect_err("too high").starts_with("listen must leave room"));
+            assert!(plan(listen, None, nodes).expect_err("too high").starts_with("listen must be low enough"));
         }
         for tls_listen in [4567, 4569, 4577] {
-            let refusal = plan(4567, Some(tls_listen), 2).expect_err("twice the same");
-            assert!(refusal.starts_with("tls_listen must not be a port"), "{refusal}");
+            let rejection = plan(4567, Some(tls_listen), 2).expect_err("twice the same");
+            assert!(rejection.starts_with("tls_listen must not be a port"), "{rejection}");
         }
     }
 }

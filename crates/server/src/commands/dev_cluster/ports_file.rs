@@ -34,7 +34,7 @@ pub(super) enum PortsFileError {
         source: io::Error,
     },
     /// A newer version of Anabranch wrote the file (D15).
-    #[error("{path} has format {found}, this program knows up to {FORMAT_VERSION}: use a newer program", path = path.display())]
+    #[error("{path} has format {found}, but this version supports up to {FORMAT_VERSION}: upgrade Anabranch", path = path.display())]
     NewerFormat {
         /// The file.
         path: PathBuf,
@@ -42,7 +42,7 @@ pub(super) enum PortsFileError {
         found: u64,
     },
     /// The file cannot be parsed.
-    #[error("{path} is damaged: {reason}; without it the nodes get new ports", path = path.display())]
+    #[error("{path} is corrupt: {reason}. Delete it to assign new ports", path = path.display())]
     Corrupt {
         /// The file.
         path: PathBuf,
@@ -96,7 +96,8 @@ pub(super) fn read(directory: &Path) -> Result<BTreeMap<u8, Ports>, PortsFileErr
 /// [`PortsFileError::Io`].
 pub(super) fn write(directory: &Path, ports: &BTreeMap<u8, Ports>) -> Result<(), PortsFileError> {
     let nodes = ports.iter().map(|(node, ports)| Entry { node: *node, ports: *ports }).collect();
-    let text = serde_json::to_string_pretty(&NodesFile { format: FORMAT_VERSION, nodes }).expect("it is numbers");
+    let text =
+        serde_json::to_string_pretty(&NodesFile { format: FORMAT_VERSION, nodes }).expect("ports always serialize");
     let unfinished = directory.join(UNFINISHED_FILE);
     let steps = || {
         let mut file = File::create(&unfinished)?;
@@ -137,13 +138,13 @@ mod tests {
     #[test]
     fn a_newer_or_corrupt_file_is_rejected() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
-        let refusal = |text: &str| {
+        let rejection = |text: &str| {
             fs::write(scratch.path().join(FILE), text).expect("written");
             read(scratch.path()).expect_err(text)
         };
-        assert!(matches!(refusal(r#"{"format":2,"what":1}"#), PortsFileError::NewerFormat { found: 2, .. }));
+        assert!(matches!(rejection(r#"{"format":2,"what":1}"#), PortsFileError::NewerFormat { found: 2, .. }));
         for text in ["", "{}", r#"{"format":1}"#, r#"{"format":1,"nodes":[{"node":1}]}"#] {
-            assert!(matches!(refusal(text), PortsFileError::Corrupt { .. }), "{text}");
+            assert!(matches!(rejection(text), PortsFileError::Corrupt { .. }), "{text}");
         }
     }
 }

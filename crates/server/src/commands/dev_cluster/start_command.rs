@@ -126,10 +126,9 @@ fn quoted(word: &str) -> Cow<'_, str> {
 /// [`ConfigError::Invalid`] names `key`.
 pub(super) fn absolute(key: &'static str, path: &Path) -> Result<String, ConfigError> {
     let from_root = std::path::absolute(path).ok().and_then(|path| path.to_str().map(str::to_owned));
-    from_root.filter(|text| !text.chars().any(char::is_control)).ok_or(ConfigError::Invalid {
-        key,
-        rule: Cow::Borrowed("must be a path of readable characters, which the nodes' start commands can hold"),
-    })
+    from_root
+        .filter(|text| !text.chars().any(char::is_control))
+        .ok_or(ConfigError::Invalid { key, rule: Cow::Borrowed("must be a UTF-8 path without control characters") })
 }
 
 #[cfg(test)]
@@ -188,6 +187,6 @@ mod tests {
         assert_eq!(absolute("data_dir", Path::new("/a/b c")).expect("a path"), "/a/b c");
         assert!(absolute("data_dir", Path::new("c")).expect("a path").starts_with('/'));
         let error = absolute("data_dir", Path::new("/a\nb")).expect_err("two lines").to_string();
-        assert!(error.starts_with("data_dir must be a path of readable characters"), "{error}");
+        assert!(error.starts_with("data_dir must be a UTF-8 path without control characters"), "{error}");
     }
 }

@@ -73,7 +73,7 @@ impl Supervisor {
         };
         match stopped {
             Ok(signal) => {
-                tracing::info!(%signal, "the nodes are told to stop");
+                tracing::info!(%signal, "stopping the nodes");
                 self.drain(&mut signals).await
             }
             Err(error) => {
@@ -95,7 +95,7 @@ impl Supervisor {
         for wave in waves {
             for number in &wave {
                 if self.plan.directory.is_node_running(*number)? {
-                    tracing::info!(node = number, "the node runs already, it is left as it is");
+                    tracing::info!(node = number, "the node is already running");
                     external_node::watch(&self.plan.nodes[number], &self.sender, &self.env);
                 } else {
                     self.start(*number, first_alone && *number == 1).await?;
@@ -125,10 +125,10 @@ impl Supervisor {
                     return Err(ClusterError::EndedEarly { number, status, start });
                 }
                 Next::Progress if self.env.clock.monotonic() > ends_at => {
-                    tracing::warn!("some groups still lack replicas; the nodes serve without waiting for them");
+                    tracing::warn!("some groups still lack replicas; continuing without them");
                     return Ok(None);
                 }
-                Next::Progress => tracing::info!("waiting until every group has its replicas"),
+                Next::Progress => tracing::info!("waiting for every group to get its replicas"),
                 Next::Event(Event::Ready { .. } | Event::Left { .. } | Event::Unresponsive { .. }) => {}
             }
         }
@@ -141,7 +141,7 @@ impl Supervisor {
         let spawned = Child::spawn(number, self.plan.nodes.len(), &command, &self.sender, &self.env.tasks);
         let start = command.to_string();
         let child = spawned.map_err(|source| ClusterError::Spawn { number, start, source })?;
-        tracing::info!(node = number, pid = child.pid, "the node is started");
+        tracing::info!(node = number, pid = child.pid, "started the node");
         self.children.insert(number, child);
         self.has_started = true;
         Ok(())
@@ -186,7 +186,7 @@ impl Supervisor {
             }
             match self.next(signals).await {
                 Next::Signal(signal) => return Ok(Some(signal)),
-                Next::Progress => tracing::info!(nodes = listed(&awaited), "waiting until they are ready"),
+                Next::Progress => tracing::info!(nodes = listed(&awaited), "waiting for nodes to become ready"),
                 Next::Event(Event::Ended { number, status }) => {
                     self.children.remove(&number);
                     let start = self.plan.start_command(number).to_string();
@@ -209,7 +209,7 @@ impl Supervisor {
     fn warn_of_uncreated_streams(&self) {
         let streams = self.plan.streams();
         if !self.streams_assigned && !streams.is_empty() {
-            tracing::warn!(%streams, "no stream is created, for every node runs already; CreateStream does it");
+            tracing::warn!(%streams, "ignoring --stream because all nodes were already running; use CreateStream instead");
         }
     }
 
@@ -247,7 +247,7 @@ impl Supervisor {
         let Some(child) = self.children.remove(&number) else { return };
         let id = self.ready.get(&number).map_or(0, |(_, ready)| ready.id.0);
         let start = self.plan.start_command(number);
-        tracing::warn!(node = number, id, pid = child.pid, %status, %start, "the node has ended; it is not started again");
+        tracing::warn!(node = number, id, pid = child.pid, %status, %start, "the node exited and will not be restarted");
     }
 
     /// Drains the children. A second signal kills them.
@@ -262,12 +262,15 @@ impl Supervisor {
                     self.children.values().for_each(Child::end);
                 }
                 Next::Progress => {
-                    tracing::info!(nodes = listed(&self.children.keys().collect::<Vec<_>>()), "waiting until they end");
+                    tracing::info!(
+                        nodes = listed(&self.children.keys().collect::<Vec<_>>()),
+                        "waiting for nodes to exit"
+                    );
                 }
                 Next::Event(Event::Ended { number, status }) => {
                     self.children.remove(&number);
                     if !status.success() && !self.terminated_during_startup(number, status) {
-                        undrained.push(format!("node {number} ended with {status}"));
+                        undrained.push(format!("node {number} exited with {status}"));
                     }
                 }
                 Next::Event(
@@ -293,7 +296,7 @@ impl Supervisor {
     async fn next(&mut self, signals: &mut Signals) -> Next {
         tokio::select! {
             signal = signals.next() => Next::Signal(signal),
-            event = self.events.recv() => Next::Event(event.expect("a sender is kept here")),
+            event = self.events.recv() => Next::Event(event.expect("the supervisor holds a sender")),
             () = self.env.sleep(PROGRESS_INTERVAL) => Next::Progress,
         }
     }

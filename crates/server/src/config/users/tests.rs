@@ -13,7 +13,7 @@ fn parse(text: &str) -> Result<Vec<User>, ConfigError> {
     users(Path::new("users.toml"), text, &own())
 }
 
-fn refused(text: &str) -> String {
+fn rejection(text: &str) -> String {
     parse(text).expect_err(text).to_string()
 }
 
@@ -37,22 +37,22 @@ fn omitted_policies_differ_from_an_empty_list() {
 fn an_invalid_file_is_reported_with_line_and_key() {
     let taken = "users.toml:1: users.keys: access_key must be ";
     assert!(
-        refused("users = [{ name = \"a\", keys = [{ access_key = \"anabranch\", secret_key = \"x\" }] }]")
+        rejection("users = [{ name = \"a\", keys = [{ access_key = \"anabranch\", secret_key = \"x\" }] }]")
             .starts_with(taken)
     );
     let twice = "[[users]]\nname = \"a\"\n[[users]]\nname = \"a\"\n";
-    assert!(refused(twice).starts_with("users.toml:4: users.name: must be 1 to 255"), "{}", refused(twice));
+    assert!(rejection(twice).starts_with("users.toml:4: users.name: must be 1 to 255"), "{}", rejection(twice));
     let absent = "[[users]]\nname = \"a\"\npolicies = [\"b\"]\n";
-    assert_eq!(refused(absent), "users.toml:3: users.policies: there is no policy \"b\"");
+    assert_eq!(rejection(absent), "users.toml:3: users.policies: there is no policy \"b\"");
     let policy =
         "[policies]\nb = '{\"Statement\": {\"Effect\": \"Permit\", \"Action\": \"*\", \"Resource\": \"*\"}}'\n";
-    assert_eq!(refused(policy), "users.toml:1: policies: b: Invalid effect: Permit");
-    assert!(refused("user = []").starts_with("users.toml:1: user: unknown field `user`"));
+    assert_eq!(rejection(policy), "users.toml:1: policies: b: Invalid effect: Permit");
+    assert!(rejection("user = []").starts_with("users.toml:1: user: unknown field `user`"));
 }
 
 #[test]
 fn keys_of_the_wrong_type_are_rejected_without_being_quoted() {
-    let message = refused("users = [{ name = \"a\", keys = [\"KEY:SECRET\"] }]");
+    let message = rejection("users = [{ name = \"a\", keys = [\"KEY:SECRET\"] }]");
     assert_eq!(message, "users.toml:1: users: invalid type: string, expected struct Credential");
 }
 
@@ -64,7 +64,7 @@ fn a_file_is_parsed_again_only_when_it_changes() {
     assert!(matches!(file.poll(), Some(Err(ConfigError::Unreadable { .. }))));
     assert!(file.poll().is_none(), "it is still not there");
     std::fs::write(&path, "users = [{ name = \"a\" }]").expect("written");
-    assert!(file.poll().is_none(), "somebody may be writing it");
+    assert!(file.poll().is_none(), "it may be partly written");
     assert_eq!(file.poll().expect("it is new").expect("a user").len(), 1);
     assert!(file.poll().is_none());
     std::fs::write(&path, "users = [").expect("written");

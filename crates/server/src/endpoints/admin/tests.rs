@@ -65,18 +65,18 @@ async fn requests_reach_the_cluster() {
 async fn each_error_has_its_status_and_message() {
     let (endpoints, _) = endpoints();
     endpoints.set_operations(Arc::new(RecordingCluster::default()));
-    for (path, body, status, told) in [
+    for (path, body, status, expected) in [
         (NODE_STATE, r#"{"node":9,"state":"active"}"#, 404, "NotFound"),
         (GROUP_MOVE, r#"{"group":4,"from":1,"to":3}"#, 409, "a replica of group 4 is on node 3"),
-        (GROUP_LIST, "{}", 503, "not now: no leader"),
+        (GROUP_LIST, "{}", 503, "temporarily unavailable: no leader"),
         (NODE_STATE, r#"{"node":3,"state":"asleep"}"#, 400, "unknown variant `asleep`"),
         (NODE_STATE, r#"{"node":3,"state":"active","when":1}"#, 400, "unknown field `when`"),
         (NODE_LIST, "", 400, "BadRequest"),
     ] {
         let (to_response, text) = post(&endpoints, path, body).await;
-        assert!(to_response == status && text.contains(told), "{path} {body}: {to_response} {text}");
-        let refused: ErrorBody = serde_json::from_str(&text).expect("our own JSON");
-        assert!(!refused.error.is_empty() && !refused.message.is_empty());
+        assert!(to_response == status && text.contains(expected), "{path} {body}: {to_response} {text}");
+        let parsed: ErrorBody = serde_json::from_str(&text).expect("our own JSON");
+        assert!(!parsed.error.is_empty() && !parsed.message.is_empty());
     }
 }
 

@@ -84,10 +84,10 @@ impl Callers {
         metrics::users_file_rejected(users.is_err());
         match users {
             Ok(users) => {
-                tracing::info!(users = users.len(), "the users file has changed and is in force");
+                tracing::info!(users = users.len(), "reloaded the users file");
                 self.users.store(Arc::new(Users::new(users)));
             }
-            Err(error) => tracing::error!(%error, "the users file cannot be used: the users before it stay"),
+            Err(error) => tracing::error!(%error, "the users file is invalid; keeping the previous users"),
         }
     }
 }

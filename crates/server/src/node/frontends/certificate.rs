@@ -37,8 +37,8 @@ impl Certificate {
     /// Presents each valid new certificate to new connections, until the node stops.
     pub async fn watch(self, env: Env) {
         let log_reload = |replaced: Result<(), TlsError>| match replaced {
-            Ok(()) => tracing::info!("the certificate was renewed: new connections are shown the new one"),
-            Err(error) => tracing::error!(%error, "the renewed certificate cannot be used: the one before it stays"),
+            Ok(()) => tracing::info!("reloaded the TLS certificate"),
+            Err(error) => tracing::error!(%error, "the new TLS certificate is invalid; keeping the previous one"),
         };
         file_watch::watch(self, Certificate::poll, log_reload, env).await;
     }
