@@ -53,7 +53,7 @@ pub enum NodeError {
     SubscriptionTakenOver,
     /// The node found stored bytes damaged, or cannot read them. They are never served (I2).
     #[error("damaged: {reason}")]
-    Damaged {
+    Corrupt {
         /// What and where.
         reason: String,
     },

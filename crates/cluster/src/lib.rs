@@ -4,37 +4,34 @@
 //! A role never asks where another one runs: it calls a trait through the [`Router`].
 
 mod call_deadline;
-mod clocks;
+mod collect;
 mod error;
-mod joining;
-mod leader_calls;
-mod loads;
 mod membership;
-mod metadata_node;
+mod node_identity;
+mod roles;
 mod router;
-mod status;
-mod storage_node;
 mod view;
 mod wire;
 mod writable;
 
-pub use clocks::WallTimes;
+pub use collect::loads::{Loads, collect_loads, shards_with_loads};
+pub use collect::reports::{collect_reports, leaders_of};
 pub use error::NodeError;
-pub use joining::{JoinNode, JoinReply, JoinRequest, Welcome};
-pub use leader_calls::{LeaderCalls, Nodes};
-pub use loads::{Loads, StreamLoad, collect_loads, shards_with_loads};
-pub use membership::keep_members;
-pub use metadata_node::{CreateStreamReply, MetadataNode, propose};
-pub use router::{MetadataRouter, Router};
-pub use status::{GroupReport, MemberReport, collect_reports, leaders_of};
-pub use storage_node::{
+pub use membership::reconcile_members;
+pub use node_identity::NodeIdentity;
+pub use roles::joining::{JoinNode, JoinReply, JoinRequest, Welcome};
+pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
+pub use roles::reports::{GroupReport, MemberReport, StreamLoad, WallTimes};
+pub use roles::storage::{
     Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart,
-    RecordFate, RecordOut, ShardKey, StateHash, StorageNode, SubscriptionRead,
+    RecordOut, RecordResult, ShardKey, StateHash, StorageNode, SubscriptionRead,
 };
+pub use router::leader_calls::{LeaderCalls, Nodes};
+pub use router::{MetadataRouter, Router};
 pub use view::{ClusterView, ViewWatch};
 pub use wire::{
-    Acquaintances, JoinFailed, NodeIdentity, PeerAddress, PeerLinks, PeerListener, PeerNetwork, PeerOptions,
-    PeerServer, PeerStream, Peers, Refusal, RefusedField, RemoteMetadata, RemoteStorage, Replicas, Role,
-    SecretTooShort, Served, SharedSecret, TcpNetwork, join,
+    JoinFailed, KnownPeers, PeerAddress, PeerLinks, PeerListener, PeerNetwork, PeerOptions, PeerServer, PeerServices,
+    PeerStream, Peers, RejectedField, Rejection, RemoteMetadata, RemoteStorage, Replicas, Role, SecretTooShort,
+    SharedSecret, TcpNetwork, join,
 };
 pub use writable::Writable;

@@ -11,7 +11,7 @@
 //! planner does).
 
 use crate::error::NodeError;
-use crate::metadata_node::{MetadataNode, propose};
+use crate::roles::metadata::{MetadataNode, propose};
 use crate::view::ViewWatch;
 use anabranch_catalog::{Group as GroupRow, ReplicaJoined, ReplicaLeft, ReplicaState};
 use anabranch_consensus::{Group, GroupStatus, Machine, MembersError, Progress, Role, TransferError};
@@ -22,11 +22,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How often progress is looked at while a replica catches up, and a failed step is tried again.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A replica that lacks no more than this votes: what it lacks comes in a moment.
 const CAUGHT_UP_ENTRIES: u64 = 256;
 /// How long a handover may take.
-const HANDOVER_PATIENCE: Duration = Duration::from_secs(2);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The next thing to do for a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,23 +65,28 @@ enum StepFailed {
     #[error("the catalog was not told: {0}")]
     Report(#[from] NodeError),
     #[error("the catalog refuses the report: {0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 /// Does it for one replica, whenever it leads, until `env` stops.
-pub async fn keep_members<M: Machine>(group: Group<M>, view: ViewWatch, metadata: Arc<dyn MetadataNode>, env: Env) {
+pub async fn reconcile_members<M: Machine>(
+    group: Group<M>,
+    view: ViewWatch,
+    metadata: Arc<dyn MetadataNode>,
+    env: Env,
+) {
     let stopping = env.tasks.stopping();
     let mut changes = view.changes();
     loop {
         tokio::select! {
             () = stopping.cancelled() => return,
-            () = env.sleep(LOOK_EVERY) => {}
+            () = env.sleep(POLL_INTERVAL) => {}
             Ok(()) = changes.changed() => {}
         }
         loop {
             let step = tokio::select! {
                 () = stopping.cancelled() => return,
-                step = step_now(|| group.status(), &view, || metadata.version(), || prove_leadership(&group)) => step,
+                step = step_now(|| group.status(), &view, || metadata.version(), || confirm_leadership(&group)) => step,
             };
             let step = match step {
                 Ok(Some(step)) => step,
@@ -91,11 +96,11 @@ pub async fn keep_members<M: Machine>(group: Group<M>, view: ViewWatch, metadata
                     break;
                 }
             };
-            let taken = tokio::select! {
+            let executed = tokio::select! {
                 () = stopping.cancelled() => return,
-                taken = take(&group, &step, &*metadata) => taken,
+                executed = execute(&group, &step, &*metadata) => executed,
             };
-            match taken {
+            match executed {
                 Ok(()) => tracing::info!(group = %group.id(), ?step, "membership step taken"),
                 Err(error) => {
                     tracing::info!(group = %group.id(), ?step, %error, "membership step is tried again");
@@ -105,8 +110,8 @@ pub async fn keep_members<M: Machine>(group: Group<M>, view: ViewWatch, metadata
             if let Step::ReportJoined(replica) | Step::ReportLeft(replica) = step {
                 tokio::select! {
                     () = stopping.cancelled() => return,
-                    () = env.sleep(LOOK_EVERY) => {}
-                    _ = view.wait(|view| is_told(view.map.group(group.id()), replica)) => {}
+                    () = env.sleep(POLL_INTERVAL) => {}
+                    _ = view.wait(|view| is_recorded(view.map.group(group.id()), replica)) => {}
                 }
             }
         }
@@ -115,12 +120,12 @@ pub async fn keep_members<M: Machine>(group: Group<M>, view: ViewWatch, metadata
 
 /// What comes next, by the newest view there is for a step that adds: what was taken out before this
 /// replica led is not in it. What is taken out later, by whoever leads then, is not added by this one.
-/// That a replica is out says only who `leads_still`: another leader may have given it a vote.
+/// That a replica is out says only who `still_leads`: another leader may have given it a vote.
 async fn step_now(
     status: impl Fn() -> GroupStatus,
     view: &ViewWatch,
     newest_version: impl AsyncFnOnce() -> Result<MapVersion, NodeError>,
-    leads_still: impl AsyncFnOnce() -> Result<(), NodeError>,
+    still_leads: impl AsyncFnOnce() -> Result<(), NodeError>,
 ) -> Result<Option<Step>, NodeError> {
     let next = || {
         let status = status();
@@ -128,7 +133,7 @@ async fn step_now(
     };
     let (term, step) = (status().term, next());
     if matches!(step, Some(Step::ReportLeft(_))) {
-        leads_still().await?;
+        still_leads().await?;
         return Ok(next().filter(|now| step.as_ref() == Some(now) && status().term == term));
     }
     if !step.as_ref().is_some_and(Step::may_add) {
@@ -145,29 +150,29 @@ async fn step_now(
 }
 
 /// Makes sure that nobody else led when this was asked.
-async fn prove_leadership<M: Machine>(group: &Group<M>) -> Result<(), NodeError> {
+async fn confirm_leadership<M: Machine>(group: &Group<M>) -> Result<(), NodeError> {
     group.read_barrier().await.map_err(|error| NodeError::Unavailable { reason: error.to_string() })
 }
 
 /// Whether the catalog has taken the report about `replica`.
-fn is_told(row: Option<&GroupRow>, replica: ReplicaId) -> bool {
+fn is_recorded(row: Option<&GroupRow>, replica: ReplicaId) -> bool {
     row.and_then(|row| row.replica(replica)).is_none_or(|replica| !replica.state.is_changing())
 }
 
-async fn take<M: Machine>(group: &Group<M>, step: &Step, metadata: &dyn MetadataNode) -> Result<(), StepFailed> {
+async fn execute<M: Machine>(group: &Group<M>, step: &Step, metadata: &dyn MetadataNode) -> Result<(), StepFailed> {
     let id: GroupId = group.id();
     match step {
         Step::AddLearner(replica, node) => group.add_learner(*replica, *node).await?,
         Step::ChangeVoters(voters) => group.change_voters(voters).await?,
-        Step::HandOver(to) => group.transfer_leader(*to, HANDOVER_PATIENCE).await?,
+        Step::HandOver(to) => group.transfer_leader(*to, HANDOVER_TIMEOUT).await?,
         Step::RemoveLearner(replica) => group.remove_learner(*replica).await?,
         Step::ReportJoined(replica) => {
-            let told = propose(metadata, &ReplicaJoined { group: id, replica: *replica }).await?;
-            told.map_err(|refused| StepFailed::Refused(refused.to_string()))?;
+            let outcome = propose(metadata, &ReplicaJoined { group: id, replica: *replica }).await?;
+            outcome.map_err(|rejection| StepFailed::Rejected(rejection.to_string()))?;
         }
         Step::ReportLeft(replica) => {
-            let told = propose(metadata, &ReplicaLeft { group: id, replica: *replica }).await?;
-            told.map_err(|refused| StepFailed::Refused(refused.to_string()))?;
+            let outcome = propose(metadata, &ReplicaLeft { group: id, replica: *replica }).await?;
+            outcome.map_err(|rejection| StepFailed::Rejected(rejection.to_string()))?;
         }
     }
     Ok(())
@@ -202,15 +207,15 @@ fn next_step(row: &GroupRow, status: &GroupStatus) -> Option<Step> {
         return None;
     }
     if !wanted.contains(&status.replica) {
-        let mut heirs: Vec<&Progress> = status.progress.iter().collect();
-        heirs.retain(|other| wanted.contains(&other.replica) && voters.contains(&other.replica));
-        let next = heirs.into_iter().min_by_key(|other| (!other.answers(), other.lag_entries));
+        let mut successors: Vec<&Progress> = status.progress.iter().collect();
+        successors.retain(|other| wanted.contains(&other.replica) && voters.contains(&other.replica));
+        let next = successors.into_iter().min_by_key(|other| (!other.answers(), other.lag_entries));
         return next.map(|other| Step::HandOver(other.replica));
     }
     if wanted != voters || status.is_joint {
         // What has begun is completed, whoever answers.
-        let goes_on = status.is_joint || can_decide(status, &wanted);
-        return goes_on.then(|| Step::ChangeVoters(wanted.into_iter().collect()));
+        let may_proceed = status.is_joint || has_live_majority(status, &wanted);
+        return may_proceed.then(|| Step::ChangeVoters(wanted.into_iter().collect()));
     }
     if !status.is_committed {
         // What is reported must stay: upon it data is deleted.
@@ -234,11 +239,11 @@ fn is_staying(state: ReplicaState) -> bool {
 
 /// Whether the group goes on when these vote. The change needs them from the moment on in which it is
 /// written, and the catalog takes seconds to hear of a node that is gone.
-fn can_decide(status: &GroupStatus, voters: &BTreeSet<ReplicaId>) -> bool {
-    let answers = |id: &&ReplicaId| {
+fn has_live_majority(status: &GroupStatus, voters: &BTreeSet<ReplicaId>) -> bool {
+    let is_live = |id: &&ReplicaId| {
         **id == status.replica || status.progress.iter().any(|other| other.replica == **id && other.answers())
     };
-    voters.iter().filter(answers).count() > voters.len() / 2
+    voters.iter().filter(is_live).count() > voters.len() / 2
 }
 
 /// The leader itself has everything. One that has everything and does not answer may be gone.

@@ -1,10 +1,12 @@
 //! The ways from a node to the roles of all nodes, itself included.
 
+pub(crate) mod leader_calls;
+
 use crate::call_deadline;
 use crate::error::NodeError;
-use crate::leader_calls::{LeaderCalls, Nodes};
-use crate::metadata_node::{CreateStreamReply, MetadataNode};
-use crate::storage_node::{Attempt, StorageNode};
+use crate::roles::metadata::{CreateStreamReply, MetadataNode};
+use crate::roles::storage::{Attempt, StorageNode};
+use crate::router::leader_calls::{LeaderCalls, Nodes};
 use crate::view::{ClusterView, ViewWatch};
 use crate::wire::PeerLinks;
 use anabranch_catalog::NodeState;
@@ -22,12 +24,12 @@ pub type Router = LeaderCalls<dyn StorageNode>;
 
 /// How long the catalog's leader is looked for when a client only waits to hear that something does
 /// not exist.
-const VERSION_PATIENCE: Duration = Duration::from_secs(3);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a call waits for this node to see what it has done.
-const VIEW_PATIENCE: Duration = Duration::from_secs(5);
+const VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a call of the metadata service may take when its caller has set no deadline: creating
 /// a stream waits for its groups.
-const METADATA_PATIENCE: Duration = Duration::from_secs(30);
+const METADATA_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Router {
     /// A router of node `this` whose own storage role is `local`; those of other nodes are reached by
@@ -109,13 +111,13 @@ impl MetadataRouter {
     /// Of the call that this runs in, in time since node start.
     fn deadline(&self) -> Duration {
         let now = self.env.clock.monotonic();
-        now + call_deadline::left(now).unwrap_or(METADATA_PATIENCE)
+        now + call_deadline::left(now).unwrap_or(METADATA_TIMEOUT)
     }
 
     /// What the leader has done reaches this node's view a moment later. A view that lags for longer
-    /// than [`VIEW_PATIENCE`] is shown as it is.
-    async fn seen(&self, is_seen: impl Fn(&ClusterView) -> bool) -> bool {
-        let seen = self.view.wait_within(VIEW_PATIENCE, is_seen).await.is_some();
+    /// than [`VIEW_TIMEOUT`] is shown as it is.
+    async fn wait_for_view(&self, is_seen: impl Fn(&ClusterView) -> bool) -> bool {
+        let seen = self.view.wait_within(VIEW_TIMEOUT, is_seen).await.is_some();
         if !seen {
             tracing::warn!("this node's view of the catalog lags behind the leader's");
         }
@@ -125,18 +127,18 @@ impl MetadataRouter {
     /// The leader's version of the catalog, who is looked for until `deadline`, and whether this node's view has
     /// come to it.
     async fn newest(&self, deadline: Duration) -> Result<(MapVersion, bool), NodeError> {
-        let ask = |node: Arc<dyn MetadataNode>| async move { node.version().await };
-        let version = self.leaders.call(GroupId::METADATA, deadline, ask).await?;
-        Ok((version, self.seen(|view| view.map.version() >= version).await))
+        let query = |node: Arc<dyn MetadataNode>| async move { node.version().await };
+        let version = self.leaders.call(GroupId::METADATA, deadline, query).await?;
+        Ok((version, self.wait_for_view(|view| view.map.version() >= version).await))
     }
 }
 
-fn lags() -> NodeError {
+fn view_lags() -> NodeError {
     NodeError::Unknown { reason: "this node's view of the catalog lags behind the leader's".to_owned() }
 }
 
 /// Final: only the client knows whether it means that one.
-fn is_another() -> NodeError {
+fn name_reused() -> NodeError {
     NodeError::Unavailable { reason: "another stream has the name than this node knew".to_owned() }
 }
 
@@ -171,26 +173,26 @@ impl MetadataNode for MetadataRouter {
             // Which stream is meant, whatever has the name by the next try.
             let (_, is_newest) = self.newest(deadline).await?;
             let named = self.view.load().map.stream_named(account, &name).map(|map| map.stream.uid);
-            let Some(uid) = named else { return if is_newest { Ok(false) } else { Err(lags()) } };
+            let Some(uid) = named else { return if is_newest { Ok(false) } else { Err(view_lags()) } };
             let is_gone = move |view: &ClusterView| view.map.stream(uid).is_none();
             let delete = |node: Arc<dyn MetadataNode>, attempt: Attempt| {
                 let name = name.clone();
                 async move {
-                    if attempt == Attempt::Again {
+                    if attempt == Attempt::Retry {
                         // A try whose answer was lost may have deleted it, and the name may be another one's by now.
                         self.version().await?;
                         let view = self.view.load();
                         if is_gone(&view) {
                             // Where this node's view lagged, that one may be older than the call, and still be there.
                             let is_done = is_newest || view.map.stream_named(account, &name).is_none();
-                            return if is_done { Ok(true) } else { Err(is_another()) };
+                            return if is_done { Ok(true) } else { Err(name_reused()) };
                         }
                     }
                     node.delete_stream(account, name).await
                 }
             };
-            self.leaders.call_again(GroupId::METADATA, deadline, delete).await?;
-            self.seen(is_gone).await;
+            self.leaders.call_with_attempt(GroupId::METADATA, deadline, delete).await?;
+            self.wait_for_view(is_gone).await;
             Ok(true)
         })
     }
@@ -204,8 +206,8 @@ impl MetadataNode for MetadataRouter {
 
     fn version(&self) -> BoxFuture<'_, Result<MapVersion, NodeError>> {
         Box::pin(async move {
-            let (version, is_newest) = self.newest(self.env.clock.monotonic() + VERSION_PATIENCE).await?;
-            if is_newest { Ok(version) } else { Err(lags()) }
+            let (version, is_newest) = self.newest(self.env.clock.monotonic() + VERSION_TIMEOUT).await?;
+            if is_newest { Ok(version) } else { Err(view_lags()) }
         })
     }
 }

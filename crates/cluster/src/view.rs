@@ -77,8 +77,8 @@ mod tests {
         let empty = ClusterView { map: Arc::default(), keys: None, feature_level: 0 };
         let views = ViewWatch::new(empty.clone());
         assert_eq!(views.wait(|view| view.map.version() == MapVersion(0)).await.map.version(), MapVersion(0));
-        let asked = std::sync::atomic::AtomicU32::new(0);
-        let waiting = views.wait(|_| asked.fetch_add(1, std::sync::atomic::Ordering::Relaxed) == 2);
+        let checks = std::sync::atomic::AtomicU32::new(0);
+        let waiting = views.wait(|_| checks.fetch_add(1, std::sync::atomic::Ordering::Relaxed) == 2);
         let publishing = async {
             for _ in 0..2 {
                 tokio::task::yield_now().await;

@@ -15,7 +15,7 @@ impl Writable {
     }
 
     /// Refuses writes from now on. True when they were taken before.
-    pub fn refuse(&self, reason: String) -> bool {
+    pub fn reject(&self, reason: String) -> bool {
         self.0.swap(Some(Arc::new(reason))).is_none()
     }
 

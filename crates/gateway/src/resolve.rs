@@ -112,7 +112,7 @@ pub(crate) fn node_failed(error: &NodeError) -> ApiError {
             tracing::warn!(%error, "no leader was found for a call");
             messages::not_yet(format!("group {group} has no leader"))
         }
-        NodeError::Unknown { .. } | NodeError::Damaged { .. } => {
+        NodeError::Unknown { .. } | NodeError::Corrupt { .. } => {
             tracing::warn!(%error, "call failed inside the cluster");
             ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)
         }

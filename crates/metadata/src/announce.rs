@@ -14,8 +14,8 @@ const RETRY_EVERY: Duration = Duration::from_secs(1);
 pub struct NotAMember(UpdateNodeRefused);
 
 /// What to do. No directory is given up that the cluster knows.
-fn advice(refused: &UpdateNodeRefused) -> &'static str {
-    match refused {
+fn advice(rejection: &UpdateNodeRefused) -> &'static str {
+    match rejection {
         UpdateNodeRefused::FeatureLevel { .. } => "Keep its directory, and start it with the newer program",
         UpdateNodeRefused::NotBootstrapped
         | UpdateNodeRefused::Unknown { .. }
@@ -35,13 +35,13 @@ pub async fn announce(
 ) -> Result<(), NotAMember> {
     let stopping = env.tasks.stopping();
     loop {
-        let told = tokio::select! {
+        let result = tokio::select! {
             () = stopping.cancelled() => return Ok(()),
-            told = tell(metadata, &update, &zone) => told,
+            result = update_catalog(metadata, &update, &zone) => result,
         };
-        match told {
+        match result {
             Ok(Ok(())) => return Ok(()),
-            Ok(Err(refused)) => return Err(NotAMember(refused)),
+            Ok(Err(rejection)) => return Err(NotAMember(rejection)),
             Err(error) => tracing::info!(%error, "the catalog is not told of this node yet"),
         }
         tokio::select! {
@@ -51,19 +51,19 @@ pub async fn announce(
     }
 }
 
-async fn tell(
+async fn update_catalog(
     metadata: &dyn MetadataNode,
     update: &UpdateNode,
     zone: &Zone,
 ) -> Result<Result<(), UpdateNodeRefused>, NodeError> {
-    if let Err(refused) = propose(metadata, update).await? {
-        return Ok(Err(refused));
+    if let Err(rejection) = propose(metadata, update).await? {
+        return Ok(Err(rejection));
     }
     let UpdateNode { node, incarnation, .. } = *update;
     // Of a cluster at an older feature level: this is asked again at the next start.
     match propose(metadata, &DescribeNode { node, incarnation, zone: zone.clone() }).await {
         Ok(Ok(_)) => {}
-        Ok(Err(refused)) => tracing::info!(%refused, "the catalog does not take this node's zone"),
+        Ok(Err(rejection)) => tracing::info!(%rejection, "the catalog does not take this node's zone"),
         Err(NodeError::Unavailable { reason }) => tracing::info!(reason, "the catalog does not take this node's zone"),
         Err(error) => return Err(error),
     }
@@ -77,13 +77,13 @@ mod tests {
 
     #[test]
     fn a_node_whose_program_is_too_old_is_told_to_keep_its_directory() {
-        let told = |refused| NotAMember(refused).to_string();
-        let too_old = told(UpdateNodeRefused::FeatureLevel { cluster: 8, node: 7 });
+        let result = |rejection| NotAMember(rejection).to_string();
+        let too_old = result(UpdateNodeRefused::FeatureLevel { cluster: 8, node: 7 });
         assert!(
             too_old.ends_with("understands 7. Keep its directory, and start it with the newer program"),
             "{too_old}"
         );
-        let unknown = told(UpdateNodeRefused::Unknown { node: NodeId(4) });
+        let unknown = result(UpdateNodeRefused::Unknown { node: NodeId(4) });
         assert!(
             unknown.ends_with("node 4 is not a member. Give it an empty directory to join as a new one"),
             "{unknown}"

@@ -1,9 +1,9 @@
 //! Makes a cluster, once (D14).
 
+use crate::controllers::token_keys::new_secret;
 use crate::error::MetadataError;
 use crate::metadata::Metadata;
 use crate::propose::propose;
-use crate::token_keys::new_secret;
 use anabranch_catalog::{Bootstrap, BootstrapRefused, NodeAddresses};
 use anabranch_types::{ClusterId, Incarnation, NodeId};
 
@@ -47,12 +47,12 @@ impl Metadata {
             now: self.env.clock.wall(),
         };
         match propose(&self.group, &command).await? {
-            Ok(made) => {
-                tracing::info!(%cluster, groups = made.groups.len(), "cluster bootstrapped");
+            Ok(done) => {
+                tracing::info!(%cluster, groups = done.groups.len(), "cluster bootstrapped");
                 Ok(())
             }
             Err(BootstrapRefused::AlreadyBootstrapped { cluster: existing }) if existing == cluster => Ok(()),
-            Err(refused) => Err(MetadataError::Bootstrap(refused.to_string())),
+            Err(rejection) => Err(MetadataError::Bootstrap(rejection.to_string())),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Creates a stream: catalog first, then its shards in their groups, then ACTIVE.
 //!
 //! Each step is idempotent and its state is in the catalog, so that a new leader goes on where
-//! the last one stopped ([`crate::reconcile`]).
+//! the last one stopped ([`crate::controllers::reconcile`]).
 
 use crate::metadata::MetadataService;
 use crate::propose::{check_leader, decoded, propose};
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a group is looked for before the call fails; the controllers go on afterwards.
-const PATIENCE: Duration = Duration::from_secs(30);
+const GROUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn create_stream(
     service: &MetadataService,
@@ -29,8 +29,8 @@ pub(crate) async fn create_stream(
     let metadata = &service.metadata;
     check_leader(&metadata.group)?;
     // A name that is taken is told also while the disk is short: a restart asks for its streams.
-    let made_by = || metadata.view.load().map.stream_named(account, &name).map(|map| map.stream.request);
-    let is_taken = || made_by().is_some_and(|maker| maker != request);
+    let created_by = || metadata.view.load().map.stream_named(account, &name).map(|map| map.stream.request);
+    let is_taken = || created_by().is_some_and(|creator| creator != request);
     if is_taken() {
         // A new leader may not see yet what its predecessor has acknowledged: that the stream was deleted.
         service.version().await?;
@@ -38,7 +38,7 @@ pub(crate) async fn create_stream(
             return Ok(CreateStreamReply::Exists);
         }
     }
-    let known = made_by();
+    let known = created_by();
     // Before the stream is recorded: its shards would be refused, and a CREATING stream left over.
     metadata.writable.check()?;
     metadata.group.check_room().map_err(|error| NodeError::Unavailable { reason: error.to_string() })?;
@@ -49,7 +49,7 @@ pub(crate) async fn create_stream(
         Ok(created) => created.uid,
         Err(CreateStreamRefused::Exists { .. }) => {
             // Made by this call, and being deleted by now: it was created all the same (I12).
-            let is_own = [known, made_by()].contains(&Some(request));
+            let is_own = [known, created_by()].contains(&Some(request));
             return Ok(if is_own { CreateStreamReply::Created } else { CreateStreamReply::Exists });
         }
         Err(CreateStreamRefused::ShardLimit { current, limit, .. }) => {
@@ -58,8 +58,8 @@ pub(crate) async fn create_stream(
         Err(CreateStreamRefused::StreamShardLimit { limit, .. }) => {
             return Ok(CreateStreamReply::ShardLimit { current: 0, limit: limit.into() });
         }
-        Err(refused @ (CreateStreamRefused::NotBootstrapped | CreateStreamRefused::Time { .. })) => {
-            return Err(NodeError::Unavailable { reason: refused.to_string() });
+        Err(rejection @ (CreateStreamRefused::NotBootstrapped | CreateStreamRefused::Time { .. })) => {
+            return Err(NodeError::Unavailable { reason: rejection.to_string() });
         }
     };
     finish_recorded(service, uid).await?;
@@ -73,7 +73,7 @@ pub(crate) async fn create_stream(
 pub(crate) async fn finish_on_demand(service: &MetadataService, outcome: &Bytes) -> Result<(), NodeError> {
     match decoded::<CreateOnDemandStream>(outcome)? {
         Ok(created) => finish_recorded(service, created.uid).await,
-        Err(_refused) => Ok(()),
+        Err(_rejection) => Ok(()),
     }
 }
 
@@ -94,11 +94,11 @@ async fn finish_recorded(service: &MetadataService, uid: StreamUid) -> Result<()
 /// Makes the shards known to their groups and the stream ACTIVE. Safe to repeat.
 pub(crate) async fn finish_create(service: &MetadataService, map: &StreamMap) -> Result<(), NodeError> {
     let stream = &map.stream;
-    let deadline = service.metadata.env.clock.monotonic() + PATIENCE;
+    let deadline = service.metadata.env.clock.monotonic() + GROUP_TIMEOUT;
     create_in_groups(service, stream, map.shards(), deadline).await?;
-    let refused = |error: String| NodeError::Unknown { reason: error };
+    let rejection = |error: String| NodeError::Unknown { reason: error };
     let activated = propose(&service.metadata.group, &ActivateStream { uid: stream.uid }).await?;
-    activated.map_err(|error| refused(error.to_string()))?;
+    activated.map_err(|error| rejection(error.to_string()))?;
     tracing::info!(stream = %stream.name, shards = map.shards().len(), "stream is active");
     Ok(())
 }

@@ -9,7 +9,7 @@ use anabranch_types::{AccountId, GroupId, StreamName, StreamUid};
 use std::time::Duration;
 
 /// How long a group is looked for before the call fails; the controllers go on afterwards.
-const PATIENCE: Duration = Duration::from_secs(30);
+const GROUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn delete_stream(
     service: &MetadataService,
@@ -43,15 +43,15 @@ pub(crate) async fn finish_delete(
     uid: StreamUid,
     groups: &[GroupId],
 ) -> Result<(), NodeError> {
-    let deadline = service.metadata.env.clock.monotonic() + PATIENCE;
+    let deadline = service.metadata.env.clock.monotonic() + GROUP_TIMEOUT;
     let drops = groups.iter().map(|group| {
         let group = *group;
         service.router.call(group, deadline, move |node| async move { node.drop_stream(group, uid).await })
     });
     futures::future::try_join_all(drops).await?;
-    let refused = |error: String| NodeError::Unknown { reason: error };
+    let rejection = |error: String| NodeError::Unknown { reason: error };
     let finished = propose(&service.metadata.group, &FinishDeleteStream { uid }).await?;
-    finished.map_err(|error| refused(error.to_string()))?;
+    finished.map_err(|error| rejection(error.to_string()))?;
     tracing::info!(stream_uid = %uid, "stream is deleted");
     Ok(())
 }

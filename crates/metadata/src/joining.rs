@@ -26,7 +26,7 @@ impl JoinNode for Joining {
             let JoinRequest { caller, addresses, feature_level } = request;
             if addresses.peer().is_empty() {
                 let reason = "a node that joins needs a listener for the other nodes".to_owned();
-                return Ok(JoinReply::Refused { reason });
+                return Ok(JoinReply::Rejected { reason });
             }
             let (mut node, incarnation) = (caller.node, caller.incarnation);
             if caller.is_joining() {
@@ -34,7 +34,7 @@ impl JoinNode for Joining {
                 let command = RegisterNode { incarnation, addresses, feature_level, now };
                 node = match propose(&*self.metadata, &command).await? {
                     Ok(registered) => registered.node,
-                    Err(refused) => return Ok(JoinReply::Refused { reason: refused.to_string() }),
+                    Err(rejection) => return Ok(JoinReply::Rejected { reason: rejection.to_string() }),
                 };
                 tracing::info!(%node, address = command.addresses.peer(), "a directory joined the cluster");
             }
@@ -42,12 +42,13 @@ impl JoinNode for Joining {
             if view.map.node(node).is_some_and(|known| known.addresses != addresses) {
                 // Nobody reaches it where it was, and it may reach nobody else to say so itself.
                 let update = UpdateNode { node, incarnation, addresses, feature_level };
-                if let Err(refused) = propose(&*self.metadata, &update).await? {
-                    return Ok(JoinReply::Refused { reason: refused.to_string() });
+                if let Err(rejection) = propose(&*self.metadata, &update).await? {
+                    return Ok(JoinReply::Rejected { reason: rejection.to_string() });
                 }
             }
             let welcome = self.welcome(node, &view.map).map(JoinReply::Welcome);
-            let is_leaving = || JoinReply::Refused { reason: format!("node {node} is being removed from the cluster") };
+            let is_leaving =
+                || JoinReply::Rejected { reason: format!("node {node} is being removed from the cluster") };
             Ok(welcome.unwrap_or_else(is_leaving))
         })
     }

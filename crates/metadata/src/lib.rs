@@ -6,25 +6,16 @@
 
 mod announce;
 mod bootstrap;
-mod clocks;
+mod controllers;
 mod create_stream;
 mod delete_stream;
-mod disks;
 mod error;
-mod expired_shards;
-mod flush;
 mod joining;
-mod leaders;
 mod machine;
 mod metadata;
 mod metrics;
-mod on_demand;
-mod placement;
 mod propose;
-mod reconcile;
-mod reshard;
 mod set_retention;
-mod token_keys;
 
 pub use announce::{NotAMember, announce};
 pub use bootstrap::FirstNode;

@@ -62,7 +62,7 @@ impl CatalogMachine {
         Ok(CatalogMachine { catalog, applied, store, view, level: FEATURE_LEVEL, home })
     }
 
-    fn take_in(&mut self, dir: &Path) -> Result<(), OpenError> {
+    fn install_snapshot(&mut self, dir: &Path) -> Result<(), OpenError> {
         let home = self.home.as_ref().ok_or(OpenError::NoHome)?;
         // Read before it counts: one that this build cannot read leaves the catalog as it is (D15).
         let store = home.take_in(dir)?;
@@ -169,7 +169,7 @@ impl Machine for CatalogMachine {
     }
 
     fn install(&mut self, dir: &Path) -> Result<(), MachineError> {
-        self.take_in(dir).map_err(|error| MachineError(error.to_string()))
+        self.install_snapshot(dir).map_err(|error| MachineError(error.to_string()))
     }
 }
 

@@ -1,12 +1,10 @@
 //! The metadata service of a node.
 
+use crate::controllers::{expired_shards, flush, leaders, on_demand, placement, reconcile, reshard, token_keys};
 use crate::error::GroupStopped;
 use crate::machine::CatalogMachine;
 use crate::propose::{check_gate, check_leader, not_leader, propose_encoded};
-use crate::{
-    create_stream, delete_stream, expired_shards, flush, leaders, on_demand, placement, reconcile, reshard,
-    set_retention, token_keys,
-};
+use crate::{create_stream, delete_stream, set_retention};
 use anabranch_catalog::CommandKind;
 use anabranch_cluster::{CreateStreamReply, GroupReport, MetadataNode, NodeError, Router, ViewWatch, Writable};
 use anabranch_consensus::{BarrierError, Group};

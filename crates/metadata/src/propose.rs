@@ -20,7 +20,7 @@ pub(crate) async fn propose<C: Command>(
 }
 
 pub(crate) fn decoded<C: Command>(outcome: &Bytes) -> Result<Result<C::Done, C::Refused>, NodeError> {
-    C::decode_outcome(outcome).map_err(|error| NodeError::Damaged { reason: error.to_string() })
+    C::decode_outcome(outcome).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
 }
 
 /// The same for a command of this kind that another node has encoded.
@@ -52,7 +52,7 @@ fn not_applied(group: &Group<CatalogMachine>, error: ProposeError) -> NodeError 
 /// # Errors
 /// [`NodeError::Unavailable`] until the last such node is upgraded, or until writes are taken again.
 pub(crate) fn check_gate(command: &Bytes, cluster_level: u16, writable: &Writable) -> Result<CommandKind, NodeError> {
-    let kind = kind_of(command).map_err(|error| NodeError::Damaged { reason: error.to_string() })?;
+    let kind = kind_of(command).map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
     if kind.waits_for_room() {
         writable.check()?;
     }
@@ -90,8 +90,8 @@ mod tests {
     fn a_command_that_some_node_does_not_know_stays_out_of_the_log() {
         let check_gate = |command: &Bytes, level| check_gate(command, level, &Writable::new());
         let create = CreateGroup { node: NodeId(1), known: 4 }.encode();
-        let refused = check_gate(&create, 2).expect_err("of level 3").to_string();
-        assert!(refused.ends_with("the cluster is at feature level 2, the command needs level 3"), "{refused}");
+        let rejection = check_gate(&create, 2).expect_err("of level 3").to_string();
+        assert!(rejection.ends_with("the cluster is at feature level 2, the command needs level 3"), "{rejection}");
         assert!(check_gate(&create, 3).is_ok());
         let name = StreamName::new("orders").expect("valid");
         let delete = BeginDeleteStream { account: AccountId::DEFAULT, name }.encode();
@@ -105,9 +105,9 @@ mod tests {
         let untag = UntagStream { uid: StreamUid(1), keys: BTreeSet::new(), request: RequestId(1) }.encode();
         let create = CreateGroup { node: NodeId(1), known: 4 }.encode();
         assert!(check_gate(&untag, 6, &writable).is_ok());
-        writable.refuse("the disk is full".to_owned());
-        let refused = check_gate(&untag, 6, &writable).expect_err("from a client").to_string();
-        assert_eq!(refused, "not available: the disk is full");
+        writable.reject("the disk is full".to_owned());
+        let rejection = check_gate(&untag, 6, &writable).expect_err("from a client").to_string();
+        assert_eq!(rejection, "not available: the disk is full");
         assert!(check_gate(&create, 6, &writable).is_ok());
         writable.allow();
         assert!(check_gate(&untag, 6, &writable).is_ok());
@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn a_full_disk_lets_clients_keep_records_for_less_time_and_not_take_larger_ones() {
         let writable = Writable::new();
-        writable.refuse("the disk is full".to_owned());
+        writable.reject("the disk is full".to_owned());
         let (uid, request) = (StreamUid(1), RequestId(1));
         let (retention, direction) = (limits::RETENTION_DEFAULT, RetentionMove::Decrease);
         let shorter = SetRetention { uid, retention, direction, request }.encode();

@@ -1,7 +1,7 @@
 //! Tells a stream's groups its new retention, then lets the catalog show it.
 //!
 //! Each step is idempotent and what is pending is in the catalog, so that a new leader goes on where
-//! the last one stopped ([`crate::reconcile`]). Why in this order: docs/internals/adr/0011-retention.md.
+//! the last one stopped ([`crate::controllers::reconcile`]). Why in this order: docs/internals/adr/0011-retention.md.
 
 use crate::delete_stream::groups_of;
 use crate::metadata::MetadataService;
@@ -16,8 +16,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a group is looked for before the step fails; [`crate::reconcile`] tries again.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// How long a group is looked for before the step fails; [`crate::controllers::reconcile`] tries again.
+const GROUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Makes the pending retention known to every group that may hold anything of the stream, and the stream ACTIVE: each
 /// keeps the data of all streams for the longest retention that it knows. Waits only for those that hold shards of it
@@ -26,32 +26,32 @@ pub(crate) async fn finish_retention(service: &MetadataService, map: &StreamMap)
     let stream = &map.stream;
     let Some(retention) = stream.retention_changes.pending else { return Ok(()) };
     let new = NewRetention { stream: stream.uid, retention, change: stream.retention_changes.last };
-    let deadline = service.metadata.env.clock.monotonic() + PATIENCE;
-    let tell = |group: GroupId| {
+    let deadline = service.metadata.env.clock.monotonic() + GROUP_TIMEOUT;
+    let send = |group: GroupId| {
         service.router.call(group, deadline, move |node| async move { node.set_retention(group, new).await })
     };
     let holders = map.groups();
     let others = groups_of(service, map).into_iter().filter(|group| !holders.contains(group)).map(|group| {
-        let told = tell(group);
+        let sent = send(group);
         async move {
-            if let Err(error) = told.await {
+            if let Err(error) = sent.await {
                 tracing::warn!(stream = %stream.name, %group, %error, "a group has not heard of a retention");
             }
         }
     });
-    let carried_out = async {
-        try_join_all(holders.iter().map(|group| tell(*group))).await?;
+    let finished_change = async {
+        try_join_all(holders.iter().map(|group| send(*group))).await?;
         let finish = FinishRetention { uid: stream.uid, change: new.change };
         let finished = propose(&service.metadata.group, &finish).await?;
-        finished.map_err(|refused| NodeError::Unknown { reason: refused.to_string() })?;
+        finished.map_err(|rejection| NodeError::Unknown { reason: rejection.to_string() })?;
         tracing::info!(stream = %stream.name, ?retention, "retention is changed");
         Ok::<(), NodeError>(())
     };
-    join(join_all(others), carried_out).await.1
+    join(join_all(others), finished_change).await.1
 }
 
 /// Finishes each change as soon as this node sees it and leads, until the node stops: a client waits
-/// for it. What fails is left to [`crate::reconcile`].
+/// for it. What fails is left to [`crate::controllers::reconcile`].
 pub(crate) async fn run(service: &MetadataService) {
     let stopping = service.metadata.env.tasks.stopping();
     let mut changes = service.metadata.view.changes();

@@ -130,7 +130,7 @@ impl Node {
         tokio::select! {
             biased;
             () = wait_for_catalog(&view, &identity, &env) => {}
-            rejection = net.options.let_go.wait() => return Err(StartError::Rejected { reason: rejection.to_string() }),
+            rejection = net.options.removed.wait() => return Err(StartError::Rejected { reason: rejection.to_string() }),
             reason = metadata.group().stopped() => return Err(StartError::CatalogStopped { reason }),
         }
         directory.mark_bootstrapped()?;
@@ -165,7 +165,7 @@ impl Node {
         let groups = [self.frontends.calls(), self.work.tasks];
         let stopped = shut_down_in_order(&*self.env.clock, &groups, deadline).await;
         // Reject puts that outlived their connection instead of starting them.
-        self.writable.refuse("the node is draining".to_owned());
+        self.writable.reject("the node is draining".to_owned());
         if let Some(storage) = &self.storage {
             storage.shutdown().await;
         }

@@ -18,11 +18,11 @@ use crate::chunk_key::ChunkKey;
 use crate::codec::{Malformed, Reader, Writer, varint_len};
 
 /// The newest format that this node writes and reads.
-pub const CHUNK_VERSION: u8 = SEALED;
+pub const CHUNK_VERSION: u8 = ENCRYPTED;
 /// The format of chunks of plain records.
 const PLAIN: u8 = 1;
 /// The format of chunks of sealed records.
-const SEALED: u8 = 2;
+const ENCRYPTED: u8 = 2;
 /// A chunk takes no further record beyond this, unless it is empty.
 pub const CHUNK_BYTES_MAX: usize = 64 * 1024;
 /// Bytes before the first record.
@@ -43,7 +43,7 @@ pub struct Record {
 
 /// A chunk that cannot be trusted; none of its records may be served.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ChunkDamage {
+pub enum ChunkError {
     /// A node of a later version wrote it.
     #[error("chunk has version {found}, this node reads up to {CHUNK_VERSION}")]
     Version {
@@ -70,8 +70,8 @@ pub(crate) fn record_bytes(partition_key: Option<&[u8]>, data: &[u8]) -> usize {
 }
 
 /// Begins a chunk at the end of `out`; [`seal`] completes it.
-pub(crate) fn begin(out: &mut BytesMut, is_sealed: bool) {
-    let version = if is_sealed { SEALED } else { PLAIN };
+pub(crate) fn begin(out: &mut BytesMut, is_encrypted: bool) {
+    let version = if is_encrypted { ENCRYPTED } else { PLAIN };
     out.put_slice(&[version, 0, 0, 0, 0, 0, 0, 0]);
 }
 
@@ -100,10 +100,10 @@ pub(crate) fn header(value: &Bytes) -> Result<(u16, u32), Malformed> {
     let mut reader = Reader::new(value);
     reader.u8("chunk version")?;
     reader.u8("chunk flags")?;
-    let refusal = reader.malformed("chunk record count");
+    let invalid = reader.malformed("chunk record count");
     let records = reader.u16("chunk record count")?;
     let checksum = reader.u32("chunk checksum")?;
-    if records == 0 { Err(refusal) } else { Ok((records, checksum)) }
+    if records == 0 { Err(invalid) } else { Ok((records, checksum)) }
 }
 
 /// Reads the records of one chunk, oldest first, each a slice of the chunk's bytes.
@@ -120,16 +120,16 @@ impl ChunkReader {
     /// Opens a chunk as storage gave it and checks its bytes against its checksum.
     ///
     /// # Errors
-    /// [`ChunkDamage`] when the key or the value is not what was written.
-    pub fn open(key: &[u8], value: Bytes) -> Result<Self, ChunkDamage> {
+    /// [`ChunkError`] when the key or the value is not what was written.
+    pub fn open(key: &[u8], value: Bytes) -> Result<Self, ChunkError> {
         let key = ChunkKey::decode(key)?;
         let (records, found) = header(&value)?;
         if !(PLAIN..=CHUNK_VERSION).contains(&value[0]) {
-            return Err(ChunkDamage::Version { found: value[0] });
+            return Err(ChunkError::Version { found: value[0] });
         }
         let computed = checksum(&value);
         if found != computed {
-            return Err(ChunkDamage::Checksum { found, computed });
+            return Err(ChunkError::Checksum { found, computed });
         }
         let first = key.last.bits().checked_sub(u64::from(records) - 1).and_then(Counter::from_bits);
         let next = first.ok_or(Malformed { what: "chunk record count", at: 2 })?;
@@ -144,8 +144,8 @@ impl ChunkReader {
     fn read_next(&mut self) -> Result<Record, Malformed> {
         let rest = self.value.slice(self.at..);
         let mut reader = Reader::new(&rest);
-        let is_sealed = self.value[0] == SEALED;
-        let partition_key = if is_sealed { None } else { Some(reader.string("partition key")?) };
+        let is_encrypted = self.value[0] == ENCRYPTED;
+        let partition_key = if is_encrypted { None } else { Some(reader.string("partition key")?) };
         let data = reader.string("data")?;
         self.at += record_bytes(partition_key.as_deref(), &data);
         let record = Record { counter: self.next, arrival: self.key.arrival, partition_key, data };
@@ -159,7 +159,7 @@ impl ChunkReader {
 }
 
 impl Iterator for ChunkReader {
-    type Item = Result<Record, ChunkDamage>;
+    type Item = Result<Record, ChunkError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.left == 0 {
@@ -169,7 +169,7 @@ impl Iterator for ChunkReader {
         if result.is_err() {
             self.left = 0;
         }
-        Some(result.map_err(ChunkDamage::from))
+        Some(result.map_err(ChunkError::from))
     }
 }
 
@@ -180,11 +180,11 @@ mod tests {
     use proptest::prelude::*;
 
     /// A chunk of plain or of sealed records, which have no key beside them.
-    fn chunk_of(records: &[(Vec<u8>, Vec<u8>)], is_sealed: bool) -> Bytes {
+    fn chunk_of(records: &[(Vec<u8>, Vec<u8>)], is_encrypted: bool) -> Bytes {
         let mut out = BytesMut::new();
-        begin(&mut out, is_sealed);
+        begin(&mut out, is_encrypted);
         for (key, data) in records {
-            push(&mut out, (!is_sealed).then_some(key), data);
+            push(&mut out, (!is_encrypted).then_some(key), data);
         }
         seal(&mut out, records.len() as u16);
         out.freeze()
@@ -207,8 +207,8 @@ mod tests {
     fn a_chunk_of_a_later_version_is_refused_by_name() {
         let mut value = chunk(&[(vec![1], vec![2])]).to_vec();
         value[0] = 9;
-        let damage = ChunkReader::open(&key(Counter::new(0, 5, 0)), value.into()).expect_err("version 9");
-        assert_eq!(damage.to_string(), "chunk has version 9, this node reads up to 2");
+        let error = ChunkReader::open(&key(Counter::new(0, 5, 0)), value.into()).expect_err("version 9");
+        assert_eq!(error.to_string(), "chunk has version 9, this node reads up to 2");
     }
 
     #[test]
@@ -219,24 +219,24 @@ mod tests {
 
     proptest! {
         #[test]
-        fn records_read_back_as_they_were_packed(records in records(), is_sealed: bool) {
+        fn records_read_back_as_they_were_packed(records in records(), is_encrypted: bool) {
             let last = Counter::new(1, 7, records.len() as u16 - 1);
-            let reader = ChunkReader::open(&key(last), chunk_of(&records, is_sealed)).expect("undamaged");
+            let reader = ChunkReader::open(&key(last), chunk_of(&records, is_encrypted)).expect("undamaged");
             let read: Vec<Record> = reader.collect::<Result<_, _>>().expect("undamaged");
             prop_assert_eq!(read.len(), records.len());
             for (position, (record, (key, data))) in read.iter().zip(&records).enumerate() {
                 prop_assert_eq!(record.counter, Counter::new(1, 7, position as u16));
                 prop_assert_eq!(record.arrival, Timestamp::from_millis(9));
-                let key = (!is_sealed).then_some(&key[..]);
+                let key = (!is_encrypted).then_some(&key[..]);
                 prop_assert_eq!((record.partition_key.as_deref(), &record.data[..]), (key, &data[..]));
             }
         }
 
         #[test]
         fn every_flipped_bit_and_every_truncation_is_noticed(
-            records in records(), is_sealed: bool, at: prop::sample::Index, bit in 0u8..8
+            records in records(), is_encrypted: bool, at: prop::sample::Index, bit in 0u8..8
         ) {
-            let value = chunk_of(&records, is_sealed);
+            let value = chunk_of(&records, is_encrypted);
             let key = key(Counter::new(1, 7, records.len() as u16 - 1));
             let mut flipped = value.to_vec();
             flipped[at.index(value.len())] ^= 1 << bit;

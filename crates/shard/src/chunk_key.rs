@@ -71,8 +71,8 @@ impl ChunkKey {
 }
 
 pub(crate) fn counter(reader: &mut Reader<'_>, what: &'static str) -> Result<Counter, Malformed> {
-    let refusal = reader.malformed(what);
-    Counter::from_bits(reader.u64(what)?).ok_or(refusal)
+    let invalid = reader.malformed(what);
+    Counter::from_bits(reader.u64(what)?).ok_or(invalid)
 }
 
 #[cfg(test)]

@@ -52,24 +52,24 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn range(&mut self, what: &'static str) -> Result<HashKeyRange, Malformed> {
-        let refusal = self.malformed(what);
+        let invalid = self.malformed(what);
         let (start, end) = (HashKey(self.u128(what)?), HashKey(self.u128(what)?));
-        HashKeyRange::new(start, end).map_err(|_| refusal)
+        HashKeyRange::new(start, end).map_err(|_| invalid)
     }
 
     /// At most 32 bits, in as few bytes as the value needs.
     pub(crate) fn varint(&mut self, what: &'static str) -> Result<u32, Malformed> {
-        let refusal = self.malformed(what);
+        let invalid = self.malformed(what);
         let mut value = 0u64;
         for shift in [0, 7, 14, 21, 28] {
             let byte = self.u8(what)?;
             value |= u64::from(byte & 0x7f) << shift;
             if byte & 0x80 == 0 {
                 let shortest = byte != 0 || shift == 0;
-                return u32::try_from(value).ok().filter(|_| shortest).ok_or(refusal);
+                return u32::try_from(value).ok().filter(|_| shortest).ok_or(invalid);
             }
         }
-        Err(refusal)
+        Err(invalid)
     }
 
     /// `length` bytes, shared with the source and not copied.

@@ -3,14 +3,25 @@
 //! Every command begins with its kind and its version, one byte each. A node that does not
 //! know them stops and says so; it never skips an entry (D15).
 
+pub(crate) mod create_shards;
+pub(crate) mod drop_stream;
+pub(crate) mod init;
+pub(crate) mod outcome;
+pub(crate) mod put;
+pub(crate) mod put_builder;
+pub(crate) mod put_outcome;
+pub(crate) mod seal;
+pub(crate) mod set_retention;
+pub(crate) mod tick;
+
+use self::create_shards::CreateShards;
+use self::drop_stream::DropStream;
+use self::init::Init;
+use self::put::Put;
+use self::seal::Seal;
+use self::set_retention::SetRetention;
+use self::tick::Tick;
 use crate::codec::{Malformed, Reader};
-use crate::create_shards::CreateShards;
-use crate::drop_stream::DropStream;
-use crate::init::Init;
-use crate::put::Put;
-use crate::seal::Seal;
-use crate::set_retention::SetRetention;
-use crate::tick::Tick;
 use bytes::{BufMut, Bytes};
 
 pub(crate) const INIT: u8 = 1;
@@ -48,9 +59,9 @@ pub(crate) fn read_change(reader: &mut Reader<'_>, version: u8) -> Result<u64, M
     if version < CHANGE_VERSION {
         return Ok(0);
     }
-    let refusal = reader.malformed("change of the retention, from 1");
+    let invalid = reader.malformed("change of the retention, from 1");
     let change = reader.u64("change of the retention")?;
-    if change == 0 { Err(refusal) } else { Ok(change) }
+    if change == 0 { Err(invalid) } else { Ok(change) }
 }
 
 /// A command, read.
@@ -105,15 +116,15 @@ impl Command {
     /// # Errors
     /// [`ApplyError`] when its kind or version is unknown, or it does not follow its layout.
     pub fn decode(log_index: u64, command: &Bytes) -> Result<Self, ApplyError> {
-        let damaged = |malformed| ApplyError::Malformed { log_index, malformed };
+        let corrupt = |malformed| ApplyError::Malformed { log_index, malformed };
         let mut reader = Reader::new(command);
-        let kind = reader.u8("command kind").map_err(damaged)?;
-        let version = reader.u8("command version").map_err(damaged)?;
+        let kind = reader.u8("command kind").map_err(corrupt)?;
+        let version = reader.u8("command version").map_err(corrupt)?;
         if !(INIT..=PUT).contains(&kind) || !(VERSION..=newest_version(kind)).contains(&version) {
             return Err(ApplyError::UnknownCommand { log_index, kind, version });
         }
-        let decoded = Command::read(kind, version, &mut reader).map_err(damaged)?;
-        reader.end("end of command").map_err(damaged)?;
+        let decoded = Command::read(kind, version, &mut reader).map_err(corrupt)?;
+        reader.end("end of command").map_err(corrupt)?;
         Ok(decoded)
     }
 

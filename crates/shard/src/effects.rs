@@ -1,7 +1,7 @@
 //! What applied commands change in storage, in order, for the caller to write atomically.
 
-use crate::bucket::BucketId;
 use crate::chunk_key::{CHUNK_KEY_BYTES, ShardNo};
+use crate::group_state::bucket::BucketId;
 use anabranch_types::{Counter, StreamUid, Timestamp};
 use bytes::Bytes;
 

@@ -3,18 +3,28 @@
 //! It says what storage is to write and what to answer; it does no I/O and reads no clock.
 //! The records themselves live in storage alone.
 
-use crate::bucket::{Bucket, Buckets, Keeping};
+pub(crate) mod bucket;
+pub(crate) mod digest;
+pub(crate) mod group_row;
+pub(crate) mod load;
+pub(crate) mod policy;
+pub(crate) mod requests;
+pub(crate) mod row_key;
+pub(crate) mod shard;
+pub(crate) mod stream;
+
+use self::bucket::{Bucket, Buckets, RetentionRules};
+use self::digest::Digest;
+use self::policy::Policy;
+use self::requests::RequestTable;
+use self::shard::Shard;
+use self::stream::Stream;
 use crate::chunk_key::ShardNo;
 use crate::codec::Reader;
+use crate::command::drop_stream::DroppedStreams;
+use crate::command::put_outcome::RequestOutcome;
 use crate::command::{ApplyError, Command};
-use crate::digest::Digest;
-use crate::drop_stream::DroppedStreams;
 use crate::effects::Effects;
-use crate::policy::Policy;
-use crate::put_outcome::RequestOutcome;
-use crate::requests::RequestTable;
-use crate::shard::Shard;
-use crate::stream::Stream;
 use anabranch_types::{Counter, RequestId, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -59,7 +69,7 @@ impl GroupState {
         let command = Command::decode(log_index, command)?;
         assert!(log_index > self.applied, "entry {log_index} comes after entry {}", self.applied);
         self.applied = log_index;
-        let answer = match command {
+        let response = match command {
             Command::Put(put) => put.apply(self, log_index, effects),
             Command::Init(init) => init.apply(self, effects).encode(),
             Command::CreateShards(create) => create.apply(self, effects).encode(),
@@ -69,7 +79,7 @@ impl GroupState {
             Command::SetRetention(set) => set.apply(self, effects).encode(),
         };
         effects.group_row = Some(self.group_row());
-        Ok(answer)
+        Ok(response)
     }
 
     /// The newest entry that was applied here.
@@ -124,7 +134,7 @@ impl GroupState {
     /// Before `Init`.
     pub fn kept_for(&self) -> Duration {
         let policy = self.policy.as_ref().expect("asked of a group that has its policy");
-        Keeping { policy, streams: &self.streams }.kept_for()
+        RetentionRules { policy, streams: &self.streams }.kept_for()
     }
 
     /// The buckets that exist, oldest first.
@@ -153,7 +163,7 @@ impl GroupState {
     }
 
     /// How many requests are remembered.
-    pub fn requests_remembered(&self) -> usize {
+    pub fn recorded_request_count(&self) -> usize {
         self.requests.len()
     }
 

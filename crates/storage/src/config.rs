@@ -21,7 +21,7 @@ pub struct StorageOptions {
     /// A group's state is flushed this long after the last flush if anything is unflushed.
     pub flush_every: Duration,
     /// How often unflushed bytes are looked at, at least.
-    pub flush_look_every: Duration,
+    pub flush_check_interval: Duration,
     /// How often a leader looks whether anything has expired (D5: at most 10 s).
     pub tick_every: Duration,
     /// What a new group is told: bucket sizes and the request-id window.
@@ -41,7 +41,7 @@ impl Default for StorageOptions {
             limits: Some(ShardLimits::default()),
             flush_after_bytes: 32 << 20,
             flush_every: Duration::from_secs(60),
-            flush_look_every: Duration::from_millis(250),
+            flush_check_interval: Duration::from_millis(250),
             tick_every: Duration::from_secs(10),
             policy: Policy::default(),
             memory: MemoryBudget::unbounded(),

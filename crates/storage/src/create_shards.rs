@@ -1,7 +1,7 @@
 //! Creates shards of a stream in a group.
 
 use crate::codec;
-use crate::group_host::HostedGroup;
+use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NewShards, NodeError};
 use anabranch_shard::Outcome;
 

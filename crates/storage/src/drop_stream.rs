@@ -1,6 +1,6 @@
 //! Drops a stream's shards from a group.
 
-use crate::group_host::HostedGroup;
+use crate::hosted_group::HostedGroup;
 use anabranch_cluster::NodeError;
 use anabranch_shard::{DropStream, Outcome};
 use anabranch_types::StreamUid;

@@ -4,10 +4,10 @@
 //! says that it is retired (D8): what the catalog does not mention stays as it is.
 
 use crate::error::HostError;
-use crate::group_host::HostParts;
+use crate::hosted_group::HostParts;
 use crate::storage::Storage;
 use anabranch_catalog::{ForgetReplica, Group as GroupRow, Replica, ReplicaState, ShardMap};
-use anabranch_cluster::{MetadataNode, Replicas, Router, ViewWatch, keep_members, propose};
+use anabranch_cluster::{MetadataNode, Replicas, Router, ViewWatch, propose, reconcile_members};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use anabranch_walog::GroupLog;
@@ -41,12 +41,12 @@ pub struct ReplicaLost {
     pub replica: ReplicaId,
 }
 
-/// The first members of `group`, for [`HostParts::founders`], as its replica `own` finds them with its part
+/// The first members of `group`, for [`HostParts::initial_members`], as its replica `own` finds them with its part
 /// of the log: a group of one begins with its first start, every other replica gets all from the others.
 ///
 /// # Errors
 /// [`ReplicaLost`] when the replica has lost what it had.
-pub fn founders(
+pub fn initial_members(
     group: &GroupRow,
     own: Replica,
     map: &ShardMap,
@@ -113,7 +113,7 @@ impl Hosting {
         let stopping = self.env.tasks.stopping();
         let mut changes = self.view.changes();
         loop {
-            let work = self.look();
+            let work = self.reconcile();
             tokio::select! {
                 () = stopping.cancelled() => return,
                 () = work => {}
@@ -126,7 +126,7 @@ impl Hosting {
         }
     }
 
-    async fn look(&self) {
+    async fn reconcile(&self) {
         let view = self.view.load();
         for (row, own) in self.missing(&view.map) {
             match self.start(&row, own, &view.map).await {
@@ -161,17 +161,17 @@ impl Hosting {
         let host = self.storage.host(parts, self.router.clone()).await?;
         self.replicas.insert(Arc::new(host.group().clone()));
         let (view, metadata, env) = (self.view.clone(), Arc::clone(&self.metadata), host.env().clone());
-        let members = keep_members(host.group().clone(), view, metadata, env);
+        let members = reconcile_members(host.group().clone(), view, metadata, env);
         host.env().tasks.spawn("membership", OnFailure::ShutDown, members);
         Ok(())
     }
 
     async fn delete(&self, group: GroupId, own: Replica) -> Result<(), FilesError> {
         self.replicas.remove(group, own.id);
-        self.storage.let_go(group).await;
+        self.storage.remove(group).await;
         self.files.delete(group).await?;
         let forgotten = propose(&*self.metadata, &ForgetReplica { group, replica: own.id }).await?;
-        forgotten.map(drop).map_err(|refused| refused.to_string().into())
+        forgotten.map(drop).map_err(|rejection| rejection.to_string().into())
     }
 }
 

@@ -1,8 +1,8 @@
 //! Finds the counter at which a LATEST or AT_TIMESTAMP iterator begins.
 
-use crate::group_host::HostedGroup;
+use crate::hosted_group::HostedGroup;
 use crate::read::run_search;
-use crate::scan_turns;
+use crate::read::scan_permits;
 use anabranch_cluster::{NodeError, ReadStart, ShardKey};
 use anabranch_types::Counter;
 use std::sync::Arc;
@@ -22,13 +22,13 @@ pub(crate) async fn locate(host: &HostedGroup, shard: ShardKey, start: ReadStart
         }
     };
     let busy = || NodeError::Unavailable { reason: "the disk is busy with other reads".to_owned() };
-    let turn = scan_turns::next(&host.options.scans).await.ok_or_else(busy)?;
+    let permit = scan_permits::next(&host.options.scans).await.ok_or_else(busy)?;
     let store = Arc::clone(&shared.store);
-    let look = move || {
-        let _turn = turn;
+    let scan = move || {
+        let _permit = permit;
         run_search(&*store, search)
     };
-    let found = host.look(&shared, look).await?;
+    let found = host.read_store(&shared, scan).await?;
     // A record that is being applied right now may have been looked for in vain: it stays ahead.
     Ok(found.min(published))
 }

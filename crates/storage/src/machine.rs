@@ -2,7 +2,7 @@
 
 use crate::codec::write_mutations;
 use crate::error::OpenError;
-use crate::shared::{CurrentState, SharedState};
+use crate::shared_state::{CurrentState, SharedState};
 use anabranch_consensus::{AppliedState, CheckpointJob, Committed, FlushJob, Machine, MachineError, Payload};
 use anabranch_shard::{BucketId, ChunkKey, Effects, GroupState, ROWS_FROM, ROWS_TO, ShardNo};
 use anabranch_store::{Batch, Direction, Family, Store, StoreError, StoreHome};
@@ -35,7 +35,7 @@ impl ShardMachine {
         Arc::clone(&self.current)
     }
 
-    fn take_in(&mut self, dir: &Path) -> Result<(), OpenError> {
+    fn install_snapshot(&mut self, dir: &Path) -> Result<(), OpenError> {
         let home = self.home.as_ref().ok_or(OpenError::NoHome)?;
         // Read before it counts: one that this build cannot read leaves the state as it is (D15).
         let store = home.take_in(dir)?;
@@ -134,15 +134,15 @@ impl Machine for ShardMachine {
     fn begin_checkpoint(&mut self, dir: PathBuf) -> CheckpointJob {
         let shared = self.current.now();
         Box::new(move |is_wanted| {
-            if let Some(damage) = shared.damage.get() {
-                return Err(MachineError(damage.clone()));
+            if let Some(corruption) = shared.corruption.get() {
+                return Err(MachineError(corruption.clone()));
             }
             let row = shared.store.checkpoint(&dir, AppliedState::ROW_KEY, is_wanted);
             let row = row.map_err(|error| {
                 let reason = error.to_string();
                 // One that was given up tells nothing of the store.
                 if is_wanted() {
-                    *shared.uncopied.lock() = Some(error);
+                    *shared.checkpoint_error.lock() = Some(error);
                 }
                 MachineError(reason)
             })?;
@@ -152,7 +152,7 @@ impl Machine for ShardMachine {
     }
 
     fn install(&mut self, dir: &Path) -> Result<(), MachineError> {
-        self.take_in(dir).map_err(|error| MachineError(error.to_string()))
+        self.install_snapshot(dir).map_err(|error| MachineError(error.to_string()))
     }
 }
 

@@ -1,8 +1,11 @@
 //! What a hosted group does beside serving: flushes, gives way to who can copy its state, and tells itself the time.
 
-use crate::group_host::HostedGroup;
-use crate::read::store_failed;
-use crate::{flush_turns, metrics, trimming};
+pub(crate) mod flush_largest;
+pub(crate) mod trimming;
+
+use crate::error::store_failed;
+use crate::hosted_group::HostedGroup;
+use crate::metrics;
 use anabranch_cluster::{NodeError, Router};
 use anabranch_shard::{Outcome, Tick};
 use anabranch_types::Timestamp;
@@ -12,7 +15,7 @@ use std::time::Duration;
 
 /// How old the time that most nodes agreed on may become before they are asked again, whether it is needed or not:
 /// at boot, many clocks may be wrong.
-const ASK_EVERY: Duration = Duration::from_secs(3600);
+const AGREED_TIME_AGE_MAX: Duration = Duration::from_secs(3600);
 
 /// Flushes, while the disk has room, when enough time has passed or the log is full: what is flushed
 /// is purged, which makes room. Looks as well whether the disk hangs, and moves the tip on. Until the node stops.
@@ -22,33 +25,33 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
     loop {
         tokio::select! {
             () = stopping.cancelled() => return,
-            () = host.env.sleep(host.options.flush_look_every) => {}
+            () = host.env.sleep(host.options.flush_check_interval) => {}
         }
         let now = host.env.clock.monotonic();
         host.log_hangs.store(host.group.log_hangs(now), Ordering::Relaxed);
-        host.tip.move_on(host.current.now().published(), now);
-        metrics::unflushed(host.id(), flush_turns::unflushed_bytes(&host));
+        host.tip.advance(host.current.now().published(), now);
+        metrics::unflushed(host.id(), flush_largest::unflushed_bytes(&host));
         // By the log, not by bytes: an entry that leaves no bytes pins the log all the same.
         let status = host.group.status();
         let pinning = status.applied_index > status.flushed_index;
         let due = now.saturating_sub(flushed_at) >= host.options.flush_every;
-        let crowded = host.group.check_room().is_err();
-        if pinning && (due || crowded) && flush_turns::has_room(&host) {
+        let log_is_full = host.group.check_room().is_err();
+        if pinning && (due || log_is_full) && flush_largest::flush_fits_on_disk(&host) {
             host.group.request_flush().await;
             flushed_at = now;
         }
         host.group.relieve_log().await;
-        give_way(&host).await;
+        hand_over_after_failed_checkpoint(&host).await;
     }
 }
 
 /// After a copy for a replica that lacks purged entries has failed: who can make one is to lead.
-async fn give_way(host: &HostedGroup) {
+async fn hand_over_after_failed_checkpoint(host: &HostedGroup) {
     let shared = host.current.now();
-    let Some(error) = shared.uncopied.lock().take() else { return };
-    shared.copy_failure.get_or_init(|| format!("not copied for another replica: {error}"));
+    let Some(error) = shared.checkpoint_error.lock().take() else { return };
+    shared.checkpoint_failure.get_or_init(|| format!("not copied for another replica: {error}"));
     // As after a read that failed; here nobody waits for the answer.
-    let _: Result<(), NodeError> = host.look(&shared, move || Err(store_failed(error))).await;
+    let _: Result<(), NodeError> = host.read_store(&shared, move || Err(store_failed(error))).await;
 }
 
 /// Lets the group expire what is due, until the node stops.
@@ -76,7 +79,7 @@ async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timest
     let since = |at: Duration| host.env.clock.monotonic().saturating_sub(at);
     let own = host.env.now();
     let is_wanted = host.group.is_leader() && is_due(own);
-    if !is_wanted && agreed.is_some_and(|(_, at)| since(at) < ASK_EVERY) {
+    if !is_wanted && agreed.is_some_and(|(_, at)| since(at) < AGREED_TIME_AGE_MAX) {
         return;
     }
     if let Some(now) = router.agreed_time(host.id()).await {

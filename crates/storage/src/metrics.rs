@@ -1,6 +1,6 @@
 //! What the storage role counts; docs/reference/metrics.md lists them.
 
-use anabranch_cluster::{PutReply, RecordFate};
+use anabranch_cluster::{PutReply, RecordResult};
 use anabranch_types::GroupId;
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 
@@ -30,13 +30,13 @@ pub(crate) fn entry_applied(bytes: usize) {
     counter!(PUT_BYTES).increment(bytes as u64);
 }
 
-pub(crate) fn put_fates(reply: &PutReply) {
+pub(crate) fn put_results(reply: &PutReply) {
     let (mut stored, mut throttled, mut misrouted) = (0, 0, 0);
-    for fate in reply.fates.iter().flatten() {
-        match fate {
-            RecordFate::Stored { .. } => stored += 1,
-            RecordFate::Throttled { .. } => throttled += 1,
-            RecordFate::Closed | RecordFate::Misrouted | RecordFate::TooOld => misrouted += 1,
+    for result in reply.results.iter().flatten() {
+        match result {
+            RecordResult::Stored { .. } => stored += 1,
+            RecordResult::Throttled { .. } => throttled += 1,
+            RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld => misrouted += 1,
         }
     }
     counter!(RECORDS_STORED).increment(stored);
@@ -48,7 +48,7 @@ pub(crate) fn put_fates(reply: &PutReply) {
     }
 }
 
-pub(crate) fn read_answered(records: usize, bytes: u64) {
+pub(crate) fn read_served(records: usize, bytes: u64) {
     counter!(RECORDS_READ).increment(records as u64);
     counter!(READ_BYTES).increment(bytes);
 }

@@ -1,6 +1,6 @@
 //! Closes shards of a stream in a group: the pause of a reshard begins here, for these shards.
 
-use crate::group_host::HostedGroup;
+use crate::hosted_group::HostedGroup;
 use anabranch_catalog::Ending;
 use anabranch_cluster::NodeError;
 use anabranch_shard::{Outcome, Seal};

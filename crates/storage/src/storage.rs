@@ -2,10 +2,10 @@
 
 use crate::config::StorageOptions;
 use crate::error::{GroupStopped, HostError};
-use crate::group_host::{HostParts, HostedGroup};
-use crate::{
-    create_shards, drop_stream, flush_turns, loads, locate, maintenance, metrics, put, read, seal, set_retention,
-};
+use crate::hosted_group::{HostParts, HostedGroup};
+use crate::limits::loads;
+use crate::maintenance::flush_largest;
+use crate::{create_shards, drop_stream, locate, maintenance, metrics, put, read, seal, set_retention};
 use anabranch_catalog::Ending;
 use anabranch_cluster::{
     Attempt, GroupReport, NewRetention, NewShards, NodeError, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart,
@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// How long the tasks of a replica that is let go may take to end.
-const LET_GO_PATIENCE: Duration = Duration::from_secs(10);
+const REMOVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Every data group this node hosts; they come and go.
 pub struct Storage {
@@ -38,9 +38,9 @@ impl Storage {
     /// A role that hosts nothing yet. Its tasks end with `env`.
     pub fn new(env: Env, options: StorageOptions, group_options: GroupOptions) -> Self {
         let groups = Arc::default();
-        let (after, look_every) = (options.flush_after_bytes, options.flush_look_every);
-        let turns = flush_turns::take_turns(Arc::clone(&groups), env.clone(), after, look_every);
-        env.tasks.spawn("flush_turns", OnFailure::ShutDown, turns);
+        let (after, check_interval) = (options.flush_after_bytes, options.flush_check_interval);
+        let flusher = flush_largest::run(Arc::clone(&groups), env.clone(), after, check_interval);
+        env.tasks.spawn("flush_turns", OnFailure::ShutDown, flusher);
         Storage { groups, options, group_options, is_stopping: AtomicBool::new(false), env }
     }
 
@@ -66,9 +66,9 @@ impl Storage {
     }
 
     /// Stops the replica for good: its group goes on without it. Nothing is flushed.
-    pub async fn let_go(&self, group: GroupId) {
+    pub async fn remove(&self, group: GroupId) {
         let Some(host) = self.groups.write().remove(&group) else { return };
-        if let Err(left) = host.env.tasks.shutdown(LET_GO_PATIENCE).await {
+        if let Err(left) = host.env.tasks.shutdown(REMOVE_TIMEOUT).await {
             tracing::warn!(%group, %left, "tasks of a replica that is let go were cut off");
         }
         metrics::unflushed(group, 0);
@@ -97,12 +97,12 @@ impl Storage {
     }
 
     /// Before the node stops: hands the leadership of every group that is led here to the voter that has
-    /// most of its log. Returns when all are handed over, or after `patience`: then the others elect. Other
+    /// most of its log. Returns when all are handed over, or after `timeout`: then the others elect. Other
     /// nodes are told nothing of its replicas any more, so that it is given no leadership back while it drains.
-    pub async fn hand_over(&self, patience: Duration) {
+    pub async fn hand_over(&self, timeout: Duration) {
         self.is_stopping.store(true, Ordering::Relaxed);
         let hosts: Vec<_> = self.groups.read().values().cloned().collect();
-        futures::future::join_all(hosts.iter().map(|host| host.group.hand_over(patience))).await;
+        futures::future::join_all(hosts.iter().map(|host| host.group.hand_over(timeout))).await;
     }
 
     fn host_of(&self, group: GroupId) -> Result<Arc<HostedGroup>, NodeError> {
@@ -157,8 +157,8 @@ impl StorageNode for Storage {
         Box::pin(async move {
             let host = self.host_of(group)?;
             // In proportion to shards.
-            let told = anabranch_runtime::blocking(move || loads::loads(&host, &streams));
-            told.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })?
+            let reported = anabranch_runtime::blocking(move || loads::loads(&host, &streams));
+            reported.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })?
         })
     }
 

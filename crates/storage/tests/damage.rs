@@ -188,7 +188,7 @@ impl Node {
         let replica = ReplicaId(id);
         let parts = HostParts {
             group: GROUP,
-            founders: if id == 1 { vec![(replica, NodeId(id))] } else { Vec::new() },
+            initial_members: if id == 1 { vec![(replica, NodeId(id))] } else { Vec::new() },
             replica,
             log: log.group(GROUP),
             store: Arc::clone(&store) as Arc<dyn Store>,
@@ -410,7 +410,7 @@ async fn i2_damage_in_the_only_replica_is_told_to_the_reader() {
     cluster.put(&["gone"]).await;
     cluster.nodes[0].damage();
     let refused = cluster.read().await;
-    assert!(matches!(refused, Err(NodeError::Damaged { .. })), "{refused:?}");
+    assert!(matches!(refused, Err(NodeError::Corrupt { .. })), "{refused:?}");
     assert!(cluster.nodes[0].storage.reports()[0].leads());
     cluster.stop().await;
 }

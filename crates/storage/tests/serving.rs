@@ -9,7 +9,7 @@
 use anabranch_catalog::{Parents, Shard};
 use anabranch_cluster::{
     Attempt, NewRetention, NewShards, NodeError, Nodes, PutItem, PutRecordIn, PutReply, PutRequest, ReadReply,
-    ReadRequest, ReadStart, RecordFate, Router, ShardKey, StorageNode, SubscriptionRead, Writable,
+    ReadRequest, ReadStart, RecordResult, Router, ShardKey, StorageNode, SubscriptionRead, Writable,
 };
 use anabranch_consensus::{GroupOptions, InFlight};
 use anabranch_limiter::{Bucket, ShardLimits};
@@ -153,7 +153,7 @@ impl World {
         let writable = Writable::new();
         let parts = HostParts {
             group: GROUP,
-            founders: vec![(ReplicaId(1), NodeId(1))],
+            initial_members: vec![(ReplicaId(1), NodeId(1))],
             replica: ReplicaId(1),
             log: log.group(GROUP),
             store: Arc::clone(&store),
@@ -230,7 +230,7 @@ impl World {
         Arc::new(PutRequest { group: GROUP, request_id: RequestId(id), issued: self.env.now(), items })
     }
 
-    async fn put(&self, id: u128, shard: ShardKey, records: &[&str]) -> Vec<RecordFate> {
+    async fn put(&self, id: u128, shard: ShardKey, records: &[&str]) -> Vec<RecordResult> {
         let reply = self.storage.put(self.request(id, vec![item(shard, records)]), Attempt::First).await.unwrap();
         one_item(reply)
     }
@@ -360,7 +360,7 @@ impl Recorder for Told {
     }
 }
 
-async fn put_one(world: &World, id: u128, text: &str) -> Vec<RecordFate> {
+async fn put_one(world: &World, id: u128, text: &str) -> Vec<RecordResult> {
     world.put(id, FIRST, &[text]).await
 }
 
@@ -370,9 +370,9 @@ fn read_of(shard: ShardKey, from: Counter) -> ReadRequest {
     ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt }
 }
 
-fn one_item(mut reply: PutReply) -> Vec<RecordFate> {
-    assert_eq!(reply.fates.len(), 1);
-    reply.fates.remove(0)
+fn one_item(mut reply: PutReply) -> Vec<RecordResult> {
+    assert_eq!(reply.results.len(), 1);
+    reply.results.remove(0)
 }
 
 fn texts(reply: &ReadReply) -> Vec<String> {
@@ -413,12 +413,12 @@ fn new_shards() -> NewShards {
     }
 }
 
-fn stored(fates: &[RecordFate]) -> Vec<Counter> {
-    let counter = |fate: &RecordFate| match fate {
-        RecordFate::Stored { counter, .. } => Some(*counter),
+fn stored(results: &[RecordResult]) -> Vec<Counter> {
+    let counter = |record_result: &RecordResult| match record_result {
+        RecordResult::Stored { counter, .. } => Some(*counter),
         _ => None,
     };
-    fates.iter().filter_map(counter).collect()
+    results.iter().filter_map(counter).collect()
 }
 
 fn writes_per_second(records: u64) -> ShardLimits {
@@ -430,12 +430,12 @@ async fn records_are_read_as_written_at_the_numbers_that_were_acknowledged() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let both = world.request(1, vec![item(FIRST, &["a", "b"]), item(SECOND, &["x"])]);
-    let fates = world.storage.put(both, Attempt::First).await.unwrap().fates;
+    let results = world.storage.put(both, Attempt::First).await.unwrap().results;
     let later = world.put(2, FIRST, &["c"]).await;
     let reply = world.read(FIRST, Counter::ZERO).await;
     assert_eq!(texts(&reply), ["a", "b", "c"]);
     let counters: Vec<Counter> = reply.records.iter().map(|record| record.counter).collect();
-    assert_eq!(counters, [stored(&fates[0]), stored(&later)].concat());
+    assert_eq!(counters, [stored(&results[0]), stored(&later)].concat());
     assert!(counters.is_sorted_by(|earlier, later| earlier < later), "{counters:?}");
     assert_eq!(world.texts(SECOND).await, ["x"]);
     assert_eq!((reply.millis_behind_latest, reply.ended), (0, false));
@@ -458,8 +458,8 @@ async fn sealed_records_are_read_as_they_came_and_count_without_their_seals() {
     for (record, byte) in items[0].records.iter_mut().skip(1).zip([1, 2]) {
         (record.partition_key, record.data) = (None, sealed(byte));
     }
-    let fates = one_item(world.storage.put(world.request(1, items), Attempt::First).await.unwrap());
-    assert_eq!(stored(&fates).len(), 3);
+    let results = one_item(world.storage.put(world.request(1, items), Attempt::First).await.unwrap());
+    assert_eq!(stored(&results).len(), 3);
     let room_for = async |bytes_max| {
         let read = ReadRequest { bytes_max, ..read_of(FIRST, Counter::ZERO) };
         let records = world.storage.read(read).await.unwrap().records;
@@ -615,7 +615,7 @@ async fn what_lies_before_damage_is_read_and_the_damage_is_told_when_it_comes_fi
     assert_eq!(texts(&before), ["good"]);
     assert!(before.millis_behind_latest > 0, "there is more");
     let told = world.storage.read(read_of(FIRST, before.next)).await;
-    assert!(matches!(told, Err(NodeError::Damaged { .. })), "{told:?}");
+    assert!(matches!(told, Err(NodeError::Corrupt { .. })), "{told:?}");
     world.crash().await;
 }
 
@@ -671,11 +671,11 @@ async fn a_sealed_shard_takes_no_more_and_its_readers_come_to_its_end() {
         world.storage.seal(GROUP, STREAM, Arc::new([FIRST.shard])).await.unwrap()
     });
     assert!(woken.unwrap().ended, "a follower hears of it at once");
-    assert_eq!(put_one(&world, 2, "late").await, [RecordFate::Closed]);
+    assert_eq!(put_one(&world, 2, "late").await, [RecordResult::Closed]);
     let both = world.request(3, vec![item(FIRST, &["late"]), item(SECOND, &["in time"])]);
-    let fates = world.storage.put(both, Attempt::First).await.unwrap().fates;
-    assert_eq!(fates[0], [RecordFate::Closed]);
-    assert_eq!(stored(&fates[1]).len(), 1, "its neighbour takes records");
+    let results = world.storage.put(both, Attempt::First).await.unwrap().results;
+    assert_eq!(results[0], [RecordResult::Closed]);
+    assert_eq!(stored(&results[1]).len(), 1, "its neighbour takes records");
     let end = world.read(FIRST, Counter::ZERO).await;
     assert_eq!((texts(&end), end.ended), (vec!["last".to_owned()], true));
     assert!(endings[0].closed >= end.records[0].arrival, "the end is not before the last record");
@@ -694,10 +694,10 @@ async fn a_repeated_put_hears_what_became_of_it_before_its_shard_was_sealed() {
     let world = World::fresh(dir.path()).await;
     let before = put_one(&world, 1, "in time").await;
     world.storage.seal(GROUP, STREAM, Arc::new([FIRST.shard])).await.unwrap();
-    let again = world.storage.put(world.request(1, vec![item(FIRST, &["in time"])]), Attempt::Again).await.unwrap();
+    let again = world.storage.put(world.request(1, vec![item(FIRST, &["in time"])]), Attempt::Retry).await.unwrap();
     assert_eq!(one_item(again), before, "not closed: it would go to the children a second time");
-    let new = world.storage.put(world.request(2, vec![item(FIRST, &["late"])]), Attempt::Again).await.unwrap();
-    assert_eq!(one_item(new), [RecordFate::Closed]);
+    let new = world.storage.put(world.request(2, vec![item(FIRST, &["late"])]), Attempt::Retry).await.unwrap();
+    assert_eq!(one_item(new), [RecordResult::Closed]);
     world.crash().await;
 }
 
@@ -716,13 +716,13 @@ async fn i12_a_repeated_put_that_was_forgotten_is_not_sent_to_the_children_of_it
     let young = world.request(4, vec![item(FIRST, &["late"]), item(SECOND, &["in time"])]);
     world.storage.seal(GROUP, STREAM, Arc::new([FIRST.shard])).await.unwrap();
     for request in [of_one, of_both] {
-        let again = world.storage.put(request, Attempt::Again).await.unwrap();
-        let is_too_old = |fate: &RecordFate| *fate == RecordFate::TooOld;
-        assert!(again.fates.iter().flatten().all(is_too_old), "nobody knows: {again:?}");
+        let again = world.storage.put(request, Attempt::Retry).await.unwrap();
+        let is_too_old = |record_result: &RecordResult| *record_result == RecordResult::TooOld;
+        assert!(again.results.iter().flatten().all(is_too_old), "nobody knows: {again:?}");
     }
-    let fates = world.storage.put(young, Attempt::Again).await.unwrap().fates;
-    assert_eq!(fates[0], [RecordFate::Closed], "it would be remembered");
-    assert_eq!(stored(&fates[1]).len(), 1);
+    let results = world.storage.put(young, Attempt::Retry).await.unwrap().results;
+    assert_eq!(results[0], [RecordResult::Closed], "it would be remembered");
+    assert_eq!(stored(&results[1]).len(), 1);
     world.crash().await;
 }
 
@@ -731,7 +731,7 @@ async fn i12_a_repeated_put_that_its_first_try_overtakes_is_not_told_that_its_sh
     let dir = tempfile::tempdir().unwrap();
     let world = World::limited(dir.path(), Some(ShardLimits::default())).await;
     let request = world.request(1, vec![item(FIRST, &["once"])]);
-    let mut again = Box::pin(world.storage.put(Arc::clone(&request), Attempt::Again));
+    let mut again = Box::pin(world.storage.put(Arc::clone(&request), Attempt::Retry));
     // It has looked in vain for an earlier try, and waits for the shard's budget.
     assert!(futures::poll!(&mut again).is_pending());
     let first = one_item(world.storage.put(request, Attempt::First).await.unwrap());
@@ -754,7 +754,7 @@ async fn a_shard_that_the_group_does_not_have_is_not_sealed() {
 async fn shards_are_sealed_on_a_disk_that_takes_no_puts() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
-    world.writable.refuse("the disk is full".to_owned());
+    world.writable.reject("the disk is full".to_owned());
     assert!(world.storage.put(world.request(1, vec![item(FIRST, &["x"])]), Attempt::First).await.is_err());
     world.storage.seal(GROUP, STREAM, Arc::new([FIRST.shard])).await.unwrap();
     world.crash().await;
@@ -792,7 +792,7 @@ async fn followers_share_the_bytes_of_a_shard_and_leave_its_calls_alone() {
     world.follow(FIRST, Counter::ZERO, Duration::from_secs(1)).await.unwrap();
     let refused = world.follow(FIRST, Counter::ZERO, Duration::from_secs(1)).await;
     assert!(matches!(refused, Err(NodeError::Throttled { bucket: Bucket::ReadBytes, .. })), "{refused:?}");
-    let again = ReadRequest { attempt: Attempt::Again, ..read_of(FIRST, Counter::ZERO) };
+    let again = ReadRequest { attempt: Attempt::Retry, ..read_of(FIRST, Counter::ZERO) };
     let answer = world.storage.read(again).await.expect("what was used up for it never came to its reader");
     assert_eq!(answer.records.len(), 4);
     world.crash().await;
@@ -892,9 +892,9 @@ async fn a_start_by_time_takes_a_turn_to_read_and_is_refused_when_there_is_none(
 async fn i8_records_beyond_the_budget_are_refused_one_by_one_until_it_refills() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::limited(dir.path(), Some(writes_per_second(2))).await;
-    let fates = world.put(1, FIRST, &["a", "b", "c"]).await;
-    assert_eq!(stored(&fates[..2]).len(), 2, "{fates:?}");
-    assert!(matches!(fates[2], RecordFate::Throttled { .. }), "{fates:?}");
+    let results = world.put(1, FIRST, &["a", "b", "c"]).await;
+    assert_eq!(stored(&results[..2]).len(), 2, "{results:?}");
+    assert!(matches!(results[2], RecordResult::Throttled { .. }), "{results:?}");
     let other = world.put(2, SECOND, &["x"]).await;
     assert_eq!(stored(&other).len(), 1, "another shard has a budget of its own");
     tokio::time::advance(Duration::from_secs(1)).await;
@@ -909,10 +909,13 @@ async fn behind_a_refused_record_of_a_shard_none_is_written_by_the_same_call() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::limited(dir.path(), Some(ShardLimits::default())).await;
     let large = "x".repeat(1 << 20);
-    let fates = world.put(1, FIRST, &["first", &large, &large, "", "last"]).await;
-    let refused = fates.iter().skip_while(|fate| matches!(fate, RecordFate::Stored { .. }));
-    assert_eq!(stored(&fates[..2]).len(), 2, "{fates:?}");
-    assert!(refused.clone().all(|fate| matches!(fate, RecordFate::Throttled { .. })), "{fates:?}");
+    let results = world.put(1, FIRST, &["first", &large, &large, "", "last"]).await;
+    let refused = results.iter().skip_while(|record_result| matches!(record_result, RecordResult::Stored { .. }));
+    assert_eq!(stored(&results[..2]).len(), 2, "{results:?}");
+    assert!(
+        refused.clone().all(|record_result| matches!(record_result, RecordResult::Throttled { .. })),
+        "{results:?}"
+    );
     assert_eq!(refused.count(), 3, "not even the empty one");
     world.crash().await;
 }
@@ -924,12 +927,12 @@ async fn puts_that_wait_for_a_group_share_an_entry_and_each_has_its_own_answer()
     let before = world.storage.state_hash(GROUP).await.unwrap().applied;
     let names: Vec<String> = (0..50).map(|number| format!("record {number}")).collect();
     let puts = names.iter().zip(1..).map(|(name, id)| put_one(&world, id, name));
-    let fates = futures::future::join_all(puts).await.concat();
+    let results = futures::future::join_all(puts).await.concat();
     let entries = world.storage.state_hash(GROUP).await.unwrap().applied - before;
     assert_eq!(entries, 3, "two go alone, since an idle group waits for nothing, and the others together");
     let reply = world.read(FIRST, Counter::ZERO).await;
     let written: Vec<_> = reply.records.iter().map(|record| record.counter).zip(texts(&reply)).collect();
-    assert_eq!(written, stored(&fates).into_iter().zip(names).collect::<Vec<_>>());
+    assert_eq!(written, stored(&results).into_iter().zip(names).collect::<Vec<_>>());
 }
 
 #[tokio::test(start_paused = true)]
@@ -939,8 +942,8 @@ async fn large_puts_wait_for_no_others() {
     let before = world.storage.state_hash(GROUP).await.unwrap().applied;
     let large = "x".repeat(128 << 10);
     let puts = (1..=6).map(|id| put_one(&world, id, &large));
-    let fates = futures::future::join_all(puts).await.concat();
-    assert_eq!(stored(&fates).len(), 6);
+    let results = futures::future::join_all(puts).await.concat();
+    assert_eq!(stored(&results).len(), 6);
     assert_eq!(world.storage.state_hash(GROUP).await.unwrap().applied - before, 6, "an entry each");
 }
 
@@ -951,8 +954,8 @@ async fn small_puts_that_have_gathered_go_before_an_entry_is_done() {
     let before = world.storage.state_hash(GROUP).await.unwrap().applied;
     let quarter = "x".repeat(32 << 10);
     let puts = (1..=14).map(|id| put_one(&world, id, &quarter));
-    let fates = futures::future::join_all(puts).await.concat();
-    assert_eq!(stored(&fates).len(), 14);
+    let results = futures::future::join_all(puts).await.concat();
+    assert_eq!(stored(&results).len(), 14);
     let entries = world.storage.state_hash(GROUP).await.unwrap().applied - before;
     assert_eq!(entries, 5, "two alone, and three of four each");
 }
@@ -968,13 +971,13 @@ async fn i12_repetitions_that_wait_side_by_side_are_applied_once_and_answered_al
     let (_, first, again, other) = tokio::join!(
         futures::future::join_all(ahead),
         put(&three, Attempt::First),
-        put(&three, Attempt::Again),
+        put(&three, Attempt::Retry),
         put(&used_up, Attempt::First),
     );
     let first = one_item(first.unwrap());
     assert_eq!(first, one_item(again.unwrap()));
     assert_eq!(stored(&first).len(), 3);
-    assert!(matches!(one_item(other.unwrap())[..], [RecordFate::Throttled { .. }]), "the repetition was charged");
+    assert!(matches!(one_item(other.unwrap())[..], [RecordResult::Throttled { .. }]), "the repetition was charged");
     assert_eq!(world.texts(FIRST).await, ["a", "b", "c"]);
 }
 
@@ -1043,11 +1046,16 @@ async fn i12_a_repeated_request_is_applied_once_and_answered_as_before() {
     let world = World::fresh(dir.path()).await;
     let request = world.request(1, vec![item(FIRST, &["a", "b"]), item(SECOND, &["x"])]);
     let first = world.storage.put(Arc::clone(&request), Attempt::First).await.unwrap();
-    let second = world.storage.put(Arc::clone(&request), Attempt::Again).await.unwrap();
-    assert_eq!(first.fates, second.fates);
+    let second = world.storage.put(Arc::clone(&request), Attempt::Retry).await.unwrap();
+    assert_eq!(first.results, second.results);
     world.pass(Duration::from_secs(400)).await;
-    let old = world.storage.put(request, Attempt::Again).await.unwrap();
-    assert!(old.fates.iter().flatten().all(|fate| matches!(fate, RecordFate::Stored { .. } | RecordFate::TooOld)));
+    let old = world.storage.put(request, Attempt::Retry).await.unwrap();
+    assert!(
+        old.results
+            .iter()
+            .flatten()
+            .all(|record_result| matches!(record_result, RecordResult::Stored { .. } | RecordResult::TooOld))
+    );
     assert_eq!(world.texts(FIRST).await, ["a", "b"]);
     assert_eq!(world.texts(SECOND).await, ["x"]);
     world.crash().await;
@@ -1059,10 +1067,10 @@ async fn i12_a_repetition_claims_no_record_that_the_first_try_had_refused() {
     let world = World::limited(dir.path(), Some(writes_per_second(2))).await;
     let request = world.request(1, vec![item(FIRST, &["a", "b", "c"])]);
     let first = one_item(world.storage.put(Arc::clone(&request), Attempt::First).await.unwrap());
-    assert!(matches!(first[2], RecordFate::Throttled { .. }), "{first:?}");
+    assert!(matches!(first[2], RecordResult::Throttled { .. }), "{first:?}");
     tokio::time::advance(Duration::from_secs(60)).await;
-    let second = one_item(world.storage.put(Arc::clone(&request), Attempt::Again).await.unwrap());
-    assert_eq!((&second[..2], second[2]), (&first[..2], RecordFate::TooOld));
+    let second = one_item(world.storage.put(Arc::clone(&request), Attempt::Retry).await.unwrap());
+    assert_eq!((&second[..2], second[2]), (&first[..2], RecordResult::TooOld));
     assert_eq!(world.texts(FIRST).await, ["a", "b"]);
     world.crash().await;
 }
@@ -1174,7 +1182,7 @@ async fn a_node_that_refuses_writes_tells_so_to_those_who_choose_leaders() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     assert!(!world.storage.report().await.unwrap()[0].refuses_writes);
-    world.writable.refuse("the disk is nearly full".to_owned());
+    world.writable.reject("the disk is nearly full".to_owned());
     assert!(world.storage.report().await.unwrap()[0].refuses_writes);
     world.writable.allow();
     assert!(!world.storage.report().await.unwrap()[0].refuses_writes);
@@ -1194,8 +1202,8 @@ async fn a_node_whose_disk_hangs_tells_so_to_those_who_choose_leaders() {
         world.hangs.store(false, Ordering::Relaxed);
         told[0].refuses_writes
     };
-    let (fates, refuses_writes) = tokio::join!(put_one(&world, 1, "late"), told_meanwhile);
-    assert_eq!((stored(&fates).len(), refuses_writes), (1, true));
+    let (results, refuses_writes) = tokio::join!(put_one(&world, 1, "late"), told_meanwhile);
+    assert_eq!((stored(&results).len(), refuses_writes), (1, true));
     world.settle().await;
     assert!(!world.storage.report().await.unwrap()[0].refuses_writes);
     world.crash().await;
@@ -1206,7 +1214,7 @@ async fn a_node_that_refuses_writes_still_expires_and_drops() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["old"]).await;
-    world.writable.refuse("the disk is nearly full".to_owned());
+    world.writable.reject("the disk is nearly full".to_owned());
     let refusal = world.storage.put(world.request(2, vec![item(FIRST, &["more"])]), Attempt::First).await;
     assert!(matches!(refusal, Err(NodeError::Unavailable { .. })), "{refusal:?}");
     world.pass(RETENTION + Duration::from_secs(30)).await;
@@ -1224,7 +1232,7 @@ async fn a_follower_on_a_full_disk_that_is_asked_for_shards_says_that_it_does_no
     let (group, replica) = (GroupId(2), ReplicaId(2));
     let follower = HostParts {
         group,
-        founders: Vec::new(),
+        initial_members: Vec::new(),
         replica,
         log: world.log.group(group),
         store: Arc::new(MemoryStore::new()),
@@ -1232,7 +1240,7 @@ async fn a_follower_on_a_full_disk_that_is_asked_for_shards_says_that_it_does_no
         writable: world.writable.clone(),
     };
     world.storage.host(follower, world.router.clone()).await.unwrap();
-    world.writable.refuse("the disk is full".to_owned());
+    world.writable.reject("the disk is full".to_owned());
     let refused = world.storage.create_shards(group, Arc::new(new_shards())).await;
     assert!(matches!(refused, Err(NodeError::NotLeader { .. })), "{refused:?}");
     let refused = world.storage.create_shards(GROUP, Arc::new(new_shards())).await;
@@ -1245,7 +1253,7 @@ async fn a_longer_retention_keeps_what_was_written_before_also_over_a_crash_and_
     let dir = tempfile::tempdir().unwrap();
     let mut world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["old"]).await;
-    world.writable.refuse("the disk is nearly full".to_owned());
+    world.writable.reject("the disk is nearly full".to_owned());
     let (change, retention) = (MapVersion(7), RETENTION * 2);
     let new = NewRetention { stream: STREAM, retention, change };
     world.storage.set_retention(GROUP, new).await.unwrap();
@@ -1339,7 +1347,7 @@ async fn the_group_with_most_unflushed_state_is_flushed_when_all_together_hold_t
     let store = Arc::new(MemoryStore::new());
     let parts = HostParts {
         group: small,
-        founders: vec![(ReplicaId(2), NodeId(1))],
+        initial_members: vec![(ReplicaId(2), NodeId(1))],
         replica: ReplicaId(2),
         log: world.log.group(small),
         store: Arc::clone(&store) as _,
@@ -1484,16 +1492,16 @@ async fn i8_a_restart_gives_no_second_burst() {
     let dir = tempfile::tempdir().unwrap();
     let limits = Some(writes_per_second(2));
     let world = World::limited(dir.path(), limits).await;
-    let fates = world.put(1, FIRST, &["a", "b"]).await;
-    let RecordFate::Stored { arrival, .. } = fates[1] else { panic!("{fates:?}") };
+    let results = world.put(1, FIRST, &["a", "b"]).await;
+    let RecordResult::Stored { arrival, .. } = results[1] else { panic!("{results:?}") };
     let (left, now) = world.crash().await;
     // Half a second later, and no later while the node starts.
     let clock = Arc::new(ManualClock::starting_at(arrival.plus(Duration::from_millis(500))));
     let env = Env { clock, ..Env::simulated(now, 2) };
     let world = World::start_in(env, dir.path(), Arc::new(left), limits, log_options()).await;
     world.read(FIRST, Counter::ZERO).await;
-    let fates = world.put(2, FIRST, &["c", "d"]).await;
-    assert_eq!(stored(&fates).len(), 1, "also when it is read first: {fates:?}");
+    let results = world.put(2, FIRST, &["c", "d"]).await;
+    assert_eq!(stored(&results).len(), 1, "also when it is read first: {results:?}");
     assert_eq!(stored(&world.put(3, SECOND, &["x", "y"]).await).len(), 2, "a shard that took nothing has its burst");
     world.crash().await;
 }
@@ -1513,9 +1521,9 @@ async fn i8_after_a_clock_was_ahead_a_new_leader_reads_back_one_burst_and_gives_
     let env = Env::simulated(START, 2);
     let world = World::start_in(env, dir.path(), Arc::clone(&store) as _, limits, log_options()).await;
     store.seen();
-    let fates = world.put(10, FIRST, &["b", "c"]).await;
+    let results = world.put(10, FIRST, &["b", "c"]).await;
     assert_eq!(store.seen(), 2);
-    assert!(stored(&fates).len() < 2, "{fates:?}");
+    assert!(stored(&results).len() < 2, "{results:?}");
     world.crash().await;
 }
 
@@ -1535,7 +1543,7 @@ async fn calls_that_come_together_after_a_restart_read_back_once_what_each_shard
     store.looks();
     let puts = (10..15).map(|id| world.storage.put(both(&world, id), Attempt::First));
     for reply in futures::future::join_all(puts).await {
-        assert_eq!(stored(&reply.unwrap().fates.concat()).len(), 2);
+        assert_eq!(stored(&reply.unwrap().results.concat()).len(), 2);
     }
     assert_eq!(store.looks(), 2);
     world.crash().await;
@@ -1547,10 +1555,10 @@ async fn i12_a_repetition_is_not_refused_for_what_the_first_try_used_up() {
     let world = World::limited(dir.path(), Some(writes_per_second(1))).await;
     world.put(1, FIRST, &["a"]).await;
     let again = world.request(2, vec![item(FIRST, &["b"; 500])]);
-    let fates = one_item(world.storage.put(again, Attempt::Again).await.unwrap());
-    assert_eq!(stored(&fates).len(), 500, "{fates:?}");
+    let results = one_item(world.storage.put(again, Attempt::Retry).await.unwrap());
+    assert_eq!(stored(&results).len(), 500, "{results:?}");
     let paid = world.put(3, FIRST, &["d"]).await;
-    assert!(matches!(paid[0], RecordFate::Throttled { .. }), "it is paid off: {paid:?}");
+    assert!(matches!(paid[0], RecordResult::Throttled { .. }), "it is paid off: {paid:?}");
     world.crash().await;
 }
 
@@ -1560,9 +1568,9 @@ async fn i12_what_was_written_is_not_called_refused_once_the_disk_is_full() {
     let world = World::fresh(dir.path()).await;
     let request = world.request(1, vec![item(FIRST, &["a"])]);
     let first = world.storage.put(Arc::clone(&request), Attempt::First).await.unwrap();
-    world.writable.refuse("the disk is nearly full".to_owned());
-    let again = world.storage.put(request, Attempt::Again).await.unwrap();
-    assert_eq!(first.fates, again.fates);
+    world.writable.reject("the disk is nearly full".to_owned());
+    let again = world.storage.put(request, Attempt::Retry).await.unwrap();
+    assert_eq!(first.results, again.results);
     world.crash().await;
 }
 
@@ -1575,7 +1583,7 @@ async fn records_of_a_gateway_whose_clock_is_wrong_are_counted_as_refused() {
     let (issued, items) = (world.env.now().plus(Duration::from_secs(60)), vec![item(FIRST, &["a", "b"])]);
     let request = PutRequest { group: GROUP, request_id: RequestId(1), issued, items };
     let reply = world.storage.put(Arc::new(request), Attempt::First).await.unwrap();
-    assert_eq!(one_item(reply), [RecordFate::TooOld; 2]);
+    assert_eq!(one_item(reply), [RecordResult::TooOld; 2]);
     assert_eq!(told.refused.load(Ordering::Relaxed), 2);
     world.crash().await;
 }
@@ -1589,7 +1597,7 @@ async fn a_replica_that_is_let_go_has_no_unflushed_bytes_any_more() {
     world.put(1, FIRST, &["a"]).await;
     world.settle().await;
     assert_ne!(told.unflushed.load(Ordering::Relaxed), 0);
-    world.storage.let_go(GROUP).await;
+    world.storage.remove(GROUP).await;
     assert_eq!(told.unflushed.load(Ordering::Relaxed), 0);
     world.crash().await;
 }
@@ -1609,8 +1617,8 @@ async fn a_clock_that_was_set_back_for_good_refuses_no_put() {
         world.pass(Duration::from_secs(60)).await;
         id += 1;
     }
-    let fates = world.put(id, FIRST, &["d"]).await;
-    assert_eq!(stored(&fates).len(), 1, "{fates:?}");
+    let results = world.put(id, FIRST, &["d"]).await;
+    assert_eq!(stored(&results).len(), 1, "{results:?}");
     let counters: Vec<Counter> = world.read(FIRST, Counter::ZERO).await.records.iter().map(|r| r.counter).collect();
     assert!(counters.is_sorted_by(|earlier, later| earlier < later), "I3");
     world.crash().await;

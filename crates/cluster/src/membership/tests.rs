@@ -142,7 +142,7 @@ fn the_last_voter_is_never_taken_out() {
 }
 
 /// What the catalog shows of two nodes and a group, whose replica joins on the second.
-struct Shown {
+struct Fixture {
     catalog: Catalog,
     view: ViewWatch,
     index: u64,
@@ -150,15 +150,15 @@ struct Shown {
     joining: ReplicaId,
 }
 
-const SHOWN: GroupId = GroupId(1);
+const GROUP: GroupId = GroupId(1);
 
-impl Shown {
+impl Fixture {
     fn new() -> Self {
         let view = ViewWatch::new(ClusterView { map: Arc::default(), keys: None, feature_level: FEATURE_LEVEL });
         let (catalog, none) = (Catalog::default(), ReplicaId(0));
-        let mut shown = Shown { catalog, view, index: 0, leading: none, joining: none };
+        let mut fixture = Fixture { catalog, view, index: 0, leading: none, joining: none };
         let addresses = |host: u8| NodeAddresses::new(&format!("10.0.0.{host}:4600"), "").expect("valid");
-        shown.apply(Bootstrap {
+        fixture.apply(Bootstrap {
             cluster: ClusterId(7),
             node: NodeId(1),
             incarnation: Incarnation(11),
@@ -168,16 +168,16 @@ impl Shown {
             token_secret: TokenSecret::new([1; 32]),
             now: Timestamp::from_millis(1),
         });
-        shown.apply(RegisterNode {
+        fixture.apply(RegisterNode {
             incarnation: Incarnation(12),
             addresses: addresses(2),
             feature_level: FEATURE_LEVEL,
             now: Timestamp::from_millis(2),
         });
-        shown.leading = shown.catalog.shard_map().group(SHOWN).expect("bootstrapped").replicas[0].id;
-        shown.joining = shown.apply(AddReplica { group: SHOWN, node: NodeId(2) }).replica;
-        shown.publish();
-        shown
+        fixture.leading = fixture.catalog.shard_map().group(GROUP).expect("bootstrapped").replicas[0].id;
+        fixture.joining = fixture.apply(AddReplica { group: GROUP, node: NodeId(2) }).replica;
+        fixture.publish();
+        fixture
     }
 
     fn apply<C: Command>(&mut self, command: C) -> C::Done {
@@ -187,7 +187,7 @@ impl Shown {
     }
 
     fn remove_joining(&mut self) {
-        self.apply(RemoveReplica { group: SHOWN, replica: self.joining });
+        self.apply(RemoveReplica { group: GROUP, replica: self.joining });
     }
 
     fn publish(&self) {
@@ -200,7 +200,7 @@ impl Shown {
 
     /// The group, with these beside its leader.
     fn status(&self, learners: &[u64]) -> GroupStatus {
-        GroupStatus { group: SHOWN, replica: self.leading, ..status(&[self.leading.0], learners, 0) }
+        GroupStatus { group: GROUP, replica: self.leading, ..status(&[self.leading.0], learners, 0) }
     }
 
     /// What comes when the one that joins is added.
@@ -211,42 +211,42 @@ impl Shown {
 
 #[tokio::test]
 async fn a_replica_is_added_when_the_newest_view_has_it() {
-    let shown = Shown::new();
-    let step = step_now(|| shown.status(&[]), &shown.view, || ready(Ok(shown.version())), || ready(Ok(()))).await;
-    assert_eq!(step.expect("the catalog answers"), Some(shown.added()));
+    let fixture = Fixture::new();
+    let step = step_now(|| fixture.status(&[]), &fixture.view, || ready(Ok(fixture.version())), || ready(Ok(()))).await;
+    assert_eq!(step.expect("the catalog answers"), Some(fixture.added()));
 }
 
 #[tokio::test]
 async fn a_replica_that_others_took_out_meanwhile_is_not_added_by_an_old_view() {
     // Simulated seeds 31 and 42: its data was being deleted.
-    let mut shown = Shown::new();
-    shown.remove_joining();
-    let version = shown.version();
-    let step = step_now(|| shown.status(&[]), &shown.view, || ready(Ok(version)), || ready(Ok(()))).await;
+    let mut fixture = Fixture::new();
+    fixture.remove_joining();
+    let version = fixture.version();
+    let step = step_now(|| fixture.status(&[]), &fixture.view, || ready(Ok(version)), || ready(Ok(()))).await;
     assert_eq!(step.expect("the catalog answers"), None, "the view is not there yet");
     let step = step_now(
-        || shown.status(&[]),
-        &shown.view,
+        || fixture.status(&[]),
+        &fixture.view,
         async || {
-            shown.publish();
+            fixture.publish();
             Ok(version)
         },
         || ready(Ok(())),
     );
-    assert_ne!(step.await.expect("the catalog answers"), Some(shown.added()));
+    assert_ne!(step.await.expect("the catalog answers"), Some(fixture.added()));
 }
 
 #[tokio::test]
 async fn nobody_is_added_by_one_who_led_again_since() {
-    let shown = Shown::new();
+    let fixture = Fixture::new();
     let term = Cell::new(1);
-    let status = || GroupStatus { term: term.get(), ..shown.status(&[]) };
+    let status = || GroupStatus { term: term.get(), ..fixture.status(&[]) };
     let step = step_now(
         status,
-        &shown.view,
+        &fixture.view,
         async || {
             term.set(2);
-            Ok(shown.version())
+            Ok(fixture.version())
         },
         || ready(Ok(())),
     );
@@ -256,31 +256,31 @@ async fn nobody_is_added_by_one_who_led_again_since() {
 #[tokio::test]
 async fn nobody_is_added_while_the_catalog_does_not_answer_and_who_leaves_waits_for_no_answer() {
     let silent = || ready(Err(NodeError::Unavailable { reason: "no leader".to_owned() }));
-    let mut shown = Shown::new();
-    let asked = step_now(|| shown.status(&[]), &shown.view, silent, || ready(Ok(()))).await;
-    asked.expect_err("it is not known whether the view is the newest");
-    shown.remove_joining();
-    shown.publish();
-    let learner = [shown.joining.0];
-    let step = step_now(|| shown.status(&learner), &shown.view, silent, || ready(Ok(()))).await;
-    assert_eq!(step.expect("nothing is asked"), Some(Step::RemoveLearner(shown.joining)));
+    let mut fixture = Fixture::new();
+    let result = step_now(|| fixture.status(&[]), &fixture.view, silent, || ready(Ok(()))).await;
+    result.expect_err("it is not known whether the view is the newest");
+    fixture.remove_joining();
+    fixture.publish();
+    let learner = [fixture.joining.0];
+    let step = step_now(|| fixture.status(&learner), &fixture.view, silent, || ready(Ok(()))).await;
+    assert_eq!(step.expect("nothing is asked"), Some(Step::RemoveLearner(fixture.joining)));
 }
 
 #[tokio::test]
 async fn i1_that_a_replica_is_out_is_reported_only_by_who_leads_still() {
-    let mut shown = Shown::new();
-    shown.remove_joining();
-    shown.publish();
-    let version = || ready(Ok(shown.version()));
+    let mut fixture = Fixture::new();
+    fixture.remove_joining();
+    fixture.publish();
+    let version = || ready(Ok(fixture.version()));
     let cut_off = || ready(Err(NodeError::Unavailable { reason: "no majority has answered".to_owned() }));
-    let step = step_now(|| shown.status(&[]), &shown.view, version, cut_off).await;
+    let step = step_now(|| fixture.status(&[]), &fixture.view, version, cut_off).await;
     step.expect_err("another leader may have given it a vote");
-    let step = step_now(|| shown.status(&[]), &shown.view, version, || ready(Ok(()))).await;
-    assert_eq!(step.expect("it leads"), Some(Step::ReportLeft(shown.joining)));
+    let step = step_now(|| fixture.status(&[]), &fixture.view, version, || ready(Ok(()))).await;
+    assert_eq!(step.expect("it leads"), Some(Step::ReportLeft(fixture.joining)));
 
     let term = Cell::new(1);
-    let status = || GroupStatus { term: term.get(), ..shown.status(&[]) };
-    let step = step_now(status, &shown.view, version, async || {
+    let status = || GroupStatus { term: term.get(), ..fixture.status(&[]) };
+    let step = step_now(status, &fixture.view, version, async || {
         term.set(2);
         Ok(())
     });

@@ -15,7 +15,7 @@ const NOW: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 enum Lost {
     Nothing,
     Call,
-    Answer,
+    Reply,
 }
 
 /// A leader of the catalog. Whenever it has deleted a stream, somebody makes another one of the name.
@@ -25,13 +25,13 @@ struct Leader {
     view: ViewWatch,
     lost: Lost,
     /// So often it is asked for its version before it leads.
-    asked_before: Mutex<u32>,
+    rejections_left: Mutex<u32>,
 }
 
 impl Leader {
     fn new() -> Self {
         let view = ViewWatch::new(ClusterView { map: Arc::default(), keys: None, feature_level: FEATURE_LEVEL });
-        let leader = Leader { catalog: Mutex::default(), view, lost: Lost::Answer, asked_before: Mutex::default() };
+        let leader = Leader { catalog: Mutex::default(), view, lost: Lost::Reply, rejections_left: Mutex::default() };
         leader.apply(&Bootstrap {
             cluster: ClusterId(7),
             node: NodeId(1),
@@ -97,9 +97,9 @@ impl MetadataNode for Leader {
     }
 
     fn version(&self) -> BoxFuture<'_, Result<MapVersion, NodeError>> {
-        let mut asked_before = self.asked_before.lock();
-        if *asked_before > 0 {
-            *asked_before -= 1;
+        let mut rejections_left = self.rejections_left.lock();
+        if *rejections_left > 0 {
+            *rejections_left -= 1;
             return Box::pin(ready(Err(NodeError::NotLeader { group: GroupId::METADATA, leader: None })));
         }
         Box::pin(ready(Ok(self.view.load().map.version())))
@@ -119,12 +119,12 @@ async fn i12_a_deletion_whose_answer_is_lost_leaves_the_next_stream_of_the_name_
 #[tokio::test(start_paused = true)]
 async fn a_deletion_waits_for_a_leader_as_long_as_its_call_may() {
     // At ten times a second.
-    let leader = Leader { asked_before: Mutex::new(100), ..Leader::new() };
+    let leader = Leader { rejections_left: Mutex::new(100), ..Leader::new() };
     leader.create(&named("orders"));
     let view = leader.view.clone();
     let router = leader.behind(view);
     assert!(router.delete_stream(AccountId::DEFAULT, named("orders")).await.expect("it is deleted"));
-    assert!(router.env.clock.monotonic() > VERSION_PATIENCE * 2);
+    assert!(router.env.clock.monotonic() > VERSION_TIMEOUT * 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -149,7 +149,7 @@ async fn a_deletion_by_a_view_that_lagged_is_not_done_while_a_stream_has_the_nam
     leader.create(&name);
     let router = leader.behind(lagging.clone());
     let catches_up = async {
-        router.env.sleep(VIEW_PATIENCE + Duration::from_secs(1)).await;
+        router.env.sleep(VIEW_TIMEOUT + Duration::from_secs(1)).await;
         lagging.publish(ClusterView::clone(&view.load()));
     };
     let (deleted, ()) = tokio::join!(router.delete_stream(AccountId::DEFAULT, name.clone()), catches_up);

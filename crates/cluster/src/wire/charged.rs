@@ -1,7 +1,7 @@
 //! Bodies of calls and their replies, charged to the node's memory (D16): the public API's bounds are
 //! those of the node that a client has called, and the calls of all others come on top of them.
 
-use crate::wire::refusal::{Refusal, RefusedField};
+use crate::wire::rejection::{RejectedField, Rejection};
 use anabranch_runtime::{BudgetSpent, Charge, MemoryBudget};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
@@ -32,8 +32,8 @@ impl MessageCharge {
         if part.is_empty() { part } else { Bytes::from_owner(Part { part, _charge: self.clone() }) }
     }
 
-    fn grow_to(&self, bytes: usize) -> Result<(), Refusal> {
-        self.0.lock().grow_to(bytes.next_multiple_of(CHARGE_STEP_BYTES)).map_err(refused)
+    fn grow_to(&self, bytes: usize) -> Result<(), Rejection> {
+        self.0.lock().grow_to(bytes.next_multiple_of(CHARGE_STEP_BYTES)).map_err(exhausted)
     }
 
     fn shrink_to(&self, bytes: usize) {
@@ -41,8 +41,8 @@ impl MessageCharge {
     }
 }
 
-fn refused(spent: BudgetSpent) -> Refusal {
-    Refusal::new(RefusedField::Memory, spent.to_string())
+fn exhausted(spent: BudgetSpent) -> Rejection {
+    Rejection::new(RejectedField::Memory, spent.to_string())
 }
 
 struct Part {
@@ -59,10 +59,10 @@ impl AsRef<[u8]> for Part {
 /// A body whose bytes are charged on their way. Where there is no room, it fails with a refusal.
 pub(super) struct Charged<B> {
     body: B,
-    way: Way,
+    direction: Direction,
 }
 
-enum Way {
+enum Direction {
     /// As they come, until the message is used.
     Arriving {
         charge: MessageCharge,
@@ -71,34 +71,34 @@ enum Way {
         arrived: usize,
     },
     /// Large parts, until the other side has taken them.
-    Leaving { memory: MemoryBudget, without_room: WithoutRoom },
+    Leaving { memory: MemoryBudget, on_exhaustion: OnExhaustion },
 }
 
 /// What becomes of an answer for which there is no memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum WithoutRoom {
+pub(super) enum OnExhaustion {
     /// It is refused: the call may be made again.
-    Refused,
+    Reject,
     /// It goes out uncharged. Whoever does not hear what became of a write makes it again.
-    Sent,
+    SendUncharged,
 }
 
 impl<B> Charged<B> {
     /// A body that is charged as it comes; what `charge` has beyond its cost is given back at its end.
     pub fn arriving(body: B, charge: MessageCharge, cost: fn(usize) -> usize) -> Self {
-        Charged { body, way: Way::Arriving { charge, cost, arrived: 0 } }
+        Charged { body, direction: Direction::Arriving { charge, cost, arrived: 0 } }
     }
 
     /// A body whose large parts are charged until the other side has taken them.
-    pub fn leaving(body: B, memory: MemoryBudget, without_room: WithoutRoom) -> Self {
-        Charged { body, way: Way::Leaving { memory, without_room } }
+    pub fn leaving(body: B, memory: MemoryBudget, on_exhaustion: OnExhaustion) -> Self {
+        Charged { body, direction: Direction::Leaving { memory, on_exhaustion } }
     }
 }
 
-impl Way {
-    fn charged(&mut self, frame: Frame<Bytes>) -> Result<Frame<Bytes>, Refusal> {
+impl Direction {
+    fn charged(&mut self, frame: Frame<Bytes>) -> Result<Frame<Bytes>, Rejection> {
         match self {
-            Way::Arriving { charge, cost, arrived } => {
+            Direction::Arriving { charge, cost, arrived } => {
                 *arrived += frame.data_ref().map_or(0, Bytes::len);
                 charge.grow_to(cost(*arrived))?;
                 if frame.is_trailers() {
@@ -106,11 +106,11 @@ impl Way {
                 }
                 Ok(frame)
             }
-            Way::Leaving { memory, without_room } => match frame.into_data() {
+            Direction::Leaving { memory, on_exhaustion } => match frame.into_data() {
                 Ok(data) if data.len() > SMALL_PART_BYTES => match memory.charge(data.len()) {
                     Ok(charge) => Ok(Frame::data(charge.hold(data))),
-                    Err(_) if *without_room == WithoutRoom::Sent => Ok(Frame::data(data)),
-                    Err(spent) => Err(refused(spent)),
+                    Err(_) if *on_exhaustion == OnExhaustion::SendUncharged => Ok(Frame::data(data)),
+                    Err(spent) => Err(exhausted(spent)),
                 },
                 Ok(data) => Ok(Frame::data(data)),
                 Err(frame) => Ok(frame),
@@ -119,7 +119,7 @@ impl Way {
     }
 
     fn at_end(&self) {
-        if let Way::Arriving { charge, cost, arrived } = self {
+        if let Direction::Arriving { charge, cost, arrived } = self {
             charge.shrink_to(cost(*arrived));
         }
     }
@@ -135,11 +135,11 @@ where
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         Poll::Ready(match ready!(Pin::new(&mut self.body).poll_frame(cx)) {
             None => {
-                self.way.at_end();
+                self.direction.at_end();
                 None
             }
             Some(Err(error)) => Some(Err(error.into())),
-            Some(Ok(frame)) => Some(self.way.charged(frame).map_err(|refusal| refusal.into_status().into())),
+            Some(Ok(frame)) => Some(self.direction.charged(frame).map_err(|rejection| rejection.into_status().into())),
         })
     }
 
@@ -158,8 +158,8 @@ mod tests {
     use http_body_util::{BodyExt, Full};
     use tonic::Status;
 
-    fn refusal_of(error: &BoxError) -> Option<RefusedField> {
-        Refusal::of_status(error.downcast_ref::<Status>()?).map(|refusal| refusal.field)
+    fn rejection_of(error: &BoxError) -> Option<RejectedField> {
+        Rejection::of_status(error.downcast_ref::<Status>()?).map(|rejection| rejection.field)
     }
 
     #[tokio::test]
@@ -182,11 +182,11 @@ mod tests {
         let body = || Full::new(Bytes::from(vec![7; 65 << 10]));
         let arriving = Charged::arriving(body(), MessageCharge::new(memory.open()), |bytes| bytes);
         let error = arriving.collect().await.expect_err("64 KiB are free");
-        assert_eq!(refusal_of(&error), Some(RefusedField::Memory));
-        let leaving = |without_room| Charged::leaving(body(), memory.clone(), without_room).collect();
-        let error = leaving(WithoutRoom::Refused).await.expect_err("64 KiB are free");
-        assert_eq!(refusal_of(&error), Some(RefusedField::Memory));
-        leaving(WithoutRoom::Sent).await.expect("what became of a write is told");
+        assert_eq!(rejection_of(&error), Some(RejectedField::Memory));
+        let leaving = |on_exhaustion| Charged::leaving(body(), memory.clone(), on_exhaustion).collect();
+        let error = leaving(OnExhaustion::Reject).await.expect_err("64 KiB are free");
+        assert_eq!(rejection_of(&error), Some(RejectedField::Memory));
+        leaving(OnExhaustion::SendUncharged).await.expect("what became of a write is told");
         assert_eq!(memory.free_bytes(), 64 << 10);
     }
 }

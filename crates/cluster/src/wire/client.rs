@@ -5,7 +5,7 @@
 //! they are first needed.
 
 mod append_codec;
-mod calling;
+mod call;
 mod connection;
 mod failure;
 mod join;
@@ -19,10 +19,11 @@ pub use join::{JoinFailed, join};
 pub use remote_metadata::RemoteMetadata;
 pub use remote_storage::RemoteStorage;
 
+use crate::node_identity::NodeIdentity;
 use crate::wire::config::PeerOptions;
-use crate::wire::identity::{Identification, NodeIdentity};
+use crate::wire::identity::Identification;
 use crate::wire::peers::Peers;
-use crate::wire::refusal::RefusalLog;
+use crate::wire::rejection::RejectionLog;
 use anabranch_runtime::Env;
 use anabranch_types::NodeId;
 use lane::Lane;
@@ -45,9 +46,9 @@ struct Common {
     peers: Arc<dyn Peers>,
     options: PeerOptions,
     env: Env,
-    refusals: RefusalLog,
+    rejections: RejectionLog,
     /// Whether a node refused this one's secret or took it, when it was greeted last.
-    secret_refused: Mutex<HashMap<NodeId, bool>>,
+    secret_rejected: Mutex<HashMap<NodeId, bool>>,
 }
 
 /// The way to one other node.
@@ -64,8 +65,8 @@ impl PeerLinks {
     pub fn new(this: NodeIdentity, peers: Arc<dyn Peers>, options: PeerOptions, env: Env) -> Self {
         let (secret, listens_at) = (options.secret.clone(), options.listens_at.clone());
         let identification = Identification { this, secret, listens_at };
-        let (refusals, secret_refused) = (RefusalLog::default(), Mutex::default());
-        let common = Arc::new(Common { identification, peers, options, env, refusals, secret_refused });
+        let (rejections, secret_rejected) = (RejectionLog::default(), Mutex::default());
+        let common = Arc::new(Common { identification, peers, options, env, rejections, secret_rejected });
         PeerLinks { common, links: Arc::default() }
     }
 
@@ -80,10 +81,10 @@ impl PeerLinks {
     }
 
     /// Whether others refuse this node's secret and none takes it. Who was never reached says neither.
-    pub fn is_secret_refused(&self) -> bool {
-        let mut refused = self.common.secret_refused.lock();
-        refused.retain(|node, _| self.common.peers.reach(*node).is_some());
-        !refused.is_empty() && refused.values().all(|is_refused| *is_refused)
+    pub fn is_secret_rejected(&self) -> bool {
+        let mut rejected = self.common.secret_rejected.lock();
+        rejected.retain(|node, _| self.common.peers.dial_address(*node).is_some());
+        !rejected.is_empty() && rejected.values().all(|is_rejected| *is_rejected)
     }
 
     /// The link to `node`; when it is a new one, those to nodes that are gone are dropped.
@@ -92,7 +93,7 @@ impl PeerLinks {
         if let Some(link) = links.get(&node) {
             return Arc::clone(link);
         }
-        links.retain(|known, _| self.common.peers.reach(*known).is_some());
+        links.retain(|known, _| self.common.peers.dial_address(*known).is_some());
         let lane = |name| Arc::new(Lane::new(name, node, Arc::clone(&self.common)));
         let link = PeerLink {
             appends: lane("appends"),

@@ -25,7 +25,7 @@ pub(super) use streams::{create_shards_in, create_shards_out, done_in, done_out,
 pub(super) use streams::{create_stream_in, create_stream_out, create_stream_reply_in, create_stream_reply_out};
 pub(super) use streams::{delete_stream_in, delete_stream_out, delete_stream_reply_in, delete_stream_reply_out};
 
-use crate::storage_node::{Attempt, ShardKey};
+use crate::roles::storage::{Attempt, ShardKey};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{Counter, ShardId, StreamUid};
 use std::time::Duration;
@@ -72,7 +72,7 @@ pub(super) fn uint128_in(number: Option<proto::Uint128>, field: &'static str) ->
 fn attempt_out(attempt: Attempt) -> i32 {
     let attempt = match attempt {
         Attempt::First => proto::Attempt::First,
-        Attempt::Again => proto::Attempt::Again,
+        Attempt::Retry => proto::Attempt::Again,
     };
     attempt.into()
 }
@@ -80,7 +80,7 @@ fn attempt_out(attempt: Attempt) -> i32 {
 fn attempt_in(attempt: i32) -> Result<Attempt, CodecError> {
     match proto::Attempt::try_from(attempt) {
         Ok(proto::Attempt::First) => Ok(Attempt::First),
-        Ok(proto::Attempt::Again) => Ok(Attempt::Again),
+        Ok(proto::Attempt::Again) => Ok(Attempt::Retry),
         Ok(proto::Attempt::Unspecified) | Err(_) => {
             Err(CodecError::invalid("attempt", format!("this build knows no attempt {attempt}")))
         }

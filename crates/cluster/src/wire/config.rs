@@ -1,8 +1,8 @@
 //! Sizes, counts and times of the network between nodes.
 
 use crate::wire::network::{PeerNetwork, TcpNetwork};
-use crate::wire::proof::SharedSecret;
-use crate::wire::refusal::Refusal;
+use crate::wire::rejection::Rejection;
+use crate::wire::secret::SharedSecret;
 use anabranch_runtime::{BackoffLimits, MemoryBudget};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub struct PeerOptions {
     pub listens_at: String,
     /// What another node has said once the cluster has let this one go: it was removed, or its directory is another
     /// one. Clones share it.
-    pub let_go: Arc<SetOnce<Refusal>>,
+    pub removed: Arc<SetOnce<Rejection>>,
     /// What the calls of other nodes and the replies to this one's are charged to (D16). Replication
     /// is not: it has bounds of its own, for it must go on when clients have taken all.
     pub memory: MemoryBudget,
@@ -32,7 +32,7 @@ pub struct PeerOptions {
     /// How often a connection is tried, also an idle one.
     pub ping_every: Duration,
     /// A connection whose peer does not answer that for so long is dead.
-    pub ping_answer_max: Duration,
+    pub ping_timeout: Duration,
     /// A connection on which no call was let in for so long after it came is closed.
     pub first_call_max: Duration,
     /// No call may take longer, whatever its caller grants.
@@ -43,7 +43,7 @@ pub struct PeerOptions {
     /// is a page of the log, and the log takes entries of half a segment.
     pub append_bytes_max: usize,
     /// Bytes of a vote, a heartbeat, or another small message.
-    pub ask_bytes_max: usize,
+    pub message_bytes_max: usize,
     /// Bytes of the request or the reply of a call: the largest of the public API are 10 MiB of
     /// records and their keys.
     pub call_bytes_max: usize,
@@ -67,7 +67,7 @@ impl Default for PeerOptions {
         PeerOptions {
             secret: None,
             listens_at: String::new(),
-            let_go: Arc::default(),
+            removed: Arc::default(),
             memory: MemoryBudget::unbounded(),
             network: Arc::new(TcpNetwork),
             connect_max: Duration::from_secs(2),
@@ -77,12 +77,12 @@ impl Default for PeerOptions {
                 waits_max: None,
             },
             ping_every: Duration::from_secs(1),
-            ping_answer_max: Duration::from_secs(3),
+            ping_timeout: Duration::from_secs(3),
             first_call_max: Duration::from_secs(10),
             call_max: Duration::from_secs(30),
             drain_max: Duration::from_secs(2),
             append_bytes_max: 64 << 20,
-            ask_bytes_max: 64 << 10,
+            message_bytes_max: 64 << 10,
             call_bytes_max: 16 << 20,
             header_bytes_max: 16 << 10,
             streams_max: 16_384,

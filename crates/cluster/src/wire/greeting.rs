@@ -5,9 +5,9 @@
 //! connection covers the listener's: what is heard on one connection is of no use on another.
 
 use crate::wire::codec::uint128;
-use crate::wire::identity::{Identification, binary, check_answerer_node, header, number};
-use crate::wire::proof::{Claim, Nonce};
-use crate::wire::refusal::Refusal;
+use crate::wire::identity::{Identification, binary, check_responder_node, header, number};
+use crate::wire::rejection::Rejection;
+use crate::wire::secret::{Claim, Nonce};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::NodeId;
 use http::{HeaderMap, Request, Response, Uri};
@@ -19,10 +19,10 @@ pub(super) const SERVICE: &str = "anabranch.peer.v1.Greeting";
 const HEADER: &str = "anabranch-greeting-bin";
 
 impl Identification {
-    /// The greeting of this node, which has drawn `asked` for its connection to `origin`.
-    pub(super) fn greet(&self, origin: &Uri, asked: Nonce) -> Request<Body> {
-        let proof = self.proof(&Claim::Question { asked });
-        let greeting = proto::Greeting { node: 0, nonce: Some(uint128(asked.0)), proof: proof.into() };
+    /// The greeting of this node, which has drawn `client_nonce` for its connection to `origin`.
+    pub(super) fn greet(&self, origin: &Uri, client_nonce: Nonce) -> Request<Body> {
+        let proof = self.tag(&Claim::Hello { client_nonce });
+        let greeting = proto::Greeting { node: 0, nonce: Some(uint128(client_nonce.0)), proof: proof.into() };
         let request = Request::post(format!("{origin}{SERVICE}/Greet")).header(HEADER, binary(&greeting));
         request.body(Body::default()).expect("an origin with a path is a URI")
     }
@@ -31,28 +31,34 @@ impl Identification {
     ///
     /// # Errors
     /// The first thing that does not fit.
-    pub(super) fn answer_greeting(&self, headers: &HeaderMap, nonce: Nonce) -> Result<Response<Body>, Refusal> {
+    pub(super) fn respond_to_greeting(&self, headers: &HeaderMap, nonce: Nonce) -> Result<Response<Body>, Rejection> {
         let greeted: proto::Greeting = header(headers, HEADER)?;
-        let asked = Nonce(number(greeted.nonce, "nonce")?);
-        let secret = self.check_proof(&Claim::Question { asked }, &greeted.proof)?;
+        let client_nonce = Nonce(number(greeted.nonce, "nonce")?);
+        let secret = self.verify_tag(&Claim::Hello { client_nonce }, &greeted.proof)?;
         let node = self.this.node;
         // By the secret that the caller knows: while it changes, this node's own may be news to it.
-        let proof = secret.map(|secret| secret.prove(&Claim::Greeting { node, asked, nonce })).unwrap_or_default();
+        let proof =
+            secret.map(|secret| secret.sign(&Claim::Greeting { node, client_nonce, nonce })).unwrap_or_default();
         let greeting = proto::Greeting { node: node.0, nonce: Some(uint128(nonce.0)), proof: proof.into() };
-        let mut answer = Status::ok("").into_http::<Body>();
-        answer.headers_mut().insert(HEADER, binary(&greeting));
-        Ok(answer)
+        let mut response = Status::ok("").into_http::<Body>();
+        response.headers_mut().insert(HEADER, binary(&greeting));
+        Ok(response)
     }
 
-    /// What `to` has drawn for the connection, when it is `to` that has answered the greeting with `asked`.
+    /// What `to` has drawn for the connection, when it is `to` that has answered the greeting with `client_nonce`.
     ///
     /// # Errors
     /// The first thing that does not fit.
-    pub(super) fn check_greeting(&self, answer: &HeaderMap, to: NodeId, asked: Nonce) -> Result<Nonce, Refusal> {
-        let greeting: proto::Greeting = header(answer, HEADER)?;
+    pub(super) fn check_greeting(
+        &self,
+        response: &HeaderMap,
+        to: NodeId,
+        client_nonce: Nonce,
+    ) -> Result<Nonce, Rejection> {
+        let greeting: proto::Greeting = header(response, HEADER)?;
         let (node, nonce) = (NodeId(greeting.node), Nonce(number(greeting.nonce, "nonce")?));
-        self.check_proof(&Claim::Greeting { node, asked, nonce }, &greeting.proof)?;
-        check_answerer_node(node, to)?;
+        self.verify_tag(&Claim::Greeting { node, client_nonce, nonce }, &greeting.proof)?;
+        check_responder_node(node, to)?;
         Ok(nonce)
     }
 }

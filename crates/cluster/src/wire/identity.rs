@@ -1,9 +1,10 @@
 //! Who calls and who answers: carried in a header of every call, checked on both sides (D14).
 
+use crate::node_identity::NodeIdentity;
 use crate::wire::codec::{CodecError, uint128, uint128_in};
 use crate::wire::peers::{PeerAddress, Peers};
-use crate::wire::proof::{Claim, Nonce, SharedSecret};
-use crate::wire::refusal::{Refusal, RefusedField};
+use crate::wire::rejection::{RejectedField, Rejection};
+use crate::wire::secret::{Claim, Nonce, SharedSecret};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{ClusterId, Incarnation, NodeId};
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -12,33 +13,7 @@ use std::net::IpAddr;
 use tonic::metadata::{BinaryMetadataValue, MetadataMap};
 
 const CALLER: &str = "anabranch-caller-bin";
-const ANSWERER: &str = "anabranch-answerer-bin";
-
-/// A node, beyond doubt: ids are made once, stored in the directory and in the catalog.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct NodeIdentity {
-    /// Its cluster.
-    pub cluster: ClusterId,
-    /// The node.
-    pub node: NodeId,
-    /// Of its directory.
-    pub incarnation: Incarnation,
-}
-
-impl NodeIdentity {
-    /// The id of a directory that is no node yet, and of whoever it asks: node ids count from 1.
-    pub(super) const NOBODY: NodeId = NodeId(0);
-
-    /// A directory that wants to join and knows nobody by name.
-    pub fn joining(incarnation: Incarnation) -> Self {
-        NodeIdentity { cluster: ClusterId(0), node: NodeIdentity::NOBODY, incarnation }
-    }
-
-    /// Whether it is no node yet.
-    pub fn is_joining(&self) -> bool {
-        *self == NodeIdentity::joining(self.incarnation)
-    }
-}
+const RESPONDER: &str = "anabranch-answerer-bin";
 
 /// Makes and checks the headers of one node.
 #[derive(Debug, Clone)]
@@ -52,7 +27,7 @@ pub(super) struct Identification {
 impl Identification {
     /// The header of calls to `to`, on the connection for which it has drawn `nonce`.
     pub(super) fn caller_header(&self, to: NodeId, nonce: Nonce) -> (HeaderName, HeaderValue) {
-        let proof = self.proof(&Claim::Call { caller: self.this, to, nonce, address: &self.listens_at });
+        let proof = self.tag(&Claim::Call { caller: self.this, to, nonce, address: &self.listens_at });
         let caller = proto::Caller {
             cluster: Some(uint128(self.this.cluster.0)),
             node: self.this.node.0,
@@ -65,17 +40,17 @@ impl Identification {
     }
 
     /// The header of answers.
-    pub(super) fn answerer_header(&self) -> (HeaderName, HeaderValue) {
-        let answerer = proto::Answerer {
+    pub(super) fn responder_header(&self) -> (HeaderName, HeaderValue) {
+        let responder = proto::Answerer {
             cluster: Some(uint128(self.this.cluster.0)),
             node: self.this.node.0,
             incarnation: Some(uint128(self.this.incarnation.0)),
         };
-        (HeaderName::from_static(ANSWERER), binary(&answerer))
+        (HeaderName::from_static(RESPONDER), binary(&responder))
     }
 
-    pub(super) fn proof(&self, claim: &Claim) -> Vec<u8> {
-        self.secret.as_ref().map(|secret| secret.prove(claim)).unwrap_or_default()
+    pub(super) fn tag(&self, claim: &Claim) -> Vec<u8> {
+        self.secret.as_ref().map(|secret| secret.sign(claim)).unwrap_or_default()
     }
 
     /// Who calls, when it may call this node from `origin`, on the connection for which this node has drawn
@@ -91,14 +66,14 @@ impl Identification {
         nonce: Nonce,
         peers: &dyn Peers,
         from_new: bool,
-    ) -> Result<NodeIdentity, Refusal> {
+    ) -> Result<NodeIdentity, Rejection> {
         let (caller, to, address) = self.check_call(headers, origin, nonce)?;
         self.check_cluster(caller)?;
         if to != self.this.node {
             let text = format!("meant for node {to}, this is node {}", self.this.node);
-            return Err(Refusal::new(RefusedField::ReceiverNode, text));
+            return Err(Rejection::new(RejectedField::ReceiverNode, text));
         }
-        self.meet(caller, address, peers, from_new)?;
+        self.admit_node(caller, address, peers, from_new)?;
         Ok(caller)
     }
 
@@ -113,16 +88,16 @@ impl Identification {
         origin: IpAddr,
         nonce: Nonce,
         peers: &dyn Peers,
-    ) -> Result<NodeIdentity, Refusal> {
+    ) -> Result<NodeIdentity, Rejection> {
         let (caller, to, address) = self.check_call(headers, origin, nonce)?;
-        if to != NodeIdentity::NOBODY {
+        if to != NodeIdentity::ANY_NODE {
             let text = format!("meant for node {to}, but who joins asks whoever listens");
-            return Err(Refusal::new(RefusedField::ReceiverNode, text));
+            return Err(Rejection::new(RejectedField::ReceiverNode, text));
         }
         // Who belongs to no cluster itself says so to everybody.
         if !caller.is_joining() && !self.this.is_joining() {
             self.check_cluster(caller)?;
-            self.meet(caller, address, peers, true)?;
+            self.admit_node(caller, address, peers, true)?;
         }
         Ok(caller)
     }
@@ -133,33 +108,39 @@ impl Identification {
         headers: &HeaderMap,
         origin: IpAddr,
         nonce: Nonce,
-    ) -> Result<(NodeIdentity, NodeId, String), Refusal> {
+    ) -> Result<(NodeIdentity, NodeId, String), Rejection> {
         let claimed: proto::Caller = header(headers, CALLER)?;
         let caller = identity_in(claimed.cluster, claimed.node, claimed.incarnation)?;
         let (to, address) = (NodeId(claimed.to_node), claimed.address);
         self.check_origin(origin)?;
-        self.check_proof(&Claim::Call { caller, to, nonce, address: &address }, &claimed.proof)?;
+        self.verify_tag(&Claim::Call { caller, to, nonce, address: &address }, &claimed.proof)?;
         Ok((caller, to, address))
     }
 
     /// Lets in a node of this cluster, and tells `peers` that it listens at `address`.
-    fn meet(&self, caller: NodeIdentity, address: String, peers: &dyn Peers, from_new: bool) -> Result<(), Refusal> {
+    fn admit_node(
+        &self,
+        caller: NodeIdentity,
+        address: String,
+        peers: &dyn Peers,
+        from_new: bool,
+    ) -> Result<(), Rejection> {
         // Asked first: one that registers in between is known then, and none is called removed that is about to be.
         let may_be_new = peers.may_be_new(caller.node);
         match peers.peer(caller.node) {
             Some(known) => check_incarnation(caller, known.incarnation)?,
             None if !may_be_new => {
                 let text = format!("node {} was removed from the cluster", caller.node);
-                return Err(Refusal::new(RefusedField::Removed, text));
+                return Err(Rejection::new(RejectedField::Removed, text));
             }
             None if from_new => {}
             None => {
                 let text = format!("node {} knows no node {}", self.this.node, caller.node);
-                return Err(Refusal::new(RefusedField::SenderNode, text));
+                return Err(Rejection::new(RejectedField::SenderNode, text));
             }
         }
         if !address.is_empty() {
-            peers.met(caller.node, PeerAddress { address, incarnation: caller.incarnation });
+            peers.record_address(caller.node, PeerAddress { address, incarnation: caller.incarnation });
         }
         Ok(())
     }
@@ -169,77 +150,80 @@ impl Identification {
     ///
     /// # Errors
     /// The first thing that does not fit.
-    pub(super) fn check_answerer(
+    pub(super) fn check_responder(
         &self,
         headers: &HeaderMap,
         to: NodeId,
         incarnation: Incarnation,
-    ) -> Result<(), Refusal> {
-        let claimed: proto::Answerer = header(headers, ANSWERER)?;
-        let answerer = identity_in(claimed.cluster, claimed.node, claimed.incarnation)?;
-        if to == NodeIdentity::NOBODY {
+    ) -> Result<(), Rejection> {
+        let claimed: proto::Answerer = header(headers, RESPONDER)?;
+        let responder = identity_in(claimed.cluster, claimed.node, claimed.incarnation)?;
+        if to == NodeIdentity::ANY_NODE {
             return Ok(());
         }
-        self.check_cluster(answerer)?;
-        check_answerer_node(answerer.node, to)?;
-        check_incarnation(answerer, incarnation)
+        self.check_cluster(responder)?;
+        check_responder_node(responder.node, to)?;
+        check_incarnation(responder, incarnation)
     }
 
     /// # Errors
     /// A refusal of `address` unless it is on this machine or there is a secret.
-    pub(super) fn check_origin(&self, address: IpAddr) -> Result<(), Refusal> {
+    pub(super) fn check_origin(&self, address: IpAddr) -> Result<(), Rejection> {
         if self.secret.is_some() || address.to_canonical().is_loopback() {
             return Ok(());
         }
-        Err(Refusal::new(RefusedField::Origin, format!("{address} is another machine, and there is no shared secret")))
+        Err(Rejection::new(
+            RejectedField::Origin,
+            format!("{address} is another machine, and there is no shared secret"),
+        ))
     }
 
     /// The secret that `proof` is made with; none where there is none.
     ///
     /// # Errors
     /// A refusal of `secret` when this node does not know it.
-    pub(super) fn check_proof(&self, claim: &Claim, proof: &[u8]) -> Result<Option<&SharedSecret>, Refusal> {
-        let refusal = |text: &str| Refusal::new(RefusedField::Secret, text);
+    pub(super) fn verify_tag(&self, claim: &Claim, proof: &[u8]) -> Result<Option<&SharedSecret>, Rejection> {
+        let rejection = |text: &str| Rejection::new(RejectedField::Secret, text);
         match &self.secret {
             None if proof.is_empty() => Ok(None),
-            None => Err(refusal("one side has a shared secret, the other has none")),
+            None => Err(rejection("one side has a shared secret, the other has none")),
             Some(secret) => {
-                let known = secret.behind(claim, proof);
-                known.map(Some).ok_or_else(|| refusal("the proof is not made with this cluster's secret"))
+                let known = secret.signer_of(claim, proof);
+                known.map(Some).ok_or_else(|| rejection("the proof is not made with this cluster's secret"))
             }
         }
     }
 
-    fn check_cluster(&self, other: NodeIdentity) -> Result<(), Refusal> {
+    fn check_cluster(&self, other: NodeIdentity) -> Result<(), Rejection> {
         if other.cluster == self.this.cluster {
             return Ok(());
         }
         let text = format!("node {} is of cluster {}, not of {}", other.node, other.cluster, self.this.cluster);
-        Err(Refusal::new(RefusedField::Cluster, text))
+        Err(Rejection::new(RejectedField::Cluster, text))
     }
 }
 
 /// Whether `node` answers for `to`, which may be anybody.
-pub(super) fn check_answerer_node(node: NodeId, to: NodeId) -> Result<(), Refusal> {
-    if to == NodeIdentity::NOBODY || node == to {
+pub(super) fn check_responder_node(node: NodeId, to: NodeId) -> Result<(), Rejection> {
+    if to == NodeIdentity::ANY_NODE || node == to {
         return Ok(());
     }
-    Err(Refusal::new(RefusedField::ReceiverNode, format!("node {to} was called, node {node} answered")))
+    Err(Rejection::new(RejectedField::ReceiverNode, format!("node {to} was called, node {node} answered")))
 }
 
-fn check_incarnation(of: NodeIdentity, known: Incarnation) -> Result<(), Refusal> {
+fn check_incarnation(of: NodeIdentity, known: Incarnation) -> Result<(), Rejection> {
     if of.incarnation == known {
         return Ok(());
     }
     let text = format!("node {} comes with directory {}, the catalog knows {known}", of.node, of.incarnation);
-    Err(Refusal::new(RefusedField::Incarnation, text))
+    Err(Rejection::new(RejectedField::Incarnation, text))
 }
 
 fn identity_in(
     cluster: Option<proto::Uint128>,
     node: u64,
     incarnation: Option<proto::Uint128>,
-) -> Result<NodeIdentity, Refusal> {
+) -> Result<NodeIdentity, Rejection> {
     Ok(NodeIdentity {
         cluster: ClusterId(number(cluster, "cluster")?),
         node: NodeId(node),
@@ -247,8 +231,8 @@ fn identity_in(
     })
 }
 
-pub(super) fn number(number: Option<proto::Uint128>, field: &'static str) -> Result<u128, Refusal> {
-    let malformed = |error: CodecError| Refusal::new(RefusedField::Identity, error.to_string());
+pub(super) fn number(number: Option<proto::Uint128>, field: &'static str) -> Result<u128, Rejection> {
+    let malformed = |error: CodecError| Rejection::new(RejectedField::Identity, error.to_string());
     uint128_in(number, field).map_err(malformed)
 }
 
@@ -258,8 +242,8 @@ pub(super) fn binary(message: &impl Message) -> HeaderValue {
     metadata.into_headers().remove(CALLER).expect("it was just put there")
 }
 
-pub(super) fn header<M: Message + Default>(headers: &HeaderMap, name: &'static str) -> Result<M, Refusal> {
-    let malformed = |text: String| Refusal::new(RefusedField::Identity, text);
+pub(super) fn header<M: Message + Default>(headers: &HeaderMap, name: &'static str) -> Result<M, Rejection> {
+    let malformed = |text: String| Rejection::new(RejectedField::Identity, text);
     let mut values = headers.get_all(name).iter();
     let (Some(value), None) = (values.next(), values.next()) else {
         return Err(malformed(format!("there has to be one header {name}")));

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
 /// Nodes that are remembered although the catalog does not know them yet.
-const MET_MAX: usize = 64;
+const ANNOUNCED_MAX: usize = 64;
 
 /// One node, as others reach it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,10 +27,10 @@ pub trait Peers: Send + Sync + 'static {
     fn may_be_new(&self, node: NodeId) -> bool;
 
     /// A node has called, has proved who it is, and says that it listens there.
-    fn met(&self, _node: NodeId, _at: PeerAddress) {}
+    fn record_address(&self, _node: NodeId, _at: PeerAddress) {}
 
     /// Where to call the node: where it said last that it listens, or as [`Peers::peer`] says.
-    fn reach(&self, node: NodeId) -> Option<PeerAddress> {
+    fn dial_address(&self, node: NodeId) -> Option<PeerAddress> {
         self.peer(node)
     }
 }
@@ -53,33 +53,33 @@ impl Peers for ViewWatch {
 /// reaches back to its beginning it comes as a snapshot, which the new node has to pull: from a node
 /// that only the catalog would tell it of. And nodes that have all moved while they were down have catalogs
 /// that lead nowhere, and no majority that could record where they are.
-pub struct Acquaintances {
+pub struct KnownPeers {
     view: ViewWatch,
-    met: Mutex<BTreeMap<NodeId, Claim>>,
+    announced: Mutex<BTreeMap<NodeId, Announcement>>,
 }
 
 /// What a node has said of itself. It counts until the catalog says something new of the node, which is the same or
 /// newer. No two processes say it of one node: they would need its directory, which the first has locked.
-struct Claim {
+struct Announcement {
     at: PeerAddress,
     /// What the catalog said of it then.
-    instead_of: Option<PeerAddress>,
+    catalog_address: Option<PeerAddress>,
 }
 
-impl Acquaintances {
+impl KnownPeers {
     /// Nobody has called yet.
     pub fn new(view: ViewWatch) -> Self {
-        Acquaintances { view, met: Mutex::default() }
+        KnownPeers { view, announced: Mutex::default() }
     }
 
     /// Whether the claim counts still. An id that was removed is nobody's.
-    fn holds(&self, node: NodeId, claim: &Claim) -> bool {
+    fn is_current(&self, node: NodeId, announcement: &Announcement) -> bool {
         let known = self.peer(node);
-        claim.instead_of == known && (known.is_some() || self.may_be_new(node))
+        announcement.catalog_address == known && (known.is_some() || self.may_be_new(node))
     }
 }
 
-impl Peers for Acquaintances {
+impl Peers for KnownPeers {
     fn peer(&self, node: NodeId) -> Option<PeerAddress> {
         self.view.peer(node)
     }
@@ -88,29 +88,29 @@ impl Peers for Acquaintances {
         self.view.may_be_new(node)
     }
 
-    fn met(&self, node: NodeId, at: PeerAddress) {
-        let instead_of = self.peer(node);
-        let mut met = self.met.lock();
-        if instead_of.as_ref() == Some(&at) {
-            met.remove(&node);
+    fn record_address(&self, node: NodeId, at: PeerAddress) {
+        let catalog_address = self.peer(node);
+        let mut announced = self.announced.lock();
+        if catalog_address.as_ref() == Some(&at) {
+            announced.remove(&node);
             return;
         }
-        met.retain(|known, claim| self.holds(*known, claim));
-        if instead_of.is_some() || met.len() < MET_MAX || met.contains_key(&node) {
-            met.insert(node, Claim { at, instead_of });
+        announced.retain(|known, announcement| self.is_current(*known, announcement));
+        if catalog_address.is_some() || announced.len() < ANNOUNCED_MAX || announced.contains_key(&node) {
+            announced.insert(node, Announcement { at, catalog_address });
         }
     }
 
-    fn reach(&self, node: NodeId) -> Option<PeerAddress> {
-        let mut met = self.met.lock();
-        if let Some(claim) = met.get(&node) {
-            if self.holds(node, claim) {
-                return Some(claim.at.clone());
+    fn dial_address(&self, node: NodeId) -> Option<PeerAddress> {
+        let mut announced = self.announced.lock();
+        if let Some(announcement) = announced.get(&node) {
+            if self.is_current(node, announcement) {
+                return Some(announcement.at.clone());
             }
             // The node may come back to where it was before: an old claim must not count again.
-            met.remove(&node);
+            announced.remove(&node);
         }
-        drop(met);
+        drop(announced);
         self.peer(node)
     }
 }
@@ -162,20 +162,20 @@ mod tests {
     #[test]
     fn a_node_is_called_where_it_said_last_until_the_catalog_says_something_new() {
         let (mut catalog, node, incarnation) = (founded(), NodeId(1), Incarnation(11));
-        let peers = Acquaintances::new(ViewWatch::new(view(&catalog)));
+        let peers = KnownPeers::new(ViewWatch::new(view(&catalog)));
         let at = |host: u8| PeerAddress { address: addresses(host).peer().to_owned(), incarnation };
-        peers.met(node, at(2));
-        assert_eq!((peers.reach(node), peers.peer(node)), (Some(at(2)), Some(at(1))), "it has moved");
+        peers.record_address(node, at(2));
+        assert_eq!((peers.dial_address(node), peers.peer(node)), (Some(at(2)), Some(at(1))), "it has moved");
         // That, then another place, then where it was at first.
         for host in [2, 3, 1] {
             let (addresses, feature_level) = (addresses(host), FEATURE_LEVEL);
             apply(&mut catalog, UpdateNode { node, incarnation, addresses, feature_level });
             peers.view.publish(view(&catalog));
-            assert_eq!(peers.reach(node), Some(at(host)));
+            assert_eq!(peers.dial_address(node), Some(at(host)));
         }
-        peers.met(node, at(2));
-        peers.met(node, at(1));
-        assert_eq!(peers.reach(node), Some(at(1)), "it is back before anybody has recorded that it moved");
+        peers.record_address(node, at(2));
+        peers.record_address(node, at(1));
+        assert_eq!(peers.dial_address(node), Some(at(1)), "it is back before anybody has recorded that it moved");
     }
 
     #[test]
@@ -200,17 +200,16 @@ mod tests {
 
     #[test]
     fn a_node_without_a_catalog_calls_back_whoever_has_called_but_does_not_know_it() {
-        let peers =
-            Acquaintances::new(ViewWatch::new(ClusterView { map: Arc::default(), keys: None, feature_level: 0 }));
-        assert_eq!(peers.reach(NodeId(1)), None);
+        let peers = KnownPeers::new(ViewWatch::new(ClusterView { map: Arc::default(), keys: None, feature_level: 0 }));
+        assert_eq!(peers.dial_address(NodeId(1)), None);
         let at = |port: u16| PeerAddress { address: format!("127.0.0.1:{port}"), incarnation: Incarnation(7) };
-        peers.met(NodeId(1), at(1));
-        peers.met(NodeId(1), at(2));
-        assert_eq!(peers.reach(NodeId(1)), Some(at(2)), "where it is now");
+        peers.record_address(NodeId(1), at(1));
+        peers.record_address(NodeId(1), at(2));
+        assert_eq!(peers.dial_address(NodeId(1)), Some(at(2)), "where it is now");
         assert_eq!(peers.peer(NodeId(1)), None, "it may do no more than before");
         for node in 2..1_000 {
-            peers.met(NodeId(node), at(3));
+            peers.record_address(NodeId(node), at(3));
         }
-        assert_eq!(peers.met.lock().len(), MET_MAX);
+        assert_eq!(peers.announced.lock().len(), ANNOUNCED_MAX);
     }
 }

@@ -5,27 +5,28 @@
 
 mod accept;
 mod appends;
-mod asks;
 mod fetches;
 mod gate;
 mod joining_calls;
+mod messages;
 mod metadata_calls;
-mod places;
 mod replicas;
 mod role;
+mod slots;
 mod storage_calls;
 
 pub use replicas::Replicas;
 pub use role::Role;
 
-use crate::joining::JoinNode;
-use crate::metadata_node::MetadataNode;
-use crate::storage_node::StorageNode;
+use crate::node_identity::NodeIdentity;
+use crate::roles::joining::JoinNode;
+use crate::roles::metadata::MetadataNode;
+use crate::roles::storage::StorageNode;
 use crate::wire::codec::CodecError;
 use crate::wire::config::PeerOptions;
-use crate::wire::identity::{Identification, NodeIdentity};
+use crate::wire::identity::Identification;
 use crate::wire::peers::Peers;
-use crate::wire::refusal::{Refusal, RefusalLog, RefusedField};
+use crate::wire::rejection::{RejectedField, Rejection, RejectionLog};
 use anabranch_proto::peer::v1::joining_server::JoiningServer;
 use anabranch_proto::peer::v1::metadata_calls_server::MetadataCallsServer;
 use anabranch_proto::peer::v1::replica_appends_server::ReplicaAppendsServer;
@@ -34,11 +35,11 @@ use anabranch_proto::peer::v1::replica_snapshots_server::ReplicaSnapshotsServer;
 use anabranch_proto::peer::v1::storage_calls_server::StorageCallsServer;
 use anabranch_runtime::Env;
 use appends::Appends;
-use asks::Asks;
 use fetches::Fetches;
 use joining_calls::LocalJoining;
+use messages::Messages;
 use metadata_calls::LocalMetadata;
-use places::Places;
+use slots::Slots;
 use std::sync::Arc;
 use storage_calls::LocalStorage;
 use tonic::Status;
@@ -49,9 +50,9 @@ pub struct PeerServer {
     peers: Arc<dyn Peers>,
     options: PeerOptions,
     env: Env,
-    places: Places,
-    refusals: RefusalLog,
-    asks: ReplicaMessagesServer<Asks>,
+    slots: Slots,
+    rejections: RejectionLog,
+    messages: ReplicaMessagesServer<Messages>,
     appends: ReplicaAppendsServer<Appends>,
     fetches: ReplicaSnapshotsServer<Fetches>,
     storage: StorageCallsServer<LocalStorage>,
@@ -61,7 +62,7 @@ pub struct PeerServer {
 
 /// What of this node others can call.
 #[derive(Clone, Default)]
-pub struct Served {
+pub struct PeerServices {
     /// Replicas; they come and go.
     pub replicas: Replicas,
     /// The storage role.
@@ -74,9 +75,16 @@ pub struct Served {
 
 impl PeerServer {
     /// A server of `this` node for those that `peers` knows.
-    pub fn new(this: NodeIdentity, served: Served, peers: Arc<dyn Peers>, options: PeerOptions, env: Env) -> Self {
-        let (ask_max, append_max, call_max) = (options.ask_bytes_max, options.append_bytes_max, options.call_bytes_max);
-        let asks = Asks::new(served.replicas.clone());
+    pub fn new(
+        this: NodeIdentity,
+        served: PeerServices,
+        peers: Arc<dyn Peers>,
+        options: PeerOptions,
+        env: Env,
+    ) -> Self {
+        let (message_max, append_max, call_max) =
+            (options.message_bytes_max, options.append_bytes_max, options.call_bytes_max);
+        let messages = Messages::new(served.replicas.clone());
         let fetches = Fetches::new(served.replicas.clone());
         let appends = Appends::new(served.replicas, env.tasks.stopping());
         let storage = StorageCallsServer::new(LocalStorage(served.storage))
@@ -90,11 +98,11 @@ impl PeerServer {
         PeerServer {
             identification,
             peers,
-            places: Places::new(options.connections_max),
-            refusals: RefusalLog::default(),
-            asks: ReplicaMessagesServer::new(asks).max_decoding_message_size(ask_max),
+            slots: Slots::new(options.connections_max),
+            rejections: RejectionLog::default(),
+            messages: ReplicaMessagesServer::new(messages).max_decoding_message_size(message_max),
             appends: ReplicaAppendsServer::new(appends).max_decoding_message_size(append_max),
-            fetches: ReplicaSnapshotsServer::new(fetches).max_decoding_message_size(ask_max),
+            fetches: ReplicaSnapshotsServer::new(fetches).max_decoding_message_size(message_max),
             storage,
             metadata,
             joining: JoiningServer::new(LocalJoining(served.joining)),
@@ -106,5 +114,5 @@ impl PeerServer {
 
 /// A message that does not parse refuses its call.
 fn malformed(error: CodecError) -> Status {
-    Refusal::new(RefusedField::Message, error.to_string()).into_status()
+    Rejection::new(RejectedField::Message, error.to_string()).into_status()
 }

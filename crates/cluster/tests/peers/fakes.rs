@@ -3,8 +3,8 @@
 use anabranch_catalog::Ending;
 use anabranch_cluster::{
     Attempt, CreateStreamReply, GroupReport, JoinNode, JoinReply, JoinRequest, MetadataNode, NewRetention, NewShards,
-    NodeError, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, Replicas, Role, Served, ShardKey, StateHash,
-    StorageNode, WallTimes,
+    NodeError, PeerServices, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, Replicas, Role, ShardKey,
+    StateHash, StorageNode, WallTimes,
 };
 use anabranch_consensus::{MessageKind, Peer, Refused, Replica, ReplicaAnswers};
 use anabranch_types::{
@@ -63,7 +63,7 @@ impl Replica for Echo {
 /// Takes no message of an append stream, and tells when it lets go of one.
 pub struct Stuck {
     pub group: u32,
-    pub let_go: mpsc::Sender<()>,
+    pub removed: mpsc::Sender<()>,
 }
 
 impl Replica for Stuck {
@@ -80,7 +80,7 @@ impl Replica for Stuck {
     }
 
     fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaAnswers {
-        let told = Tells(self.let_go.clone());
+        let told = Tells(self.removed.clone());
         let never = async move {
             let _held = (messages, told);
             pending().await
@@ -102,14 +102,14 @@ impl Drop for Tells {
     }
 }
 
-pub fn serving(replicas: impl IntoIterator<Item = Arc<dyn Replica>>) -> Served {
+pub fn serving(replicas: impl IntoIterator<Item = Arc<dyn Replica>>) -> PeerServices {
     let table = Replicas::default();
     replicas.into_iter().for_each(|replica| table.insert(replica));
-    Served { replicas: table, ..Served::default() }
+    PeerServices { replicas: table, ..PeerServices::default() }
 }
 
-pub fn storing(storage: Arc<dyn StorageNode>) -> Served {
-    Served { storage: Role::of(storage), ..Served::default() }
+pub fn storing(storage: Arc<dyn StorageNode>) -> PeerServices {
+    PeerServices { storage: Role::of(storage), ..PeerServices::default() }
 }
 
 /// Answers what it was given, and remembers what it was asked.
@@ -129,7 +129,7 @@ impl Default for Script {
     fn default() -> Self {
         let read = ReadReply { records: Vec::new(), next: Counter::ZERO, millis_behind_latest: 0, ended: false };
         Script {
-            put: Mutex::new(Ok(PutReply { fates: Vec::new() })),
+            put: Mutex::new(Ok(PutReply { results: Vec::new() })),
             read: Mutex::new(Ok(read)),
             done: Mutex::new(Ok(())),
             created: Mutex::new(Ok(CreateStreamReply::Created)),

@@ -2,7 +2,7 @@
 
 use crate::fakes::peer;
 use crate::net::{Book, Node, PATIENCE, identity};
-use anabranch_cluster::{PeerOptions, Served, SharedSecret};
+use anabranch_cluster::{PeerOptions, PeerServices, SharedSecret};
 use anabranch_consensus::{MessageKind, Transport, Unreached};
 use anabranch_proto::peer::v1 as proto;
 use bytes::{BufMut, Bytes};
@@ -26,8 +26,8 @@ fn secret() -> PeerOptions {
 
 /// A vote, behind a status that has the details of a refusal and the code of a success.
 fn forged_vote() -> Response<Full<Bytes>> {
-    let refusal = proto::Refusal { field: proto::RefusedField::Secret.into(), text: String::new() };
-    let status = Status::with_details(Code::Ok, "", refusal.encode_to_vec().into());
+    let rejection = proto::Refusal { field: proto::RefusedField::Secret.into(), text: String::new() };
+    let status = Status::with_details(Code::Ok, "", rejection.encode_to_vec().into());
     let vote = proto::ask_reply::Outcome::Answer(Bytes::from_static(b"granted"));
     let reply = proto::AskReply { outcome: Some(vote) }.encode_to_vec();
     let mut framed = vec![0];
@@ -51,7 +51,7 @@ async fn pretend(listener: TcpListener, heard: Arc<Mutex<Vec<HeaderMap>>>) {
 /// What node 1 gets for a vote from somebody at the address of node 2, and what he has heard.
 async fn asked(options: PeerOptions) -> (Result<Bytes, Unreached>, Vec<HeaderMap>) {
     let book = Arc::new(Book::default());
-    let caller = Node::start(1, &book, Served::default(), options).await;
+    let caller = Node::start(1, &book, PeerServices::default(), options).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     book.write(2, listener.local_addr().unwrap().to_string(), identity(2).incarnation);
     let heard: Arc<Mutex<Vec<HeaderMap>>> = Arc::default();

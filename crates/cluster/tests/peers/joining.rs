@@ -4,8 +4,8 @@ use crate::fakes::Script;
 use crate::net::{Book, Node, PATIENCE};
 use anabranch_catalog::NodeAddresses;
 use anabranch_cluster::{
-    JoinReply, JoinRequest, NodeError, NodeIdentity, PeerLinks, PeerOptions, Role, Served, SharedSecret, StorageNode,
-    Welcome, join,
+    JoinReply, JoinRequest, NodeError, NodeIdentity, PeerLinks, PeerOptions, PeerServices, Role, SharedSecret,
+    StorageNode, Welcome, join,
 };
 use anabranch_runtime::Env;
 use anabranch_types::{ClusterId, Incarnation, NodeId, ReplicaId};
@@ -23,7 +23,7 @@ fn request() -> JoinRequest {
 /// A node that lets join as its script says, and its address.
 async fn member(script: Arc<Script>, secret: &str) -> (Node, String) {
     let book = Arc::new(Book::default());
-    let served = Served { joining: Role::of(script as _), ..Served::default() };
+    let served = PeerServices { joining: Role::of(script as _), ..PeerServices::default() };
     let node = Node::start(2, &book, served, options(secret)).await;
     let address = anabranch_cluster::Peers::peer(&*book, NodeId(2)).unwrap().address;
     (node, address)
@@ -37,7 +37,7 @@ async fn who_joins_hears_what_the_member_says() {
     let (node, address) = member(script.clone(), SECRET).await;
     let env = Env::system();
     let welcome = Welcome { cluster: ClusterId(1 << 100), node: NodeId(4), metadata_replica: ReplicaId(17) };
-    let refused = JoinReply::Refused { reason: "too old".to_owned() };
+    let refused = JoinReply::Rejected { reason: "too old".to_owned() };
     for reply in [JoinReply::Welcome(welcome), JoinReply::NoCluster, refused] {
         *script.joined.lock() = Ok(reply.clone());
         let heard = join(&address, &request(), options(SECRET), &env, PATIENCE).await.unwrap();
@@ -67,7 +67,7 @@ async fn who_does_not_know_the_secret_does_not_join() {
 async fn a_directory_that_is_no_node_may_ask_for_nothing_else() {
     let script = Arc::new(Script::default());
     let book = Arc::new(Book::default());
-    let served = Served { storage: Role::of(script.clone() as _), ..Served::default() };
+    let served = PeerServices { storage: Role::of(script.clone() as _), ..PeerServices::default() };
     let node = Node::start(2, &book, served, options(SECRET)).await;
     let env = Env::system();
     let links = PeerLinks::new(NodeIdentity::joining(Incarnation(77)), book, options(SECRET), env.clone());

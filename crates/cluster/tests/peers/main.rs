@@ -12,7 +12,7 @@ mod joining;
 mod moves;
 mod net;
 mod proxies;
-mod refusals;
+mod rejections;
 mod remote;
 mod replication;
 mod stalls;

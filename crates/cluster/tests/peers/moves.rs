@@ -4,7 +4,7 @@ use crate::fakes::{Echo, echoed, peer, serving};
 use crate::net::{Node, PATIENCE, identity};
 use anabranch_catalog::{Bootstrap, Catalog, Command, FEATURE_LEVEL, NodeAddresses, RegisterNode, TokenSecret};
 use anabranch_cluster::{
-    Acquaintances, ClusterView, JoinRequest, NodeIdentity, PeerOptions, SharedSecret, ViewWatch, join,
+    ClusterView, JoinRequest, KnownPeers, NodeIdentity, PeerOptions, SharedSecret, ViewWatch, join,
 };
 use anabranch_consensus::{MessageKind, Peer, Transport, Unreached};
 use anabranch_runtime::Env;
@@ -39,7 +39,7 @@ async fn moved(number: u64, secret: &SharedSecret) -> (Node, String) {
     let listens_at = listener.local_addr().unwrap().to_string();
     let options =
         PeerOptions { secret: Some(secret.clone()), listens_at: listens_at.clone(), ..PeerOptions::default() };
-    let peers = Arc::new(Acquaintances::new(ViewWatch::new(old_catalog())));
+    let peers = Arc::new(KnownPeers::new(ViewWatch::new(old_catalog())));
     (Node::at(listener, number, peers, serving([Arc::new(Echo(7)) as _]), options), listens_at)
 }
 

@@ -1,6 +1,6 @@
 //! Nodes with a listener each, and the book of their addresses.
 
-use anabranch_cluster::{NodeIdentity, PeerAddress, PeerLinks, PeerOptions, PeerServer, Peers, Served};
+use anabranch_cluster::{NodeIdentity, PeerAddress, PeerLinks, PeerOptions, PeerServer, PeerServices, Peers};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{ClusterId, Incarnation, NodeId};
 use parking_lot::Mutex;
@@ -43,19 +43,25 @@ pub fn identity(node: u64) -> NodeIdentity {
 /// One node: it listens, is in the book, and has links to the others.
 pub struct Node {
     pub env: Env,
-    pub served: Served,
+    pub served: PeerServices,
     pub links: PeerLinks,
 }
 
 impl Node {
-    pub async fn start(number: u64, book: &Arc<Book>, served: Served, options: PeerOptions) -> Node {
+    pub async fn start(number: u64, book: &Arc<Book>, served: PeerServices, options: PeerOptions) -> Node {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         book.write(number, listener.local_addr().unwrap().to_string(), identity(number).incarnation);
         Node::at(listener, number, book.clone(), served, options)
     }
 
     /// One that listens there, and knows the others by `peers`.
-    pub fn at(listener: TcpListener, number: u64, peers: Arc<dyn Peers>, served: Served, options: PeerOptions) -> Node {
+    pub fn at(
+        listener: TcpListener,
+        number: u64,
+        peers: Arc<dyn Peers>,
+        served: PeerServices,
+        options: PeerOptions,
+    ) -> Node {
         let (this, env) = (identity(number), Env::system());
         let server = PeerServer::new(this, served.clone(), Arc::clone(&peers), options.clone(), env.clone());
         env.tasks.spawn("peer_listener", OnFailure::Log, Arc::new(server).serve(listener));
@@ -69,14 +75,14 @@ impl Node {
 }
 
 /// Node 1, which calls, and node 2, which serves.
-pub async fn pair(served: Served) -> (Node, Node, Arc<Book>) {
+pub async fn pair(served: PeerServices) -> (Node, Node, Arc<Book>) {
     pair_with(served, [PeerOptions::default(), PeerOptions::default()]).await
 }
 
 /// A caller and a callee that talk so.
-pub async fn pair_with(served: Served, [caller, callee]: [PeerOptions; 2]) -> (Node, Node, Arc<Book>) {
+pub async fn pair_with(served: PeerServices, [caller, callee]: [PeerOptions; 2]) -> (Node, Node, Arc<Book>) {
     let book = Arc::new(Book::default());
-    let caller = Node::start(1, &book, Served::default(), caller).await;
+    let caller = Node::start(1, &book, PeerServices::default(), caller).await;
     let callee = Node::start(2, &book, served, callee).await;
     (caller, callee, book)
 }

@@ -4,8 +4,8 @@ use crate::fakes::{Script, Silent, storing};
 use crate::net::{identity, pair, pair_with, soon};
 use anabranch_cluster::{
     Attempt, CreateStreamReply, GroupReport, MemberReport, MetadataNode, NewRetention, NewShards, NodeError,
-    PeerOptions, PutItem, PutRecordIn, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, RecordFate, RecordOut,
-    Role, Router, Served, ShardKey, StorageNode, SubscriptionRead,
+    PeerOptions, PeerServices, PutItem, PutRecordIn, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart,
+    RecordOut, RecordResult, Role, Router, ShardKey, StorageNode, SubscriptionRead,
 };
 use anabranch_limiter::Bucket;
 use anabranch_runtime::MemoryBudget;
@@ -46,7 +46,7 @@ fn errors() -> Vec<NodeError> {
         NodeError::NoSuchShard { group: GROUP },
         NodeError::SubscriptionInUse { retry_after },
         NodeError::SubscriptionTakenOver,
-        NodeError::Damaged { reason: reason() },
+        NodeError::Corrupt { reason: reason() },
     ]);
     errors
 }
@@ -145,13 +145,13 @@ async fn a_remote_storage_role_answers_what_the_local_one_answers() {
 
     let arrival = Timestamp::from_millis(1_742_000_000_045);
     let retry_after = Duration::from_nanos(1);
-    let fates = vec![
-        RecordFate::Stored { counter: Counter::new(1, 2, 3), arrival },
-        RecordFate::Throttled { bucket: Bucket::WriteRecords, retry_after },
-        RecordFate::Throttled { bucket: Bucket::WriteBytes, retry_after },
-        RecordFate::Closed,
-        RecordFate::Misrouted,
-        RecordFate::TooOld,
+    let results = vec![
+        RecordResult::Stored { counter: Counter::new(1, 2, 3), arrival },
+        RecordResult::Throttled { bucket: Bucket::WriteRecords, retry_after },
+        RecordResult::Throttled { bucket: Bucket::WriteBytes, retry_after },
+        RecordResult::Closed,
+        RecordResult::Misrouted,
+        RecordResult::TooOld,
     ];
     let record = |size: usize| RecordOut {
         counter: Counter::new(1, 2, 3),
@@ -160,10 +160,10 @@ async fn a_remote_storage_role_answers_what_the_local_one_answers() {
         data: Bytes::from(vec![7; size]),
     };
     let records = vec![record(0), record(1), record(10 << 20)];
-    let puts = errors().into_iter().map(Err).chain([Ok(PutReply { fates: vec![fates, Vec::new()] })]);
+    let puts = errors().into_iter().map(Err).chain([Ok(PutReply { results: vec![results, Vec::new()] })]);
     for reply in puts {
         *script.put.lock() = reply;
-        for attempt in [Attempt::First, Attempt::Again] {
+        for attempt in [Attempt::First, Attempt::Retry] {
             same(remote.put(put(), attempt).await, script.put(put(), attempt).await);
         }
     }
@@ -215,7 +215,8 @@ async fn a_remote_storage_role_answers_what_the_local_one_answers() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_remote_metadata_role_answers_what_the_local_one_answers() {
     let script = Arc::new(Script::default());
-    let (caller, callee, _) = pair(Served { metadata: Role::of(script.clone() as _), ..Served::default() }).await;
+    let (caller, callee, _) =
+        pair(PeerServices { metadata: Role::of(script.clone() as _), ..PeerServices::default() }).await;
     let remote = caller.links.metadata(NodeId(2));
     let (account, name) = (AccountId::parse("123456789012").unwrap(), StreamName::new("stream").unwrap());
     let shards = NonZeroU32::new(20_000).unwrap();
@@ -290,7 +291,7 @@ async fn reads_that_are_not_answered_take_no_memory_from_puts() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_not_sent_is_certainly_not_done() {
-    let (caller, callee, book) = pair(Served::default()).await;
+    let (caller, callee, book) = pair(PeerServices::default()).await;
     let not_led = |error: NodeError| matches!(error, NodeError::NotLeader { group: GROUP, leader: None });
     let no_role = caller.links.storage(NodeId(2)).put(put(), Attempt::First).await.unwrap_err();
     assert!(not_led(no_role), "node 2 has no storage role");
@@ -324,7 +325,7 @@ async fn what_was_not_sent_is_certainly_not_done() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_sent_and_not_answered_is_unknown() {
-    let (caller, callee, book) = pair(Served::default()).await;
+    let (caller, callee, book) = pair(PeerServices::default()).await;
     let breaks = TcpListener::bind("127.0.0.1:0").await.unwrap();
     book.write(3, breaks.local_addr().unwrap().to_string(), identity(3).incarnation);
     let reads_and_hangs_up = async {
@@ -347,12 +348,12 @@ async fn what_was_sent_and_not_answered_is_unknown() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deadline_reaches_the_node_that_is_called() {
-    let (let_go, mut has_let_go) = mpsc::channel(8);
-    let (caller, callee, _) = pair(storing(Arc::new(Silent(let_go)))).await;
+    let (removed, mut has_let_go) = mpsc::channel(8);
+    let (caller, callee, _) = pair(storing(Arc::new(Silent(removed)))).await;
     let remote: Arc<dyn StorageNode> = Arc::new(caller.links.storage(NodeId(2)));
     let router = Router::new(BTreeMap::from([(NodeId(2), remote)]), caller.env.clone());
     let deadline = caller.env.clock.monotonic() + Duration::from_millis(300);
-    let call = router.call_again(GROUP, deadline, |node, attempt| async move { node.put(put(), attempt).await });
+    let call = router.call_with_attempt(GROUP, deadline, |node, attempt| async move { node.put(put(), attempt).await });
     let error = soon("the deadline", call).await.unwrap_err();
     assert!(matches!(error, NodeError::Unknown { .. }), "{error}");
     soon("the other node to stop as well", has_let_go.recv()).await.unwrap();

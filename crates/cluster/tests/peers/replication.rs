@@ -2,7 +2,7 @@
 
 use crate::memory::{Disk, Memory, log_options, open_log};
 use crate::net::{Book, Node, PATIENCE, soon};
-use anabranch_cluster::{PeerOptions, Served, SharedSecret};
+use anabranch_cluster::{PeerOptions, PeerServices, SharedSecret};
 use anabranch_consensus::{Group, GroupOptions, InFlight, ProposeError, Role, SnapshotOptions, Snapshots};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use anabranch_walog::Walog;
@@ -64,7 +64,7 @@ impl Cluster {
     async fn boot(&mut self, at: usize) {
         let secret = Some(SharedSecret::new(b"the secret of the cluster").unwrap());
         let options = PeerOptions { secret, ..PeerOptions::default() };
-        let node = Node::start(at as u64 + 1, &self.book, Served::default(), options).await;
+        let node = Node::start(at as u64 + 1, &self.book, PeerServices::default(), options).await;
         let log = open_log(&self.dir.path().join(at.to_string()), log_options());
         let transport = Arc::new(node.links.clone());
         let snapshots = SnapshotOptions::in_dir(self.dir.path().join(format!("snapshots of {at}")));

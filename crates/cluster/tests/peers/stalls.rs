@@ -2,7 +2,7 @@
 
 use crate::fakes::{Echo, Stuck, echoed, peer, serving};
 use crate::net::{Book, Node, PATIENCE, identity, pair, pair_with, soon};
-use anabranch_cluster::{PeerOptions, Peers, Served};
+use anabranch_cluster::{PeerOptions, PeerServices, Peers};
 use anabranch_consensus::{AppendMessage, MessageKind, Peer, Transport, Unreached};
 use anabranch_types::NodeId;
 use bytes::Bytes;
@@ -37,7 +37,7 @@ async fn an_entry_of_24_mib_passes_whole() {
 async fn a_message_above_the_limit_ends_its_stream_only() {
     let book = Arc::new(Book::default());
     let options = PeerOptions { append_bytes_max: 1 << 20, ..PeerOptions::default() };
-    let caller = Node::start(1, &book, Served::default(), options.clone()).await;
+    let caller = Node::start(1, &book, PeerServices::default(), options.clone()).await;
     let callee = Node::start(2, &book, serving([Arc::new(Echo(7)) as _, Arc::new(Echo(8)) as _]), options).await;
     let (more, waits) = mpsc::channel(1);
     let messages = futures::stream::unfold(waits, |mut waits| async { Some((waits.recv().await?, waits)) });
@@ -107,8 +107,8 @@ async fn connections_without_a_call_keep_no_node_out() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_takes_nothing_holds_up_no_other_on_its_connection() {
-    let (let_go, mut has_let_go) = mpsc::channel(8);
-    let stuck = Stuck { group: 6, let_go };
+    let (removed, mut has_let_go) = mpsc::channel(8);
+    let stuck = Stuck { group: 6, removed };
     let (caller, callee, _) = pair(serving([Arc::new(stuck) as _, Arc::new(Echo(7)) as _])).await;
     let mut first = caller.links.append(peer(6), endless(1 << 20), PATIENCE).await.unwrap();
     let messages = futures::stream::iter((0..100).map(|_| message(1 << 20))).boxed();
@@ -146,8 +146,8 @@ async fn answers_that_are_dropped_end_the_messages() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_piece_of_a_snapshot_passes_whole_and_beside_everything_else() {
-    let (let_go, _let_go) = mpsc::channel(1);
-    let replicas = [Arc::new(Echo(7)) as _, Arc::new(Stuck { group: 8, let_go }) as _];
+    let (removed, _let_go) = mpsc::channel(1);
+    let replicas = [Arc::new(Echo(7)) as _, Arc::new(Stuck { group: 8, removed }) as _];
     let (caller, callee, _) = pair(serving(replicas)).await;
     // One that never comes holds up no other one, and no vote.
     let stuck = tokio::spawn(caller.links.fetch(peer(8), Bytes::from_static(b"piece"), PATIENCE));

@@ -39,7 +39,7 @@ pub(crate) async fn subscribe_to_shard(
             error @ (NodeError::NotLeader { .. }
             | NodeError::Unknown { .. }
             | NodeError::Unavailable { .. }
-            | NodeError::Damaged { .. }),
+            | NodeError::Corrupt { .. }),
         ) => Err(resolve::read_failed(&error)),
     }
 }

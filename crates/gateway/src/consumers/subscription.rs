@@ -144,7 +144,7 @@ impl Subscription {
                 let stream = &self.place.arn.stream;
                 Err(messages::shard_absent(self.place.shard.id, &stream.name, stream.account))
             }
-            Err(error @ NodeError::Damaged { .. }) => Err(node_failed(&error)),
+            Err(error @ NodeError::Corrupt { .. }) => Err(node_failed(&error)),
             Err(error @ (NodeError::NotLeader { .. } | NodeError::Unknown { .. } | NodeError::Unavailable { .. })) => {
                 self.bear(gateway, &error).await
             }
@@ -171,7 +171,7 @@ impl Subscription {
             subscription: Some(subscription),
             attempt: Attempt::First,
         };
-        let call = gateway.router.call_held(group, deadline, wait, |node, attempt| {
+        let call = gateway.router.call_long_poll(group, deadline, wait, |node, attempt| {
             // Asked again, it waits for what is left of its time.
             let left = waits_until.saturating_sub(gateway.env.clock.monotonic());
             let read = ReadRequest { wait_max: left.max(WAIT_MIN), attempt, ..read };

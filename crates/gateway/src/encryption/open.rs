@@ -93,7 +93,7 @@ async fn open_all(
         return Ok(opening.all(records));
     }
     let work = blocking(move || opening.all(records)).await;
-    work.map_err(|error| node_failed(&NodeError::Damaged { reason: error.to_string() }))
+    work.map_err(|error| node_failed(&NodeError::Corrupt { reason: error.to_string() }))
 }
 
 /// A data key as the catalog has it. One that this node does not know yet is asked for.
@@ -107,7 +107,7 @@ async fn stored_key(gateway: &Gateway, stream: StreamUid, id: DataKeyId) -> Resu
 
 fn damaged(stream: StreamUid, shard: &Shard, counter: Counter, reason: NotSealed) -> ApiError {
     let reason = format!("stream {stream}, {}, record {}: {reason}", shard.id, counter.bits());
-    node_failed(&NodeError::Damaged { reason })
+    node_failed(&NodeError::Corrupt { reason })
 }
 
 /// Why a record is not given.

@@ -5,7 +5,7 @@
 //! its own clients write and read; a shard's whole is the sum over nodes.
 
 use anabranch_catalog::{ShardMap, StreamMap};
-use anabranch_cluster::{NodeError, PutReply, PutRequest, ReadReply, RecordFate, RecordOut};
+use anabranch_cluster::{NodeError, PutReply, PutRequest, ReadReply, RecordOut, RecordResult};
 use anabranch_types::{ShardId, ShardMetric, ShardMetrics, StreamUid};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -75,16 +75,16 @@ impl ShardMeters {
         if map.shard_metrics().is_empty() {
             return;
         }
-        for (item, fates) in request.items.iter().zip(&reply.fates) {
+        for (item, fates) in request.items.iter().zip(&reply.results) {
             let (mut bytes, mut records, mut throttled) = (0, 0, 0);
             for (record, fate) in item.records.iter().zip(fates) {
                 match fate {
-                    RecordFate::Stored { .. } => {
+                    RecordResult::Stored { .. } => {
                         bytes += record.counted_bytes();
                         records += 1;
                     }
-                    RecordFate::Throttled { .. } => throttled += 1,
-                    RecordFate::Closed | RecordFate::Misrouted | RecordFate::TooOld => {}
+                    RecordResult::Throttled { .. } => throttled += 1,
+                    RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld => {}
                 }
             }
             self.count(map, item.shard.shard, |counts| {

@@ -54,7 +54,7 @@ pub(crate) async fn read(
     let patience = gateway.options.read_patience;
     let waits_until = gateway.env.clock.monotonic().saturating_add(request.wait_max);
     let deadline = gateway.deadline(context, patience.saturating_add(request.wait_max));
-    let reply = gateway.router.call_held(shard.group, deadline, request.wait_max, |node, attempt| {
+    let reply = gateway.router.call_long_poll(shard.group, deadline, request.wait_max, |node, attempt| {
         // Asked again, a read waits for what is left of its time, and the patience is for the answer.
         let left = deadline.saturating_sub(gateway.env.clock.monotonic()).saturating_sub(patience);
         let wait_max = read.wait_max.min(left.max(WAIT_MIN));

@@ -11,7 +11,7 @@ use anabranch_api::{
     StreamSelector, messages,
 };
 use anabranch_catalog::StreamMap;
-use anabranch_cluster::{Attempt, NodeError, PutReply, PutRequest, RecordFate, StorageNode};
+use anabranch_cluster::{Attempt, NodeError, PutReply, PutRequest, RecordResult, StorageNode};
 use anabranch_types::{AccountId, RequestId, SequenceNumber, ShardId, limits};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -109,7 +109,7 @@ async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> 
     };
     let reply = write(gateway, &part.request, deadline).await;
     let is_parked =
-        reply.as_ref().is_ok_and(|reply| reply.fates.iter().flatten().any(|fate| *fate == RecordFate::Closed));
+        reply.as_ref().is_ok_and(|reply| reply.results.iter().flatten().any(|fate| *fate == RecordResult::Closed));
     Sent { reply, _parked: is_parked.then_some(on_its_way) }
 }
 
@@ -117,8 +117,8 @@ async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> 
 /// refused as too old, and certainly not written. It is made once more, as a new request of the leader's time.
 async fn write(gateway: &Gateway, request: &Arc<PutRequest>, deadline: Duration) -> Result<PutReply, NodeError> {
     let (reply, attempt) = put_by_leader(gateway, request, deadline).await?;
-    let is_refused = reply.fates.iter().flatten().any(|fate| *fate == RecordFate::TooOld);
-    if attempt == Attempt::Again || !is_refused {
+    let is_refused = reply.results.iter().flatten().any(|fate| *fate == RecordResult::TooOld);
+    if attempt == Attempt::Retry || !is_refused {
         return Ok(reply);
     }
     // Whoever has just answered is asked first.
@@ -136,7 +136,7 @@ async fn put_by_leader(
     request: &Arc<PutRequest>,
     deadline: Duration,
 ) -> Result<(PutReply, Attempt), NodeError> {
-    let call = gateway.router.call_again(request.group, deadline, |node, attempt| {
+    let call = gateway.router.call_with_attempt(request.group, deadline, |node, attempt| {
         let request = Arc::clone(request);
         async move { node.put(request, attempt).await.map(|reply| (reply, attempt)) }
     });
@@ -163,24 +163,29 @@ fn collect(
         for (nth, (place, record)) in places.iter().zip(&item.records).enumerate() {
             let is_encrypted = record.partition_key.is_none();
             results[*place] = Some(match reply {
-                Ok(reply) => answer(account, map, (shard, is_encrypted), reply.fates[index][nth]),
+                Ok(reply) => answer(account, map, (shard, is_encrypted), reply.results[index][nth]),
                 Err(error) => Err(not_acknowledged(error)),
             });
         }
     }
 }
 
-fn answer(account: AccountId, map: &StreamMap, (shard, is_encrypted): (ShardId, bool), fate: RecordFate) -> PutResult {
+fn answer(
+    account: AccountId,
+    map: &StreamMap,
+    (shard, is_encrypted): (ShardId, bool),
+    fate: RecordResult,
+) -> PutResult {
     match fate {
-        RecordFate::Stored { counter, arrival } => {
+        RecordResult::Stored { counter, arrival } => {
             let epoch = map.shard(shard).expect("the record was routed to a shard of this map").epoch();
             let sequence_number = SequenceNumber::of_record(epoch, counter, arrival);
             Ok(PutRecordOutput { shard, sequence_number, is_encrypted })
         }
-        RecordFate::Throttled { bucket, retry_after } => {
+        RecordResult::Throttled { bucket, retry_after } => {
             Err(messages::rate_exceeded(shard, &map.stream.name, account, bucket, retry_after))
         }
-        RecordFate::Closed | RecordFate::Misrouted | RecordFate::TooOld => Err(internal_failure()),
+        RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld => Err(internal_failure()),
     }
 }
 
@@ -202,7 +207,7 @@ fn not_acknowledged(error: &NodeError) -> ApiError {
         | NodeError::Throttled { .. }
         | NodeError::SubscriptionInUse { .. }
         | NodeError::SubscriptionTakenOver
-        | NodeError::Damaged { .. } => internal_failure(),
+        | NodeError::Corrupt { .. } => internal_failure(),
     }
 }
 
@@ -255,7 +260,7 @@ mod tests {
             (NodeError::NotLeader { group, leader: None }, ErrorCode::ServiceUnavailable),
             (NodeError::Unavailable { reason: reason() }, ErrorCode::ServiceUnavailable),
             (NodeError::Unknown { reason: reason() }, ErrorCode::InternalFailure),
-            (NodeError::Damaged { reason: reason() }, ErrorCode::InternalFailure),
+            (NodeError::Corrupt { reason: reason() }, ErrorCode::InternalFailure),
             (NodeError::NoSuchShard { group }, ErrorCode::InternalFailure),
         ] {
             assert_eq!(not_acknowledged(&error).code, code, "{error}");

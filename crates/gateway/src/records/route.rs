@@ -2,7 +2,7 @@
 
 use anabranch_api::PutEntry;
 use anabranch_catalog::StreamMap;
-use anabranch_cluster::{PutItem, PutRecordIn, PutReply, PutRequest, RecordFate, ShardKey};
+use anabranch_cluster::{PutItem, PutRecordIn, PutReply, PutRequest, RecordResult, ShardKey};
 use anabranch_types::{GroupId, RequestId, ShardId, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,9 +19,9 @@ impl Part {
     /// shards.
     pub fn closed(&self, reply: &PutReply) -> (BTreeSet<ShardId>, Vec<Placed>) {
         let (mut shards, mut records) = (BTreeSet::new(), Vec::new());
-        for ((item, places), fates) in self.request.items.iter().zip(&self.places).zip(&reply.fates) {
+        for ((item, places), fates) in self.request.items.iter().zip(&self.places).zip(&reply.results) {
             for ((record, place), fate) in item.records.iter().zip(places).zip(fates) {
-                if *fate == RecordFate::Closed {
+                if *fate == RecordResult::Closed {
                     shards.insert(item.shard.shard);
                     records.push((*place, record.clone()));
                 }

@@ -24,7 +24,7 @@ async fn a_read_that_was_not_carried_out_is_to_be_made_again_and_damage_is_a_fai
         (NodeError::Unavailable { reason: reason() }, ErrorCode::ServiceUnavailable),
         (NodeError::Unknown { reason: reason() }, ErrorCode::ServiceUnavailable),
         (NodeError::NotLeader { group: GroupId(1), leader: None }, ErrorCode::ServiceUnavailable),
-        (NodeError::Damaged { reason: reason() }, ErrorCode::InternalFailure),
+        (NodeError::Corrupt { reason: reason() }, ErrorCode::InternalFailure),
     ] {
         assert_eq!(told(error.clone()).await, Some(code), "{error}");
     }
@@ -54,7 +54,7 @@ async fn an_answer_that_takes_too_long_is_asked_for_again_as_a_smaller_one_that_
     let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.expect("an active stream");
     world.read(&iterator).await.expect("the second answer comes at once");
     let asked: Vec<(Attempt, u64)> = reads.seen().iter().map(|read| (read.attempt, read.bytes_max)).collect();
-    assert_eq!(asked, [(Attempt::First, limits::GET_RECORDS_BYTES_MAX), (Attempt::Again, 1 << 20)]);
+    assert_eq!(asked, [(Attempt::First, limits::GET_RECORDS_BYTES_MAX), (Attempt::Retry, 1 << 20)]);
 }
 
 #[tokio::test(start_paused = true)]

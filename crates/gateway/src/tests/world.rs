@@ -11,7 +11,7 @@ use anabranch_catalog::{
 };
 use anabranch_cluster::{
     Attempt, ClusterView, CreateStreamReply, GroupReport, MetadataNode, NewRetention, NewShards, NodeError, PutItem,
-    PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, RecordFate, RecordOut, Router, ShardKey, StateHash,
+    PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, RecordOut, RecordResult, Router, ShardKey, StateHash,
     StorageNode, ViewWatch, WallTimes,
 };
 use anabranch_limiter::Bucket;
@@ -217,8 +217,8 @@ impl Shards {
 
 /// What a put is answered whose records nobody keeps.
 fn taken(request: &PutRequest) -> PutReply {
-    let stored = RecordFate::Stored { counter: Counter::new(0, 1, 0), arrival: request.issued };
-    PutReply { fates: request.items.iter().map(|item| vec![stored; item.records.len()]).collect() }
+    let stored = RecordResult::Stored { counter: Counter::new(0, 1, 0), arrival: request.issued };
+    PutReply { results: request.items.iter().map(|item| vec![stored; item.records.len()]).collect() }
 }
 
 impl StorageNode for Shards {
@@ -228,15 +228,15 @@ impl StorageNode for Shards {
         }
         let mut reply = taken(&request);
         if self.clock.lock().is_some_and(|now| request.issued > now.plus(Duration::from_secs(10))) {
-            reply.fates.iter_mut().for_each(|fates| fates.fill(RecordFate::TooOld));
+            reply.results.iter_mut().for_each(|fates| fates.fill(RecordResult::TooOld));
             return Box::pin(ready(Ok(reply)));
         }
-        for (item, fates) in request.items.iter().zip(&mut reply.fates) {
+        for (item, fates) in request.items.iter().zip(&mut reply.results) {
             // Copied, as into a log: a call's memory is given back once it is answered.
             let data = item.records.iter().map(|record| Bytes::copy_from_slice(&record.data)).collect();
             self.puts.lock().push((request.request_id, item.shard.shard, data));
             if self.closed.lock().contains(&item.shard.shard) {
-                fates.fill(RecordFate::Closed);
+                fates.fill(RecordResult::Closed);
             } else {
                 self.keep(item, request.issued);
             }

@@ -86,7 +86,7 @@ impl DiskWatch {
         let shortage = self.shortage();
         metrics::puts_rejected(shortage.is_some());
         if let Some(reason) = shortage {
-            if self.writable.refuse(reason.clone()) {
+            if self.writable.reject(reason.clone()) {
                 tracing::error!(reason, "rejecting puts until disk space is freed");
             }
         } else if self.writable.allow() {

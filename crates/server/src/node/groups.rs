@@ -9,7 +9,7 @@ use anabranch_cluster::Writable;
 use anabranch_consensus::{Group, GroupOptions, LeftFree, SnapshotOptions, Snapshots, Transport};
 use anabranch_metadata::{CatalogMachine, MetadataError};
 use anabranch_runtime::Env;
-use anabranch_storage::{FilesError, HostParts, ReplicaFiles, founders};
+use anabranch_storage::{FilesError, HostParts, ReplicaFiles, initial_members};
 use anabranch_store::{RocksHome, SharedOptions, SharedResources, StatePlace, Store, StoreHome, StoreOptions};
 use anabranch_types::GroupId;
 use anabranch_walog::Walog;
@@ -147,13 +147,13 @@ pub(super) struct NodeFiles {
 impl ReplicaFiles for NodeFiles {
     fn open(&self, group: &GroupRow, own: Replica, map: &ShardMap) -> BoxFuture<'_, Result<HostParts, FilesError>> {
         let (id, log) = (group.id, self.log.group(group.id));
-        let founders = founders(group, own, map, &log);
+        let initial_members = initial_members(group, own, map, &log);
         Box::pin(async move {
             let lost = |_| StartError::Lost { group: id, dir: self.stores.data_dir.clone() };
-            let founders = founders.map_err(lost)?;
+            let initial_members = initial_members.map_err(lost)?;
             let (store, home) = self.stores.open(id).await?;
             let (home, writable) = (Some(home), self.writable.clone());
-            Ok(HostParts { group: id, founders, replica: own.id, log, store, home, writable })
+            Ok(HostParts { group: id, initial_members, replica: own.id, log, store, home, writable })
         })
     }
 

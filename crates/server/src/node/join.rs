@@ -80,7 +80,7 @@ impl<'a> JoinClient<'a> {
                 match reply {
                     Ok(JoinReply::Welcome(welcome)) => return Ok(Some(welcome)),
                     Ok(JoinReply::NoCluster) => without_cluster += 1,
-                    Ok(JoinReply::Refused { reason }) => return Err(StartError::Rejected { reason }),
+                    Ok(JoinReply::Rejected { reason }) => return Err(StartError::Rejected { reason }),
                     Err(error) => tracing::info!(%error, "no response from a cluster member; retrying"),
                 }
             }
@@ -136,7 +136,9 @@ async fn advertise_to(member: &HostPort, request: &JoinRequest, options: PeerOpt
     loop {
         match join(member.as_str(), request, options.clone(), env, JOIN_TIMEOUT).await {
             Ok(JoinReply::Welcome(_) | JoinReply::NoCluster) => {}
-            Ok(JoinReply::Refused { reason }) => tracing::warn!(%member, reason, "a cluster member rejected this node"),
+            Ok(JoinReply::Rejected { reason }) => {
+                tracing::warn!(%member, reason, "a cluster member rejected this node")
+            }
             Err(error) => tracing::info!(%error, "no response from a cluster member; retrying"),
         }
         if view.wait_within(ADVERTISE_RETRY_INTERVAL, is_known).await.is_some() {

@@ -14,7 +14,7 @@ const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Watches until the node stops or is removed from the cluster.
 pub(super) fn watch(net: &PeerNet, metadata: &MetadataRouter, health: &Health, env: &Env) {
-    let (let_go, links) = (Arc::clone(&net.options.let_go), net.links.clone());
+    let (let_go, links) = (Arc::clone(&net.options.removed), net.links.clone());
     let (metadata, health) = (metadata.clone(), health.clone());
     let (task_env, stopping) = (env.clone(), env.tasks.stopping());
     env.tasks.spawn("membership-watch", OnFailure::ShutDown, async move {
@@ -36,7 +36,7 @@ async fn poll_peers(links: &PeerLinks, metadata: &MetadataRouter, health: &Healt
     loop {
         env.sleep(POLL_INTERVAL).await;
         let is_cut_off = metadata.version().await.is_err();
-        set_readiness(is_cut_off && links.is_secret_refused(), health);
+        set_readiness(is_cut_off && links.is_secret_rejected(), health);
     }
 }
 
@@ -45,14 +45,14 @@ async fn poll_peers(links: &PeerLinks, metadata: &MetadataRouter, health: &Healt
 pub(super) async fn check_secret_at_start(net: &PeerNet, metadata: &MetadataRouter, health: &Health) {
     if net.options.secret.is_some() {
         let reply = tokio::time::timeout(FIRST_CHECK_TIMEOUT, metadata.version()).await;
-        set_readiness(!matches!(reply, Ok(Ok(_))) && net.links.is_secret_refused(), health);
+        set_readiness(!matches!(reply, Ok(Ok(_))) && net.links.is_secret_rejected(), health);
     }
 }
 
 /// Callers pass true only if the catalog is unreachable too: in a two-node cluster the leader keeps serving even if its
 /// peer rejects its secret.
-fn set_readiness(is_secret_refused: bool, health: &Health) {
-    if is_secret_refused {
+fn set_readiness(is_secret_rejected: bool, health: &Health) {
+    if is_secret_rejected {
         health.unready("peers", "the other nodes reject this node's secret: restart it with the cluster's secret");
     } else {
         health.ready("peers");

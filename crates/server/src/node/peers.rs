@@ -4,8 +4,8 @@ use super::error::StartError;
 use crate::config::{NodeConfig, PeerSecret};
 use crate::data_dir::{DataDir, EmptyDir, Identity};
 use anabranch_cluster::{
-    Acquaintances, JoinNode, JoinReply, JoinRequest, NodeError, NodeIdentity, PeerAddress, PeerLinks, PeerOptions,
-    PeerServer, Peers, Role, Served, ViewWatch,
+    JoinNode, JoinReply, JoinRequest, KnownPeers, NodeError, NodeIdentity, PeerAddress, PeerLinks, PeerOptions,
+    PeerServer, PeerServices, Peers, Role, ViewWatch,
 };
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
 use anabranch_types::NodeId;
@@ -26,7 +26,7 @@ pub(super) fn peer_options(config: &NodeConfig) -> PeerOptions {
 /// The outgoing links to peers and the services offered to them.
 pub(super) struct PeerNet {
     pub links: PeerLinks,
-    pub served: Served,
+    pub served: PeerServices,
     pub options: PeerOptions,
     tasks: TaskGroup,
 }
@@ -46,8 +46,8 @@ impl PeerNet {
         let bound = listener.as_ref().and_then(|listener| listener.local_addr().ok());
         let listens_at = bound.map(|bound| config.advertised_peer(bound)).unwrap_or_default();
         let options = PeerOptions { listens_at, memory, ..peer_options(config) };
-        let served = Served::default();
-        let peers: Arc<dyn Peers> = Arc::new(Acquaintances::new(view));
+        let served = PeerServices::default();
+        let peers: Arc<dyn Peers> = Arc::new(KnownPeers::new(view));
         if let Some(listener) = listener {
             let server = PeerServer::new(this, served.clone(), Arc::clone(&peers), options.clone(), env.clone());
             env.tasks.spawn("peer_listener", OnFailure::ShutDown, Arc::new(server).serve(listener));
@@ -73,7 +73,7 @@ pub(crate) fn serve_without_cluster(
 ) -> Result<(), StartError> {
     let incarnation = directory.incarnation(&*env.random)?;
     let no_cluster: Arc<dyn JoinNode> = Arc::new(NoCluster);
-    let served = Served { joining: Role::of(no_cluster), ..Served::default() };
+    let served = PeerServices { joining: Role::of(no_cluster), ..PeerServices::default() };
     let this = NodeIdentity::joining(incarnation);
     let server = PeerServer::new(this, served, Arc::new(NoCluster), peer_options(config), env.clone());
     env.tasks.spawn("peer_listener", OnFailure::ShutDown, Arc::new(server).serve(listener));

@@ -9,7 +9,7 @@ use crate::config::NodeConfig;
 use crate::data_dir::Identity;
 use crate::listeners::Bound;
 use anabranch_catalog::{UpdateNode, Zone};
-use anabranch_cluster::{JoinNode, MetadataNode, MetadataRouter, Router, StorageNode, ViewWatch, keep_members};
+use anabranch_cluster::{JoinNode, MetadataNode, MetadataRouter, Router, StorageNode, ViewWatch, reconcile_members};
 use anabranch_metadata::{Joining, Metadata, MetadataService, announce};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_storage::{Hosting, Storage};
@@ -53,7 +53,7 @@ impl Roles {
         net.served.metadata.started(local_metadata);
         net.served.joining.started(joining);
         let leader: Arc<dyn MetadataNode> = Arc::new(leaders.clone());
-        let members = keep_members(metadata.group().clone(), view.clone(), leader, env.clone());
+        let members = reconcile_members(metadata.group().clone(), view.clone(), leader, env.clone());
         env.tasks.spawn("membership", OnFailure::ShutDown, members);
         Roles { identity, view: view.clone(), service, router, metadata: leaders }
     }

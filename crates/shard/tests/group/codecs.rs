@@ -179,10 +179,10 @@ proptest! {
         let mut rows: Rows = world.disk.rows.into_iter().collect();
         let at = at.index(rows.len());
         let row = &mut rows[at].1;
-        let mut damaged = row.to_vec();
-        let byte = byte.index(damaged.len());
-        damaged[byte] ^= flip;
-        *row = damaged.into();
+        let mut corrupt = row.to_vec();
+        let byte = byte.index(corrupt.len());
+        corrupt[byte] ^= flip;
+        *row = corrupt.into();
         let _ = GroupState::load::<std::convert::Infallible>(rows, |_, _| Ok(None));
     }
 }
@@ -191,24 +191,24 @@ proptest! {
 fn rows_of_a_later_version_unknown_keys_and_missing_rows_are_refused_by_name() {
     let mut world = World::new();
     world.run(&crate::world::create(1, 1, Duration::from_secs(1)).encode());
-    let refusal = |change: &dyn Fn(&mut Rows)| {
+    let rejection = |change: &dyn Fn(&mut Rows)| {
         let mut rows: Rows = world.disk.rows.clone().into_iter().collect();
         change(&mut rows);
         GroupState::load::<std::convert::Infallible>(rows, |_, _| Ok(None)).expect_err("changed").to_string()
     };
     let later = |rows: &mut Rows| rows[0].1 = [&[2], &rows[0].1[1..]].concat().into();
-    assert!(refusal(&later).ends_with("has version 2, this node reads version 1"));
+    assert!(rejection(&later).ends_with("has version 2, this node reads version 1"));
     let unknown = |rows: &mut Rows| rows.push((Bytes::from_static(b"Sz"), Bytes::from_static(&[1])));
-    assert!(refusal(&unknown).ends_with("is unknown"));
+    assert!(rejection(&unknown).ends_with("is unknown"));
     let without = |kind: u8| move |rows: &mut Rows| rows.retain(|(key, _)| key[1] != kind);
-    assert_eq!(refusal(&without(b'g')), "the group's row is missing");
-    assert_eq!(refusal(&without(b'p')), "the policy is missing");
-    assert_eq!(refusal(&without(b't')), "stream 1 of shard number 0 is missing");
+    assert_eq!(rejection(&without(b'g')), "the group's row is missing");
+    assert_eq!(rejection(&without(b'p')), "the policy is missing");
+    assert_eq!(rejection(&without(b't')), "stream 1 of shard number 0 is missing");
     let twice = |rows: &mut Rows| {
         let shard = rows.iter().find(|(key, _)| key.starts_with(b"Ss")).expect("one shard").1.clone();
         rows.push((Bytes::from_static(b"Ss\0\0\0\x09"), shard));
     };
-    assert_eq!(refusal(&twice), "the rows contradict each other: shard number 9 was never given out");
+    assert_eq!(rejection(&twice), "the rows contradict each other: shard number 9 was never given out");
 }
 
 #[test]
@@ -235,7 +235,7 @@ fn rows_that_no_history_writes_together_are_refused() {
     let mut world = World::new();
     world.run(&crate::world::create(1, 1, Duration::from_secs(1)).encode());
     let entries = world.log_index;
-    let refusal = |change: &dyn Fn(&mut std::collections::BTreeMap<Bytes, Bytes>)| {
+    let rejection = |change: &dyn Fn(&mut std::collections::BTreeMap<Bytes, Bytes>)| {
         let mut rows = world.disk.rows.clone();
         change(&mut rows);
         GroupState::load::<std::convert::Infallible>(rows, |_, _| Ok(None)).expect_err("changed").to_string()
@@ -260,7 +260,7 @@ fn rows_that_no_history_writes_together_are_refused() {
         [&[1], &id.to_be_bytes()[..], &counters, &times, &bytes.to_be_bytes()].concat()
     };
     let with_bucket = |row: Vec<u8>| {
-        refusal(&|rows| {
+        rejection(&|rows| {
             given_out(20, 1)(rows);
             put(b"Sb\0\0\0\0", row.clone())(rows);
         })
@@ -271,19 +271,19 @@ fn rows_that_no_history_writes_together_are_refused() {
     assert!(with_bucket(bucket(0, 1, entries + 2, 5, 9)).ends_with(nothing), "beyond the log");
     assert!(with_bucket(bucket(0, 2, 2, 5, 9)).ends_with(nothing), "empty");
     assert!(with_bucket(bucket(0, 1, 2, 6, 9)).ends_with(nothing), "its first record arrived after its last");
-    assert!(refusal(&given_out(16, u32::MAX)).ends_with("no number for another shard or bucket is left"));
-    assert!(refusal(&given_out(20, u32::MAX)).ends_with("no number for another shard or bucket is left"));
+    assert!(rejection(&given_out(16, u32::MAX)).ends_with("no number for another shard or bucket is left"));
+    assert!(rejection(&given_out(20, u32::MAX)).ends_with("no number for another shard or bucket is left"));
     let dropped = |uid: u64| [&[1], &uid.to_be_bytes()[..]].concat();
-    assert!(refusal(&put(b"Sd\0\0\0\0\0\0\0\x63", dropped(9))).contains("a row is of entry 99"));
-    assert!(refusal(&put(b"Sd\0\0\0\0\0\0\0\x01", dropped(1))).contains("stream 1 was dropped and is there"));
+    assert!(rejection(&put(b"Sd\0\0\0\0\0\0\0\x63", dropped(9))).contains("a row is of entry 99"));
+    assert!(rejection(&put(b"Sd\0\0\0\0\0\0\0\x01", dropped(1))).contains("stream 1 was dropped and is there"));
     let no_request = [1, 0, 0, 0, 0, 0, 9].to_vec();
-    assert!(refusal(&put(b"Sq\0\0\0\0\0\0\0\x01", no_request)).contains("malformed requests"));
+    assert!(rejection(&put(b"Sq\0\0\0\0\0\0\0\x01", no_request)).contains("malformed requests"));
     let request = [&[1, 0, 0, 0, 0, 0, 9][..], &[7; 16], &[0, 0, 0, 0, 0, 8, 1, 0]].concat();
     let twice = |rows: &mut std::collections::BTreeMap<Bytes, Bytes>| {
         put(b"Sq\0\0\0\0\0\0\0\x01", request.clone())(rows);
         put(b"Sq\0\0\0\0\0\0\0\x02", request.clone())(rows);
     };
-    assert!(refusal(&twice).ends_with("a request is remembered twice"));
+    assert!(rejection(&twice).ends_with("a request is remembered twice"));
     let wide = |at: usize| {
         move |rows: &mut std::collections::BTreeMap<Bytes, Bytes>| {
             let mut row = rows[&b"Ss\0\0\0\0"[..]].to_vec();
@@ -291,8 +291,8 @@ fn rows_that_no_history_writes_together_are_refused() {
             rows.insert(Bytes::from_static(b"Ss\0\0\0\0"), row.into());
         }
     };
-    assert!(refusal(&wide(9)).contains("shard id"), "32 bits");
-    assert!(refusal(&wide(13)).contains("shard id or its creation"), "64 bits");
+    assert!(rejection(&wide(9)).contains("shard id"), "32 bits");
+    assert!(rejection(&wide(13)).contains("shard id or its creation"), "64 bits");
 }
 
 #[test]
@@ -314,7 +314,7 @@ fn a_newest_chunk_that_no_entry_put_is_refused() {
     };
     assert!(load(from, 3).is_ok() && load(to - 1, 5).is_ok());
     for (last, arrival) in [(from - 1, 3), (to, 3), (from, 2), (from, 6), ((1 << 63) - 1, 5)] {
-        let refusal = load(last, arrival).expect_err("no such entry").to_string();
-        assert!(refusal.ends_with("is of no entry that put into it"), "{refusal}");
+        let rejection = load(last, arrival).expect_err("no such entry").to_string();
+        assert!(rejection.ends_with("is of no entry that put into it"), "{rejection}");
     }
 }

@@ -96,8 +96,8 @@ fn plain_and_sealed_records_lie_in_chunks_of_their_own_and_are_read_in_their_ord
     builder.begin_request(RequestId(1), now, 4).expect("few");
     builder.begin_item(ShardNo(0));
     builder.push(HashKey(1), b"a", b"1");
-    builder.push_sealed(HashKey(2), b"sealed 2");
-    builder.push_sealed(HashKey(3), b"sealed 3");
+    builder.push_encrypted(HashKey(2), b"sealed 2");
+    builder.push_encrypted(HashKey(3), b"sealed 3");
     builder.push(HashKey(4), b"d", b"4");
     let answer = outcomes(&world.run(&builder.finish()));
     let first = Counter::new(3, 3, 0);
@@ -171,7 +171,7 @@ fn a_put_takes_no_more_records_than_positions() {
         builder.push(HashKey(1), b"a", b"");
     }
     let full = builder.begin_request(RequestId(2), Timestamp::EPOCH, 1).expect_err("full");
-    assert_eq!(full, PutFull { records: PUT_RECORDS_MAX, refused: 1 });
+    assert_eq!(full, PutFull { records: PUT_RECORDS_MAX, rejected: 1 });
     let mut world = with_shards(1);
     assert!(Command::decode(1, &builder.finish()).is_ok());
     assert_eq!(put(&mut world, 1, 0), accepted(Counter::new(3, 3, 0), 1, world.now_ms));
@@ -241,9 +241,9 @@ fn i12_requests_beyond_the_bytes_for_them_are_forgotten_and_refused() {
         world.now_ms += 100;
         put(&mut world, id, 0);
     }
-    assert_eq!(world.state.requests_remembered(), 20, "of 48 bytes each");
+    assert_eq!(world.state.recorded_request_count(), 20, "of 48 bytes each");
     world.state = world.disk.load();
-    assert_eq!(world.state.requests_remembered(), 20);
+    assert_eq!(world.state.recorded_request_count(), 20);
     let mut again = |id: u64| {
         let command = put_one(id.into(), first_ms + 100 * (1 + id), 0, HashKey::MIN, b"data");
         outcomes(&world.run(&command)).remove(0)
@@ -269,7 +269,7 @@ fn a_busy_group_does_not_refuse_a_gateway_whose_clock_is_a_little_behind() {
     let log_index = world.log_index + 1;
     let answer = outcomes(&world.run(&builder.finish()));
     assert_eq!(answer, [accepted(Counter::new(3, log_index, 0), 1, world.now_ms)]);
-    assert_eq!(world.state.requests_remembered(), 21);
+    assert_eq!(world.state.recorded_request_count(), 21);
 }
 
 #[test]
@@ -296,8 +296,8 @@ fn a_put_is_refused_item_by_item() {
     }
     let answer = outcomes(&world.run(&builder.finish()));
     let ok = ItemOutcome::Accepted { first: Counter::new(3, 4, 0), records: 2, arrival: now };
-    let refused = [ItemOutcome::Closed, ItemOutcome::NotFound, ItemOutcome::OutOfRange];
-    assert_eq!(answer, [RequestOutcome::Items([&[ok][..], &refused].concat())]);
+    let rejected = [ItemOutcome::Closed, ItemOutcome::NotFound, ItemOutcome::OutOfRange];
+    assert_eq!(answer, [RequestOutcome::Items([&[ok][..], &rejected].concat())]);
 }
 
 #[test]
@@ -309,8 +309,8 @@ fn one_record_outside_the_range_refuses_its_item() {
     builder.begin_item(ShardNo(0));
     builder.push(HashKey(5), b"a", b"1");
     builder.push(HashKey::MAX, b"a", b"1");
-    let refused = RequestOutcome::Items(vec![ItemOutcome::OutOfRange]);
-    assert_eq!(outcomes(&world.run(&builder.finish())), [refused]);
+    let rejected = RequestOutcome::Items(vec![ItemOutcome::OutOfRange]);
+    assert_eq!(outcomes(&world.run(&builder.finish())), [rejected]);
     assert_eq!(read(&world, 0), []);
 }
 
@@ -339,7 +339,7 @@ fn a_sealed_shard_refuses_puts_and_repeats_its_ending_number() {
     let later = seal(0, world.now_ms + 99_000);
     assert_eq!(run(&mut world, later), sealed);
     assert_eq!(put(&mut world, 2, 0), RequestOutcome::Items(vec![ItemOutcome::Closed]));
-    assert_eq!(run(&mut world, seal(7, 0)), Outcome::Refused(Refusal::NotFound));
+    assert_eq!(run(&mut world, seal(7, 0)), Outcome::Rejected(Rejection::NotFound));
     assert_eq!(read(&world, 0).len(), 1);
 }
 
@@ -352,7 +352,7 @@ fn creating_shards_again_changes_nothing_and_a_different_one_is_refused() {
     assert_eq!(world.state.stream(StreamUid(1)).expect("it exists").retention, KEPT);
     let mut other = create(1, 4, KEPT);
     other.shards[2].range = HashKeyRange::FULL;
-    assert_eq!(run(&mut world, other.encode()), Outcome::Refused(Refusal::ShardDiffers(ShardId(2))));
+    assert_eq!(run(&mut world, other.encode()), Outcome::Rejected(Rejection::ShardDiffers(ShardId(2))));
     assert_eq!(world.state.shards().count(), 3);
 }
 
@@ -366,7 +366,7 @@ fn a_dropped_stream_is_gone_at_once_and_does_not_come_back() {
     assert_eq!(run(&mut world, drop), Outcome::Dropped { shards: 0 });
     assert_eq!(world.state.read_plan(ShardNo(0), Counter::ZERO), None);
     world.state = world.disk.load();
-    assert_eq!(run(&mut world, create(1, 3, KEPT).encode()), Outcome::Refused(Refusal::StreamDropped));
+    assert_eq!(run(&mut world, create(1, 3, KEPT).encode()), Outcome::Rejected(Rejection::StreamDropped));
     assert_eq!(world.state.shards().map(|shard| shard.stream).collect::<Vec<_>>(), [StreamUid(2)]);
     let rows = world.disk.rows.keys().filter(|key| key.starts_with(b"Ss") || key.starts_with(b"St")).count();
     assert_eq!(rows, 2);
@@ -420,9 +420,9 @@ fn trimmed_records_stay_trimmed_when_the_retention_is_raised() {
 fn a_retention_beyond_the_longest_of_the_service_is_refused() {
     let mut world = with_shards(1);
     let (most, longer) = (limits::RETENTION_MAX, limits::RETENTION_MAX + HOUR);
-    assert_eq!(run(&mut world, retain(longer)), Outcome::Refused(Refusal::RetentionTooLong { most }));
+    assert_eq!(run(&mut world, retain(longer)), Outcome::Rejected(Rejection::RetentionTooLong { most }));
     let answer = run(&mut world, create(2, 1, longer).encode());
-    assert_eq!(answer, Outcome::Refused(Refusal::RetentionTooLong { most }));
+    assert_eq!(answer, Outcome::Rejected(Rejection::RetentionTooLong { most }));
     assert_eq!(run(&mut world, retain(most)), Outcome::RetentionSet { retention: most });
     assert_eq!(run(&mut world, create(2, 1, most).encode()), Outcome::Created { new: 1, existing: 0 });
     world.state = world.disk.load();
@@ -504,8 +504,8 @@ fn a_group_that_nobody_told_of_a_change_learns_of_it_with_the_next_shard() {
     run(&mut world, told(3, KEPT, 6).encode());
     assert_eq!(keeps(&world), Some(HOUR), "an earlier one");
     let (most, longer) = (limits::RETENTION_MAX, limits::RETENTION_MAX + HOUR);
-    let refused = Outcome::Refused(Refusal::RetentionTooLong { most });
-    assert_eq!(run(&mut world, told(4, longer, 8).encode()), refused);
+    let rejected = Outcome::Rejected(Rejection::RetentionTooLong { most });
+    assert_eq!(run(&mut world, told(4, longer, 8).encode()), rejected);
     assert_eq!(world.state.shards().count(), 3);
 }
 
@@ -550,14 +550,14 @@ fn a_group_is_initialized_once_and_nothing_works_before() {
     let mut run = |log_index, command: Bytes| {
         Outcome::decode(&state.apply(log_index, &command, &mut effects).expect("known")).expect("no put")
     };
-    let not_yet = Outcome::Refused(Refusal::NotInitialized);
+    let not_yet = Outcome::Rejected(Rejection::NotInitialized);
     assert_eq!(run(1, create(1, 1, KEPT).encode()), not_yet);
     assert_eq!(run(2, tick(1)), not_yet);
     let init = Init { generation: 2, policy: POLICY };
     assert_eq!(run(3, init.encode()), Outcome::Initialized { generation: 2 });
     assert_eq!(run(4, init.encode()), Outcome::Initialized { generation: 2 });
     let other = Init { generation: 3, policy: POLICY };
-    assert_eq!(run(5, other.encode()), Outcome::Refused(Refusal::InitializedDifferently));
+    assert_eq!(run(5, other.encode()), Outcome::Rejected(Rejection::InitializedDifferently));
 }
 
 #[test]

@@ -131,7 +131,7 @@ proptest! {
         let (mut world, mut model) = (World::new(), Model::default());
         for step in &steps {
             run(&mut world, &mut model, step);
-            prop_assert!(world.state.requests_remembered() <= 4 * POLICY.requests_max as usize);
+            prop_assert!(world.state.recorded_request_count() <= 4 * POLICY.requests_max as usize);
         }
         let far = world.state.trim_clock().max(Timestamp::from_millis(world.now_ms)).plus(3 * POLICY.retention_max);
         world.run(&Tick { now: far }.encode());

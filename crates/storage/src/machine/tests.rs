@@ -165,6 +165,6 @@ fn a_snapshot_that_does_not_open_leaves_the_state_as_it_is() {
 fn a_machine_without_a_home_takes_no_snapshot() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     let mut machine = ShardMachine::open(Arc::new(MemoryStore::new()), None).expect("opens");
-    let refusal = machine.install(temporary.path()).expect_err("nowhere to put it");
-    assert!(refusal.to_string().contains("takes no snapshots"), "{refusal}");
+    let error = machine.install(temporary.path()).expect_err("nowhere to put it");
+    assert!(error.to_string().contains("takes no snapshots"), "{error}");
 }

@@ -4,7 +4,7 @@ use crate::input::Input;
 use anabranch_catalog::Ending;
 use anabranch_cluster::{
     Attempt, CreateStreamReply, GroupReport, JoinNode, JoinReply, JoinRequest, MemberReport, MetadataNode,
-    NewRetention, NewShards, NodeError, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, RecordFate, RecordOut,
+    NewRetention, NewShards, NodeError, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, RecordResult, RecordOut,
     ShardKey, StateHash, StorageNode, StreamLoad, WallTimes, Welcome,
 };
 use anabranch_limiter::{Cut, HeaviestKey, LoadRate, ShardLoad};
@@ -109,7 +109,7 @@ fn error(input: &mut Input<'_>) -> NodeError {
         2 => NodeError::Unavailable { reason: text(input) },
         3 => NodeError::NoSuchShard { group },
         4 => NodeError::SubscriptionTakenOver,
-        _ => NodeError::Damaged { reason: text(input) },
+        _ => NodeError::Corrupt { reason: text(input) },
     }
 }
 
@@ -126,12 +126,12 @@ fn time(input: &mut Input<'_>) -> Timestamp {
     Timestamp::from_millis(input.u64())
 }
 
-fn fate(input: &mut Input<'_>) -> RecordFate {
+fn fate(input: &mut Input<'_>) -> RecordResult {
     match input.byte() % 4 {
-        0 => RecordFate::Stored { counter: counter(input), arrival: time(input) },
-        1 => RecordFate::Closed,
-        2 => RecordFate::Misrouted,
-        _ => RecordFate::TooOld,
+        0 => RecordResult::Stored { counter: counter(input), arrival: time(input) },
+        1 => RecordResult::Closed,
+        2 => RecordResult::Misrouted,
+        _ => RecordResult::TooOld,
     }
 }
 
@@ -182,7 +182,7 @@ fn load(input: &mut Input<'_>) -> ShardLoad {
 
 impl StorageNode for Nodes {
     fn put(&self, request: Arc<PutRequest>, attempt: Attempt) -> BoxFuture<'_, Result<PutReply, NodeError>> {
-        self.answer(Heard::Put(request, attempt), |input| PutReply { fates: many(input, |input| many(input, fate)) })
+        self.answer(Heard::Put(request, attempt), |input| PutReply { results: many(input, |input| many(input, fate)) })
     }
 
     fn read(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
@@ -281,7 +281,7 @@ impl JoinNode for Nodes {
     fn join(&self, request: JoinRequest) -> BoxFuture<'_, Result<JoinReply, NodeError>> {
         self.answer(Heard::Join(request), |input| match input.byte() % 3 {
             0 => JoinReply::NoCluster,
-            1 => JoinReply::Refused { reason: text(input) },
+            1 => JoinReply::Rejected { reason: text(input) },
             _ => JoinReply::Welcome(Welcome {
                 cluster: ClusterId(u128::from(input.u64()) << 60),
                 node: NodeId(input.u64()),

@@ -8,9 +8,9 @@ use crate::parts::{Directory, Identity, NodeFiles};
 use crate::plan::{Plan, START};
 use anabranch_catalog::{FEATURE_LEVEL, NodeAddresses, UpdateNode, Zone};
 use anabranch_cluster::{
-    Acquaintances, ClusterView, JoinNode, JoinReply, JoinRequest, MetadataNode, MetadataRouter, NodeIdentity,
-    PeerLinks, PeerOptions, PeerServer, Peers, Router, Served, SharedSecret, StorageNode, ViewWatch, Writable, join,
-    keep_members,
+    KnownPeers, ClusterView, JoinNode, JoinReply, JoinRequest, MetadataNode, MetadataRouter, NodeIdentity,
+    PeerLinks, PeerOptions, PeerServer, Peers, Router, PeerServices, SharedSecret, StorageNode, ViewWatch, Writable, join,
+    reconcile_members,
 };
 use anabranch_consensus::{Group, GroupOptions, InFlight, SnapshotOptions, Snapshots};
 use anabranch_gateway::{Gateway, GatewayOptions};
@@ -176,7 +176,7 @@ impl SimulatedNode {
         served.metadata.started(own);
         let catalog: Arc<dyn MetadataNode> = Arc::new(leaders.clone());
         served.joining.started(joining(&identity, &catalog, &view, &work));
-        let members = keep_members(metadata.group().clone(), view.clone(), Arc::clone(&catalog), work.clone());
+        let members = reconcile_members(metadata.group().clone(), view.clone(), Arc::clone(&catalog), work.clone());
         work.tasks.spawn("membership", OnFailure::ShutDown, members);
         let router_of_catalog = leaders.clone();
         self.announce(&identity, &metadata, leaders, &work).await?;
@@ -226,7 +226,7 @@ impl SimulatedNode {
                             (welcome.cluster, welcome.node, welcome.metadata_replica);
                         break Identity { cluster, node, incarnation, metadata_replica };
                     }
-                    Ok(JoinReply::Refused { reason }) => bail!("refused: {reason}"),
+                    Ok(JoinReply::Rejected { reason }) => bail!("refused: {reason}"),
                     Ok(JoinReply::NoCluster) => {}
                     Err(error) => tracing::info!(%error, "no answer yet from a member of the cluster"),
                 }
@@ -307,12 +307,12 @@ impl SimulatedNode {
     }
 
     /// Listens for the other nodes, and makes the ways to them.
-    async fn talk(&self, identity: &Identity, view: ViewWatch, env: &Env) -> anyhow::Result<(PeerLinks, Served)> {
+    async fn talk(&self, identity: &Identity, view: ViewWatch, env: &Env) -> anyhow::Result<(PeerLinks, PeerServices)> {
         let env = env.in_group("peers");
         let Identity { cluster, node, incarnation, .. } = *identity;
         let this = NodeIdentity { cluster, node, incarnation };
-        let peers: Arc<dyn Peers> = Arc::new(Acquaintances::new(view));
-        let served = Served::default();
+        let peers: Arc<dyn Peers> = Arc::new(KnownPeers::new(view));
+        let served = PeerServices::default();
         let options = self.peer_options()?;
         let listener = SimulatedListener(TcpListener::bind(("0.0.0.0", PEER_PORT)).await?);
         let server = PeerServer::new(this, served.clone(), Arc::clone(&peers), options.clone(), env.clone());

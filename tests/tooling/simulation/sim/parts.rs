@@ -8,7 +8,7 @@ use anabranch_cluster::{StateHash, Writable};
 use anabranch_consensus::AppliedState;
 use anabranch_runtime::planted::{Bug, is_planted};
 use anabranch_shard::{GroupState, ROWS_FROM, ROWS_TO, Shard};
-use anabranch_storage::{FilesError, HostParts, ReplicaFiles, founders};
+use anabranch_storage::{FilesError, HostParts, ReplicaFiles, initial_members};
 use anabranch_store::{Direction, Family, HomeError, MemoryStore, Store, StoreHome};
 use anabranch_types::{ClusterId, GroupId, Incarnation, NodeId, ReplicaId};
 use anabranch_walog::Walog;
@@ -171,12 +171,12 @@ pub struct NodeFiles {
 impl ReplicaFiles for NodeFiles {
     fn open(&self, group: &GroupRow, own: Replica, map: &ShardMap) -> BoxFuture<'_, Result<HostParts, FilesError>> {
         let (id, log) = (group.id, self.log.group(group.id));
-        let founders = founders(group, own, map, &log);
+        let initial_members = initial_members(group, own, map, &log);
         Box::pin(async move {
-            let founders = founders?;
+            let initial_members = initial_members?;
             let (store, home) = self.directory.store(id);
             let (home, writable) = (Some(home), self.writable.clone());
-            Ok(HostParts { group: id, founders, replica: own.id, log, store, home, writable })
+            Ok(HostParts { group: id, initial_members, replica: own.id, log, store, home, writable })
         })
     }
 

@@ -5,8 +5,8 @@ use super::lane::{Lane, NoLink};
 use super::status_details::{Checked, drop_broken_details};
 use crate::wire::charged::{Charged, MessageCharge};
 use crate::wire::network::PeerStream;
-use crate::wire::proof::Nonce;
-use crate::wire::refusal::{Refusal, RefusedField};
+use crate::wire::rejection::{RejectedField, Rejection};
+use crate::wire::secret::Nonce;
 use anabranch_runtime::answer_cost;
 use anabranch_types::{Incarnation, NodeId};
 use futures::FutureExt;
@@ -36,11 +36,11 @@ pub(super) struct Connection {
     sender: SendRequest<Body>,
     /// What the catalog says of the node's directory.
     incarnation: Incarnation,
-    greeted: Arc<Greeted>,
+    greeted: Arc<Session>,
 }
 
 /// What stays as it was when the connection was made.
-struct Greeted {
+struct Session {
     common: Arc<Common>,
     node: NodeId,
     address: String,
@@ -52,7 +52,7 @@ struct Greeted {
 
 /// A call on a connection failed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum CallBroke {
+pub(super) enum ConnectionError {
     /// It was not sent.
     #[error("not sent: {0}")]
     NotSent(hyper::Error),
@@ -61,7 +61,7 @@ pub(super) enum CallBroke {
     Sent(hyper::Error),
     /// Something answered that is not the node that was called.
     #[error("the answer does not count: {0}")]
-    WrongAnswerer(Refusal),
+    WrongResponder(Rejection),
 }
 
 /// The body of a reply, charged where the call has a [`MessageCharge`] as an extension.
@@ -87,7 +87,7 @@ pub(super) async fn open(lane: &Lane, address: &str) -> Result<(Connection, Driv
         .max_send_buf_size(SEND_BUFFER_BYTES)
         .max_header_list_size(options.header_bytes_max)
         .keep_alive_interval(options.ping_every)
-        .keep_alive_timeout(options.ping_answer_max)
+        .keep_alive_timeout(options.ping_timeout)
         .keep_alive_while_idle(true)
         .handshake(TokioIo::new(stream))
         .await
@@ -98,7 +98,7 @@ pub(super) async fn open(lane: &Lane, address: &str) -> Result<(Connection, Driv
         greeted = greet(common, lane.node, &origin, &mut sender) => greeted.map_err(|error| failed(&error))?,
         ended = &mut driver => return Err(ended.map_or_else(|error| failed(&error), |()| failed(&"it was closed"))),
     };
-    let greeted = Greeted {
+    let greeted = Session {
         common: Arc::clone(common),
         node: lane.node,
         address: address.to_owned(),
@@ -115,29 +115,30 @@ async fn greet(
     node: NodeId,
     origin: &Uri,
     sender: &mut SendRequest<Body>,
-) -> Result<Nonce, CallBroke> {
+) -> Result<Nonce, ConnectionError> {
     if common.identification.secret.is_none() {
         return Ok(Nonce::default());
     }
-    let asked = Nonce(common.env.random.u128());
-    let greeting = common.identification.greet(origin, asked);
-    let mut answer = sender.send_request(greeting).await.map_err(CallBroke::Sent)?;
-    let greeted = match refusal_in(answer.headers_mut()) {
-        Some(refusal) => Err(refusal),
-        None => common.identification.check_greeting(answer.headers(), node, asked),
+    let client_nonce = Nonce(common.env.random.u128());
+    let greeting = common.identification.greet(origin, client_nonce);
+    let mut reply = sender.send_request(greeting).await.map_err(ConnectionError::Sent)?;
+    let greeted = match rejection_in(reply.headers_mut()) {
+        Some(rejection) => Err(rejection),
+        None => common.identification.check_greeting(reply.headers(), node, client_nonce),
     };
-    let is_refused = matches!(&greeted, Err(refusal) if refusal.field == RefusedField::Secret);
-    if is_refused || greeted.is_ok() {
-        common.secret_refused.lock().insert(node, is_refused);
+    let is_rejected = matches!(&greeted, Err(rejection) if rejection.field == RejectedField::Secret);
+    if is_rejected || greeted.is_ok() {
+        common.secret_rejected.lock().insert(node, is_rejected);
     }
-    let greeted = greeted.inspect_err(|refusal| common.refusals.tell(refusal, origin, common.env.clock.monotonic()));
-    greeted.map_err(CallBroke::WrongAnswerer)
+    let greeted =
+        greeted.inspect_err(|rejection| common.rejections.log(rejection, origin, common.env.clock.monotonic()));
+    greeted.map_err(ConnectionError::WrongResponder)
 }
 
 /// The refusal that an answer with `headers` is, if it is one.
-fn refusal_in(headers: &mut HeaderMap) -> Option<Refusal> {
+fn rejection_in(headers: &mut HeaderMap) -> Option<Rejection> {
     drop_broken_details(headers);
-    Refusal::of_status(&Status::from_header_map(headers)?)
+    Rejection::of_status(&Status::from_header_map(headers)?)
 }
 
 /// Tries every address of the name, in the resolver's order.
@@ -145,8 +146,8 @@ async fn connect(common: &Common, address: &str) -> io::Result<Box<dyn PeerStrea
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
     let network = &common.options.network;
     for resolved in network.resolve(address.to_owned()).await? {
-        if let Err(refusal) = common.identification.check_origin(resolved.ip()) {
-            last = io::Error::new(io::ErrorKind::PermissionDenied, refusal);
+        if let Err(rejection) = common.identification.check_origin(resolved.ip()) {
+            last = io::Error::new(io::ErrorKind::PermissionDenied, rejection);
             continue;
         }
         match network.connect(resolved).await {
@@ -176,12 +177,12 @@ impl Connection {
 
 impl Service<Request<Body>> for Connection {
     type Response = Response<ReplyBody>;
-    type Error = CallBroke;
-    type Future = BoxFuture<'static, Result<Response<ReplyBody>, CallBroke>>;
+    type Error = ConnectionError;
+    type Future = BoxFuture<'static, Result<Response<ReplyBody>, ConnectionError>>;
 
     /// Always ready: a connection that is closed says so in `call`, in a way that tonic's clients
     /// hand on.
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), CallBroke>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), ConnectionError>> {
         Poll::Ready(Ok(()))
     }
 
@@ -194,21 +195,21 @@ impl Service<Request<Body>> for Connection {
         async move {
             let common = &greeted.common;
             let mut response = sent.await.map_err(|mut broke| match broke.take_message() {
-                Some(_) => CallBroke::NotSent(broke.into_error()),
-                None => CallBroke::Sent(broke.into_error()),
+                Some(_) => ConnectionError::NotSent(broke.into_error()),
+                None => ConnectionError::Sent(broke.into_error()),
             })?;
-            if let Some(refusal) = refusal_in(response.headers_mut()) {
+            if let Some(rejection) = rejection_in(response.headers_mut()) {
                 // Whoever it is that refuses: it does not know this node and did nothing.
                 let is_greeted = common.identification.secret.is_some();
-                greeted.is_outdated.fetch_or(is_greeted && refusal.field == RefusedField::Secret, Ordering::Relaxed);
-                if matches!(refusal.field, RefusedField::Removed | RefusedField::Incarnation) {
+                greeted.is_outdated.fetch_or(is_greeted && rejection.field == RejectedField::Secret, Ordering::Relaxed);
+                if matches!(rejection.field, RejectedField::Removed | RejectedField::Incarnation) {
                     // Said once, it is so for good.
-                    drop(common.options.let_go.set(refusal));
+                    drop(common.options.removed.set(rejection));
                 }
                 return Ok(response.map(|body| Checked(Either::Left(body))));
             }
-            let checked = common.identification.check_answerer(response.headers(), greeted.node, incarnation);
-            checked.map_err(CallBroke::WrongAnswerer)?;
+            let checked = common.identification.check_responder(response.headers(), greeted.node, incarnation);
+            checked.map_err(ConnectionError::WrongResponder)?;
             Ok(response.map(|body| match charge {
                 Some(charge) => Checked(Either::Right(Charged::arriving(body, charge, answer_cost))),
                 None => Checked(Either::Left(body)),

@@ -1,9 +1,9 @@
 //! What a call that was not answered means.
 
-use super::connection::CallBroke;
+use super::connection::ConnectionError;
 use super::lane::NoLink;
 use crate::error::NodeError;
-use crate::wire::refusal::{Refusal, RefusedField};
+use crate::wire::rejection::{RejectedField, Rejection};
 use anabranch_consensus::{Peer, Unreached};
 use anabranch_types::GroupId;
 use std::error::Error;
@@ -18,7 +18,7 @@ pub(super) enum CallFailure {
     NotSent(String),
     /// Certainly not done: the other side, or its identity, was refused.
     #[error(transparent)]
-    Refused(#[from] Refusal),
+    Rejected(#[from] Rejection),
     /// Certainly not done: the node does not have that role.
     #[error("{0}")]
     NotServed(String),
@@ -38,13 +38,15 @@ impl From<NoLink> for CallFailure {
 
 impl CallFailure {
     pub fn of_status(status: Status) -> Self {
-        if let Some(refusal) = Refusal::of_status(&status) {
-            return CallFailure::Refused(refusal);
+        if let Some(rejection) = Rejection::of_status(&status) {
+            return CallFailure::Rejected(rejection);
         }
-        let broke = status.source().and_then(|source| source.downcast_ref::<CallBroke>());
+        let broke = status.source().and_then(|source| source.downcast_ref::<ConnectionError>());
         match broke {
-            Some(CallBroke::NotSent(error)) => CallFailure::NotSent(error.to_string()),
-            Some(CallBroke::Sent(_) | CallBroke::WrongAnswerer(_)) => CallFailure::Broke(status.message().to_owned()),
+            Some(ConnectionError::NotSent(error)) => CallFailure::NotSent(error.to_string()),
+            Some(ConnectionError::Sent(_) | ConnectionError::WrongResponder(_)) => {
+                CallFailure::Broke(status.message().to_owned())
+            }
             None if status.code() == Code::Unimplemented => CallFailure::NotServed(status.message().to_owned()),
             None => CallFailure::Broke(format!("{}: {}", status.code(), status.message())),
         }
@@ -54,22 +56,24 @@ impl CallFailure {
     /// both know the same catalog.
     pub fn into_node_error(self, group: GroupId) -> NodeError {
         match self {
-            CallFailure::NotSent(reason) | CallFailure::NotServed(reason) => not_led_there(group, &reason),
-            CallFailure::Refused(refusal) => match refusal.field {
+            CallFailure::NotSent(reason) | CallFailure::NotServed(reason) => not_leader(group, &reason),
+            CallFailure::Rejected(rejection) => match rejection.field {
                 // A directory that waits to join, at the address of a node whose own is gone, is of no
                 // cluster yet: the others have to be asked, or it would never join.
                 // One node with another secret, or too many connections, must not make calls fail that a healthy one
                 // would serve.
-                RefusedField::Cluster
-                | RefusedField::Identity
-                | RefusedField::Secret
-                | RefusedField::Origin
-                | RefusedField::ReceiverNode
-                | RefusedField::SenderNode
-                | RefusedField::Removed
-                | RefusedField::Incarnation
-                | RefusedField::Connection => not_led_there(group, &refusal.to_string()),
-                RefusedField::Message | RefusedField::Memory => NodeError::Unavailable { reason: refusal.to_string() },
+                RejectedField::Cluster
+                | RejectedField::Identity
+                | RejectedField::Secret
+                | RejectedField::Origin
+                | RejectedField::ReceiverNode
+                | RejectedField::SenderNode
+                | RejectedField::Removed
+                | RejectedField::Incarnation
+                | RejectedField::Connection => not_leader(group, &rejection.to_string()),
+                RejectedField::Message | RejectedField::Memory => {
+                    NodeError::Unavailable { reason: rejection.to_string() }
+                }
             },
             failure @ (CallFailure::Late(_) | CallFailure::Broke(_)) => {
                 NodeError::Unknown { reason: failure.to_string() }
@@ -81,7 +85,7 @@ impl CallFailure {
     pub fn into_unreached(self, peer: Peer) -> Unreached {
         match self {
             CallFailure::Late(within) => Unreached::Late { peer, within },
-            CallFailure::Refused(refusal) => Unreached::Refused { peer, reason: refusal.to_string() },
+            CallFailure::Rejected(rejection) => Unreached::Refused { peer, reason: rejection.to_string() },
             CallFailure::NotSent(reason) | CallFailure::NotServed(reason) | CallFailure::Broke(reason) => {
                 Unreached::NoLink { peer, reason }
             }
@@ -90,7 +94,7 @@ impl CallFailure {
 }
 
 /// The router goes on with "not the leader"; why, only the log can tell.
-fn not_led_there(group: GroupId, reason: &str) -> NodeError {
+fn not_leader(group: GroupId, reason: &str) -> NodeError {
     tracing::debug!(%group, reason, "node not reached");
     NodeError::NotLeader { group, leader: None }
 }

@@ -3,10 +3,10 @@
 use super::PeerLinks;
 use super::failure::CallFailure;
 use crate::error::NodeError;
-use crate::joining::{JoinReply, JoinRequest};
+use crate::node_identity::NodeIdentity;
+use crate::roles::joining::{JoinReply, JoinRequest};
 use crate::wire::codec;
 use crate::wire::config::PeerOptions;
-use crate::wire::identity::NodeIdentity;
 use crate::wire::peers::{PeerAddress, Peers};
 use anabranch_proto::peer::v1::joining_client::JoiningClient;
 use anabranch_runtime::Env;
@@ -15,12 +15,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Whoever listens at the address that was given.
-struct Somebody(String);
+struct SeedAddress(String);
 
-impl Peers for Somebody {
+impl Peers for SeedAddress {
     fn peer(&self, node: NodeId) -> Option<PeerAddress> {
-        let anybody = NodeIdentity::joining(anabranch_types::Incarnation(0)).incarnation;
-        (node == NodeIdentity::NOBODY).then(|| PeerAddress { address: self.0.clone(), incarnation: anybody })
+        let unknown = NodeIdentity::joining(anabranch_types::Incarnation(0)).incarnation;
+        (node == NodeIdentity::ANY_NODE).then(|| PeerAddress { address: self.0.clone(), incarnation: unknown })
     }
 
     fn may_be_new(&self, _: NodeId) -> bool {
@@ -55,13 +55,13 @@ pub async fn join(
     let env = env.in_group("joining");
     let _ends_with_the_call = env.tasks.stopping().drop_guard();
     let options = PeerOptions { listens_at: request.addresses.peer().to_owned(), ..options };
-    let links = PeerLinks::new(request.caller, Arc::new(Somebody(address.to_owned())), options, env.clone());
-    let link = links.link(NodeIdentity::NOBODY);
-    let asked = link.calls.call(within, codec::join_out(request), |connection, request| async move {
+    let links = PeerLinks::new(request.caller, Arc::new(SeedAddress(address.to_owned())), options, env.clone());
+    let link = links.link(NodeIdentity::ANY_NODE);
+    let call = link.calls.call(within, codec::join_out(request), |connection, request| async move {
         let origin = connection.origin();
         JoiningClient::with_origin(connection, origin).join(request).await
     });
-    let reply = asked.await.map_err(|failure: CallFailure| failed(failure.to_string()));
+    let reply = call.await.map_err(|failure: CallFailure| failed(failure.to_string()));
     // The connection has served; its task ends with its group.
     drop((link, links));
     if let Err(left) = env.tasks.shutdown(Duration::from_secs(1)).await {

@@ -88,7 +88,7 @@ impl Lane {
     pub async fn connection(self: &Arc<Self>) -> Result<Connection, NoLink> {
         let mut changes = self.state.subscribe();
         loop {
-            let peer = self.common.peers.reach(self.node);
+            let peer = self.common.peers.dial_address(self.node);
             let peer = peer.ok_or_else(|| NoLink(format!("no node {} is known", self.node)))?;
             if peer.address.is_empty() {
                 return Err(NoLink(format!("node {} has no listener for nodes", self.node)));
@@ -98,7 +98,7 @@ impl Lane {
                 Step::Fail(reason) => return Err(NoLink(reason)),
                 Step::Connect(attempt) => {
                     let lane = Arc::clone(self);
-                    let connecting = async move { lane.keep(attempt, peer.address).await };
+                    let connecting = async move { lane.run(attempt, peer.address).await };
                     self.common.env.tasks.spawn("peer_link", OnFailure::Log, connecting);
                 }
                 Step::Wait => {}
@@ -123,7 +123,7 @@ impl Lane {
     }
 
     /// Connects and holds the connection until it ends.
-    async fn keep(&self, attempt: u64, address: String) {
+    async fn run(&self, attempt: u64, address: String) {
         let stopping = self.common.env.tasks.stopping();
         let connect_max = self.common.options.connect_max;
         let opened = tokio::select! {

@@ -4,7 +4,7 @@ use super::PeerLinks;
 use super::connection::Connection;
 use crate::call_deadline;
 use crate::error::NodeError;
-use crate::metadata_node::{CreateStreamReply, MetadataNode};
+use crate::roles::metadata::{CreateStreamReply, MetadataNode};
 use crate::wire::codec::{self, CodecError};
 use anabranch_proto::peer::v1::metadata_calls_client::MetadataCallsClient;
 use anabranch_proto::peer::v1::{CreateStreamRequest, DeleteStreamRequest, Empty, ProposeRequest};

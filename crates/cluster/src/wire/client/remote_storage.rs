@@ -4,11 +4,9 @@ use super::PeerLinks;
 use super::connection::Connection;
 use super::lane::Lane;
 use crate::call_deadline;
-use crate::clocks::WallTimes;
 use crate::error::NodeError;
-use crate::loads::StreamLoad;
-use crate::status::GroupReport;
-use crate::storage_node::{
+use crate::roles::reports::{GroupReport, StreamLoad, WallTimes};
+use crate::roles::storage::{
     Attempt, NewRetention, NewShards, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, ShardKey, StateHash,
     StorageNode,
 };

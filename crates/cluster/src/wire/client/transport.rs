@@ -30,18 +30,18 @@ impl Transport for PeerLinks {
         within: Duration,
     ) -> BoxFuture<'static, Result<Bytes, Unreached>> {
         let link = self.link(to.node);
-        let answer_max = self.common.options.ask_bytes_max;
+        let reply_max = self.common.options.message_bytes_max;
         async move {
             let request =
                 AskRequest { group: to.group.0, to_replica: to.replica.0, kind: u32::from(kind.code()), body };
-            let asked = link.messages.call(within, request, |connection, request| async move {
+            let call = link.messages.call(within, request, |connection, request| async move {
                 let origin = connection.origin();
                 let client = ReplicaMessagesClient::with_origin(connection, origin);
-                client.max_decoding_message_size(answer_max).ask(request).await
+                client.max_decoding_message_size(reply_max).ask(request).await
             });
-            let reply = asked.await.map_err(|failure| failure.into_unreached(to))?;
+            let reply = call.await.map_err(|failure| failure.into_unreached(to))?;
             match reply.outcome {
-                Some(ask_reply::Outcome::Answer(answer)) => Ok(answer),
+                Some(ask_reply::Outcome::Answer(body)) => Ok(body),
                 Some(ask_reply::Outcome::Refused(reason)) => Err(Unreached::Refused { peer: to, reason }),
                 None => Err(no_outcome(to)),
             }
@@ -56,21 +56,21 @@ impl Transport for PeerLinks {
         within: Duration,
     ) -> BoxFuture<'static, Result<Answers, Unreached>> {
         let link = self.link(to.node);
-        let (append_max, answer_max) = (self.common.options.append_bytes_max, self.common.options.ask_bytes_max);
-        let (answers_live, answers_dropped) = oneshot::channel::<()>();
+        let (append_max, reply_max) = (self.common.options.append_bytes_max, self.common.options.message_bytes_max);
+        let (replies_live, replies_dropped) = oneshot::channel::<()>();
         async move {
             let open = AppendPart::Open(AppendOpen { group: to.group.0, to_replica: to.replica.0 });
-            let entries = messages.map(AppendPart::Entries).take_until(answers_dropped.map(drop));
+            let entries = messages.map(AppendPart::Entries).take_until(replies_dropped.map(drop));
             let parts = futures::stream::iter([open]).chain(entries);
             let opened = link.appends.call(within, parts, |connection, request: Request<_>| async move {
                 let origin = connection.origin();
-                let mut client = Grpc::with_origin(connection, origin).max_decoding_message_size(answer_max);
+                let mut client = Grpc::with_origin(connection, origin).max_decoding_message_size(reply_max);
                 client.ready().await.map_err(|error| tonic::Status::from_error(error.into()))?;
                 let codec = AppendCodec { bytes_max: append_max };
                 client.streaming(request, PathAndQuery::from_static(APPEND), codec).await
             });
             let replies = opened.await.map_err(|failure| failure.into_unreached(to))?;
-            Ok(answers(replies, to, answers_live).boxed())
+            Ok(reply_stream(replies, to, replies_live).boxed())
         }
         .boxed()
     }
@@ -99,7 +99,7 @@ impl Transport for PeerLinks {
 const FRAME_BYTES_MAX: usize = 1 << 10;
 
 /// What the replies say; ends after the first that is an error. `live` goes with it.
-fn answers(
+fn reply_stream(
     replies: Streaming<AppendReply>,
     peer: Peer,
     live: oneshot::Sender<()>,
@@ -107,8 +107,8 @@ fn answers(
     futures::stream::unfold(Some((replies, live)), move |replies| async move {
         let (mut replies, live) = replies?;
         let error = match replies.message().await {
-            Ok(Some(AppendReply { outcome: Some(append_reply::Outcome::Answer(answer)) })) => {
-                return Some((Ok(answer), Some((replies, live))));
+            Ok(Some(AppendReply { outcome: Some(append_reply::Outcome::Answer(body)) })) => {
+                return Some((Ok(body), Some((replies, live))));
             }
             Ok(Some(AppendReply { outcome: Some(append_reply::Outcome::Refused(reason)) })) => {
                 Unreached::Refused { peer, reason }

@@ -18,7 +18,7 @@ pub(in crate::wire) fn error_out(error: NodeError) -> proto::NodeError {
         NodeError::Throttled { bucket, retry_after } => Kind::Throttled(throttled_out(bucket, retry_after)),
         NodeError::SubscriptionInUse { retry_after } => Kind::SubscriptionInUse(span_out(retry_after)),
         NodeError::SubscriptionTakenOver => Kind::SubscriptionTakenOver(proto::Empty {}),
-        NodeError::Damaged { reason } => Kind::Damaged(reason),
+        NodeError::Corrupt { reason } => Kind::Damaged(reason),
     };
     proto::NodeError { kind: Some(kind) }
 }
@@ -39,7 +39,7 @@ pub(in crate::wire) fn error_in(error: proto::NodeError) -> Result<NodeError, Co
             NodeError::SubscriptionInUse { retry_after: span_in(Some(retry_after), "retry after")? }
         }
         Kind::SubscriptionTakenOver(proto::Empty {}) => NodeError::SubscriptionTakenOver,
-        Kind::Damaged(reason) => NodeError::Damaged { reason },
+        Kind::Damaged(reason) => NodeError::Corrupt { reason },
     })
 }
 

@@ -2,7 +2,7 @@
 
 use super::{CodecError, error_in, error_out, needed, span_in, span_out, uint128, uint128_in};
 use crate::error::NodeError;
-use crate::loads::StreamLoad;
+use crate::roles::reports::StreamLoad;
 use anabranch_limiter::{Cut, HeaviestKey, LoadRate, ShardLoad};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{GroupId, HashKey, ShardId, StreamUid};
@@ -68,7 +68,7 @@ fn shard_out(shard: ShardId, load: ShardLoad) -> proto::ShardLoad {
 }
 
 fn shard_in(load: proto::ShardLoad) -> Result<(ShardId, ShardLoad), CodecError> {
-    let told = ShardLoad {
+    let decoded = ShardLoad {
         measured_for: span_in(load.measured_for, "measured for")?,
         short: rate_in(load.short)?,
         long: rate_in(load.long)?,
@@ -77,7 +77,7 @@ fn shard_in(load: proto::ShardLoad) -> Result<(ShardId, ShardLoad), CodecError> 
         cut: load.cut.map(cut_in).transpose()?,
         heaviest: load.heaviest.map(heaviest_in).transpose()?,
     };
-    Ok((ShardId(load.shard), told))
+    Ok((ShardId(load.shard), decoded))
 }
 
 fn cut_in(cut: proto::Cut) -> Result<Cut, CodecError> {

@@ -1,12 +1,11 @@
 //! Reports, leadership, the time, commands of the catalog, and joining.
 
 use super::{CodecError, error_in, error_out, needed, uint128, uint128_in};
-use crate::clocks::WallTimes;
 use crate::error::NodeError;
-use crate::joining::{JoinReply, JoinRequest, Welcome};
-use crate::status::{GroupReport, MemberReport};
-use crate::storage_node::StateHash;
-use crate::wire::identity::NodeIdentity;
+use crate::node_identity::NodeIdentity;
+use crate::roles::joining::{JoinReply, JoinRequest, Welcome};
+use crate::roles::reports::{GroupReport, MemberReport, WallTimes};
+use crate::roles::storage::StateHash;
 use anabranch_catalog::NodeAddresses;
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{ClusterId, GroupId, MapVersion, NodeId, ReplicaId, Timestamp};
@@ -176,7 +175,7 @@ pub(in crate::wire) fn join_reply_out(reply: Result<JoinReply, NodeError>) -> pr
     let outcome = match reply {
         Ok(JoinReply::Welcome(welcome)) => Outcome::Welcome(welcome_out(welcome)),
         Ok(JoinReply::NoCluster) => Outcome::NoCluster(proto::Empty {}),
-        Ok(JoinReply::Refused { reason }) => Outcome::Refused(reason),
+        Ok(JoinReply::Rejected { reason }) => Outcome::Refused(reason),
         Err(error) => Outcome::Error(error_out(error)),
     };
     proto::JoinReply { outcome: Some(outcome) }
@@ -187,7 +186,7 @@ pub(in crate::wire) fn join_reply_in(reply: proto::JoinReply) -> Result<Result<J
     Ok(match needed(reply.outcome, "outcome")? {
         Outcome::Welcome(welcome) => Ok(JoinReply::Welcome(welcome_in(welcome)?)),
         Outcome::NoCluster(proto::Empty {}) => Ok(JoinReply::NoCluster),
-        Outcome::Refused(reason) => Ok(JoinReply::Refused { reason }),
+        Outcome::Refused(reason) => Ok(JoinReply::Rejected { reason }),
         Outcome::Error(error) => Err(error_in(error)?),
     })
 }

@@ -6,7 +6,7 @@ use super::{
     uint128_in,
 };
 use crate::error::NodeError;
-use crate::storage_node::{Attempt, PutItem, PutRecordIn, PutReply, PutRequest, RecordFate};
+use crate::roles::storage::{Attempt, PutItem, PutRecordIn, PutReply, PutRequest, RecordResult};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{GroupId, HashKey, PartitionKey, RequestId, SEAL_BYTES, Timestamp};
 use proto::put_reply::Outcome;
@@ -63,8 +63,8 @@ fn record_in(record: proto::PutRecord) -> Result<PutRecordIn, CodecError> {
 pub(in crate::wire) fn put_reply_out(reply: Result<PutReply, NodeError>) -> proto::PutReply {
     let outcome = match reply {
         Ok(reply) => {
-            let items = reply.fates.into_iter().map(|fates| proto::ItemFates {
-                fates: fates.into_iter().map(|fate| proto::RecordFate { fate: Some(fate_out(fate)) }).collect(),
+            let items = reply.results.into_iter().map(|fates| proto::ItemFates {
+                fates: fates.into_iter().map(|fate| proto::RecordFate { fate: Some(result_out(fate)) }).collect(),
             });
             Outcome::Fates(proto::PutFates { items: items.collect() })
         }
@@ -76,37 +76,37 @@ pub(in crate::wire) fn put_reply_out(reply: Result<PutReply, NodeError>) -> prot
 pub(in crate::wire) fn put_reply_in(reply: proto::PutReply) -> Result<Result<PutReply, NodeError>, CodecError> {
     match needed(reply.outcome, "outcome")? {
         Outcome::Fates(proto::PutFates { items }) => {
-            let fates = items.into_iter().map(|item| item.fates.into_iter().map(fate_in).collect());
-            Ok(Ok(PutReply { fates: fates.collect::<Result<_, _>>()? }))
+            let fates = items.into_iter().map(|item| item.fates.into_iter().map(result_in).collect());
+            Ok(Ok(PutReply { results: fates.collect::<Result<_, _>>()? }))
         }
         Outcome::Error(error) => error_in(error).map(Err),
     }
 }
 
-fn fate_out(fate: RecordFate) -> Fate {
+fn result_out(fate: RecordResult) -> Fate {
     match fate {
-        RecordFate::Stored { counter, arrival } => {
+        RecordResult::Stored { counter, arrival } => {
             Fate::Stored(proto::Stored { counter: counter.bits(), arrival_ms: arrival.as_millis() })
         }
-        RecordFate::Throttled { bucket, retry_after } => Fate::Throttled(throttled_out(bucket, retry_after)),
-        RecordFate::Closed => Fate::Closed(proto::Empty {}),
-        RecordFate::Misrouted => Fate::Misrouted(proto::Empty {}),
-        RecordFate::TooOld => Fate::TooOld(proto::Empty {}),
+        RecordResult::Throttled { bucket, retry_after } => Fate::Throttled(throttled_out(bucket, retry_after)),
+        RecordResult::Closed => Fate::Closed(proto::Empty {}),
+        RecordResult::Misrouted => Fate::Misrouted(proto::Empty {}),
+        RecordResult::TooOld => Fate::TooOld(proto::Empty {}),
     }
 }
 
-fn fate_in(fate: proto::RecordFate) -> Result<RecordFate, CodecError> {
+fn result_in(fate: proto::RecordFate) -> Result<RecordResult, CodecError> {
     Ok(match needed(fate.fate, "fate")? {
-        Fate::Stored(stored) => RecordFate::Stored {
+        Fate::Stored(stored) => RecordResult::Stored {
             counter: counter_in(stored.counter, "counter")?,
             arrival: Timestamp::from_millis(stored.arrival_ms),
         },
         Fate::Throttled(throttled) => {
             let (bucket, retry_after) = throttled_in(throttled)?;
-            RecordFate::Throttled { bucket, retry_after }
+            RecordResult::Throttled { bucket, retry_after }
         }
-        Fate::Closed(proto::Empty {}) => RecordFate::Closed,
-        Fate::Misrouted(proto::Empty {}) => RecordFate::Misrouted,
-        Fate::TooOld(proto::Empty {}) => RecordFate::TooOld,
+        Fate::Closed(proto::Empty {}) => RecordResult::Closed,
+        Fate::Misrouted(proto::Empty {}) => RecordResult::Misrouted,
+        Fate::TooOld(proto::Empty {}) => RecordResult::TooOld,
     })
 }

@@ -5,7 +5,7 @@ use super::{
     span_out, uint128, uint128_in,
 };
 use crate::error::NodeError;
-use crate::storage_node::{ReadReply, ReadRequest, ReadStart, RecordOut, ShardKey, SubscriptionRead};
+use crate::roles::storage::{ReadReply, ReadRequest, ReadStart, RecordOut, ShardKey, SubscriptionRead};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{Counter, GroupId, MapVersion, RequestId, Timestamp};
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use super::{CodecError, counter_in, error_in, error_out, needed, span_in, span_out, uint128, uint128_in};
 use crate::error::NodeError;
-use crate::metadata_node::CreateStreamReply;
-use crate::storage_node::{NewRetention, NewShards};
+use crate::roles::metadata::CreateStreamReply;
+use crate::roles::storage::{NewRetention, NewShards};
 use anabranch_catalog::{Closed, Parents, Shard};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{

@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::error::NodeError;
-use crate::loads::StreamLoad;
-use crate::metadata_node::CreateStreamReply;
-use crate::storage_node::{
+use crate::roles::metadata::CreateStreamReply;
+use crate::roles::reports::StreamLoad;
+use crate::roles::storage::{
     Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart,
-    RecordFate, RecordOut, SubscriptionRead,
+    RecordOut, RecordResult, SubscriptionRead,
 };
 use anabranch_catalog::{Closed, Ending, Parents, Shard};
 use anabranch_limiter::{Bucket, Cut, HeaviestKey, LoadRate, ShardLoad};
@@ -64,17 +64,17 @@ fn error() -> impl Strategy<Value = NodeError> {
         (bucket(), any::<Duration>()).prop_map(|(bucket, retry_after)| NodeError::Throttled { bucket, retry_after }),
         any::<Duration>().prop_map(|retry_after| NodeError::SubscriptionInUse { retry_after }),
         Just(NodeError::SubscriptionTakenOver),
-        ".*".prop_map(|reason| NodeError::Damaged { reason }),
+        ".*".prop_map(|reason| NodeError::Corrupt { reason }),
     ]
 }
 
-fn fate() -> impl Strategy<Value = RecordFate> {
+fn record_result() -> impl Strategy<Value = RecordResult> {
     prop_oneof![
-        (counter(), timestamp()).prop_map(|(counter, arrival)| RecordFate::Stored { counter, arrival }),
-        (bucket(), any::<Duration>()).prop_map(|(bucket, retry_after)| RecordFate::Throttled { bucket, retry_after }),
-        Just(RecordFate::Closed),
-        Just(RecordFate::Misrouted),
-        Just(RecordFate::TooOld),
+        (counter(), timestamp()).prop_map(|(counter, arrival)| RecordResult::Stored { counter, arrival }),
+        (bucket(), any::<Duration>()).prop_map(|(bucket, retry_after)| RecordResult::Throttled { bucket, retry_after }),
+        Just(RecordResult::Closed),
+        Just(RecordResult::Misrouted),
+        Just(RecordResult::TooOld),
     ]
 }
 
@@ -188,13 +188,13 @@ proptest! {
 
     #[test]
     fn puts_survive_the_wire(request in put_request(), again in any::<bool>()) {
-        let attempt = if again { Attempt::Again } else { Attempt::First };
+        let attempt = if again { Attempt::Retry } else { Attempt::First };
         same(put_in(over_the_wire(put_out(&request, attempt))).unwrap(), (&request, attempt));
     }
 
     #[test]
     fn put_replies_survive_the_wire(
-        reply in result(vec(vec(fate(), 0..4), 0..4).prop_map(|fates| PutReply { fates })),
+        reply in result(vec(vec(record_result(), 0..4), 0..4).prop_map(|results| PutReply { results })),
     ) {
         same(put_reply_in(over_the_wire(put_reply_out(reply.clone()))).unwrap(), reply);
     }
@@ -206,7 +206,7 @@ proptest! {
         (subscription, again) in (option::of(subscription()), any::<bool>()),
     ) {
         let (group, records_max) = (GroupId(group), records_max as usize);
-        let attempt = if again { Attempt::Again } else { Attempt::First };
+        let attempt = if again { Attempt::Retry } else { Attempt::First };
         let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
         same(read_in(over_the_wire(read_out(request))).unwrap(), request);
     }
@@ -235,8 +235,8 @@ proptest! {
     ) {
         let new = NewShards { stream: StreamUid(stream), account, name, retention, shards, retention_change: MapVersion(change) };
         let group = GroupId(group);
-        let told = NewRetention { stream: StreamUid(stream), retention, change: MapVersion(change) };
-        same(set_retention_in(over_the_wire(set_retention_out(group, told))).unwrap(), (group, told));
+        let change_request = NewRetention { stream: StreamUid(stream), retention, change: MapVersion(change) };
+        same(set_retention_in(over_the_wire(set_retention_out(group, change_request))).unwrap(), (group, change_request));
         same(create_shards_in(over_the_wire(create_shards_out(group, &new))).unwrap(), (group, new));
         same(done_in(over_the_wire(done_out(reply.clone()))).unwrap(), reply);
     }
@@ -269,8 +269,8 @@ proptest! {
         for reply in [CreateStreamReply::Created, CreateStreamReply::Exists, CreateStreamReply::ShardLimit { current, limit }] {
             same(create_stream_reply_in(over_the_wire(create_stream_reply_out(Ok(reply)))).unwrap(), Ok::<_, NodeError>(reply));
         }
-        let refused = create_stream_reply_out(deleted.clone().map(|_| CreateStreamReply::Exists));
-        same(create_stream_reply_in(over_the_wire(refused)).unwrap().map(|_| ()), deleted.clone().map(|_| ()));
+        let failed = create_stream_reply_out(deleted.clone().map(|_| CreateStreamReply::Exists));
+        same(create_stream_reply_in(over_the_wire(failed)).unwrap().map(|_| ()), deleted.clone().map(|_| ()));
         same(delete_stream_reply_in(over_the_wire(delete_stream_reply_out(deleted.clone()))).unwrap(), deleted);
     }
 
@@ -310,20 +310,20 @@ fn good_put() -> proto::PutRequest {
 #[test]
 fn a_bad_put_is_refused_with_its_field() {
     assert!(put_in(good_put()).is_ok());
-    let refusal = |change: fn(&mut proto::PutRequest)| {
+    let rejection = |change: fn(&mut proto::PutRequest)| {
         let mut put = good_put();
         change(&mut put);
         put_in(put).unwrap_err().to_string()
     };
-    assert_eq!(refusal(|put| put.request_id = None), "request id is missing");
-    assert_eq!(refusal(|put| put.attempt = 0), "attempt is invalid: this build knows no attempt 0");
-    assert_eq!(refusal(|put| put.attempt = 77), "attempt is invalid: this build knows no attempt 77");
-    assert_eq!(refusal(|put| put.items[0].shard = None), "shard is missing");
-    assert_eq!(refusal(|put| put.items[0].records.clear()), "records is missing");
-    assert_eq!(refusal(|put| put.items[0].records[0].hash_key = None), "hash key is missing");
+    assert_eq!(rejection(|put| put.request_id = None), "request id is missing");
+    assert_eq!(rejection(|put| put.attempt = 0), "attempt is invalid: this build knows no attempt 0");
+    assert_eq!(rejection(|put| put.attempt = 77), "attempt is invalid: this build knows no attempt 77");
+    assert_eq!(rejection(|put| put.items[0].shard = None), "shard is missing");
+    assert_eq!(rejection(|put| put.items[0].records.clear()), "records is missing");
+    assert_eq!(rejection(|put| put.items[0].records[0].hash_key = None), "hash key is missing");
     // Only a sealed record has none, and this one is too short to be sealed.
-    assert_eq!(refusal(|put| put.items[0].records[0].partition_key = None), "partition key is missing");
-    let long = refusal(|put| put.items[0].records[0].partition_key = Some("x".repeat(257)));
+    assert_eq!(rejection(|put| put.items[0].records[0].partition_key = None), "partition key is missing");
+    let long = rejection(|put| put.items[0].records[0].partition_key = Some("x".repeat(257)));
     assert_eq!(long, "partition key is invalid: a partition key has 1 to 256 characters, not 257");
 }
 
@@ -350,8 +350,8 @@ fn a_load_of_more_than_all_is_refused() {
         proto::ShardLoad { measured_for: span(), quiet_for: span(), short, long, heaviest, ..Default::default() };
     let streams = vec![proto::StreamLoad { stream: 1, watched_for: span(), shards: vec![shard] }];
     let outcome = proto::loads_reply::Outcome::Loads(proto::StreamLoads { streams });
-    let refused = loads_reply_in(proto::LoadsReply { outcome: Some(outcome) }).unwrap_err();
-    assert_eq!(refused.to_string(), "part is invalid: 1001 thousandths are more than all");
+    let failed = loads_reply_in(proto::LoadsReply { outcome: Some(outcome) }).unwrap_err();
+    assert_eq!(failed.to_string(), "part is invalid: 1001 thousandths are more than all");
 }
 
 #[test]

@@ -44,9 +44,9 @@ fn called(
     to: u64,
     origin: IpAddr,
     secret: Option<&str>,
-) -> Result<NodeIdentity, RefusedField> {
+) -> Result<NodeIdentity, RejectedField> {
     let headers = headers(caller.caller_header(NodeId(to), NONCE));
-    node(2, secret).check_caller(&headers, origin, NONCE, &Known, false).map_err(|refusal| refusal.field)
+    node(2, secret).check_caller(&headers, origin, NONCE, &Known, false).map_err(|rejection| rejection.field)
 }
 
 const SECRET: Option<&str> = Some("a secret of the cluster");
@@ -66,59 +66,59 @@ fn a_caller_that_does_not_fit_is_refused_by_the_field() {
         change(&mut caller.this);
         called(&caller, 2, AWAY, SECRET).unwrap_err()
     };
-    assert_eq!(with(|caller| caller.cluster = ClusterId(9)), RefusedField::Cluster);
-    assert_eq!(with(|caller| caller.node = NodeId(3)), RefusedField::SenderNode);
-    assert_eq!(with(|caller| caller.incarnation = Incarnation(9)), RefusedField::Incarnation);
-    assert_eq!(called(&node(1, SECRET), 1, AWAY, SECRET), Err(RefusedField::ReceiverNode));
-    assert_eq!(called(&node(1, Some("another secret, as long")), 2, HOME, SECRET), Err(RefusedField::Secret));
-    assert_eq!(called(&node(1, None), 2, HOME, SECRET), Err(RefusedField::Secret));
-    assert_eq!(called(&node(1, SECRET), 2, HOME, None), Err(RefusedField::Secret));
-    assert_eq!(called(&node(1, None), 2, AWAY, None), Err(RefusedField::Origin));
+    assert_eq!(with(|caller| caller.cluster = ClusterId(9)), RejectedField::Cluster);
+    assert_eq!(with(|caller| caller.node = NodeId(3)), RejectedField::SenderNode);
+    assert_eq!(with(|caller| caller.incarnation = Incarnation(9)), RejectedField::Incarnation);
+    assert_eq!(called(&node(1, SECRET), 1, AWAY, SECRET), Err(RejectedField::ReceiverNode));
+    assert_eq!(called(&node(1, Some("another secret, as long")), 2, HOME, SECRET), Err(RejectedField::Secret));
+    assert_eq!(called(&node(1, None), 2, HOME, SECRET), Err(RejectedField::Secret));
+    assert_eq!(called(&node(1, SECRET), 2, HOME, None), Err(RejectedField::Secret));
+    assert_eq!(called(&node(1, None), 2, AWAY, None), Err(RejectedField::Origin));
 }
 
 #[test]
 fn a_proof_is_of_no_use_for_another_call() {
     let stolen = headers(node(1, SECRET).caller_header(NodeId(2), NONCE));
-    let refusal = node(2, SECRET).check_caller(&stolen, HOME, Nonce(5), &Known, false).unwrap_err();
-    assert_eq!(refusal.field, RefusedField::Secret, "on another connection");
+    let rejection = node(2, SECRET).check_caller(&stolen, HOME, Nonce(5), &Known, false).unwrap_err();
+    assert_eq!(rejection.field, RejectedField::Secret, "on another connection");
     let mut caller: proto::Caller = header(&stolen, CALLER).unwrap();
     caller.to_node = 1;
     let moved = headers((HeaderName::from_static(CALLER), binary(&caller)));
-    let refusal = node(1, SECRET).check_caller(&moved, HOME, NONCE, &Known, false).unwrap_err();
-    assert_eq!(refusal.field, RefusedField::Secret, "to another node");
+    let rejection = node(1, SECRET).check_caller(&moved, HOME, NONCE, &Known, false).unwrap_err();
+    assert_eq!(rejection.field, RejectedField::Secret, "to another node");
     caller = proto::Caller { to_node: 2, address: "elsewhere:1".to_owned(), ..caller };
     let lured = headers((HeaderName::from_static(CALLER), binary(&caller)));
-    let refusal = node(2, SECRET).check_caller(&lured, HOME, NONCE, &Known, false).unwrap_err();
-    assert_eq!(refusal.field, RefusedField::Secret, "from another address");
+    let rejection = node(2, SECRET).check_caller(&lured, HOME, NONCE, &Known, false).unwrap_err();
+    assert_eq!(rejection.field, RejectedField::Secret, "from another address");
 }
 
 #[test]
 fn a_directory_that_wants_to_join_proves_itself_to_the_node_that_it_asks_only() {
     let mut joiner = node(0, SECRET);
     joiner.this = NodeIdentity::joining(Incarnation(7));
-    let asks = headers(joiner.caller_header(NodeIdentity::NOBODY, NONCE));
-    assert_eq!(node(1, SECRET).check_joiner(&asks, AWAY, NONCE, &Known), Ok(joiner.this));
-    let refusal = node(2, SECRET).check_joiner(&asks, AWAY, Nonce(5), &Known).unwrap_err();
-    assert_eq!(refusal.field, RefusedField::Secret);
+    let request = headers(joiner.caller_header(NodeIdentity::ANY_NODE, NONCE));
+    assert_eq!(node(1, SECRET).check_joiner(&request, AWAY, NONCE, &Known), Ok(joiner.this));
+    let rejection = node(2, SECRET).check_joiner(&request, AWAY, Nonce(5), &Known).unwrap_err();
+    assert_eq!(rejection.field, RejectedField::Secret);
 }
 
 #[test]
 fn who_listens_is_the_node_that_was_greeted_or_nobody() {
     let caller = node(1, SECRET);
-    let greeted = |listener: &Identification, to: u64, asked: u128| {
+    let greeted = |listener: &Identification, to: u64, client_nonce: u128| {
         // One that it takes: whoever listens without the secret answers as he likes.
         let greeting = listener.greet(&origin(), Nonce(3));
-        let answer = listener.answer_greeting(greeting.headers(), NONCE).unwrap();
-        caller.check_greeting(answer.headers(), NodeId(to), Nonce(asked)).map_err(|refusal| refusal.field)
+        let response = listener.respond_to_greeting(greeting.headers(), NONCE).unwrap();
+        caller.check_greeting(response.headers(), NodeId(to), Nonce(client_nonce)).map_err(|rejection| rejection.field)
     };
     assert_eq!(greeted(&node(2, SECRET), 2, 3), Ok(NONCE));
     assert_eq!(greeted(&node(2, SECRET), 0, 3), Ok(NONCE), "who wants to join knows nobody by name");
-    assert_eq!(greeted(&node(2, SECRET), 3, 3), Err(RefusedField::ReceiverNode));
-    assert_eq!(greeted(&node(2, SECRET), 2, 4), Err(RefusedField::Secret), "it was the answer to another greeting");
-    assert_eq!(greeted(&node(2, Some("another secret, as long")), 2, 3), Err(RefusedField::Secret));
-    assert_eq!(greeted(&node(2, None), 2, 3), Err(RefusedField::Secret));
+    assert_eq!(greeted(&node(2, SECRET), 3, 3), Err(RejectedField::ReceiverNode));
+    assert_eq!(greeted(&node(2, SECRET), 2, 4), Err(RejectedField::Secret), "it was the answer to another greeting");
+    assert_eq!(greeted(&node(2, Some("another secret, as long")), 2, 3), Err(RejectedField::Secret));
+    assert_eq!(greeted(&node(2, None), 2, 3), Err(RejectedField::Secret));
     let silent = caller.check_greeting(&HeaderMap::new(), NodeId(2), NONCE).unwrap_err();
-    assert_eq!(silent.field, RefusedField::Identity);
+    assert_eq!(silent.field, RejectedField::Identity);
 }
 
 #[test]
@@ -131,8 +131,8 @@ fn nodes_talk_while_their_secret_changes_step_by_step() {
     for (from, to) in [(0, 1), (1, 0), (1, 2), (2, 1), (2, 3), (3, 2), (3, 1)] {
         let (caller, listener) = (at(from, 1), at(to, 2));
         let greeting = caller.greet(&origin(), Nonce(3));
-        let answer = listener.answer_greeting(greeting.headers(), NONCE).unwrap();
-        assert_eq!(caller.check_greeting(answer.headers(), NodeId(2), Nonce(3)), Ok(NONCE));
+        let response = listener.respond_to_greeting(greeting.headers(), NONCE).unwrap();
+        assert_eq!(caller.check_greeting(response.headers(), NodeId(2), Nonce(3)), Ok(NONCE));
         let call = headers(caller.caller_header(NodeId(2), NONCE));
         assert_eq!(listener.check_caller(&call, AWAY, NONCE, &Known, false), Ok(caller.this));
     }
@@ -140,40 +140,40 @@ fn nodes_talk_while_their_secret_changes_step_by_step() {
 
 #[test]
 fn who_does_not_know_the_secret_gets_nothing_to_try_guesses_on() {
-    for stranger in [node(1, None), node(1, Some("another secret, as long"))] {
-        let greeting = stranger.greet(&origin(), Nonce(3));
-        let refusal = node(2, SECRET).answer_greeting(greeting.headers(), NONCE).unwrap_err();
-        assert_eq!(refusal.field, RefusedField::Secret);
+    for outsider in [node(1, None), node(1, Some("another secret, as long"))] {
+        let greeting = outsider.greet(&origin(), Nonce(3));
+        let rejection = node(2, SECRET).respond_to_greeting(greeting.headers(), NONCE).unwrap_err();
+        assert_eq!(rejection.field, RejectedField::Secret);
     }
 }
 
 #[test]
 fn headers_that_are_missing_doubled_or_broken_are_refused() {
-    let refused =
+    let rejected =
         |headers: &HeaderMap| node(2, None).check_caller(headers, HOME, NONCE, &Known, false).unwrap_err().field;
-    assert_eq!(refused(&HeaderMap::new()), RefusedField::Identity);
+    assert_eq!(rejected(&HeaderMap::new()), RejectedField::Identity);
     for broken in ["", "%%%", "AAAA", "/////w"] {
         let value = HeaderValue::from_static(broken);
-        assert_eq!(refused(&headers((HeaderName::from_static(CALLER), value))), RefusedField::Identity, "{broken}");
+        assert_eq!(rejected(&headers((HeaderName::from_static(CALLER), value))), RejectedField::Identity, "{broken}");
     }
     let (name, value) = node(1, None).caller_header(NodeId(2), NONCE);
     let mut doubled = HeaderMap::new();
     doubled.append(name.clone(), value.clone());
     doubled.append(name, value);
-    assert_eq!(refused(&doubled), RefusedField::Identity);
+    assert_eq!(rejected(&doubled), RejectedField::Identity);
 }
 
 #[test]
 fn an_answer_counts_from_the_node_that_was_called_only() {
     let caller = node(1, SECRET);
-    let answered = |change: fn(&mut NodeIdentity)| {
-        let mut answerer = node(2, SECRET);
-        change(&mut answerer.this);
-        let headers = headers(answerer.answerer_header());
-        caller.check_answerer(&headers, NodeId(2), Incarnation(2)).map_err(|refusal| refusal.field)
+    let respond = |change: fn(&mut NodeIdentity)| {
+        let mut responder = node(2, SECRET);
+        change(&mut responder.this);
+        let headers = headers(responder.responder_header());
+        caller.check_responder(&headers, NodeId(2), Incarnation(2)).map_err(|rejection| rejection.field)
     };
-    assert_eq!(answered(|_| {}), Ok(()));
-    assert_eq!(answered(|answerer| answerer.cluster = ClusterId(9)), Err(RefusedField::Cluster));
-    assert_eq!(answered(|answerer| answerer.node = NodeId(3)), Err(RefusedField::ReceiverNode));
-    assert_eq!(answered(|answerer| answerer.incarnation = Incarnation(9)), Err(RefusedField::Incarnation));
+    assert_eq!(respond(|_| {}), Ok(()));
+    assert_eq!(respond(|responder| responder.cluster = ClusterId(9)), Err(RejectedField::Cluster));
+    assert_eq!(respond(|responder| responder.node = NodeId(3)), Err(RejectedField::ReceiverNode));
+    assert_eq!(respond(|responder| responder.incarnation = Incarnation(9)), Err(RejectedField::Incarnation));
 }

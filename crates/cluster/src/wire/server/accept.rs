@@ -1,9 +1,9 @@
 //! Accepts connections and serves each until it or the node ends.
 
 use super::PeerServer;
-use super::places::Place;
+use super::slots::Slot;
 use crate::wire::network::{PeerListener, PeerStream};
-use crate::wire::proof::Nonce;
+use crate::wire::secret::Nonce;
 use anabranch_runtime::OnFailure;
 use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
@@ -41,25 +41,25 @@ impl PeerServer {
                     continue;
                 }
             };
-            let (server, place) = (Arc::clone(&self), self.places.for_newcomer());
-            self.env.tasks.spawn("peer_connection", OnFailure::Log, server.serve_connection(stream, origin, place));
+            let (server, slot) = (Arc::clone(&self), self.slots.for_new_connection());
+            self.env.tasks.spawn("peer_connection", OnFailure::Log, server.serve_connection(stream, origin, slot));
         }
     }
 
-    async fn serve_connection(self: Arc<Self>, stream: impl PeerStream, origin: SocketAddr, place: Arc<Place>) {
+    async fn serve_connection(self: Arc<Self>, stream: impl PeerStream, origin: SocketAddr, slot: Arc<Slot>) {
         let nonce = Nonce(self.env.random.u128());
         let service = service_fn(|request| {
-            let (server, place) = (Arc::clone(&self), Arc::clone(&place));
-            async move { Ok::<_, Infallible>(server.answer(request, origin.ip(), &place, nonce).await) }
+            let (server, slot) = (Arc::clone(&self), Arc::clone(&slot));
+            async move { Ok::<_, Infallible>(server.handle(request, origin.ip(), &slot, nonce).await) }
         });
         let mut connection = pin!(self.builder().serve_connection(TokioIo::new(stream), service));
         let stopping = self.env.tasks.stopping();
         let unknown = async {
             tokio::select! {
                 () = self.env.sleep(self.options.first_call_max) => {}
-                () = place.lost.cancelled() => {}
+                () = slot.evicted.cancelled() => {}
             }
-            if place.is_of_node() {
+            if slot.is_authenticated() {
                 std::future::pending::<()>().await;
             }
         };
@@ -93,7 +93,7 @@ impl PeerServer {
             .max_frame_size(FRAME_BYTES)
             .max_send_buf_size(SEND_BUFFER_BYTES)
             .keep_alive_interval(options.ping_every)
-            .keep_alive_timeout(options.ping_answer_max)
+            .keep_alive_timeout(options.ping_timeout)
             .auto_date_header(false);
         builder
     }

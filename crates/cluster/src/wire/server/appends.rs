@@ -1,8 +1,8 @@
 //! Append streams for the replicas of this node.
 
 use super::{Replicas, malformed};
+use crate::node_identity::NodeIdentity;
 use crate::wire::codec::CodecError;
-use crate::wire::identity::NodeIdentity;
 use anabranch_proto::peer::v1::append_reply::Outcome;
 use anabranch_proto::peer::v1::append_request::Part;
 use anabranch_proto::peer::v1::replica_appends_server::ReplicaAppends;
@@ -20,19 +20,19 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 /// Group, replica and the node that sends.
-type Way = (u32, u64, NodeId);
+type StreamKey = (u32, u64, NodeId);
 
 /// One stream for each way: a new one ends the one before. HTTP/2 does not tell that a sender has
 /// let go of a stream whose messages wait for this side; without this, a follower that is stuck
 /// would collect the streams that its leader opens anew.
 #[derive(Default)]
 struct Open {
-    places: Mutex<HashMap<Way, Place>>,
+    slots: Mutex<HashMap<StreamKey, Slot>>,
     /// Numbers are never used again: the end of an old stream must not end a new one.
     entered: AtomicU64,
 }
 
-struct Place {
+struct Slot {
     number: u64,
     _ends_stream: oneshot::Sender<()>,
 }
@@ -63,15 +63,15 @@ impl ReplicaAppends for Appends {
         let replica = match self.replicas.get(open.group, open.to_replica) {
             Ok(replica) => replica,
             Err(reason) => {
-                let refused = Ok(reply(Outcome::Refused(reason)));
-                return Ok(Response::new(futures::stream::iter([refused]).boxed()));
+                let rejection = Ok(reply(Outcome::Refused(reason)));
+                return Ok(Response::new(futures::stream::iter([rejection]).boxed()));
             }
         };
-        let (place, ended) = self.open.enter((open.group, open.to_replica, caller.node));
-        let answers = replica.append(entries(requests)).map(|answer| {
-            Ok(reply(match answer {
-                Ok(answer) => Outcome::Answer(answer),
-                Err(refused) => Outcome::Refused(refused.to_string()),
+        let (slot, ended) = self.open.enter((open.group, open.to_replica, caller.node));
+        let replies = replica.append(entries(requests)).map(|result| {
+            Ok(reply(match result {
+                Ok(result) => Outcome::Answer(result),
+                Err(rejection) => Outcome::Refused(rejection.to_string()),
             }))
         });
         let stopping = self.stopping.clone();
@@ -81,11 +81,11 @@ impl ReplicaAppends for Appends {
                 () = stopping.cancelled() => {}
             }
         };
-        let answers = answers.take_until(ends.boxed()).map(move |answer| {
-            let _place = &place;
-            answer
+        let replies = replies.take_until(ends.boxed()).map(move |result| {
+            let _place = &slot;
+            result
         });
-        Ok(Response::new(answers.boxed()))
+        Ok(Response::new(replies.boxed()))
     }
 }
 
@@ -113,26 +113,26 @@ fn reply(outcome: Outcome) -> AppendReply {
 }
 
 impl Open {
-    /// Takes the place on `way`; the receiver ends when another stream does, or the guard is dropped.
-    fn enter(self: &Arc<Self>, way: Way) -> (PlaceGuard, oneshot::Receiver<()>) {
+    /// Takes the place on `key`; the receiver ends when another stream does, or the guard is dropped.
+    fn enter(self: &Arc<Self>, key: StreamKey) -> (SlotGuard, oneshot::Receiver<()>) {
         let (ends_stream, ended) = oneshot::channel();
         let number = self.entered.fetch_add(1, Ordering::Relaxed);
-        self.places.lock().insert(way, Place { number, _ends_stream: ends_stream });
-        (PlaceGuard { open: Arc::clone(self), way, number }, ended)
+        self.slots.lock().insert(key, Slot { number, _ends_stream: ends_stream });
+        (SlotGuard { open: Arc::clone(self), key, number }, ended)
     }
 }
 
-struct PlaceGuard {
+struct SlotGuard {
     open: Arc<Open>,
-    way: Way,
+    key: StreamKey,
     number: u64,
 }
 
-impl Drop for PlaceGuard {
+impl Drop for SlotGuard {
     fn drop(&mut self) {
-        let mut places = self.open.places.lock();
-        if places.get(&self.way).is_some_and(|place| place.number == self.number) {
-            places.remove(&self.way);
+        let mut slots = self.open.slots.lock();
+        if slots.get(&self.key).is_some_and(|slot| slot.number == self.number) {
+            slots.remove(&self.key);
         }
     }
 }
@@ -159,6 +159,6 @@ mod tests {
         drop(second);
         assert_eq!(fourth_ended.try_recv(), Err(oneshot::error::TryRecvError::Empty));
         drop(fourth);
-        assert_eq!(open.places.lock().len(), 1);
+        assert_eq!(open.slots.lock().len(), 1);
     }
 }

@@ -13,14 +13,14 @@ impl Fetches {
         Fetches(replicas)
     }
 
-    async fn answer(&self, request: FetchRequest) -> Outcome {
+    async fn handle(&self, request: FetchRequest) -> Outcome {
         let replica = match self.0.get(request.group, request.from_replica) {
             Ok(replica) => replica,
             Err(reason) => return Outcome::Refused(reason),
         };
         match replica.fetch(request.body).await {
             Ok(piece) => Outcome::Piece(piece),
-            Err(refused) => Outcome::Refused(refused.to_string()),
+            Err(rejection) => Outcome::Refused(rejection.to_string()),
         }
     }
 }
@@ -28,6 +28,6 @@ impl Fetches {
 #[tonic::async_trait]
 impl ReplicaSnapshots for Fetches {
     async fn fetch(&self, request: Request<FetchRequest>) -> Result<Response<FetchReply>, Status> {
-        Ok(Response::new(FetchReply { outcome: Some(self.answer(request.into_inner()).await) }))
+        Ok(Response::new(FetchReply { outcome: Some(self.handle(request.into_inner()).await) }))
     }
 }

@@ -1,10 +1,10 @@
 //! What every call passes: identity, deadline, and the service that it names.
 
 use super::PeerServer;
-use super::places::Place;
-use crate::wire::charged::{Charged, MessageCharge, WithoutRoom};
+use super::slots::Slot;
+use crate::wire::charged::{Charged, MessageCharge, OnExhaustion};
 use crate::wire::greeting::SERVICE as GREETING;
-use crate::wire::proof::Nonce;
+use crate::wire::secret::Nonce;
 use anabranch_proto::peer::v1::joining_server::SERVICE_NAME as JOINING;
 use anabranch_proto::peer::v1::metadata_calls_server::SERVICE_NAME as METADATA;
 use anabranch_proto::peer::v1::replica_appends_server::SERVICE_NAME as APPENDS;
@@ -26,21 +26,21 @@ fn call_cost(bytes: usize) -> usize {
 }
 
 impl PeerServer {
-    /// Answers one call that came from `origin`, on the connection that has `place` and for which this node has
+    /// Answers one call that came from `origin`, on the connection that has `slot` and for which this node has
     /// drawn `nonce`. Its handler finds the caller's `NodeIdentity` in the request's extensions. A caller that is
     /// let in makes the place a node's.
-    pub(super) async fn answer(
+    pub(super) async fn handle(
         &self,
         mut request: Request<Incoming>,
         origin: IpAddr,
-        place: &Place,
+        slot: &Slot,
         nonce: Nonce,
     ) -> Response<Body> {
         let (headers, identification) = (request.headers(), &self.identification);
         let checked = match service_of(&request) {
-            GREETING => match identification.answer_greeting(headers, nonce) {
-                Ok(answer) => return answer,
-                Err(refusal) => Err(refusal),
+            GREETING => match identification.respond_to_greeting(headers, nonce) {
+                Ok(response) => return response,
+                Err(rejection) => Err(rejection),
             },
             JOINING => identification.check_joiner(headers, origin, nonce, &*self.peers),
             service => {
@@ -48,46 +48,46 @@ impl PeerServer {
                 identification.check_caller(headers, origin, nonce, &*self.peers, from_new)
             }
         };
-        let caller = match checked.and_then(|caller| self.places.let_in(place).map(|()| caller)) {
+        let caller = match checked.and_then(|caller| self.slots.authenticate(slot).map(|()| caller)) {
             Ok(caller) => caller,
-            Err(refusal) => {
-                place.refused(&refusal);
-                self.refusals.tell(&refusal, &origin, self.env.clock.monotonic());
-                return refusal.into_status().into_http();
+            Err(rejection) => {
+                slot.count_rejection(&rejection);
+                self.rejections.log(&rejection, &origin, self.env.clock.monotonic());
+                return rejection.into_status().into_http();
             }
         };
         request.extensions_mut().insert(caller);
         let granted = request.headers().get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
         let within = granted.map_or(self.options.call_max, |granted| granted.min(self.options.call_max));
-        let mut answer = match tokio::time::timeout(within, self.dispatch(request)).await {
-            Ok(answer) => answer,
+        let mut response = match tokio::time::timeout(within, self.dispatch(request)).await {
+            Ok(response) => response,
             Err(_) => Status::deadline_exceeded(format!("the caller granted {within:?}")).into_http(),
         };
-        let (name, value) = self.identification.answerer_header();
-        answer.headers_mut().insert(name, value);
-        answer
+        let (name, value) = self.identification.responder_header();
+        response.headers_mut().insert(name, value);
+        response
     }
 
     async fn dispatch(&self, request: Request<Incoming>) -> Response<Body> {
-        let answered = match service_of(&request) {
-            MESSAGES => self.asks.clone().call(request).await,
+        let result = match service_of(&request) {
+            MESSAGES => self.messages.clone().call(request).await,
             APPENDS => self.appends.clone().call(request).await,
             SNAPSHOTS => self.fetches.clone().call(request).await,
             STORAGE => {
                 let charge = MessageCharge::new(self.options.memory.open());
                 let is_read = request.uri().path().ends_with("/Read");
-                let without_room = if is_read { WithoutRoom::Refused } else { WithoutRoom::Sent };
+                let on_exhaustion = if is_read { OnExhaustion::Reject } else { OnExhaustion::SendUncharged };
                 let request = request.map(|body| Charged::arriving(body, charge.clone(), call_cost));
-                let answered = self.storage.clone().call(request).await;
+                let result = self.storage.clone().call(request).await;
                 drop(charge);
                 let memory = self.options.memory.clone();
-                answered.map(|answer| answer.map(|body| Body::new(Charged::leaving(body, memory, without_room))))
+                result.map(|response| response.map(|body| Body::new(Charged::leaving(body, memory, on_exhaustion))))
             }
             METADATA => self.metadata.clone().call(request).await,
             JOINING => self.joining.clone().call(request).await,
             _ => Ok(Status::unimplemented("this build knows no such service").into_http()),
         };
-        answered.unwrap_or_else(|never: Infallible| match never {})
+        result.unwrap_or_else(|never: Infallible| match never {})
     }
 }
 

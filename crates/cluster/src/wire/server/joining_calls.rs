@@ -1,9 +1,9 @@
 //! Directories that want to join, and nodes that say where they are.
 
 use super::{Role, malformed};
-use crate::joining::JoinNode;
+use crate::node_identity::NodeIdentity;
+use crate::roles::joining::JoinNode;
 use crate::wire::codec;
-use crate::wire::identity::NodeIdentity;
 use anabranch_proto::peer::v1 as proto;
 use anabranch_proto::peer::v1::joining_server::Joining;
 use tonic::{Request, Response, Status};

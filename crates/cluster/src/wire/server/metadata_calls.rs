@@ -1,7 +1,7 @@
 //! Calls of other nodes to this node's metadata role.
 
 use super::{Role, malformed};
-use crate::metadata_node::MetadataNode;
+use crate::roles::metadata::MetadataNode;
 use crate::wire::codec;
 use anabranch_proto::peer::v1 as proto;
 use anabranch_proto::peer::v1::metadata_calls_server::MetadataCalls;

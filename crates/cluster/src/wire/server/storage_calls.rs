@@ -1,7 +1,7 @@
 //! Calls of other nodes to this node's storage role.
 
 use super::{Role, malformed};
-use crate::storage_node::StorageNode;
+use crate::roles::storage::StorageNode;
 use crate::wire::codec;
 use anabranch_proto::peer::v1 as proto;
 use anabranch_proto::peer::v1::storage_calls_server::StorageCalls;

@@ -6,7 +6,7 @@ use crate::nodes::{Heard, Nodes};
 use crate::time;
 use crate::wire::{Client, framed};
 use anabranch_cluster::{
-    JoinNode, MetadataNode, NodeError, NodeIdentity, PeerLinks, PeerOptions, PeerServer, Role, Served, SharedSecret,
+    JoinNode, MetadataNode, NodeError, NodeIdentity, PeerLinks, PeerOptions, PeerServer, Role, PeerServices, SharedSecret,
     StorageNode, join,
 };
 use anabranch_consensus::{MessageKind, Refused, Replica, ReplicaAnswers};
@@ -112,12 +112,12 @@ pub fn calls(bytes: &[u8]) {
     });
 }
 
-fn served(nodes: &Arc<Nodes>) -> Served {
-    let served = Served {
+fn served(nodes: &Arc<Nodes>) -> PeerServices {
+    let served = PeerServices {
         storage: Role::of(nodes.clone() as Arc<dyn StorageNode>),
         metadata: Role::of(nodes.clone() as Arc<dyn MetadataNode>),
         joining: Role::of(nodes.clone() as Arc<dyn JoinNode>),
-        ..Served::default()
+        ..PeerServices::default()
     };
     served.replicas.insert(Arc::new(Echo));
     served

@@ -1,0 +1,5 @@
+//! Queries that fan out to many nodes and combine the responses.
+
+pub(crate) mod clocks;
+pub(crate) mod loads;
+pub(crate) mod reports;

@@ -1,0 +1,33 @@
+//! Collects the replica reports of all nodes.
+
+use crate::roles::reports::GroupReport;
+use crate::router::Router;
+use anabranch_catalog::ShardMap;
+use anabranch_types::{GroupId, NodeId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// What the nodes of `map` tell of their replicas, each within `timeout`; one that does not answer is
+/// left out.
+pub async fn collect_reports(router: &Router, map: &ShardMap, timeout: Duration) -> BTreeMap<NodeId, Vec<GroupReport>> {
+    let queries = map.nodes().filter_map(|node| Some((node.id, router.node(node.id)?)));
+    let queries = queries.map(|(id, node)| async move {
+        let reply = tokio::time::timeout(timeout, node.report()).await;
+        reply.ok().and_then(Result::ok).map(|reports| (id, reports))
+    });
+    futures::future::join_all(queries).await.into_iter().flatten().collect()
+}
+
+/// Who leads each group, and what that replica tells: the claim of the newest term counts.
+pub fn leaders_of(reports: &BTreeMap<NodeId, Vec<GroupReport>>) -> BTreeMap<GroupId, (NodeId, &GroupReport)> {
+    let mut leaders: BTreeMap<GroupId, (NodeId, &GroupReport)> = BTreeMap::new();
+    for (node, reports) in reports {
+        for report in reports.iter().filter(|report| report.leads()) {
+            let known = leaders.entry(report.group).or_insert((*node, report));
+            if report.term > known.1.term {
+                *known = (*node, report);
+            }
+        }
+    }
+    leaders
+}

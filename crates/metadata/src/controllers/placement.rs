@@ -1,0 +1,136 @@
+//! The placement controller: asks the planner what is to be done next and records it.
+//!
+//! The leaders of the groups and the nodes carry it out and report; the catalog holds all state, so
+//! that a new leader goes on where the last one stopped (D11).
+
+use crate::metadata::MetadataService;
+use crate::propose::propose;
+use anabranch_catalog::{
+    AddReplica, CommandKind, CreateGroup, PlacementOptions, PromoteReplica, RemoveNode, RemoveReplica, ShardMap, Step,
+    plan,
+};
+use anabranch_cluster::NodeError;
+use anabranch_consensus::{GroupStatus, Progress};
+use anabranch_types::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// How often there may be something to do that no change of the catalog tells of.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A node that has not answered the catalog's leader for so long gets no new replicas.
+const DOWN_AFTER: Duration = Duration::from_secs(5);
+/// One that has answered for so long does not restart again and again.
+const STEADY_AFTER: Duration = Duration::from_secs(60);
+
+/// Places replicas while this replica leads, until the node stops.
+pub(crate) async fn run(service: &MetadataService) {
+    let metadata = &service.metadata;
+    let stopping = metadata.env.tasks.stopping();
+    let mut changes = metadata.view.changes();
+    let mut led_since: Option<Duration> = None;
+    let mut seen_down = BTreeMap::new();
+    loop {
+        tokio::select! {
+            () = stopping.cancelled() => return,
+            () = metadata.env.sleep(POLL_INTERVAL) => {}
+            Ok(()) = changes.changed() => {}
+        }
+        let now = metadata.env.clock.monotonic();
+        if !metadata.group.is_leader() {
+            led_since = None;
+            seen_down.clear();
+            continue;
+        }
+        // A new leader has not heard of anybody yet, and would take all for down.
+        if now < *led_since.get_or_insert(now) + DOWN_AFTER {
+            continue;
+        }
+        let view = metadata.view.load();
+        let makes_groups = view.feature_level >= CommandKind::CreateGroup.level();
+        let groups_per_node = if makes_groups { PlacementOptions::default().groups_per_node } else { 0 };
+        let options = PlacementOptions { groups_per_node, ..PlacementOptions::default() };
+        let down = down_for(&mut seen_down, &down_nodes(&service.metadata.group.status(), true), now);
+        for step in plan(&view.map, &options, &down) {
+            let recorded = tokio::select! {
+                () = stopping.cancelled() => return,
+                recorded = record(service, &step) => recorded,
+            };
+            match recorded {
+                Ok(None) => tracing::info!(?step, "placement step recorded"),
+                Ok(Some(rejection)) => tracing::debug!(?step, rejection, "placement step refused"),
+                Err(error) => {
+                    tracing::warn!(?step, %error, "placement step not recorded");
+                    break;
+                }
+            }
+        }
+    }
+}
+
+/// The nodes that the leader of the catalog has not heard of lately; every node has a replica of it. One that has just
+/// begun to lead has heard of nobody: `unheard` says whether those are down that it has never heard of.
+pub(crate) fn down_nodes(catalog: &GroupStatus, unheard: bool) -> BTreeSet<NodeId> {
+    let silent = |other: &&Progress| other.heard_ago.map_or(unheard, |ago| ago > DOWN_AFTER);
+    catalog.progress.iter().filter(silent).filter_map(|other| catalog.node_of(other.replica)).collect()
+}
+
+/// How long each of `down` has been so, as far as this leader saw it, which does not know when a node answered
+/// another one. `seen` keeps when each was down first and last: one that restarts again and again is down meanwhile.
+fn down_for(
+    seen: &mut BTreeMap<NodeId, (Duration, Duration)>,
+    down: &BTreeSet<NodeId>,
+    now: Duration,
+) -> BTreeMap<NodeId, Duration> {
+    seen.retain(|_, (_, last)| now < *last + STEADY_AFTER);
+    let down_since = |node: &NodeId| {
+        let (first, last) = seen.entry(*node).or_insert((now, now));
+        *last = now;
+        (*node, now - *first)
+    };
+    down.iter().map(down_since).collect()
+}
+
+/// None when the catalog has taken the step, else why it refused: the plan was made on an older map.
+async fn record(service: &MetadataService, step: &Step) -> Result<Option<String>, NodeError> {
+    let group = &service.metadata.group;
+    fn rejection<T, E: ToString>(outcome: Result<T, E>) -> Option<String> {
+        outcome.err().map(|rejection| rejection.to_string())
+    }
+    Ok(match *step {
+        Step::AddReplica { group: of, node } => rejection(propose(group, &AddReplica { group: of, node }).await?),
+        Step::PromoteReplica { group: of, replica } => {
+            rejection(propose(group, &PromoteReplica { group: of, replica }).await?)
+        }
+        Step::RemoveReplica { group: of, replica } => {
+            rejection(propose(group, &RemoveReplica { group: of, replica }).await?)
+        }
+        Step::RemoveNode { node } => rejection(propose(group, &RemoveNode { node }).await?),
+        Step::CreateGroup { node, known } => rejection(propose(group, &CreateGroup { node, known }).await?),
+    })
+}
+
+/// The map, for those that plan.
+pub(crate) fn map_of(service: &MetadataService) -> std::sync::Arc<ShardMap> {
+    std::sync::Arc::clone(&service.metadata.view.load().map)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_down_since_its_leader_saw_it_and_anew_once_it_has_answered_for_a_while() {
+        let mut seen = BTreeMap::new();
+        let mut poll = |down: &[u64], now_s: u64| -> Vec<(u64, u64)> {
+            let down = down.iter().copied().map(NodeId).collect();
+            let silent = down_for(&mut seen, &down, Duration::from_secs(now_s));
+            silent.into_iter().map(|(node, silent)| (node.0, silent.as_secs())).collect()
+        };
+        assert_eq!(poll(&[2], 100), [(2, 0)]);
+        assert_eq!(poll(&[2, 3], 150), [(2, 50), (3, 0)]);
+        assert_eq!(poll(&[3], 200), [(3, 50)], "node 2 has answered");
+        assert_eq!(poll(&[2, 3], 209), [(2, 109), (3, 59)], "and crashed again");
+        assert_eq!(poll(&[], 268), []);
+        assert_eq!(poll(&[2, 3], 269), [(2, 0), (3, 0)]);
+    }
+}

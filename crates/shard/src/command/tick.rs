@@ -1,0 +1,61 @@
+//! Tick: moves the trim clock and drops the buckets in which everything has expired.
+//!
+//! ```text
+//! kind u8 = 5 | version u8 = 1 | now ms u48
+//! ```
+//!
+//! Nothing else moves the trim clock, and nothing moves it back: a leader asks other nodes for the
+//! time before it ticks (D5).
+
+use crate::codec::{Malformed, Reader, Writer};
+use crate::command;
+use crate::command::outcome::{Outcome, Rejection};
+use crate::effects::Effects;
+use crate::group_state::GroupState;
+use crate::group_state::bucket::RetentionRules;
+use anabranch_types::{Counter, Timestamp};
+use bytes::Bytes;
+
+/// Tells the group the time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tick {
+    /// What most clocks show.
+    pub now: Timestamp,
+}
+
+impl Tick {
+    /// The command's bytes.
+    pub fn encode(&self) -> Bytes {
+        let mut out = vec![command::TICK, command::VERSION];
+        out.timestamp(self.now);
+        out.into()
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        Ok(Tick { now: reader.timestamp("now")? })
+    }
+
+    pub(crate) fn apply(self, state: &mut GroupState, log_index: u64, effects: &mut Effects) -> Outcome {
+        let Some(policy) = state.policy else {
+            return Outcome::Rejected(Rejection::NotInitialized);
+        };
+        state.trim_clock = state.trim_clock.max(self.now);
+        let end = Counter::new(state.generation, log_index, 0);
+        let rules = RetentionRules { policy: &policy, streams: &state.streams };
+        // One that a leader opened by a clock that is ahead is as young as can be, and that leader's next
+        // would be too: each tick would end one. If its clock ran back, the next put ends it.
+        if state.buckets.open.as_ref().is_some_and(|open| open.opened <= self.now) {
+            state.buckets.close_aged(end, self.now, rules, effects);
+        }
+        let horizon = state.trim_clock.minus(rules.kept_for());
+        let dropped = state.buckets.drop_before(horizon, effects);
+        if let Some(bucket) = dropped.last() {
+            // Storage forgets these records, so a restart would not find them either.
+            for shard in state.shards.values_mut() {
+                shard.newest = shard.newest.filter(|newest| newest.last >= bucket.end);
+            }
+        }
+        let dropped_buckets = u32::try_from(dropped.len()).expect("buckets are numbered in 32 bits");
+        Outcome::Ticked { trim_clock: state.trim_clock, dropped_buckets }
+    }
+}

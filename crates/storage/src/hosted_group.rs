@@ -1,0 +1,290 @@
+//! One replica of a data group on this node: its state, its budgets, its part of the log.
+
+use crate::config::StorageOptions;
+use crate::error::{HostError, join_failed};
+use crate::limits::budgets::Budgets;
+use crate::limits::consumption;
+use crate::limits::loads::Loads;
+use crate::limits::subscriptions::Subscriptions;
+use crate::machine::ShardMachine;
+use crate::put::batches::PutBatches;
+use crate::read::tip::Tip;
+use crate::shared_state::{CurrentState, SharedState};
+
+use anabranch_cluster::{GroupReport, NodeError, ShardKey, Writable};
+use anabranch_consensus::{BarrierError, Group, GroupOptions, ProposeError, TransferError};
+use anabranch_runtime::{Env, OnFailure};
+use anabranch_shard::{Init, Outcome, ShardNo};
+use anabranch_store::{Store, StoreHome};
+use anabranch_types::{GroupId, NodeId, ReplicaId};
+use anabranch_walog::GroupLog;
+use bytes::Bytes;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// How long a replica may take to apply again what it lost and to find its leader.
+const READY_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long the next leader may take to lead.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A hosted replica.
+pub struct HostedGroup {
+    pub(crate) group: Group<ShardMachine>,
+    pub(crate) current: Arc<CurrentState>,
+    pub(crate) tip: Tip,
+    pub(crate) budgets: Arc<Budgets>,
+    pub(crate) loads: Loads,
+    pub(crate) subscriptions: Subscriptions,
+    pub(crate) batches: PutBatches,
+    pub(crate) writable: Writable,
+    /// Whether the disk of the log hung when it was last looked at.
+    pub(crate) log_hangs: AtomicBool,
+    pub(crate) env: Env,
+    pub(crate) options: StorageOptions,
+}
+
+/// What a replica is made of.
+pub struct HostParts {
+    /// The group.
+    pub group: GroupId,
+    /// For a new group: its first members, this one included. A replica of a group that exists has
+    /// none: it learns of the others from them.
+    pub initial_members: Vec<(ReplicaId, NodeId)>,
+    /// This replica.
+    pub replica: ReplicaId,
+    /// Its part of the shared log.
+    pub log: GroupLog,
+    /// Its applied state.
+    pub store: Arc<dyn Store>,
+    /// Where the store comes from; none where no snapshots of other replicas come.
+    pub home: Option<Arc<dyn StoreHome>>,
+    /// Whether the node takes writes.
+    pub writable: Writable,
+}
+
+impl HostedGroup {
+    /// Opens and starts the replica and tells a new group its policy. A group of one is waited for
+    /// until it serves; others may need replicas that are not there yet.
+    ///
+    /// # Errors
+    /// [`HostError`] when its state cannot be read or its group does not come up.
+    pub(crate) async fn start(
+        parts: HostParts,
+        env: Env,
+        options: StorageOptions,
+        group_options: &GroupOptions,
+    ) -> Result<Self, HostError> {
+        let HostParts { group: id, initial_members, replica, log, store, home, writable } = parts;
+        let opened = anabranch_runtime::blocking(move || ShardMachine::open(store, home)).await;
+        let opened = opened.map_err(|error| HostError::Init { group: id, reason: error.to_string() })?;
+        let machine = opened.map_err(|source| HostError::Open { group: id, source })?;
+        let current = machine.current();
+        // What the log brings from here on is new.
+        let tip = Tip::new(current.now().published());
+        let group = Group::start(id, replica, log, machine, group_options).await?;
+        if !initial_members.is_empty() {
+            group.bootstrap(&initial_members).await?;
+        }
+        if group.is_alone().await {
+            group.wait_ready(READY_TIMEOUT).await?;
+        }
+        let (budgets, subscriptions) = (Arc::new(Budgets::new(options.limits)), Subscriptions::new(options.limits));
+        let (loads, batches, log_hangs) = (Loads::default(), PutBatches::default(), AtomicBool::new(false));
+        let host = HostedGroup {
+            group,
+            current,
+            tip,
+            budgets,
+            loads,
+            subscriptions,
+            batches,
+            writable,
+            log_hangs,
+            env,
+            options,
+        };
+        host.init().await?;
+        Ok(host)
+    }
+
+    /// The first command of a new group; a group that has one keeps it.
+    async fn init(&self) -> Result<(), HostError> {
+        let known = self.current.now().state.read().policy().is_some();
+        if known || !self.group.is_leader() {
+            return Ok(());
+        }
+        let failed = |reason: String| HostError::Init { group: self.id(), reason };
+        let init = Init { generation: 0, policy: self.options.policy };
+        match self.propose(init.encode()).await.map_err(|error| failed(error.to_string()))? {
+            Outcome::Initialized { .. } => Ok(()),
+            other => Err(failed(format!("{other:?}"))),
+        }
+    }
+
+    pub(crate) fn id(&self) -> GroupId {
+        self.group.id()
+    }
+
+    /// Refuses what would take space while there is none. Ticks and drops do not ask: they are
+    /// what frees space (D3).
+    pub(crate) fn check_writable(&self) -> Result<(), NodeError> {
+        self.writable.check()?;
+        self.group.check_room().map_err(|error| NodeError::Unavailable { reason: error.to_string() })
+    }
+
+    /// Shards that this replica meets for the first time as their leader go on with what they took
+    /// lately, whoever led then (I8). Before their first put and their first read alike.
+    pub(crate) async fn ensure_budgets(&self, keys: &[ShardKey]) -> Result<(), NodeError> {
+        let known = |shared: &SharedState| -> Vec<ShardNo> {
+            let state = shared.state.read();
+            keys.iter().filter_map(|key| state.shard(key.stream, key.shard)).map(|shard| shard.no).collect()
+        };
+        let shards = known(&self.current.now());
+        if shards.len() == keys.len() && self.budgets.missing(self.group.term(), shards).is_empty() {
+            return Ok(());
+        }
+        // A new leader may still have to apply what the last one took in, and shards that it created.
+        self.read_barrier().await?;
+        let guard = self.budgets.rebuild_lock().await;
+        let (term, now, begun) = (self.group.term(), self.env.now(), self.env.clock.monotonic());
+        let (shared, budgets) = (self.current.now(), Arc::clone(&self.budgets));
+        let missing = budgets.missing(term, known(&shared));
+        let (recent, idle): (Vec<_>, Vec<_>) =
+            missing.into_iter().partition(|no| consumption::is_recent(&shared, *no, now));
+        idle.into_iter().for_each(|no| budgets.init(term, no, Vec::new(), begun));
+        let Some(limits) = self.options.limits.filter(|_| !recent.is_empty()) else { return Ok(()) };
+        // Goes on when this caller leaves, and then nobody has to do it again.
+        let state = Arc::clone(&shared);
+        let read = self.read_store(&shared, move || {
+            let _guard = guard;
+            for no in recent {
+                budgets.init(term, no, consumption::recent_writes(&state, no, now, &limits)?, begun);
+            }
+            Ok(())
+        });
+        read.await
+    }
+
+    /// Proposes a command other than Put: one that frees space, or that was asked for room before.
+    pub(crate) async fn propose(&self, command: Bytes) -> Result<Outcome, NodeError> {
+        let proposed = self.group.propose_freeing(command).await.map_err(|error| self.propose_failed(error))?;
+        Outcome::decode(&proposed.outcome).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
+    }
+
+    pub(crate) fn propose_failed(&self, error: ProposeError) -> NodeError {
+        match error {
+            ProposeError::NotLeader { leader } => self.not_leader(leader),
+            ProposeError::NoRoom(full) => NodeError::Unavailable { reason: full.to_string() },
+            ProposeError::Unknown { reason } => NodeError::Unknown { reason },
+        }
+    }
+
+    /// Refuses early what a follower could only pass on.
+    pub(crate) fn check_leader(&self) -> Result<(), NodeError> {
+        if self.group.is_leader() { Ok(()) } else { Err(self.not_leader(self.group.status().leader)) }
+    }
+
+    pub(crate) async fn read_barrier(&self) -> Result<(), NodeError> {
+        self.group.read_barrier().await.map_err(|error| match error {
+            BarrierError::NotLeader { leader } => self.not_leader(leader),
+            BarrierError::Unavailable { reason } => NodeError::Unknown { reason },
+        })
+    }
+
+    pub(crate) async fn transfer_leader(&self, to: ReplicaId) -> Result<(), NodeError> {
+        self.group.transfer_leader(to, HANDOVER_TIMEOUT).await.map_err(|error| match error {
+            TransferError::NotLeader { leader } => self.not_leader(leader),
+            rejected @ (TransferError::Behind { .. } | TransferError::NotVoter { .. }) => {
+                NodeError::Unavailable { reason: rejected.to_string() }
+            }
+            failed @ TransferError::Failed { .. } => NodeError::Unknown { reason: failed.to_string() },
+        })
+    }
+
+    /// What `read_store` finds in the store of `shared`, where it may block. A disk may need far longer than any caller waits
+    /// before it says that it cannot read: so a task of the replica follows `read_store` to its end and does what is to be
+    /// done then, and the caller, who may leave, waits for its answer only. A replica that stops waits for none.
+    ///
+    /// # Errors
+    /// Those of `read_store`; [`NodeError::Corrupt`] when the store cannot be read and nobody else leads.
+    pub(crate) async fn read_store<T, L>(&self, shared: &Arc<SharedState>, read: L) -> Result<T, NodeError>
+    where
+        T: Send + 'static,
+        L: FnOnce() -> Result<T, NodeError> + Send + 'static,
+    {
+        let (reply, receiver) = oneshot::channel();
+        let (group, shared, stopping) = (self.group.clone(), Arc::clone(shared), self.env.tasks.stopping());
+        self.env.tasks.spawn("look", OnFailure::ShutDown, async move {
+            tokio::select! {
+                () = stopping.cancelled() => {}
+                found = read_or_hand_over(&group, &shared, read) => {
+                    // The caller may have left.
+                    let _ = reply.send(found);
+                }
+            }
+        });
+        let found =
+            receiver.await.unwrap_or_else(|_| Err(NodeError::Unknown { reason: "the replica stops".to_owned() }));
+        if matches!(found, Err(NodeError::Corrupt { .. })) {
+            self.check_leader()?;
+        }
+        found
+    }
+
+    /// The replica's part in its group.
+    pub fn group(&self) -> &Group<ShardMachine> {
+        &self.group
+    }
+
+    /// For tasks that are to end when the replica is stopped.
+    pub fn env(&self) -> &Env {
+        &self.env
+    }
+
+    fn not_leader(&self, leader: Option<ReplicaId>) -> NodeError {
+        let leader = leader.and_then(|leader| self.group.status().node_of(leader));
+        NodeError::NotLeader { group: self.id(), leader }
+    }
+
+    pub(crate) fn report(&self) -> GroupReport {
+        let mut report = GroupReport::from(self.group.status());
+        let shared = self.current.now();
+        let earlier = shared.was_corrupt.then_some("its tables cannot be merged");
+        let corruption =
+            shared.corruption.get().map(String::as_str).or(earlier).map(|reason| format!("damaged: {reason}"));
+        report.failure = report.failure.or(corruption).or_else(|| shared.checkpoint_failure.get().cloned());
+        report.refuses_writes = self.check_writable().is_err() || self.log_hangs.load(Ordering::Relaxed);
+        report
+    }
+}
+
+/// When the store of `shared` cannot be read others have good copies (I2), so one of them is to lead, and the caller to
+/// ask it. For damage leadership is offered once: from then on this state is reported as damaged, and the cluster keeps
+/// leadership away from it where it can. Any other failure may be over the next time, as when the process was out of
+/// descriptors: nothing is remembered of it.
+async fn read_or_hand_over<T, L>(group: &Group<ShardMachine>, shared: &SharedState, read: L) -> Result<T, NodeError>
+where
+    T: Send + 'static,
+    L: FnOnce() -> Result<T, NodeError> + Send + 'static,
+{
+    let found = anabranch_runtime::blocking(read).await.map_err(|error| join_failed(&error)).flatten();
+    let (is_corrupt, reason) = match found {
+        Err(NodeError::Corrupt { reason }) => (true, reason),
+        Err(NodeError::Unknown { reason }) => (false, reason),
+        found => return found,
+    };
+    let offer = || async {
+        let (id, replica) = (group.id(), group.replica_id());
+        tracing::error!(group = %id, %replica, reason, "stored records cannot be read: others are to lead");
+        group.hand_over(HANDOVER_TIMEOUT).await;
+        reason.clone()
+    };
+    if is_corrupt {
+        shared.corruption.get_or_init(offer).await;
+    } else {
+        offer().await;
+    }
+    Err(NodeError::Corrupt { reason })
+}

@@ -1,0 +1,266 @@
+//! What the shards of on-demand streams are asked to take, kept by their group's leader (D6).
+//!
+//! A stream is measured while somebody asks for it, so that all others cost nothing, and nobody has to
+//! tell storage which streams are on demand.
+
+use crate::hosted_group::HostedGroup;
+use anabranch_cluster::{NodeError, PutItem, RecordResult, ShardKey, StreamLoad};
+use anabranch_limiter::LoadMeter;
+use anabranch_shard::ShardState;
+use anabranch_types::{ShardId, StreamUid};
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// A stream that is not asked for any more is measured for so long. A new leader of the catalog asks
+/// within seconds.
+const WATCH_EXPIRY: Duration = Duration::from_secs(60);
+
+/// The load of the shards of one group, by its leader. `now` is time since node start.
+#[derive(Default)]
+pub(crate) struct Loads {
+    /// Whether any stream is measured: a put of all others costs this look.
+    any: AtomicBool,
+    term_state: Mutex<TermState>,
+}
+
+/// Another term means that another replica may have led meanwhile: what is known has a gap.
+#[derive(Default)]
+struct TermState {
+    term: u64,
+    streams: HashMap<StreamUid, Watched>,
+}
+
+struct Watched {
+    since: Duration,
+    last_query: Duration,
+    shards: HashMap<ShardId, Meter>,
+}
+
+/// Locked by itself, so that puts do not wait while the load of all shards is told.
+type Meter = Arc<Mutex<LoadMeter>>;
+
+/// A stream that is asked for, and the meters that it had then.
+struct WatchSnapshot {
+    stream: StreamUid,
+    watched_for: Duration,
+    shards: Vec<(ShardId, Meter)>,
+}
+
+impl Loads {
+    /// Counts the records of a put that came for the first time: those that passed, and those that the
+    /// shard's limits refused. Others are not its load.
+    pub fn record(&self, item: &PutItem, results: &[Option<RecordResult>], now: Duration) {
+        if !self.any.load(Ordering::Relaxed) {
+            return;
+        }
+        let Some(meter) = self.meter(item.shard, now) else { return };
+        let mut meter = meter.lock();
+        for (record, result) in item.records.iter().zip(results) {
+            let is_throttled = match result {
+                None => false,
+                Some(RecordResult::Throttled { .. }) => true,
+                Some(
+                    RecordResult::Stored { .. } | RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld,
+                ) => {
+                    continue;
+                }
+            };
+            meter.note(record.hash_key, record.counted_bytes(), is_throttled, now);
+        }
+    }
+
+    /// Where the load of a shard is noted; none when its stream is not measured.
+    fn meter(&self, shard: ShardKey, now: Duration) -> Option<Meter> {
+        let mut term_state = self.term_state.lock();
+        let watched = term_state.streams.get_mut(&shard.stream)?;
+        if now.saturating_sub(watched.last_query) > WATCH_EXPIRY {
+            term_state.streams.remove(&shard.stream);
+            self.any.store(!term_state.streams.is_empty(), Ordering::Relaxed);
+            return None;
+        }
+        let seed = shard.stream.0 << 32 ^ u64::from(shard.shard.0);
+        // A shard without a meter was not written to since then, or had been quiet for long when its meter went.
+        let quiet_since = watched.since;
+        let new = || Arc::new(Mutex::new(LoadMeter::new(seed, now).quiet_since(quiet_since)));
+        Some(Arc::clone(watched.shards.entry(shard.shard).or_insert_with(new)))
+    }
+
+    /// The load of `streams`, which are measured from now on if they were not. Shards that are closed, and
+    /// those that were idle for long, are forgotten.
+    pub fn report(
+        &self,
+        term: u64,
+        streams: &[StreamUid],
+        is_open: impl Fn(StreamUid, ShardId) -> bool,
+        now: Duration,
+    ) -> Vec<StreamLoad> {
+        let snapshots = self.watch(term, streams, now);
+        let reported = snapshots.into_iter().map(|WatchSnapshot { stream, watched_for, shards: meters }| {
+            let (mut shards, mut forgotten) = (Vec::with_capacity(meters.len()), Vec::new());
+            for (shard, meter) in meters {
+                let load = meter.lock().load(now);
+                if is_open(stream, shard) && !load.is_forgettable() {
+                    shards.push((shard, load));
+                } else {
+                    forgotten.push((shard, meter));
+                }
+            }
+            self.forget(stream, &forgotten);
+            shards.sort_unstable_by_key(|(shard, _)| *shard);
+            StreamLoad { stream, watched_for, shards }
+        });
+        reported.collect()
+    }
+
+    /// Measures `streams` from now on if they were not; the meters that there are.
+    fn watch(&self, term: u64, streams: &[StreamUid], now: Duration) -> Vec<WatchSnapshot> {
+        let mut term_state = self.term_state.lock();
+        if term_state.term != term {
+            *term_state = TermState { term, streams: HashMap::new() };
+        }
+        term_state.streams.retain(|_, watched| now.saturating_sub(watched.last_query) <= WATCH_EXPIRY);
+        let snapshots = streams.iter().map(|stream| {
+            let new = || Watched { since: now, last_query: now, shards: HashMap::new() };
+            let watched = term_state.streams.entry(*stream).or_insert_with(new);
+            watched.last_query = now;
+            let shards = watched.shards.iter().map(|(shard, meter)| (*shard, Arc::clone(meter))).collect();
+            WatchSnapshot { stream: *stream, watched_for: now.saturating_sub(watched.since), shards }
+        });
+        let snapshots = snapshots.collect();
+        self.any.store(!term_state.streams.is_empty(), Ordering::Relaxed);
+        snapshots
+    }
+
+    /// Lets go of `meters`, but of those that a new term has replaced meanwhile. What a put notes in one right now is
+    /// lost with it: the shard's next put begins another.
+    fn forget(&self, stream: StreamUid, meters: &[(ShardId, Meter)]) {
+        if meters.is_empty() {
+            return;
+        }
+        let mut term_state = self.term_state.lock();
+        let Some(watched) = term_state.streams.get_mut(&stream) else { return };
+        for (shard, meter) in meters {
+            if watched.shards.get(shard).is_some_and(|known| Arc::ptr_eq(known, meter)) {
+                watched.shards.remove(shard);
+            }
+        }
+    }
+}
+
+/// Tells the load of `streams`; nothing where shards have no limits, since none is ever full.
+pub(crate) fn loads(host: &HostedGroup, streams: &[StreamUid]) -> Result<Vec<StreamLoad>, NodeError> {
+    host.check_leader()?;
+    if host.options.limits.is_none() {
+        return Ok(Vec::new());
+    }
+    let shared = host.current.now();
+    // Looked at shard by shard: what is applied meanwhile does not wait for all of them.
+    let is_open = |stream, shard| {
+        let state = shared.state.read();
+        state.shard(stream, shard).is_some_and(|shard| matches!(shard.state, ShardState::Open))
+    };
+    Ok(host.loads.report(host.group.term(), streams, is_open, host.env.clock.monotonic()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use anabranch_cluster::PutRecordIn;
+    use anabranch_limiter::Bucket;
+    use anabranch_types::{HashKey, PartitionKey};
+    use bytes::Bytes;
+
+    const START: Duration = Duration::from_secs(50);
+    const STREAM: StreamUid = StreamUid(3);
+
+    fn item(stream: StreamUid, shard: u32, records: usize) -> PutItem {
+        let record = |nth: usize| PutRecordIn {
+            hash_key: HashKey(nth as u128),
+            partition_key: Some(PartitionKey::new("key".to_owned()).expect("valid")),
+            data: Bytes::from_static(b"1234567"),
+        };
+        PutItem { shard: ShardKey { stream, shard: ShardId(shard) }, records: (0..records).map(record).collect() }
+    }
+
+    fn reported(loads: &Loads, term: u64, now: Duration) -> StreamLoad {
+        loads.report(term, &[STREAM], |_, shard| shard != ShardId(9), now).remove(0)
+    }
+
+    #[test]
+    fn a_stream_is_measured_from_the_first_question_on() {
+        let loads = Loads::default();
+        loads.record(&item(STREAM, 1, 50), &[None; 50], START);
+        assert_eq!(reported(&loads, 1, START).shards, []);
+        let now = START + Duration::from_secs(1);
+        loads.record(&item(STREAM, 1, 50), &[None; 50], now);
+        loads.record(&item(StreamUid(4), 1, 50), &[None; 50], now);
+        let load = reported(&loads, 1, now);
+        assert_eq!((load.watched_for, load.shards.len()), (Duration::from_secs(1), 1));
+        let (shard, load) = load.shards[0];
+        assert!(shard == ShardId(1) && (40..60).contains(&load.short.records_per_second), "{load:?}");
+        assert!((400..600).contains(&load.short.bytes_per_second), "ten bytes each: {load:?}");
+    }
+
+    #[test]
+    fn a_record_after_a_quiet_day_does_not_end_the_quiet_time() {
+        let (loads, minute) = (Loads::default(), Duration::from_secs(60));
+        reported(&loads, 1, START);
+        loads.record(&item(STREAM, 1, 1), &[None], START);
+        for nth in 1..=24 * 60 {
+            reported(&loads, 1, START + minute * nth);
+        }
+        let next_day = START + minute * 24 * 60;
+        assert_eq!(reported(&loads, 1, next_day).shards, [], "its meter has gone");
+        loads.record(&item(STREAM, 1, 1), &[None], next_day);
+        assert_eq!(reported(&loads, 1, next_day).shards[0].1.quiet_for, next_day - START);
+    }
+
+    #[test]
+    fn what_was_refused_for_a_limit_is_load_and_what_belongs_elsewhere_is_not() {
+        let loads = Loads::default();
+        reported(&loads, 1, START);
+        let throttled = RecordResult::Throttled { bucket: Bucket::WriteBytes, retry_after: Duration::ZERO };
+        let results = [None, Some(throttled), Some(RecordResult::Closed), Some(RecordResult::Misrouted)].repeat(25);
+        loads.record(&item(STREAM, 1, 100), &results, START);
+        let load = reported(&loads, 1, START + Duration::from_secs(1)).shards[0].1;
+        assert!((45..=55).contains(&load.short.records_per_second), "{load:?}");
+        assert!((22..=28).contains(&load.refused_per_second), "{load:?}");
+    }
+
+    #[test]
+    fn puts_are_noted_while_the_load_of_other_shards_is_told() {
+        let loads = Loads::default();
+        reported(&loads, 1, START);
+        for shard in [1, 2] {
+            loads.record(&item(STREAM, shard, 5), &[None; 5], START);
+        }
+        let record_meanwhile = |_, _| {
+            let is_free = loads.term_state.try_lock().is_some();
+            if is_free {
+                loads.record(&item(STREAM, 3, 5), &[None; 5], START);
+            }
+            is_free
+        };
+        let shards = |loads: Vec<StreamLoad>| loads[0].shards.iter().map(|(shard, _)| shard.0).collect::<Vec<_>>();
+        assert_eq!(shards(loads.report(1, &[STREAM], record_meanwhile, START)), [1, 2]);
+        assert_eq!(shards(loads.report(1, &[STREAM], |_, _| true, START)), [1, 2, 3]);
+    }
+
+    #[test]
+    fn closed_shards_streams_that_nobody_asks_for_and_earlier_terms_are_forgotten() {
+        let loads = Loads::default();
+        reported(&loads, 1, START);
+        loads.record(&item(STREAM, 1, 5), &[None; 5], START);
+        loads.record(&item(STREAM, 9, 5), &[None; 5], START);
+        assert_eq!(reported(&loads, 1, START).shards.len(), 1);
+        let later = START + Duration::from_secs(5);
+        let of_new_term = reported(&loads, 2, later);
+        assert_eq!((of_new_term.watched_for, of_new_term.shards.len()), (Duration::ZERO, 0));
+        let much_later = later + WATCH_EXPIRY + Duration::from_millis(1);
+        loads.record(&item(STREAM, 1, 5), &[None; 5], much_later);
+        assert!(loads.term_state.lock().streams.is_empty() && !loads.any.load(Ordering::Relaxed));
+    }
+}
