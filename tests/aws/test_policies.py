@@ -245,7 +245,7 @@ def users_with_policies_are_no_operators(server):
         command = [nodes.binary(), "node", "ls", "--endpoint", server.api]
         done = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=60)
         assert done.returncode == code, done
-        assert code == 0 or "Only credentials without policies may call this." in done.stderr
+        assert code == 0 or "Only credentials without policies may call admin routes." in done.stderr
 
 
 def a_server_does_not_start_with_a_broken_users_file(tmp_path):

@@ -1,17 +1,15 @@
-//! The order of checks: which refusal wins when several things are wrong with a request.
+//! The order of checks: which error is returned when a request has several faults.
 //!
-//! As recorded from the real front end: method, empty body, content type, unreadable body,
-//! unknown target, signature. Types and constraints come after, in the operations.
+//! The order is recorded from AWS: method, empty body, content type, malformed body, unknown target,
+//! signature. The operations then check types and constraints.
 
-use crate::answer::{PLAIN_JSON, Refusal};
 use crate::cbor;
 use crate::encoding::{Encoded, Encoding};
+use crate::errors::{PLAIN_JSON, WireError};
 use crate::kinesis::Operation;
 use crate::model;
-use crate::sigv4::{BodyHash, Claim, Signer, Verifier};
 use anabranch_api::{ApiError, ErrorCode};
 use bytes::Bytes;
-use http::Method;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
 
@@ -26,70 +24,59 @@ pub(crate) fn operation(parts: &Parts) -> Option<Operation> {
 }
 
 /// The encoding that errors are printed in before the content type is judged.
-pub(crate) fn encoding_of_errors(parts: &Parts) -> Encoding {
+pub(crate) fn error_encoding(parts: &Parts) -> Encoding {
     match content_type(parts) {
         Some(ContentType::Served(encoding)) => encoding,
         Some(ContentType::PlainJson) | None => Encoding::Json,
     }
 }
 
-/// The texts of a head: its path and its headers.
-pub(crate) fn head_bytes(parts: &Parts) -> usize {
-    let uri = parts.uri.path_and_query().map_or(0, |path| path.as_str().len());
-    let headers: usize = parts.headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
-    uri + headers
-}
-
-/// The checks that need no body.
-pub(crate) fn check_head(parts: &Parts, bytes_max: usize) -> Result<(), Refusal> {
-    if head_bytes(parts) > bytes_max {
-        return Err(Refusal::HeadTooLarge(encoding_of_errors(parts)));
-    }
-    if parts.method == Method::POST { Ok(()) } else { Err(Refusal::Unnamed) }
-}
-
-/// A request that has passed.
+/// A request with a known operation and encoding.
 pub(crate) struct Checked {
     pub(crate) operation: Operation,
-    pub(crate) signer: Signer,
     pub(crate) body: Encoded,
 }
 
-/// All other checks; `claim` is what the head says of the signature. Whether the body can be read at all is decided by
-/// the operation itself where everything else is right: it would be read twice otherwise. Its refusal is the same.
-pub(crate) fn check(
-    parts: &Parts,
-    bytes: Bytes,
-    body_hash: &BodyHash,
-    verifier: &Verifier,
-    claim: Result<Claim, ApiError>,
-) -> Result<Checked, Refusal> {
+/// Runs the checks that precede the signature.
+///
+/// If all others pass, the check for a malformed body is left to the operation. It returns the same
+/// error, and the body is parsed only once.
+pub(crate) fn check(parts: &Parts, bytes: Bytes) -> Result<Checked, WireError> {
     let operation = operation(parts);
     let content_type = content_type(parts);
     if bytes.is_empty() {
         let code = if operation.is_some() { ErrorCode::Serialization } else { ErrorCode::UnknownOperation };
         let is_json = content_type == Some(ContentType::Served(Encoding::Json));
         let encoding = if is_json { Encoding::Json } else { Encoding::Cbor };
-        return Err(Refusal::Error(ApiError::new(code, ""), encoding));
+        return Err(WireError::Api(ApiError::new(code, ""), encoding));
     }
     let body = match content_type {
         Some(ContentType::Served(encoding)) => Encoded { encoding, bytes },
         Some(ContentType::PlainJson) => {
             let is_readable = is_readable(&Encoded { encoding: Encoding::Json, bytes });
             let code = if is_readable { ErrorCode::UnknownOperation } else { ErrorCode::Serialization };
-            return Err(Refusal::PlainJson(code));
+            return Err(WireError::PlainJson(code));
         }
-        None if parts.headers.contains_key("x-amz-target") => return Err(Refusal::UnknownEncoding),
-        None => return Err(Refusal::Unnamed),
+        None if parts.headers.contains_key("x-amz-target") => return Err(WireError::UnknownEncoding),
+        None => return Err(WireError::NoOperation),
     };
-    let known = operation.ok_or_else(|| ApiError::new(ErrorCode::UnknownOperation, ""));
-    match known.and_then(|operation| Ok((operation, verifier.prove(parts, claim?, body_hash)?))) {
-        Ok((operation, signer)) => Ok(Checked { operation, signer, body }),
-        Err(error) => {
-            let wins = if is_readable(&body) { error } else { ApiError::new(ErrorCode::Serialization, "") };
-            Err(Refusal::Error(wins, body.encoding))
-        }
+    match operation {
+        Some(operation) => Ok(Checked { operation, body }),
+        None => Err(unless_malformed(&body, ApiError::new(ErrorCode::UnknownOperation, ""))),
     }
+}
+
+/// Returns the error that takes precedence for a request with a missing or invalid signature.
+pub(crate) fn first_error(parts: &Parts, bytes: Bytes, signature_error: ApiError) -> WireError {
+    match check(parts, bytes) {
+        Ok(checked) => unless_malformed(&checked.body, signature_error),
+        Err(earlier) => earlier,
+    }
+}
+
+fn unless_malformed(body: &Encoded, error: ApiError) -> WireError {
+    let error = if is_readable(body) { error } else { ApiError::new(ErrorCode::Serialization, "") };
+    WireError::Api(error, body.encoding)
 }
 
 /// A content type that the real front end knows.

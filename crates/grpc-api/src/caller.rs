@@ -4,7 +4,7 @@
 
 use crate::options::GrpcOptions;
 use anabranch_api::{ApiError, Origin, Principal, Proof};
-use anabranch_aws_api::Verifier;
+use anabranch_http::Verifier;
 use anabranch_types::{Region, Timestamp};
 use http::header::AUTHORIZATION;
 use http::request::Parts;
@@ -56,7 +56,7 @@ impl Callers {
                 Ok(caller(Arc::from("anonymous"), Proof::Nothing, self.region.clone()))
             }
             Some(_) | None => {
-                let signer = self.verifier.verify_head(parts, now)?;
+                let signer = self.verifier.verify_unsigned_payload(parts, now)?;
                 Ok(caller(signer.access_key.into(), self.verifier.proof(), signer.region))
             }
         }

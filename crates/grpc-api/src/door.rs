@@ -9,7 +9,7 @@ use crate::observed_body::{Observation, ObservedBody};
 use crate::options::GrpcOptions;
 use crate::reflection::Reflection;
 use anabranch_api::{ApiError, Kinesis};
-use anabranch_aws_api::{Admission, OtherAnswer, OtherCalls};
+use anabranch_http::{Backend, ConnectionContext, Http2Protocol, ProtocolFuture};
 use anabranch_proto::health::v1::health_server::HealthServer;
 use anabranch_proto::timeout;
 use anabranch_proto::v1::account_server::AccountServer;
@@ -27,7 +27,6 @@ use hyper::body::Incoming;
 use std::convert::Infallible;
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
@@ -100,8 +99,9 @@ const METHODS: &[&str] = &[
     REFLECT,
 ];
 
-/// The gRPC door. It stands beside the AWS door, on its port (`AwsDoor::beside`).
-pub struct GrpcDoor {
+/// The gRPC API. Register it with `HttpServer::with_protocol`.
+pub struct GrpcApi<S> {
+    backend: Backend<S>,
     callers: Callers,
     shared: Arc<Shared>,
     public_streams: Arc<Semaphore>,
@@ -109,14 +109,21 @@ pub struct GrpcDoor {
     env: Env,
 }
 
-impl GrpcDoor {
+impl<S: Kinesis> GrpcApi<S> {
     /// A door with these options. Tasks run in the group of the port's calls, not in that of `env`.
-    pub fn new(options: GrpcOptions, env: Env) -> Self {
+    pub fn new(backend: Backend<S>, options: GrpcOptions, env: Env) -> Self {
         let places = |max: usize| Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
         let (long_streams, public_streams) =
             (places(options.limits.long_streams_max), places(options.limits.public_streams_max));
         let (callers, reflection) = (Callers::new(&options), Reflection::new());
-        GrpcDoor { callers, shared: Arc::new(Shared { options, long_streams }), public_streams, reflection, env }
+        GrpcApi {
+            backend,
+            callers,
+            shared: Arc::new(Shared { options, long_streams }),
+            public_streams,
+            reflection,
+            env,
+        }
     }
 
     /// A place for a call of `method`, if it needs one.
@@ -133,10 +140,10 @@ impl GrpcDoor {
 
     /// Health and reflection are for everyone and at any time; all else is for who is known, while
     /// there is a service.
-    async fn answer<S: Kinesis>(
+    async fn answer(
         &self,
         request: Request<Incoming>,
-        admission: Admission<S>,
+        connection: ConnectionContext,
         id: RequestId,
         bytes: CallBytes,
     ) -> Result<Response<Body>, Status> {
@@ -144,7 +151,10 @@ impl GrpcDoor {
         let (service, longest) = (service_of(&parts), self.shared.options.timeouts.request);
         if service == HEALTH {
             // Not charged, so that probes are answered however little memory is left.
-            let calls = HealthCalls { serving: admission.service.is_ok(), stopping: admission.tasks.stopping() };
+            let calls = HealthCalls {
+                serving: connection.resolve(&self.backend).is_ok(),
+                stopping: connection.tasks.stopping(),
+            };
             let mut server = HealthServer::new(calls).max_decoding_message_size(HEALTH_BYTES_MAX);
             let answered = server.call(without_head(Request::from_parts(parts, body)));
             return within(longest, async { Ok(whole(answered.await)) }).await;
@@ -157,10 +167,10 @@ impl GrpcDoor {
             _ => return Err(no_such_service()),
         }
         let refused = |error: ApiError| CallError::from(error).to_status();
-        let answering = admission.service.map_err(refused)?;
-        let (client, now) = (admission.client.as_ref(), self.env.clock.wall());
-        let caller = self.callers.identify(&parts, client, admission.origin, now).map_err(refused)?;
-        admission.is_known.store(true, Ordering::Relaxed);
+        let answering = connection.resolve(&self.backend).map_err(refused)?;
+        let (client, now) = (connection.client_name.as_ref(), self.env.clock.wall());
+        let caller = self.callers.identify(&parts, client, connection.origin, now).map_err(refused)?;
+        connection.set_authenticated();
         let granted = parts.headers.get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
         let (now, in_time) = (self.env.clock.monotonic(), granted.map_or(longest, |granted| granted.min(longest)));
         let call = Call {
@@ -172,21 +182,21 @@ impl GrpcDoor {
             body: shared_body,
             bytes,
             shared: Arc::clone(&self.shared),
-            env: Env { tasks: admission.tasks, ..self.env.clone() },
+            env: Env { tasks: connection.tasks, ..self.env.clone() },
         };
         within(in_time, serve(service, call, Request::from_parts(parts, body))).await
     }
 }
 
-impl<S: Kinesis> OtherCalls<S> for GrpcDoor {
+impl<S: Kinesis> Http2Protocol for GrpcApi<S> {
     /// `application/grpc`, alone or with `+` and an encoding. Source: gRPC over HTTP/2, Content-Type.
-    fn takes(&self, head: &Parts) -> bool {
+    fn matches(&self, head: &Parts) -> bool {
         let text = head.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
         let rest = text.strip_prefix(b"application/grpc");
         rest.is_some_and(|rest| matches!(rest.first(), None | Some(b'+' | b';')))
     }
 
-    fn serve<'a>(&'a self, request: Request<Incoming>, admission: Admission<S>) -> OtherAnswer<'a> {
+    fn serve(&self, request: Request<Incoming>, connection: ConnectionContext) -> ProtocolFuture<'_> {
         Box::pin(async move {
             let id = draw_request_id(&self.env);
             let printed = Uuid::from_u128(id.0);
@@ -195,14 +205,14 @@ impl<S: Kinesis> OtherCalls<S> for GrpcDoor {
             let span = info_span!("grpc_request", request_id = %printed, method);
             let bytes = if method == REFLECT {
                 // Who asks may share the connection with clients that are known: the call ends alone.
-                CallBytes::new(admission.strangers.clone(), admission.tasks.stopping().child_token())
+                CallBytes::new(connection.unauthenticated_memory.clone(), connection.tasks.stopping().child_token())
             } else {
-                CallBytes::new(admission.memory.clone(), admission.connection.clone())
+                CallBytes::new(connection.memory.clone(), connection.close.clone())
             };
             let answer = match self.place_for(method) {
                 Ok(place) => {
                     observation.place = place;
-                    self.answer(request, admission, id, bytes.clone()).instrument(span).await
+                    self.answer(request, connection, id, bytes.clone()).instrument(span).await
                 }
                 Err(full) => Err(full),
             };

@@ -22,5 +22,5 @@ mod services;
 mod subscribe;
 mod wire;
 
-pub use door::GrpcDoor;
+pub use door::GrpcApi;
 pub use options::{GrpcLimits, GrpcOptions, GrpcTimeouts};

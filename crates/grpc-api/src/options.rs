@@ -1,6 +1,6 @@
 //! What the door is given: identity, verification, limits and times, each with unit and reason.
 
-use anabranch_aws_api::Verification;
+use anabranch_http::Verification;
 use anabranch_types::{AccountId, Region};
 use std::time::Duration;
 

@@ -19,7 +19,7 @@ pub use render_cache::Render;
 
 use crate::health::{Health, ProbeResult};
 use crate::operations::Operations;
-use anabranch_aws_api::{LocalCalls, LocalPage, LocalPages, PageFuture};
+use anabranch_http::{AdminRoutes, EndpointFuture, EndpointResponse, EndpointRoutes};
 use anabranch_runtime::Clock;
 use bytes::Bytes;
 use http::StatusCode;
@@ -81,19 +81,19 @@ impl Endpoints {
     }
 
     /// Returns the admin API's routes for the HTTP server.
-    pub fn calls(&self) -> LocalCalls {
+    pub fn calls(&self) -> AdminRoutes {
         let endpoints = self.clone();
-        LocalCalls::new(move |path| admin::find(&endpoints, path))
+        AdminRoutes::new(move |path| admin::find(&endpoints, path))
     }
 
     /// Returns the GET routes for the HTTP server.
-    pub fn local(&self) -> LocalPages {
+    pub fn local(&self) -> EndpointRoutes {
         let endpoints = self.clone();
-        LocalPages::new(move |path| endpoints.find(path))
+        EndpointRoutes::new(move |path| endpoints.find(path))
     }
 
     /// Returns the response for `path`, or `None` if it is not an endpoint.
-    pub fn find(&self, path: &str) -> Option<PageFuture> {
+    pub fn find(&self, path: &str) -> Option<EndpointFuture> {
         let endpoints = self.clone();
         Some(match path {
             "/health/startup" => ready_response(probe_response(&self.health.has_started())),
@@ -107,7 +107,7 @@ impl Endpoints {
         })
     }
 
-    async fn status(&self) -> LocalPage {
+    async fn status(&self) -> EndpointResponse {
         match self.status.get() {
             Some(status) => rendered_response(Endpoints::JSON_TYPE, status.get().await),
             None => probe_response(&self.health.is_ready()),
@@ -121,20 +121,20 @@ impl fmt::Debug for Endpoints {
     }
 }
 
-fn ready_response(response: LocalPage) -> PageFuture {
+fn ready_response(response: EndpointResponse) -> EndpointFuture {
     Box::pin(std::future::ready(response))
 }
 
-fn probe_response(verdict: &ProbeResult) -> LocalPage {
+fn probe_response(verdict: &ProbeResult) -> EndpointResponse {
     let status = if verdict.ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let body = serde_json::to_string(verdict).expect("a probe result always serializes");
-    LocalPage { status, content_type: Endpoints::JSON_TYPE, body: Bytes::from(body) }
+    EndpointResponse { status, content_type: Endpoints::JSON_TYPE, body: Bytes::from(body) }
 }
 
-fn rendered_response(content_type: &'static str, text: Result<Bytes, RenderFailed>) -> LocalPage {
+fn rendered_response(content_type: &'static str, text: Result<Bytes, RenderFailed>) -> EndpointResponse {
     match text {
-        Ok(body) => LocalPage { status: StatusCode::OK, content_type, body },
-        Err(error) => LocalPage {
+        Ok(body) => EndpointResponse { status: StatusCode::OK, content_type, body },
+        Err(error) => EndpointResponse {
             status: StatusCode::INTERNAL_SERVER_ERROR,
             content_type: "text/plain",
             body: Bytes::from(format!("{error}\n")),

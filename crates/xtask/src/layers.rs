@@ -9,10 +9,7 @@ use anyhow::bail;
 const TOOLS: u64 = 8;
 
 /// Edges inside a layer, or upwards, and why each is there.
-const EXCEPTIONS: &[(&str, &str, &str)] = &[
-    ("anabranch-runtime", "anabranch-types", "the clock returns a Timestamp"),
-    ("anabranch-grpc-api", "anabranch-aws-api", "one port for both doors (D13): its connections, TLS and signatures"),
-];
+const EXCEPTIONS: &[(&str, &str, &str)] = &[("anabranch-runtime", "anabranch-types", "the clock returns a Timestamp")];
 
 /// Outside crates (by the start of their name) that only these crates may name, so that a change
 /// of engine is a change of one crate.

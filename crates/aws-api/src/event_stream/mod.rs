@@ -9,21 +9,18 @@ mod message;
 use crate::encoding::Encoding;
 use crate::kinesis;
 use anabranch_api::{ApiError, ErrorCode, Kinesis};
+use anabranch_http::StreamingBody;
 use anabranch_runtime::{Env, MemoryBudget};
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, StreamExt};
+use futures::stream::{self, StreamExt};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use message::Message;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
-
-/// The body of an event stream.
-pub type EventBody = StreamBody<BoxStream<'static, Result<Frame<Bytes>, Infallible>>>;
 
 /// The media type of an event stream.
 pub(crate) const MEDIA_TYPE: &str = "application/vnd.amazon.eventstream";
@@ -70,7 +67,7 @@ enum Stage {
 impl<S: Kinesis> Events<S> {
     /// The whole answer. It ends without a word when the subscription is over, when the node drains and
     /// when there is no memory for an event: the client subscribes anew, after what it was given.
-    pub(crate) fn into_body(self) -> EventBody {
+    pub(crate) fn into_body(self) -> StreamingBody {
         let messages = stream::unfold((self, Stage::Opening), |(mut events, stage)| async move {
             let (message, stage) = match stage {
                 Stage::Opening => (initial_response(events.encoding), Stage::Running),

@@ -1,6 +1,6 @@
 //! Base64 in requests, with the texts of its errors as recorded from the service.
 
-use super::print::shortened;
+use anabranch_http::shortened;
 
 /// Decodes standard base64 with padding.
 ///

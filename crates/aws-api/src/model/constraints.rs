@@ -2,9 +2,10 @@
 //! messages of the service.
 
 use super::document::{Document, Fields};
-use super::print::{quoted, shortened};
+use super::print::quoted;
 use super::shape::{Bounds, Kind, Presence, Shape};
 use anabranch_api::{ApiError, ErrorCode};
+use anabranch_http::shortened;
 
 /// Violations that one answer lists.
 const VIOLATIONS_MAX: usize = 10;

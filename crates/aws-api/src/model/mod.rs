@@ -19,7 +19,6 @@ mod well_formed;
 pub(crate) use constraints::{absent, check};
 pub(crate) use document::{Document, Fields};
 pub(crate) use load::MODEL;
-pub(crate) use print::shortened;
 pub(crate) use read::read;
 #[cfg(any(test, feature = "bad-inputs"))]
 pub(crate) use shape::{Bounds, Kind, Presence, Shape, Structure};

@@ -2,19 +2,7 @@
 
 use super::document::Document;
 use super::shape::{Kind, Shape};
-use std::borrow::Cow;
-
-/// Characters of a refused value that a message repeats. The service repeats all; a limit here
-/// keeps one bad request from filling an answer with copies of itself (D16).
-const PRINTED_CHARACTERS_MAX: usize = 4_096;
-
-/// `text`, or its beginning and `...` when it is longer than messages repeat.
-pub(crate) fn shortened(text: &str) -> Cow<'_, str> {
-    match text.char_indices().nth(PRINTED_CHARACTERS_MAX) {
-        None => Cow::Borrowed(text),
-        Some((end, _)) => Cow::Owned(format!("{}...", &text[..end])),
-    }
-}
+use anabranch_http::shortened;
 
 /// A value with the quotes that messages put around it; `null` has none.
 pub(super) fn quoted(shape: &Shape, value: &Document) -> String {
@@ -46,17 +34,5 @@ fn plain(shape: &Shape, value: &Document) -> String {
         (Document::Structure(_) | Document::List { .. } | Document::Map { .. }, _) => {
             format!("com.amazonaws.kinesis.v20131202.{}", shape.name)
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_long_value_is_printed_up_to_the_limit() {
-        assert_eq!(shortened(&"ä".repeat(PRINTED_CHARACTERS_MAX)), "ä".repeat(PRINTED_CHARACTERS_MAX));
-        let long = shortened(&"ä".repeat(PRINTED_CHARACTERS_MAX + 1)).into_owned();
-        assert_eq!(long, format!("{}...", "ä".repeat(PRINTED_CHARACTERS_MAX)));
     }
 }

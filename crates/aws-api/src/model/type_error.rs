@@ -1,7 +1,7 @@
 //! The texts of type errors, byte-exact as recorded from the service.
 
-use super::print::shortened;
 use super::shape::Kind;
+use anabranch_http::shortened;
 
 /// What the request has where the model wants something else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

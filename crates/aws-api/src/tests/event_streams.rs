@@ -42,10 +42,10 @@ fn last() -> SubscribeToShardEvent {
     SubscribeToShardEvent { records: Vec::new(), continuation: None, child_shards: vec![child], ..event(b"") }
 }
 
-fn door_with(options: DoorOptions, events: Vec<Result<SubscribeToShardEvent, ApiError>>) -> Arc<AwsDoor<Probe>> {
-    let door = door(options);
-    probe(&door).events.lock().expect("no test panics in here").extend(events);
-    door
+fn server_with(options: HttpOptions, events: Vec<Result<SubscribeToShardEvent, ApiError>>) -> TestServer {
+    let server = server(options);
+    server.probe.events.lock().expect("no test panics in here").extend(events);
+    server
 }
 
 fn subscribe(encoding: Encoding) -> Request<Full<Bytes>> {
@@ -89,8 +89,8 @@ const EVENT: &str = "event SubscribeToShardEvent none";
 #[tokio::test(start_paused = true)]
 async fn events_follow_the_initial_response_in_the_requests_encoding() {
     for encoding in Encoding::ALL {
-        let door = door_with(options(), vec![Ok(event(b"hello")), Ok(last())]);
-        let bytes = bytes_of(door.handle(subscribe(encoding)).await).await;
+        let server = server_with(options(), vec![Ok(event(b"hello")), Ok(last())]);
+        let bytes = bytes_of(server.handle(subscribe(encoding)).await).await;
         let messages = messages(&bytes);
         assert!(messages.iter().all(|message| message.header(":content-type") == Some(encoding.media_type())));
         let number = number().to_string();
@@ -120,8 +120,8 @@ async fn what_ends_a_subscription_is_its_last_message() {
     ];
     for (code, name) in cases {
         for encoding in Encoding::ALL {
-            let door = door_with(options(), vec![Err(ApiError::new(code, "it is \"over\"")), Ok(event(b"never"))]);
-            let bytes = bytes_of(door.handle(subscribe(encoding)).await).await;
+            let server = server_with(options(), vec![Err(ApiError::new(code, "it is \"over\"")), Ok(event(b"never"))]);
+            let bytes = bytes_of(server.handle(subscribe(encoding)).await).await;
             let messages: Vec<_> = messages(&bytes).iter().map(told).collect();
             let end = (format!("exception none {name}"), json!({"message": "it is \"over\""}));
             assert_eq!(messages, [(INITIAL.to_owned(), json!({})), end]);
@@ -131,7 +131,7 @@ async fn what_ends_a_subscription_is_its_last_message() {
 
 #[tokio::test]
 async fn a_subscription_that_does_not_begin_is_an_error_as_any_other() {
-    let (status, text) = read(door(options()).handle(subscribe(Encoding::Json)).await).await;
+    let (status, text) = read(server(options()).handle(subscribe(Encoding::Json)).await).await;
     assert_eq!((status, text.as_str()), (400, r#"{"__type":"ResourceInUseException","message":"taken"}"#));
 }
 
@@ -139,15 +139,15 @@ async fn a_subscription_that_does_not_begin_is_an_error_as_any_other() {
 async fn both_protocols_carry_a_stream_to_its_end() {
     let large = vec![7; 600 << 10];
     let events = || vec![Ok(event(b"small")), Ok(event(&large)), Ok(event(b"")), Ok(last())];
-    let door = door_with(options(), events());
-    let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&door))).await.expect("handshake");
+    let server = server_with(options(), events());
+    let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
     tokio::spawn(connection);
     let answer = sender.send_request(subscribe(Encoding::Json)).await.expect("an answer");
     assert_eq!(answer.headers()["transfer-encoding"], "chunked");
     let one = bytes_of(answer).await;
 
-    let door = door_with(options(), events());
-    let io = TokioIo::new(connect(&door));
+    let server = server_with(options(), events());
+    let io = TokioIo::new(connect(&server));
     let (mut sender, connection) = http2::handshake(TokioExecutor::new(), io).await.expect("handshake");
     tokio::spawn(connection);
     let mut request = subscribe(Encoding::Json);
@@ -161,8 +161,8 @@ async fn both_protocols_carry_a_stream_to_its_end() {
 #[tokio::test(start_paused = true)]
 async fn who_works_at_one_event_for_minutes_gets_the_next_ones_too() {
     let large = vec![7; 600 << 10];
-    let door = door_with(options(), vec![Ok(event(&large)), Ok(event(&large)), Ok(last())]);
-    let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&door))).await.expect("handshake");
+    let server = server_with(options(), vec![Ok(event(&large)), Ok(event(&large)), Ok(last())]);
+    let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
     // A client that does not read: what it was sent fills the buffers on the way.
     let (working, works) = tokio::sync::oneshot::channel::<()>();
     let answer = tokio::spawn(async move { sender.send_request(subscribe(Encoding::Json)).await });
@@ -182,8 +182,8 @@ async fn who_works_at_one_event_for_minutes_gets_the_next_ones_too() {
 
 #[tokio::test(start_paused = true)]
 async fn the_last_event_of_a_shard_stands_for_a_second_before_the_end() {
-    let door = door_with(options(), vec![Ok(last())]);
-    let mut body = door.handle(subscribe(Encoding::Json)).await.into_body();
+    let server = server_with(options(), vec![Ok(last())]);
+    let mut body = server.handle(subscribe(Encoding::Json)).await.into_body();
     for _ in 0..2 {
         body.frame().await.expect("a message").expect("whole");
     }
@@ -194,15 +194,15 @@ async fn the_last_event_of_a_shard_stands_for_a_second_before_the_end() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_ends_cleanly_when_the_node_drains() {
-    let door = door_with(options(), vec![Ok(event(b"hello"))]);
-    probe(&door).is_endless.store(true, Ordering::Relaxed);
-    let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&door))).await.expect("handshake");
+    let server = server_with(options(), vec![Ok(event(b"hello"))]);
+    server.probe.is_endless.store(true, Ordering::Relaxed);
+    let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
     tokio::spawn(connection);
     let mut body = sender.send_request(subscribe(Encoding::Json)).await.expect("an answer").into_body();
     for _ in 0..2 {
         body.frame().await.expect("a message").expect("whole");
     }
-    let calls = door.calls();
+    let calls = server.api_tasks();
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(60)).await });
     assert!(body.frame().await.is_none(), "it ends as one that has lasted its time");
     assert_eq!(drained.await.expect("no panic"), Ok(()));
@@ -210,15 +210,15 @@ async fn a_stream_ends_cleanly_when_the_node_drains() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_ends_no_subscription_before_its_client_may_subscribe_anew() {
-    let failed = door_with(options(), vec![Err(ApiError::new(ErrorCode::InternalFailure, "damaged"))]);
-    let of_memory = DoorOptions { memory: MemoryBudget::new(1 << 20), ..options() };
-    let without_memory = door_with(of_memory, vec![Ok(event(&vec![7; 2 << 20]))]);
-    let drained = door_with(options(), vec![Ok(event(b"hello"))]);
-    probe(&drained).is_endless.store(true, Ordering::Relaxed);
-    drained.calls().shutdown(Duration::from_secs(1)).await.expect("nothing runs");
-    for (door, told) in [(failed, 2), (without_memory, 1), (drained, 2)] {
+    let failed = server_with(options(), vec![Err(ApiError::new(ErrorCode::InternalFailure, "damaged"))]);
+    let of_memory = HttpOptions { memory: MemoryBudget::new(1 << 20), ..options() };
+    let without_memory = server_with(of_memory, vec![Ok(event(&vec![7; 2 << 20]))]);
+    let drained = server_with(options(), vec![Ok(event(b"hello"))]);
+    drained.probe.is_endless.store(true, Ordering::Relaxed);
+    drained.api_tasks().shutdown(Duration::from_secs(1)).await.expect("nothing runs");
+    for (server, told) in [(failed, 2), (without_memory, 1), (drained, 2)] {
         let begun = Instant::now();
-        let bytes = bytes_of(door.handle(subscribe(Encoding::Json)).await).await;
+        let bytes = bytes_of(server.handle(subscribe(Encoding::Json)).await).await;
         assert_eq!(messages(&bytes).len(), told);
         assert!(begun.elapsed() > SUBSCRIPTION_TAKEOVER_AFTER);
     }
@@ -228,9 +228,9 @@ async fn a_node_ends_no_subscription_before_its_client_may_subscribe_anew() {
 async fn a_message_is_charged_until_its_client_has_taken_it() {
     let memory = MemoryBudget::new(1 << 20);
     let large = || Ok(event(&vec![7; 400 << 10]));
-    let of_memory = DoorOptions { memory: memory.clone(), ..options() };
-    let door = door_with(of_memory, vec![large(), large(), large()]);
-    let mut body = door.handle(subscribe(Encoding::Json)).await.into_body();
+    let of_memory = HttpOptions { memory: memory.clone(), ..options() };
+    let server = server_with(of_memory, vec![large(), large(), large()]);
+    let mut body = server.handle(subscribe(Encoding::Json)).await.into_body();
     body.frame().await.expect("the initial response").expect("whole");
     let first = body.frame().await.expect("an event").expect("whole").into_data().expect("data");
     assert_eq!(memory.free_bytes(), (1 << 20) - first.len());
@@ -243,9 +243,9 @@ async fn a_message_is_charged_until_its_client_has_taken_it() {
 #[tokio::test(start_paused = true)]
 async fn a_client_that_takes_nothing_loses_its_connection_to_those_who_need_the_memory() {
     let memory = MemoryBudget::new(2 << 20);
-    let of_memory = DoorOptions { memory: memory.clone(), ..options() };
-    let door = door_with(of_memory, (0..9).map(|_| Ok(event(&vec![7; 700 << 10]))).collect());
-    let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&door))).await.expect("handshake");
+    let of_memory = HttpOptions { memory: memory.clone(), ..options() };
+    let server = server_with(of_memory, (0..9).map(|_| Ok(event(&vec![7; 700 << 10]))).collect());
+    let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
     let connection = tokio::spawn(connection);
     let answer = sender.send_request(subscribe(Encoding::Json)).await.expect("an answer");
     tokio::time::sleep(SLOW_AFTER + Duration::from_secs(1)).await;

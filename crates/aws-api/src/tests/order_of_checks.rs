@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::kinesis::bad_inputs::as_json;
+use anabranch_http::{EndpointResponse, EndpointRoutes};
 use serde_json::{Value, json};
 
 const JSON: (&str, &str) = ("content-type", "application/x-amz-json-1.1");
@@ -15,7 +16,7 @@ const UNKNOWN: &str = r#"{"__type":"UnknownOperationException"}"#;
 const MISSING: &str = r#"{"__type":"MissingAuthenticationTokenException","message":"Missing Authentication Token"}"#;
 
 async fn ask(request: Request<Full<Bytes>>) -> (u16, String, Option<String>) {
-    let response = door(options()).handle(request).await;
+    let response = server(options()).handle(request).await;
     let content_type = response.headers().get("content-type").map(|value| value.to_str().expect("ASCII").to_owned());
     let (status, text) = read(response).await;
     (status, text, content_type)
@@ -66,7 +67,7 @@ async fn plain_json_is_read_and_then_not_served() {
 
 /// What an answer of CBOR says, as JSON.
 async fn ask_in_cbor(request: Request<Full<Bytes>>) -> (u16, Value) {
-    let response = door(options()).handle(request).await;
+    let response = server(options()).handle(request).await;
     assert_eq!(response.headers()["content-type"], Encoding::Cbor.media_type());
     let status = response.status().as_u16();
     let bytes = response.into_body().collect().await.expect("the answer is whole").to_bytes();
@@ -138,21 +139,21 @@ async fn a_missing_signature_comes_before_types_and_constraints() {
 
 #[tokio::test]
 async fn a_good_call_reaches_the_service_with_its_identity() {
-    let door = door(options());
-    let response = door.handle(signed("ListStreams", "{}")).await;
+    let server = server(options());
+    let response = server.handle(signed("ListStreams", "{}")).await;
     let request_id = response.headers()["x-amzn-requestid"].to_str().expect("ASCII").to_owned();
     assert_eq!(read(response).await.0, 200);
-    let contexts = probe(&door).contexts.lock().expect("no test panics in here").clone();
+    let contexts = server.probe.contexts.lock().expect("no test panics in here").clone();
     let context = &contexts[0];
     assert_eq!(request_id.replace('-', ""), context.request_id.to_string());
     assert_eq!((&*context.principal.access_key, context.region.as_str()), (ACCESS_KEY, "us-east-1"));
     assert_eq!(context.account.to_string(), ACCOUNT);
-    assert!(context.deadline >= DoorTimeouts::default().request);
+    assert!(context.deadline >= HttpTimeouts::default().request);
 }
 
 #[tokio::test]
 async fn an_operation_without_output_answers_zero_bytes_of_json() {
-    let response = door(options()).handle(signed("CreateStream", r#"{"StreamName":"s","ShardCount":1}"#)).await;
+    let response = server(options()).handle(signed("CreateStream", r#"{"StreamName":"s","ShardCount":1}"#)).await;
     assert_eq!(
         (&response.headers()["content-length"], &response.headers()["content-type"]),
         (&"0".parse().expect("0"), &"application/x-amz-json-1.1".parse().expect("ASCII"))
@@ -165,7 +166,7 @@ async fn every_answer_carries_ids_date_and_length() {
     let requests =
         [signed("ListStreams", "{}"), unsigned(&[JSON], "{}"), unsigned(&[], ""), unsigned(&[("origin", "o")], "x")];
     for request in requests {
-        let response = door(options()).handle(request).await;
+        let response = server(options()).handle(request).await;
         let header = |name: &str| response.headers()[name].to_str().expect("ASCII").to_owned();
         let parsed = uuid::Uuid::parse_str(&header("x-amzn-requestid")).expect("a UUID");
         assert_eq!(parsed.get_version_num(), 4);
@@ -179,86 +180,22 @@ async fn every_answer_carries_ids_date_and_length() {
 }
 
 #[tokio::test]
-async fn two_answers_of_one_door_have_different_ids() {
-    let door = door(options());
-    let first = door.handle(signed("ListStreams", "{}")).await;
-    let second = door.handle(signed("ListStreams", "{}")).await;
-    assert_ne!(first.headers()["x-amzn-requestid"], second.headers()["x-amzn-requestid"]);
-    assert_ne!(first.headers()["x-amz-id-2"], second.headers()["x-amz-id-2"]);
-}
-
-#[tokio::test]
-async fn a_browser_may_ask_and_then_read() {
-    let mut preflight = unsigned(
-        &[
-            ("origin", "https://page"),
-            ("access-control-request-headers", "a, b"),
-            ("access-control-request-method", "POST"),
-        ],
-        "",
-    );
-    *preflight.method_mut() = http::Method::OPTIONS;
-    let response = door(options()).handle(preflight).await;
-    let header = |name: &str| response.headers()[name].to_str().expect("ASCII").to_owned();
-    assert_eq!(response.status(), 200);
-    assert_eq!(
-        (header("access-control-allow-headers"), header("access-control-allow-methods")),
-        ("a, b".to_owned(), "POST".to_owned())
-    );
-    assert_eq!(
-        (header("access-control-max-age"), header("access-control-allow-origin")),
-        ("172800".to_owned(), "*".to_owned())
-    );
-
-    let response = door(options()).handle(unsigned(&[("origin", "https://page"), JSON], "{}")).await;
-    assert_eq!(response.headers()["access-control-allow-origin"], "*");
-    assert!(response.headers().contains_key("access-control-expose-headers"));
-}
-
-#[tokio::test]
-async fn where_any_credentials_pass_only_pages_of_this_machine_and_allowed_ones_may_call() {
-    let allowed_origins = vec!["https://app.example".to_owned()];
-    let door = door(DoorOptions { verification: Verification::FormOnly, allowed_origins, ..options() });
-    let known = [
-        "http://localhost:3000",
-        "http://app.localhost",
-        "http://127.0.0.2",
-        "https://[::1]:80",
-        "http://0.0.0.0:80",
-        "http://[::]:80",
-    ];
-    let foreign =
-        ["https://page.example", "https://localhost.example", "http://app.example", "http://192.0.2.1", "null"];
-    let known = known.into_iter().chain(["https://app.example"]).map(|origin| (origin, true, 200));
-    for (origin, is_allowed, status) in known.chain(foreign.map(|origin| (origin, false, 400))) {
-        let mut preflight = unsigned(&[("origin", origin), ("access-control-request-method", "POST")], "");
-        *preflight.method_mut() = http::Method::OPTIONS;
-        let preflight = door.handle(preflight).await;
-        assert_eq!(preflight.headers().contains_key("access-control-allow-origin"), is_allowed, "{origin}");
-        let mut call = signed("ListStreams", "{}");
-        call.headers_mut().insert("origin", origin.parse().expect("ASCII"));
-        assert_eq!(door.handle(call).await.status(), status, "{origin}");
-    }
-}
-
-#[tokio::test]
-async fn local_pages_need_no_signature_and_other_paths_stay_closed() {
-    let door = door(DoorOptions { pages: one_page(), ..options() });
-    let get = |path: &str| Request::builder().uri(path).body(Full::new(Bytes::new())).expect("well formed");
-    assert_eq!(read(door.handle(get("/health/ready")).await).await, (200, "ready\n".to_owned()));
-    assert_eq!(door.handle(get("/health")).await.status(), 403);
-}
-
-#[tokio::test]
 async fn a_door_whose_service_is_starting_answers_pages_and_refuses_calls() {
-    let door = AwsDoor::<Probe>::closed(DoorOptions { pages: one_page(), ..options() }, Env::simulated(NOW, 1));
+    let endpoints = EndpointRoutes::new(|_| {
+        let ready =
+            EndpointResponse { status: http::StatusCode::OK, content_type: "text/plain", body: "ready\n".into() };
+        Some(Box::pin(std::future::ready(ready)))
+    });
+    let backend = Backend::<Probe>::starting();
+    let service = KinesisService::new(backend.clone());
+    let server = HttpServer::new(service, HttpOptions { endpoints, ..options() }, Env::simulated(NOW, 1));
     let get = Request::builder().uri("/health/ready").body(Full::new(Bytes::new())).expect("well formed");
-    assert_eq!(read(door.handle(get).await).await, (200, "ready\n".to_owned()));
-    let (status, text) = read(door.handle(signed("ListStreams", "{}")).await).await;
+    assert_eq!(read(server.handle(get).await).await, (200, "ready\n".to_owned()));
+    let (status, text) = read(server.handle(signed("ListStreams", "{}")).await).await;
     assert_eq!((status, text.contains("ServiceUnavailable")), (503, true), "{text}");
 
-    door.open(Arc::new(Probe::default()));
-    assert_eq!(read(door.handle(signed("ListStreams", "{}")).await).await.0, 200);
+    backend.set(Probe::default());
+    assert_eq!(read(server.handle(signed("ListStreams", "{}")).await).await.0, 200);
 }
 
 #[tokio::test(start_paused = true)]
@@ -274,6 +211,6 @@ async fn a_service_that_never_answers_is_answered_for() {
 #[tokio::test]
 async fn a_large_head_is_refused_before_anything_is_looked_at() {
     let large = "a".repeat(20 << 10);
-    let response = door(options()).handle(unsigned(&[JSON, TARGET, ("x-large", &large)], "{}")).await;
+    let response = server(options()).handle(unsigned(&[JSON, TARGET, ("x-large", &large)], "{}")).await;
     assert_eq!(response.status(), 431);
 }

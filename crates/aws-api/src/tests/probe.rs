@@ -4,16 +4,11 @@ use anabranch_api::*;
 use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use tokio::sync::Notify;
 
-/// ListStreams answers at once, DescribeStream when [`Probe::release`] is notified, PutRecord
-/// never. Everything else fails.
+/// ListStreams returns at once. DescribeStream and PutRecord never return.
 #[derive(Default)]
 pub(super) struct Probe {
     pub(super) contexts: Mutex<Vec<RequestContext>>,
-    /// Notified when DescribeStream begins.
-    pub(super) entered: Notify,
-    pub(super) release: Notify,
     /// What a subscription gives; then it ends, unless it is endless.
     pub(super) events: Mutex<VecDeque<Result<SubscribeToShardEvent, ApiError>>>,
     pub(super) is_endless: AtomicBool,
@@ -27,9 +22,7 @@ impl PartialKinesis for Probe {
     }
 
     async fn describe_stream(&self, _: &RequestContext, _: DescribeStream) -> Result<StreamDescription, ApiError> {
-        self.entered.notify_one();
-        self.release.notified().await;
-        Err(ApiError::new(ErrorCode::ResourceNotFound, "released"))
+        std::future::pending().await
     }
 
     async fn list_streams(&self, context: &RequestContext, _: ListStreams) -> Result<ListStreamsOutput, ApiError> {

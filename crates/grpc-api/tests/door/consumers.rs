@@ -3,8 +3,8 @@
 use crate::fake::{ARN, CONSUMER, CREATED, Events, child, number, record};
 use crate::world::{World, account, details, orders};
 use anabranch_api::{ApiError, ErrorCode, SubscribeToShardEvent};
-use anabranch_aws_api::Verification;
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
+use anabranch_http::Verification;
 use anabranch_proto::v1::consumer_ref::{By, InStream};
 use anabranch_proto::v1::starting_position::{Here, Start};
 use anabranch_proto::v1::*;
@@ -127,7 +127,7 @@ async fn a_subscription_that_finds_no_free_stream_does_not_take_over_the_running
 #[tokio::test(start_paused = true)]
 async fn a_client_that_goes_away_takes_its_subscription_along() {
     let world = World::open();
-    let tasks = world.door.calls();
+    let tasks = world.door.api_tasks();
     let mut events = subscribe(&world, [Ok(Some(event(0)))].into()).await;
     next(&mut events).await;
     drop(events);
@@ -141,7 +141,7 @@ async fn a_subscription_ends_at_the_drain() {
     let world = World::open();
     let mut events = subscribe(&world, [Ok(Some(event(0)))].into()).await;
     next(&mut events).await;
-    let calls = world.door.calls();
+    let calls = world.door.api_tasks();
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(20)).await });
     assert_eq!(events.message().await.expect_err("the node drains").code(), Code::Unavailable);
     drained.await.expect("no panic").expect("nobody holds it up");

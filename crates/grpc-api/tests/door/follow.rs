@@ -228,7 +228,7 @@ async fn a_place_that_is_none_is_refused_in_the_head_of_the_answer() {
 async fn a_client_that_goes_away_takes_its_read_along() {
     let world = World::open();
     Shard::of(&world.fake);
-    let tasks = world.door.calls();
+    let tasks = world.door.api_tasks();
     let mut follower = follow(&world).await;
     next(&mut follower).await;
     drop(follower);
@@ -251,7 +251,7 @@ async fn a_follow_stream_ends_at_the_drain_and_when_its_client_said() {
 
     let mut follower = follow(&world).await;
     next(&mut follower).await;
-    let calls = world.door.calls();
+    let calls = world.door.api_tasks();
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(20)).await });
     let status = follower.message().await.expect_err("the node drains");
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "The node is draining; open the stream again."));

@@ -4,8 +4,9 @@ use crate::fake::Fake;
 use crate::net::Link;
 use crate::signer::{ACCESS_KEY, DATE, SECRET, authorization};
 use crate::world::{NOW, World, account, details};
-use anabranch_aws_api::{AwsDoor, Credentials, DoorOptions, Listener, SecretKey, TlsIdentity, Verification};
-use anabranch_grpc_api::{GrpcDoor, GrpcOptions};
+use anabranch_grpc_api::{GrpcApi, GrpcOptions};
+use anabranch_http::testing::{NoService, OneKey};
+use anabranch_http::{Backend, HttpOptions, HttpServer, Listener, TlsIdentity, Verification};
 use anabranch_proto::v1::ListStreamsRequest;
 use anabranch_proto::v1::streams_client::StreamsClient;
 use anabranch_runtime::Env;
@@ -18,14 +19,6 @@ use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 use tokio_rustls::TlsConnector;
 use tonic::{Code, Status};
-
-struct OneKey;
-
-impl Credentials for OneKey {
-    fn secret(&self, access_key: &str) -> Option<SecretKey> {
-        (access_key == ACCESS_KEY).then(|| SecretKey::new(SECRET))
-    }
-}
 
 const LIST: &str = "/anabranch.v1.Streams/ListStreams";
 
@@ -145,10 +138,10 @@ async fn a_client_certificate_of_the_configured_authority_is_a_credential() {
     .expect("usable");
 
     let env = Env::simulated(NOW, 1);
-    let aws = DoorOptions::new(account(), Verification::Full(Arc::new(OneKey)));
+    let aws = HttpOptions::new(account(), Verification::Full(Arc::new(OneKey)));
     let fake = Arc::new(Fake::new(env.clone()));
-    let door: AwsDoor<Fake> = AwsDoor::new(Arc::clone(&fake), aws, env.clone());
-    let door = Arc::new(door.beside(Arc::new(GrpcDoor::new(strict(), env.clone()))));
+    let grpc = GrpcApi::<Fake>::new(Backend::ready(Arc::clone(&fake)), strict(), env.clone());
+    let door = Arc::new(HttpServer::new(NoService, aws, env.clone()).with_protocol(grpc));
     let (pipes, accepted) = mpsc::channel(1);
     tokio::spawn(door.serve(Pipes(accepted), Some(identity)));
 

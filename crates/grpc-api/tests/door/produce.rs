@@ -4,8 +4,8 @@ use crate::fake::{Fake, stored};
 use crate::net::Link;
 use crate::world::{World, account, details, entry, orders};
 use anabranch_api::{ApiError, ErrorCode, PutRecords, PutRecordsOutput, PutResult, messages};
-use anabranch_aws_api::Verification;
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
+use anabranch_http::Verification;
 use anabranch_proto::health::v1::HealthCheckRequest;
 use anabranch_proto::health::v1::health_client::HealthClient;
 use anabranch_proto::v1::produce_request::Step;
@@ -552,7 +552,7 @@ async fn a_client_that_never_hears_gives_way_whether_or_not_it_has_said_all() {
 #[tokio::test(start_paused = true)]
 async fn a_client_that_goes_away_takes_its_stream_along() {
     let world = World::open();
-    let tasks = world.door.calls();
+    let tasks = world.door.api_tasks();
     world.fake.on_put(|_| std::future::pending().boxed());
     let producer = Producer::open(world.link().await).await;
     producer.say(batch(1, &[(1, "a")])).await;
@@ -591,9 +591,9 @@ impl<T: futures::Stream> ChainPending for T {}
 async fn a_draining_node_answers_what_it_took_and_asks_for_another_stream() {
     let world = World::open();
     let (gate, mut producer) = with_a_record_under_way(&world).await;
-    let calls = world.door.calls();
+    let calls = world.door.api_tasks();
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(20)).await });
-    while !world.door.calls().stopping().is_cancelled() {
+    while !world.door.api_tasks().stopping().is_cancelled() {
         tokio::task::yield_now().await;
     }
     gate.add_permits(1);
@@ -608,7 +608,7 @@ async fn a_draining_node_does_not_wait_for_the_message_that_opens_a_stream() {
     let world = World::open();
     let mut client = world.records().await;
     let mut hears = client.produce(stream::pending::<ProduceRequest>()).await.expect("its head").into_inner();
-    let calls = world.door.calls();
+    let calls = world.door.api_tasks();
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(1)).await });
     let status = hears.message().await.expect_err("it never opened");
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "The node is draining; open the stream again."));

@@ -2,8 +2,8 @@
 //! says so.
 
 use crate::world::{World, account, details, entry, orders};
-use anabranch_aws_api::Verification;
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
+use anabranch_http::Verification;
 use anabranch_proto::v1::*;
 use std::time::Duration;
 use tonic::{Code, Request};
@@ -125,7 +125,7 @@ async fn a_node_that_is_starting_says_so() {
     let mut client = world.streams().await;
     let status = client.list_streams(ListStreamsRequest::default()).await.expect_err("nobody there yet");
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "The node is starting; retry."));
-    world.door.open(world.fake.clone());
+    world.backend.set(world.fake.clone());
     client.list_streams(ListStreamsRequest::default()).await.expect("the same connection is served");
 }
 
@@ -139,7 +139,7 @@ async fn an_open_call_is_answered_while_the_node_drains() {
     while world.fake.count("DescribeStream") == 0 {
         tokio::task::yield_now().await;
     }
-    world.door.calls().shutdown(Duration::from_secs(20)).await.expect("the call ends in time");
+    world.door.api_tasks().shutdown(Duration::from_secs(20)).await.expect("the call ends in time");
     call.await.expect("the client lives").expect("its call was answered");
 }
 

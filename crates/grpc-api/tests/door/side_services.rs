@@ -1,8 +1,8 @@
 //! Health and reflection.
 
 use crate::world::{World, account};
-use anabranch_aws_api::Verification;
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
+use anabranch_http::Verification;
 use anabranch_proto::health::v1::health_check_response::ServingStatus;
 use anabranch_proto::health::v1::health_client::HealthClient;
 use anabranch_proto::health::v1::{HealthCheckRequest, HealthCheckResponse};
@@ -35,7 +35,7 @@ async fn a_node_is_healthy_once_it_has_a_service() {
         answer.map(|answer| answer.into_inner().status).map_err(|status| status.code())
     };
     assert_eq!(status(client.check(of("")).await), Ok(NOT_SERVING));
-    world.door.open(world.fake.clone());
+    world.backend.set(world.fake.clone());
     let ours = ["Streams", "Records", "Consumers", "Resources", "Account"].map(|name| format!("anabranch.v1.{name}"));
     for service in ours.iter().map(String::as_str).chain(["", "grpc.health.v1.Health"]) {
         assert_eq!(status(client.check(of(service)).await), Ok(SERVING), "{service}");
@@ -51,7 +51,7 @@ async fn who_watches_health_is_told_of_the_drain_and_does_not_hold_it_up() {
     assert_eq!(watched.message().await.expect("told").map(|told| told.status), Some(SERVING));
     let unknown = client.watch(of("x")).await.expect("watched").into_inner().message().await;
     assert_eq!(unknown.expect("told").map(|told| told.status), Some(ServingStatus::ServiceUnknown as i32));
-    let draining = world.door.calls();
+    let draining = world.door.api_tasks();
     let drained = tokio::spawn(async move { draining.shutdown(Duration::from_secs(1)).await });
     assert_eq!(watched.message().await.expect("told").map(|told| told.status), Some(NOT_SERVING));
     assert_eq!(watched.message().await.expect_err("over").code(), Code::Unavailable);
@@ -123,7 +123,7 @@ async fn an_open_reflection_call_does_not_hold_up_the_drain() {
     let mut client = ServerReflectionClient::new(world.link().await);
     let silent = stream::pending::<ServerReflectionRequest>();
     let mut answers = client.server_reflection_info(silent).await.expect("asked").into_inner();
-    world.door.calls().shutdown(Duration::from_secs(1)).await.expect("nobody holds it up");
+    world.door.api_tasks().shutdown(Duration::from_secs(1)).await.expect("nobody holds it up");
     assert!(answers.message().await.is_ok_and(|answer| answer.is_none()));
 }
 

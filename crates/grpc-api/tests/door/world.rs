@@ -2,8 +2,9 @@
 
 use crate::fake::Fake;
 use crate::net::Link;
-use anabranch_aws_api::{AwsDoor, DoorOptions, Verification};
-use anabranch_grpc_api::{GrpcDoor, GrpcOptions};
+use anabranch_grpc_api::{GrpcApi, GrpcOptions};
+use anabranch_http::testing::NoService;
+use anabranch_http::{Backend, HttpOptions, HttpServer, Verification};
 use anabranch_proto::v1 as proto;
 use anabranch_proto::v1::account_client::AccountClient;
 use anabranch_proto::v1::consumers_client::ConsumersClient;
@@ -23,7 +24,8 @@ const WINDOW: u32 = 4 << 20;
 
 pub struct World {
     pub fake: Arc<Fake>,
-    pub door: Arc<AwsDoor<Fake>>,
+    pub backend: Backend<Fake>,
+    pub door: Arc<HttpServer>,
     pub env: Env,
     /// What the port's requests and answers are charged to.
     pub memory: MemoryBudget,
@@ -41,17 +43,19 @@ impl World {
 
     pub fn with(options: GrpcOptions) -> World {
         let world = World::closed(options);
-        world.door.open(Arc::clone(&world.fake));
+        world.backend.set(Arc::clone(&world.fake));
         world
     }
 
     /// A port whose service is still starting.
     pub fn closed(options: GrpcOptions) -> World {
         let env = Env::simulated(NOW, 1);
-        let aws = DoorOptions::new(options.account, options.verification.clone());
+        let aws = HttpOptions::new(options.account, options.verification.clone());
         let memory = aws.memory.clone();
-        let door = AwsDoor::closed(aws, env.clone()).beside(Arc::new(GrpcDoor::new(options, env.clone())));
-        World { fake: Arc::new(Fake::new(env.clone())), door: Arc::new(door), env, memory }
+        let backend = Backend::starting();
+        let grpc = GrpcApi::new(backend.clone(), options, env.clone());
+        let door = HttpServer::new(NoService, aws, env.clone()).with_protocol(grpc);
+        World { fake: Arc::new(Fake::new(env.clone())), backend, door: Arc::new(door), env, memory }
     }
 
     pub async fn link(&self) -> Link {
@@ -60,7 +64,7 @@ impl World {
 
     pub async fn link_with_window(&self, window: u32) -> Link {
         let (client, server) = tokio::io::duplex(64 << 10);
-        self.door.calls().spawn(
+        self.door.api_tasks().spawn(
             "connection",
             anabranch_runtime::OnFailure::Log,
             Arc::clone(&self.door).serve_connection(server),

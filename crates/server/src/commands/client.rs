@@ -7,7 +7,7 @@ use crate::cli::Endpoint;
 use crate::endpoints::Endpoints;
 use crate::endpoints::admin::{ErrorBody, GROUP_VERIFY};
 use crate::operations::COMPARE_MAX;
-use anabranch_aws_api::{CallSigner, Post, SecretKey};
+use anabranch_http::{Post, RequestSigner, SecretKey};
 use anabranch_runtime::Env;
 use anabranch_types::Region;
 use serde::Serialize;
@@ -89,7 +89,7 @@ impl CallError {
 /// Sends admin requests to one node.
 pub(super) struct Client {
     endpoint: Endpoint,
-    signer: Option<CallSigner>,
+    signer: Option<RequestSigner>,
     env: Env,
 }
 
@@ -138,7 +138,7 @@ impl Client {
 }
 
 /// Builds a signer from the environment's credentials.
-fn signer() -> Result<Option<CallSigner>, CallError> {
+fn signer() -> Result<Option<RequestSigner>, CallError> {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
     let region = Region::parse(region.as_deref().unwrap_or(REGION_DEFAULT));
@@ -151,7 +151,7 @@ fn signer() -> Result<Option<CallSigner>, CallError> {
         }
         (Some(key), Some(secret)) => {
             let region = region.ok_or(CallError::Credentials("AWS_REGION is not a valid region"))?;
-            Ok(Some(CallSigner::new(&key, SecretKey::new(secret), region)))
+            Ok(Some(RequestSigner::new(&key, SecretKey::new(secret), region)))
         }
     }
 }

@@ -14,7 +14,7 @@
 use super::Endpoints;
 use crate::operations::{Comparison, OperationError, OperationFuture, Operations, ReplicaMove};
 use crate::status::{GroupStatus, NodeEntry, NodeState};
-use anabranch_aws_api::{LocalCall, LocalPage, PageFuture, local_error};
+use anabranch_http::{AdminHandler, EndpointFuture, EndpointResponse, admin_error};
 use anabranch_types::{GroupId, NodeId};
 use bytes::Bytes;
 use http::StatusCode;
@@ -95,7 +95,7 @@ pub struct ErrorBody {
 }
 
 /// Returns the handler for `path`, if there is one.
-pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<LocalCall> {
+pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<AdminHandler> {
     match path {
         NODE_LIST => {
             Some(call(
@@ -130,14 +130,14 @@ async fn done(request: OperationFuture<'_, ()>) -> Result<Empty, OperationError>
 }
 
 /// Builds a handler that parses the body as `I`, runs `operate` and serializes the result.
-fn call<I, O, F>(endpoints: &Endpoints, operate: fn(I, Arc<dyn Operations>) -> F) -> LocalCall
+fn call<I, O, F>(endpoints: &Endpoints, operate: fn(I, Arc<dyn Operations>) -> F) -> AdminHandler
 where
     I: DeserializeOwned + Send + 'static,
     O: Serialize,
     F: Future<Output = Result<O, OperationError>> + Send + 'static,
 {
     let endpoints = endpoints.clone();
-    Box::new(move |body: Bytes| -> PageFuture {
+    Box::new(move |body: Bytes| -> EndpointFuture {
         let operations = match endpoints.operations() {
             Ok(operations) => operations,
             Err(rejection) => return Box::pin(ready(rejection)),
@@ -145,38 +145,42 @@ where
         match serde_json::from_slice(&body) {
             Ok(input) => Box::pin(async move { to_response(operate(input, operations).await) }),
             Err(error) => {
-                let rejection = local_error(StatusCode::BAD_REQUEST, "BadRequest", &error.to_string());
+                let rejection = admin_error(StatusCode::BAD_REQUEST, "BadRequest", &error.to_string());
                 Box::pin(ready(rejection))
             }
         }
     })
 }
 
-fn to_response(result: Result<impl Serialize, OperationError>) -> LocalPage {
+fn to_response(result: Result<impl Serialize, OperationError>) -> EndpointResponse {
     let (status, code, error) = match result {
         Ok(output) => {
             let body = serde_json::to_vec(&output).expect("a response always serializes");
-            return LocalPage { status: StatusCode::OK, content_type: Endpoints::JSON_TYPE, body: Bytes::from(body) };
+            return EndpointResponse {
+                status: StatusCode::OK,
+                content_type: Endpoints::JSON_TYPE,
+                body: Bytes::from(body),
+            };
         }
         Err(error @ OperationError::NotFound(_)) => (StatusCode::NOT_FOUND, "NotFound", error),
         Err(error @ OperationError::Rejected(_)) => (StatusCode::CONFLICT, "Refused", error),
         Err(error @ OperationError::Unavailable(_)) => (StatusCode::SERVICE_UNAVAILABLE, "Unavailable", error),
     };
-    local_error(status, code, &error.to_string())
+    admin_error(status, code, &error.to_string())
 }
 
 impl Endpoints {
     /// Returns the operations, or an error response if they are not set.
-    fn operations(&self) -> Result<Arc<dyn Operations>, LocalPage> {
+    fn operations(&self) -> Result<Arc<dyn Operations>, EndpointResponse> {
         match (self.operations.get(), self.health.has_started().ok) {
             (Some(operations), _) => Ok(Arc::clone(operations)),
-            (None, false) => Err(local_error(
+            (None, false) => Err(admin_error(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "Unavailable",
                 "temporarily unavailable: the node is starting",
             )),
             (None, true) => {
-                Err(local_error(StatusCode::NOT_IMPLEMENTED, "NotServed", "this node does not serve the admin API"))
+                Err(admin_error(StatusCode::NOT_IMPLEMENTED, "NotServed", "this node does not serve the admin API"))
             }
         }
     }

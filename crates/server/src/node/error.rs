@@ -2,7 +2,7 @@
 
 use crate::config::ConfigError;
 use crate::data_dir::DataDirError;
-use anabranch_aws_api::TlsError;
+use anabranch_http::TlsError;
 use anabranch_metadata::MetadataError;
 use anabranch_storage::HostingError;
 use anabranch_types::{AFTER_A_LOSS, GroupId};

@@ -12,9 +12,10 @@ use crate::endpoints::{Endpoints, Render};
 use crate::health::Health;
 use crate::listeners::{self, Bound};
 use crate::open_files;
-use anabranch_aws_api::{AwsDoor, DoorOptions, TlsIdentity, Verification};
+use anabranch_aws_api::KinesisService;
 use anabranch_gateway::{Gateway, Guard, Identities};
-use anabranch_grpc_api::{GrpcDoor, GrpcOptions};
+use anabranch_grpc_api::{GrpcApi, GrpcOptions};
+use anabranch_http::{Backend, HttpOptions, HttpServer, TlsIdentity, Verification};
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
 use auth::AuthConfig;
 use certificate::Certificate;
@@ -73,7 +74,8 @@ fn clone_listener(listener: &TcpListener) -> std::io::Result<TcpListener> {
 /// The API frontends and the HTTP server that they share.
 pub(super) struct Frontends {
     env: Env,
-    door: Arc<AwsDoor<Guard>>,
+    server: Arc<HttpServer>,
+    kinesis: Backend<Guard>,
     endpoints: Endpoints,
     identities: Arc<dyn Identities>,
 }
@@ -91,15 +93,18 @@ impl Frontends {
         let address = listener.local_addr()?;
         let endpoints = Endpoints::new(health.clone(), render_metrics, Arc::clone(&env.clock));
         let AuthConfig { verification, identities, watched_users } = AuthConfig::of(config)?;
-        let http_options = aws_options(config, verification.clone(), &endpoints, memory);
-        let grpc = GrpcDoor::new(grpc_options(config, verification, http_options.timeouts.drain), env.clone());
-        let door = Arc::new(AwsDoor::closed(http_options, env.clone()).beside(Arc::new(grpc)));
-        env.tasks.spawn("aws", OnFailure::ShutDown, Arc::clone(&door).serve(listener, None));
+        let http_options = http_options(config, verification.clone(), &endpoints, memory);
+        let grpc_options = grpc_options(config, verification, http_options.timeouts.drain);
+        let kinesis = Backend::starting();
+        let grpc = GrpcApi::new(kinesis.clone(), grpc_options, env.clone());
+        let server = HttpServer::new(KinesisService::new(kinesis.clone()), http_options, env.clone());
+        let server = Arc::new(server.with_protocol(grpc));
+        env.tasks.spawn("aws", OnFailure::ShutDown, Arc::clone(&server).serve(listener, None));
         if let Some((callers, file)) = watched_users {
             env.tasks.spawn("users_file", OnFailure::ShutDown, callers.watch(file, env.clone()));
         }
         tracing::info!(%address, "serving health endpoints; API requests are rejected until the node has started");
-        Ok(Frontends { env, door, endpoints, identities })
+        Ok(Frontends { env, server, kinesis, endpoints, identities })
     }
 
     /// Starts accepting on the TLS port. May generate a self-signed certificate in the data directory.
@@ -118,7 +123,7 @@ impl Frontends {
                 identity
             }
         };
-        self.env.tasks.spawn("aws_tls", OnFailure::ShutDown, Arc::clone(&self.door).serve(listener, Some(identity)));
+        self.env.tasks.spawn("aws_tls", OnFailure::ShutDown, Arc::clone(&self.server).serve(listener, Some(identity)));
         Ok(())
     }
 
@@ -131,12 +136,12 @@ impl Frontends {
     pub(super) fn serve_calls(&self, gateway: Gateway, reporter: Reporter) {
         self.endpoints.set_status(Arc::new(move || reporter.status().to_json()));
         self.endpoints.add_metrics(Arc::new(gateway.shard_metrics()));
-        self.door.open(Guard::new(gateway, Arc::clone(&self.identities)));
+        self.kinesis.set(Guard::new(gateway, Arc::clone(&self.identities)));
     }
 
     /// The tasks that serve API requests. They are stopped first.
     pub(super) fn calls(&self) -> TaskGroup {
-        self.door.calls()
+        self.server.api_tasks()
     }
 
     /// Stops accepting connections. This is the last step of a drain.
@@ -147,16 +152,16 @@ impl Frontends {
     }
 }
 
-fn aws_options(
+fn http_options(
     config: &NodeConfig,
     verification: Verification,
     endpoints: &Endpoints,
     memory: MemoryBudget,
-) -> DoorOptions {
-    let mut options = DoorOptions::new(config.account, verification);
+) -> HttpOptions {
+    let mut options = HttpOptions::new(config.account, verification);
     options.allowed_origins = config.allowed_origins.clone();
-    options.pages = endpoints.local();
-    options.local_calls = endpoints.calls();
+    options.endpoints = endpoints.local();
+    options.admin_routes = endpoints.calls();
     options.limits.connections_max = open_files::connections_max(config, options.limits.connections_max);
     options.memory = memory;
     options.timeouts.drain = config.drain_timeout - DRAIN_RESERVE_MAX.min(config.drain_timeout / 4);
@@ -195,7 +200,7 @@ mod tests {
         let example = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");
         let endpoints = Endpoints::new(Health::new(), Arc::new(String::new), Env::simulated(Timestamp::EPOCH, 1).clock);
         let config = NodeConfig { drain_timeout, ..example };
-        aws_options(&config, Verification::FormOnly, &endpoints, MemoryBudget::unbounded()).timeouts.drain
+        http_options(&config, Verification::FormOnly, &endpoints, MemoryBudget::unbounded()).timeouts.drain
     }
 
     #[tokio::test]

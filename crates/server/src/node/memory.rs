@@ -108,7 +108,7 @@ mod tests {
     use anabranch_types::{SEAL_BYTES, limits};
     use std::path::Path;
 
-    /// The peak cost of a request: 2.5 times a 16 MiB body (see `aws-api`).
+    /// The peak cost of a request: 2.5 times a 16 MiB body (see `anabranch-http`).
     const LARGEST_REQUEST_BYTES: usize = 40 << 20;
     /// The maximum encrypted size of one request's records.
     const LARGEST_SEALED_BYTES: usize =

@@ -4,8 +4,8 @@ use crate::config::{Access, ConfigError, Credential, NodeConfig, User, UsersFile
 use crate::file_watch;
 use crate::metrics;
 use anabranch_api::{Principal, Proof};
-use anabranch_aws_api::{Credentials, SecretKey, Verification};
 use anabranch_gateway::{Everybody, Identities, Identity};
+use anabranch_http::{Credentials, SecretKey, Verification};
 use anabranch_runtime::Env;
 use arc_swap::ArcSwap;
 use std::collections::HashMap;

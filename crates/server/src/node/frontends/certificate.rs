@@ -2,7 +2,7 @@
 
 use crate::config::TlsFiles;
 use crate::file_watch::{self, ChangeDetector};
-use anabranch_aws_api::{TlsError, TlsIdentity};
+use anabranch_http::{TlsError, TlsIdentity};
 use anabranch_runtime::Env;
 use std::fs;
 

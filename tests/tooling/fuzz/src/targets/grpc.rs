@@ -5,8 +5,9 @@ use crate::input::Input;
 use crate::service::{Asked, Service, account};
 use crate::time;
 use crate::wire::{Client, PIPE_BYTES, framed, messages};
-use anabranch_aws_api::{AwsDoor, DoorOptions, Verification};
-use anabranch_grpc_api::{GrpcDoor, GrpcOptions};
+use anabranch_aws_api::KinesisService;
+use anabranch_grpc_api::{GrpcApi, GrpcOptions};
+use anabranch_http::{Backend, HttpOptions, HttpServer, Verification};
 use anabranch_proto::v1 as proto;
 use anabranch_runtime::{Env, MemoryBudget};
 use anabranch_types::{HashKey, Timestamp};
@@ -110,10 +111,11 @@ pub fn calls(bytes: &[u8]) {
 /// A connection to a port whose service is `service`.
 async fn connect(service: &Arc<Service>, memory: &MemoryBudget) -> Client {
     let env = Env::simulated(NOW, 1);
-    let grpc = GrpcDoor::new(GrpcOptions::new(account(), Verification::FormOnly), env.clone());
+    let backend = Backend::<Service>::ready(Arc::clone(service));
+    let grpc = GrpcApi::new(backend.clone(), GrpcOptions::new(account(), Verification::FormOnly), env.clone());
     let memory = memory.clone();
-    let options = DoorOptions { memory, ..DoorOptions::new(account(), Verification::FormOnly) };
-    let door = AwsDoor::<Service>::new(Arc::clone(service), options, env).beside(Arc::new(grpc));
+    let options = HttpOptions { memory, ..HttpOptions::new(account(), Verification::FormOnly) };
+    let door = HttpServer::new(KinesisService::new(backend), options, env).with_protocol(grpc);
     let (client, server) = tokio::io::duplex(PIPE_BYTES);
     tokio::spawn(Arc::new(door).serve_connection(server));
     Client::over(client).await

@@ -6,8 +6,9 @@ use crate::input::Input;
 use crate::service::{Service, account};
 use crate::time;
 use crate::wire::PIPE_BYTES;
-use anabranch_aws_api::{AwsDoor, DoorOptions, Verification};
-use anabranch_grpc_api::{GrpcDoor, GrpcOptions};
+use anabranch_aws_api::KinesisService;
+use anabranch_grpc_api::{GrpcApi, GrpcOptions};
+use anabranch_http::{Backend, HttpOptions, HttpServer, Verification};
 use anabranch_runtime::Env;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -18,9 +19,11 @@ pub fn connections(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     time::run(async {
         let (env, verification) = (Env::simulated(NOW, 1), Verification::Full(Arc::new(OneKey)));
-        let grpc = GrpcDoor::new(GrpcOptions::new(account(), verification.clone()), env.clone());
-        let options = DoorOptions::new(account(), verification);
-        let door = Arc::new(AwsDoor::new(Service::default(), options, env).beside(Arc::new(grpc)));
+        let service = Arc::new(Service::default());
+        let backend = Backend::<Service>::ready(Arc::clone(&service));
+        let grpc = GrpcApi::new(backend.clone(), GrpcOptions::new(account(), verification.clone()), env.clone());
+        let options = HttpOptions::new(account(), verification);
+        let door = Arc::new(HttpServer::new(KinesisService::new(backend), options, env).with_protocol(grpc));
         let (mut client, server) = tokio::io::duplex(PIPE_BYTES);
         let serving = tokio::spawn(Arc::clone(&door).serve_connection(server));
         while !input.is_empty() {
@@ -34,6 +37,6 @@ pub fn connections(bytes: &[u8]) {
         let mut answer = Vec::new();
         client.read_to_end(&mut answer).await.expect("a pipe does not break");
         serving.await.expect("nothing panics");
-        assert!(door.service().expect("the door is open").take_asked().is_empty(), "somebody was let in");
+        assert!(service.take_asked().is_empty(), "somebody was let in");
     });
 }

@@ -4,7 +4,8 @@ use super::canonical::{Meaning, SCOPE, sha256};
 use crate::input::Input;
 use crate::service::{Service, account};
 use crate::time;
-use anabranch_aws_api::{AwsDoor, Credentials, DoorBody, DoorOptions, SecretKey, Verification};
+use anabranch_aws_api::KinesisService;
+use anabranch_http::{Backend, Credentials, HttpOptions, HttpServer, ResponseBody, SecretKey, Verification};
 use anabranch_runtime::Env;
 use anabranch_types::Timestamp;
 use bytes::Bytes;
@@ -27,12 +28,14 @@ impl Credentials for OneKey {
 }
 
 /// The answer of a door that verifies signatures, and how often its service was asked.
-fn ask(request: Request<Full<Bytes>>) -> (Response<DoorBody>, usize) {
+fn ask(request: Request<Full<Bytes>>) -> (Response<ResponseBody>, usize) {
     time::run(async {
-        let options = DoorOptions::new(account(), Verification::Full(Arc::new(OneKey)));
-        let door = AwsDoor::new(Service::default(), options, Env::simulated(NOW, 1));
+        let options = HttpOptions::new(account(), Verification::Full(Arc::new(OneKey)));
+        let service = Arc::new(Service::default());
+        let kinesis = KinesisService::<Service>::new(Backend::ready(Arc::clone(&service)));
+        let door = HttpServer::new(kinesis, options, Env::simulated(NOW, 1));
         let response = door.handle(request).await;
-        let asked = door.service().expect("the door is open").take_asked().len();
+        let asked = service.take_asked().len();
         (response, asked)
     })
 }

@@ -1,0 +1,74 @@
+//! Connects Kinesis to the HTTP server.
+
+use crate::checks::{self, Checked};
+use crate::errors::WireError;
+use crate::event_stream::{self, Events};
+use crate::kinesis::{self, Answer};
+use anabranch_api::Kinesis;
+use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
+use anabranch_types::RequestId;
+use http::request::Parts;
+use std::sync::Arc;
+
+/// The Kinesis Data Streams protocol in front of a [`Kinesis`] implementation.
+pub struct KinesisService<S> {
+    backend: Backend<S>,
+}
+
+impl<S: Kinesis> KinesisService<S> {
+    /// Creates a service that passes its calls to `backend`.
+    pub fn new(backend: Backend<S>) -> Self {
+        KinesisService { backend }
+    }
+
+    async fn serve(&self, call: Call<'_>) -> Result<Reply, WireError> {
+        let Checked { operation, body } = checks::check(call.head, call.body)?;
+        let encoding = body.encoding;
+        let encoded = |error| WireError::Api(error, encoding);
+        let backend = self.backend.get().map_err(encoded)?;
+        match kinesis::dispatch(&**backend, &call.context, operation, body).await.map_err(encoded)? {
+            Answer::Whole(bytes) => Ok(Reply::ok(encoding.media_type(), bytes)),
+            Answer::Events(subscription) => {
+                let events = Events {
+                    service: Arc::clone(backend),
+                    subscription,
+                    encoding,
+                    memory: call.memory.clone(),
+                    connection: call.connection.clone(),
+                    stopping: call.env.tasks.stopping(),
+                    env: call.env.clone(),
+                    begun: call.env.clock.monotonic(),
+                };
+                Ok(Reply::streaming(event_stream::MEDIA_TYPE, events.into_body()))
+            }
+        }
+    }
+}
+
+impl<S: Kinesis> Service for KinesisService<S> {
+    fn signing_name(&self) -> &'static str {
+        "kinesis"
+    }
+
+    fn is_ready(&self) -> bool {
+        self.backend.is_ready()
+    }
+
+    fn operation(&self, head: &Parts) -> OperationInfo {
+        let Some(operation) = checks::operation(head) else { return OperationInfo::UNKNOWN };
+        OperationInfo { name: operation.name(), is_read: operation.is_read() }
+    }
+
+    fn call<'a>(&'a self, call: Call<'a>) -> ReplyFuture<'a> {
+        Box::pin(async move { self.serve(call).await.unwrap_or_else(WireError::into_reply) })
+    }
+
+    fn reject(&self, head: &Parts, _: RequestId, rejection: Rejection) -> Reply {
+        let error = match rejection {
+            Rejection::NotPost => WireError::NoOperation,
+            Rejection::Unauthenticated { error, body } => checks::first_error(head, body, error),
+            other => WireError::Server(other, checks::error_encoding(head)),
+        };
+        error.into_reply()
+    }
+}

@@ -1,0 +1,123 @@
+//! Admin routes: `POST` requests from operators. The server crate supplies their handlers.
+//!
+//! A request must be signed with credentials that no policy restricts. If signatures are not verified,
+//! it must come from this host. Requests from browsers are always rejected.
+
+use crate::connection::ConnectionState;
+use crate::endpoints::{EndpointFuture, EndpointResponse};
+use crate::response::ResponseBody;
+use crate::server::HttpServer;
+use crate::sigv4::OWN_SIGNING_NAME;
+use crate::unauthenticated::head_bytes;
+use anabranch_api::{ApiError, ErrorCode};
+use bytes::Bytes;
+use http::header::ORIGIN;
+use http::request::Parts;
+use http::{Response, StatusCode};
+use hyper::body::Body;
+use std::fmt;
+use std::sync::Arc;
+
+/// An admin request holds only a few ids.
+const BODY_BYTES_MAX: usize = 64 << 10;
+
+/// Handles the body of one admin request. It is called only for an authorized operator.
+pub type AdminHandler = Box<dyn FnOnce(Bytes) -> EndpointFuture + Send>;
+
+type Find = dyn Fn(&str) -> Option<AdminHandler> + Send + Sync;
+
+/// Maps the path of a `POST` request to an admin handler. Cheap to clone.
+#[derive(Clone)]
+pub struct AdminRoutes(Arc<Find>);
+
+impl AdminRoutes {
+    /// Uses `find` to look up a path.
+    pub fn new(find: impl Fn(&str) -> Option<AdminHandler> + Send + Sync + 'static) -> Self {
+        AdminRoutes(Arc::new(find))
+    }
+
+    /// Matches no path.
+    pub fn none() -> Self {
+        AdminRoutes::new(|_| None)
+    }
+
+    pub(crate) fn find(&self, path: &str) -> Option<AdminHandler> {
+        (self.0)(path)
+    }
+}
+
+impl fmt::Debug for AdminRoutes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("AdminRoutes")
+    }
+}
+
+/// Builds the error response of an admin route: `{"error": error, "message": message}`.
+pub fn admin_error(status: StatusCode, error: &str, message: &str) -> EndpointResponse {
+    let body = serde_json::json!({ "error": error, "message": message }).to_string();
+    EndpointResponse { status, content_type: "application/json", body: Bytes::from(body) }
+}
+
+impl HttpServer {
+    pub(crate) async fn handle_admin<B: Body<Data = Bytes> + Unpin>(
+        &self,
+        handler: AdminHandler,
+        head: &Parts,
+        body: &mut B,
+        connection: &ConnectionState,
+    ) -> Response<ResponseBody> {
+        match self.authorize_admin(head, body, connection).await {
+            Ok(body) => handler(body).await.into_http(),
+            Err(error) => {
+                let body = self.hold_if_unauthenticated(error.body, head, connection).await;
+                EndpointResponse { body, ..error }.into_http()
+            }
+        }
+    }
+
+    /// Returns the body of an authorized request.
+    async fn authorize_admin<B: Body<Data = Bytes> + Unpin>(
+        &self,
+        head: &Parts,
+        body: &mut B,
+        connection: &ConnectionState,
+    ) -> Result<Bytes, EndpointResponse> {
+        if head_bytes(head) > self.options.limits.header_bytes_max as usize {
+            let message = "The path and headers of the request are too large.";
+            return Err(admin_error(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, "HeadTooLarge", message));
+        }
+        if head.headers.contains_key(ORIGIN) {
+            return Err(access_denied("Admin routes do not accept requests from browsers."));
+        }
+        let needs_signature = !self.verifier.accepts_anyone();
+        if !needs_signature && !connection.is_loopback() {
+            return Err(access_denied("This node has no credentials, so only this machine may call its admin routes."));
+        }
+        // Checked before the body is read, so that a client without credentials takes no memory.
+        let claim = needs_signature.then(|| self.verifier.check_head(head, OWN_SIGNING_NAME, self.env.clock.wall()));
+        let claim = claim.transpose().map_err(|error| signature_error(&error))?;
+        let unreadable = |_| admin_error(StatusCode::BAD_REQUEST, "UnreadableBody", "The body cannot be read.");
+        let collected = self.reader.collect(body).await.map_err(unreadable)?;
+        if let Some(claim) = claim {
+            let signer = self.verifier.verify_claim(head, claim, &collected.hash);
+            if !self.verifier.is_operator(&signer.map_err(|error| signature_error(&error))?) {
+                return Err(access_denied("Only credentials without policies may call admin routes."));
+            }
+        }
+        if collected.bytes.len() > BODY_BYTES_MAX {
+            let message = format!("The body is larger than {BODY_BYTES_MAX} bytes.");
+            return Err(admin_error(StatusCode::PAYLOAD_TOO_LARGE, "BodyTooLarge", &message));
+        }
+        connection.authenticated.set();
+        Ok(collected.bytes)
+    }
+}
+
+fn access_denied(message: &str) -> EndpointResponse {
+    admin_error(StatusCode::FORBIDDEN, ErrorCode::AccessDenied.name(), message)
+}
+
+fn signature_error(error: &ApiError) -> EndpointResponse {
+    let status = StatusCode::from_u16(error.code.http_status()).unwrap_or(StatusCode::FORBIDDEN);
+    admin_error(status, error.code.name(), &error.message)
+}

@@ -1,0 +1,53 @@
+//! A late-bound handle to the implementation behind an API.
+
+use anabranch_api::{ApiError, ErrorCode};
+use std::sync::{Arc, OnceLock};
+
+/// The implementation behind an API, set once the node has started. Clones share it.
+///
+/// The server listens before the rest of the node exists, so that it can answer health probes.
+pub struct Backend<T>(Arc<OnceLock<Arc<T>>>);
+
+impl<T> Backend<T> {
+    /// Creates a handle that is not set yet.
+    pub fn starting() -> Self {
+        Backend(Arc::default())
+    }
+
+    /// Creates a handle that is already set.
+    pub fn ready(implementation: impl Into<Arc<T>>) -> Self {
+        Backend(Arc::new(OnceLock::from(implementation.into())))
+    }
+
+    /// Sets the implementation. Only the first call has an effect.
+    pub fn set(&self, implementation: impl Into<Arc<T>>) {
+        let _is_first = self.0.set(implementation.into());
+    }
+
+    /// Whether the implementation is set.
+    pub fn is_ready(&self) -> bool {
+        self.0.get().is_some()
+    }
+
+    /// Returns the implementation.
+    ///
+    /// # Errors
+    /// ServiceUnavailable until it is set.
+    pub fn get(&self) -> Result<&Arc<T>, ApiError> {
+        self.0.get().ok_or_else(starting)
+    }
+}
+
+impl<T> Clone for Backend<T> {
+    fn clone(&self) -> Self {
+        Backend(Arc::clone(&self.0))
+    }
+}
+
+pub(crate) fn starting() -> ApiError {
+    ApiError::new(ErrorCode::ServiceUnavailable, "The node is starting; retry.")
+}
+
+pub(crate) fn draining() -> ApiError {
+    ApiError::new(ErrorCode::ServiceUnavailable, "The node is draining; retry.")
+}

@@ -1,0 +1,169 @@
+//! Serves one connection. Its first bytes select HTTP/1.1 or HTTP/2 with prior knowledge.
+//!
+//! A connection ends when the client closes it, when it is idle or evicted, or when the node stops.
+
+mod activity;
+mod listener;
+mod slots;
+mod state;
+
+pub use listener::Listener;
+pub(crate) use slots::ConnectionSlots;
+pub(crate) use state::ConnectionState;
+
+use crate::options::{HttpLimits, HttpTimeouts};
+use crate::protocol::ConnectionContext;
+use crate::server::HttpServer;
+use activity::{Activity, OpenRequest, Status, TrackedBody, TrackedIo};
+use anabranch_runtime::TaskGroup;
+use bytes::Bytes;
+use http::{Request, Response, Version};
+use http_body_util::{BodyExt, Either, Full};
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::Arc;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::{Instant, sleep_until};
+use tracing::debug;
+
+/// The read buffer of an HTTP/1.1 connection, which bounds a request head and a body chunk. It is also
+/// the maximum HTTP/2 frame size.
+const READ_BUFFER_BYTES: usize = 64 << 10;
+/// The response bytes buffered for one HTTP/2 stream before its handler waits.
+const SEND_BUFFER_BYTES: usize = 256 << 10;
+
+impl HttpServer {
+    /// Serves requests from `io` until it closes.
+    ///
+    /// Once [`HttpServer::api_tasks`] is stopping, open requests get the drain timeout to finish and no
+    /// new ones are read.
+    pub async fn serve_connection<T>(self: Arc<Self>, io: T)
+    where
+        T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        self.serve_http(io, ConnectionState::default(), None).await;
+    }
+
+    /// The task group that a connection runs in and stops with.
+    fn tasks_of(&self, state: &ConnectionState) -> &TaskGroup {
+        if state.opened_during_drain { &self.env.tasks } else { &self.api_env.tasks }
+    }
+
+    /// `client_name` comes from the client's verified certificate.
+    async fn serve_http<T>(self: Arc<Self>, io: T, state: ConnectionState, client_name: Option<Arc<str>>)
+    where
+        T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let activity = Activity::new();
+        let io = TokioIo::new(TrackedIo { io, activity: activity.clone() });
+        let service = service_fn(|request: Request<Incoming>| {
+            let open = activity.begin_request(request.version() == Version::HTTP_2);
+            let (server, state, client_name) = (Arc::clone(&self), state.clone(), client_name.clone());
+            async move { Ok::<_, Infallible>(server.dispatch(request, state, client_name, open).await) }
+        });
+        let builder = builder(&self.options.limits, &self.options.timeouts);
+        let mut connection = pin!(builder.serve_connection(io, service));
+        let stopping = self.tasks_of(&state).stopping();
+        let timeouts = &self.options.timeouts;
+        let mut check_at = Instant::now() + timeouts.header_read;
+        // The deadline of a graceful shutdown, once one has begun.
+        let mut close_at = None;
+        loop {
+            tokio::select! {
+                result = connection.as_mut() => {
+                    if let Err(error) = result {
+                        debug!(%error, "connection failed");
+                    }
+                    return;
+                }
+                () = state.evicted() => {
+                    debug!("connection closed: other clients need its memory or slot");
+                    return;
+                }
+                () = stopping.cancelled(), if close_at.is_none() => {
+                    connection.as_mut().graceful_shutdown();
+                    close_at = Some(Instant::now() + timeouts.drain);
+                }
+                () = sleep_until(close_at.unwrap_or(check_at)) => {
+                    if close_at.is_some() {
+                        debug!("connection closed: its graceful shutdown timed out");
+                        return;
+                    }
+                    match activity.status(Instant::now(), timeouts.header_read, timeouts.idle) {
+                        Status::CheckAgainAt(instant) => check_at = instant,
+                        Status::HeadOverdue => {
+                            debug!("connection closed: the request head timed out");
+                            return;
+                        }
+                        Status::Idle => {
+                            connection.as_mut().graceful_shutdown();
+                            close_at = Some(Instant::now() + timeouts.header_read);
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// A streaming response keeps `open`, so a client may pause reading for longer than the idle timeout.
+    async fn dispatch(
+        &self,
+        request: Request<Incoming>,
+        state: ConnectionState,
+        client_name: Option<Arc<str>>,
+        open: OpenRequest,
+    ) -> Response<Either<Full<Bytes>, TrackedBody>> {
+        let (head, body) = request.into_parts();
+        let protocol = self.protocol.as_ref().filter(|it| head.version == Version::HTTP_2 && it.matches(&head));
+        let request = Request::from_parts(head, body);
+        let Some(protocol) = protocol else {
+            return self.handle_on(request, &state).await.map(|body| match body {
+                Either::Left(buffered) => Either::Left(buffered),
+                Either::Right(stream) => {
+                    Either::Right(TrackedBody { body: stream.map_err(Into::into).boxed_unsync(), _open: open })
+                }
+            });
+        };
+        let context = ConnectionContext {
+            client_name,
+            origin: state.origin,
+            memory: self.options.memory.clone(),
+            unauthenticated_memory: self.unauthenticated_reader.memory.clone(),
+            close: state.close.clone(),
+            tasks: self.api_tasks(),
+            state,
+        };
+        protocol.serve(request, context).await.map(|body| Either::Right(TrackedBody { body, _open: open }))
+    }
+}
+
+/// Each HTTP/2 stream runs as its own task, so that one cannot block the others. These tasks end with
+/// the connection, because closing it cancels their reads and writes.
+fn builder(limits: &HttpLimits, timeouts: &HttpTimeouts) -> Builder<TokioExecutor> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(None)
+        .max_buf_size(READ_BUFFER_BYTES)
+        .auto_date_header(false);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .max_header_list_size(limits.header_bytes_max)
+        .max_frame_size(READ_BUFFER_BYTES as u32)
+        .max_concurrent_streams(limits.concurrent_streams_max)
+        .max_pending_accept_reset_streams(limits.pending_reset_streams_max)
+        .max_local_error_reset_streams(limits.pending_reset_streams_max)
+        .initial_stream_window_size(limits.stream_window_bytes)
+        .initial_connection_window_size(limits.connection_window_bytes)
+        .max_send_buf_size(SEND_BUFFER_BYTES)
+        .keep_alive_interval(timeouts.ping_interval)
+        .keep_alive_timeout(timeouts.ping_timeout)
+        .auto_date_header(false);
+    builder
+}

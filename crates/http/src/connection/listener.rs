@@ -1,0 +1,115 @@
+//! The accept loop and the TLS handshake.
+
+use super::slots::Slot;
+use super::state::ConnectionState;
+use crate::metrics::{self, GaugeGuard};
+use crate::server::HttpServer;
+use crate::tls::{self, TlsIdentity};
+use anabranch_api::Origin;
+use anabranch_runtime::OnFailure;
+use std::future::Future;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tracing::{debug, warn};
+
+/// The pause after a failed accept. The usual cause, too many open files, takes time to clear.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// A source of connections: a TCP port or a simulated one.
+pub trait Listener: Send + 'static {
+    /// An accepted connection.
+    type Io: AsyncRead + AsyncWrite + Unpin + Send + 'static;
+
+    /// Accepts the next connection. Cancel-safe.
+    ///
+    /// # Errors
+    /// An operating system error. The listener stays usable.
+    fn accept(&mut self) -> impl Future<Output = io::Result<Self::Io>> + Send;
+
+    /// The remote address of `io`, if the listener knows it.
+    fn client_address(_io: &Self::Io) -> Option<IpAddr> {
+        None
+    }
+}
+
+impl Listener for TcpListener {
+    type Io = TcpStream;
+
+    async fn accept(&mut self) -> io::Result<TcpStream> {
+        let (stream, _) = TcpListener::accept(self).await?;
+        stream.set_nodelay(true)?;
+        Ok(stream)
+    }
+
+    fn client_address(io: &TcpStream) -> Option<IpAddr> {
+        io.peer_addr().ok().map(|address| address.ip().to_canonical())
+    }
+}
+
+impl HttpServer {
+    /// Accepts connections until the server's task group stops. Uses TLS if `tls` is given.
+    ///
+    /// Each connection is a task of [`HttpServer::api_tasks`], so shutting that group down waits for
+    /// open requests. Connections that open after the shutdown has begun serve no API calls.
+    pub async fn serve<L: Listener>(self: Arc<Self>, mut listener: L, tls: Option<TlsIdentity>) {
+        let (stopping, draining) = (self.env.tasks.stopping(), self.api_env.tasks.stopping());
+        loop {
+            let accepted = tokio::select! {
+                () = stopping.cancelled() => return,
+                accepted = listener.accept() => accepted,
+            };
+            let io = match accepted {
+                Ok(io) => io,
+                Err(error) => {
+                    warn!(%error, "accept failed");
+                    self.env.sleep(ACCEPT_PAUSE).await;
+                    continue;
+                }
+            };
+            let origin = Origin { address: L::client_address(&io), by_tls: tls.is_some() };
+            let state = ConnectionState { opened_during_drain: draining.is_cancelled(), origin, ..Default::default() };
+            let Some(slot) = self.slots.acquire(&state) else {
+                debug!("connection closed: the connection limit is reached");
+                continue;
+            };
+            let tasks = self.tasks_of(&state);
+            tasks.spawn(
+                "aws_connection",
+                OnFailure::Log,
+                Arc::clone(&self).serve_accepted(io, tls.clone(), slot, state),
+            );
+        }
+    }
+
+    async fn serve_accepted<T>(self: Arc<Self>, io: T, tls: Option<TlsIdentity>, _slot: Slot, state: ConnectionState)
+    where
+        T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let _open = GaugeGuard::connection();
+        let Some(identity) = tls else { return self.serve_http(io, state, None).await };
+        let handshake = TlsAcceptor::from(identity.config()).accept(io);
+        let handshake = timeout(self.options.timeouts.handshake, handshake);
+        let Some(result) = state.close.run_until_cancelled(handshake).await else { return };
+        match result {
+            Ok(Ok(encrypted)) => {
+                let certificates = encrypted.get_ref().1.peer_certificates();
+                let client_name = certificates.and_then(|chain| chain.first()).and_then(tls::client_name);
+                self.serve_http(encrypted, state, client_name).await;
+            }
+            Ok(Err(error)) => {
+                metrics::handshake_failed();
+                debug!(%error, "tls handshake failed");
+            }
+            Err(_) => {
+                metrics::handshake_failed();
+                debug!("tls handshake timed out");
+            }
+        }
+    }
+}

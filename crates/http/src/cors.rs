@@ -1,0 +1,60 @@
+//! Lets pages of other origins call the broker, as the real front end does.
+
+use crate::response::{ResponseBody, full_body};
+use bytes::Bytes;
+use http::header::{
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
+    ACCESS_CONTROL_REQUEST_METHOD, CONTENT_LENGTH, ORIGIN,
+};
+use http::request::Parts;
+use http::{HeaderValue, Method, Response, Uri};
+use std::net::IpAddr;
+
+const EXPOSED: HeaderValue =
+    HeaderValue::from_static("x-amzn-RequestId,x-amzn-ErrorType,x-amz-request-id,x-amz-id-2,x-amzn-ErrorMessage,Date");
+
+/// Whether a request comes from a page of this machine or of one of the `allowed` origins, or from no page at all.
+pub(crate) fn is_origin_allowed(parts: &Parts, allowed: &[String]) -> bool {
+    let is_allowed = |origin: &HeaderValue| allowed.iter().any(|allowed| allowed.as_bytes() == origin.as_bytes());
+    parts.headers.get_all(ORIGIN).iter().all(|origin| is_local(origin) || is_allowed(origin))
+}
+
+/// Names below `localhost` are nobody else's, and the unspecified address leads to this machine only. Source: RFC 6761,
+/// section 6.3; RFC 1122, section 3.2.1.3.
+fn is_local(origin: &HeaderValue) -> bool {
+    let uri = origin.to_str().ok().and_then(|text| text.parse::<Uri>().ok());
+    let Some(host) = uri.as_ref().and_then(Uri::host) else { return false };
+    let number = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    let is_ours = number.is_ok_and(|address| address.is_loopback() || address.is_unspecified());
+    is_ours || host == "localhost" || host.ends_with(".localhost")
+}
+
+/// The answer to a browser's question whether it may call; none when this is no such question.
+pub(crate) fn preflight(parts: &Parts) -> Option<Response<ResponseBody>> {
+    if parts.method != Method::OPTIONS || !parts.headers.contains_key(ORIGIN) {
+        return None;
+    }
+    let mut response = Response::new(full_body(Bytes::new()));
+    let headers = response.headers_mut();
+    let echoed = [
+        (ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_ALLOW_HEADERS),
+        (ACCESS_CONTROL_REQUEST_METHOD, ACCESS_CONTROL_ALLOW_METHODS),
+    ];
+    for (asked, allowed) in echoed {
+        if let Some(value) = parts.headers.get(asked) {
+            headers.insert(allowed, value.clone());
+        }
+    }
+    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
+    headers.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("172800"));
+    headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
+    Some(response)
+}
+
+/// Adds to any other answer what a browser needs to show it to the page.
+pub(crate) fn expose(response: &mut Response<ResponseBody>) {
+    let headers = response.headers_mut();
+    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
+    headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, EXPOSED);
+}

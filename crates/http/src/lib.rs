@@ -1,0 +1,50 @@
+//! The HTTP server that all client APIs share.
+//!
+//! It accepts connections, terminates TLS, serves HTTP/1.1 and HTTP/2, enforces the limits on
+//! connections, time and memory, and verifies SigV4. It routes each request to one of:
+//!
+//! - an [`Http2Protocol`] such as gRPC, which reads and authenticates its own requests;
+//! - an [`EndpointRoutes`] path: an unauthenticated `GET` for health, status or metrics;
+//! - an [`AdminRoutes`] path: an operator's signed `POST`;
+//! - a [`Service`] such as Kinesis, chosen by the service name in the signature.
+//!
+//! It does not parse request bodies, render AWS errors or authorize callers.
+//!
+//! Start with `server.rs`, then follow a request through `request.rs`. To add an AWS service,
+//! implement [`Service`] and pass it to [`HttpServer::with_service`].
+
+mod admin;
+mod backend;
+mod body;
+mod connection;
+mod cors;
+mod dates;
+mod endpoints;
+mod metrics;
+mod options;
+mod protocol;
+mod request;
+mod response;
+mod server;
+mod service;
+mod sigv4;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+mod text;
+mod tls;
+mod unauthenticated;
+
+pub use admin::{AdminHandler, AdminRoutes, admin_error};
+pub use backend::Backend;
+pub use connection::Listener;
+pub use endpoints::{EndpointFuture, EndpointResponse, EndpointRoutes};
+pub use options::{HttpLimits, HttpOptions, HttpTimeouts};
+pub use protocol::{ConnectionContext, Http2Protocol, ProtocolBody, ProtocolFuture};
+pub use response::{ResponseBody, StreamingBody};
+pub use server::HttpServer;
+pub use service::{Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
+pub use sigv4::{Credentials, Post, RequestSigner, SecretKey, SignedHeaders, Signer, Verification, Verifier};
+pub use text::shortened;
+pub use tls::{TlsError, TlsIdentity};

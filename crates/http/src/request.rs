@@ -1,0 +1,267 @@
+//! The path of one AWS request: head checks, body, signature, service call, response headers and metrics.
+
+use crate::body::{BodyError, Collected};
+use crate::connection::ConnectionState;
+use crate::metrics::{self, GaugeGuard};
+use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES, full_body};
+use crate::server::HttpServer;
+use crate::service::{Call, OperationInfo, Rejection, Reply, Service};
+use crate::sigv4::Signer;
+use crate::unauthenticated::head_bytes;
+use crate::{backend, cors, dates};
+use anabranch_api::{ApiError, ErrorCode, Principal, RequestContext};
+use anabranch_runtime::{Charge, Env};
+use anabranch_types::RequestId;
+use bytes::Bytes;
+use http::header::{CONNECTION, DATE, EXPECT, ORIGIN};
+use http::request::Parts;
+use http::{HeaderValue, Method, Response, Version};
+use http_body_util::Either;
+use hyper::body::Body;
+use std::time::Duration;
+use tracing::{Instrument, debug, info_span};
+use uuid::Uuid;
+
+/// How long the server waits for a service past the request's deadline.
+const DEADLINE_GRACE: Duration = Duration::from_secs(5);
+/// Random bytes in `x-amz-id-2`. Source: recorded AWS responses.
+const ID_2_BYTES: usize = 72;
+
+/// One request, without its body.
+struct Exchange<'a> {
+    service: &'a dyn Service,
+    head: &'a Parts,
+    connection: &'a ConnectionState,
+    request_id: RequestId,
+    operation: OperationInfo,
+}
+
+/// How much of the request body the server has read.
+#[derive(Clone, Copy)]
+enum BodyProgress {
+    /// Nothing. A client that sent `Expect: 100-continue` is still waiting.
+    NotStarted,
+    Partial,
+    TimedOut,
+    Complete {
+        bytes: usize,
+    },
+}
+
+impl Exchange<'_> {
+    fn reject(&self, rejection: Rejection) -> Reply {
+        self.service.reject(self.head, self.request_id, rejection)
+    }
+}
+
+impl HttpServer {
+    pub(crate) async fn handle_aws<B: Body<Data = Bytes> + Unpin>(
+        &self,
+        service: &dyn Service,
+        head: &Parts,
+        body: &mut B,
+        connection: &ConnectionState,
+    ) -> Response<ResponseBody> {
+        let (request_id, id_2) = random_ids(&self.env);
+        let operation = service.operation(head);
+        let span = info_span!("aws_request", %request_id, operation = operation.name);
+        let exchange = Exchange { service, head, connection, request_id: RequestId(request_id.as_u128()), operation };
+        let mut response = self.respond(&exchange, body).instrument(span).await;
+        if head.headers.contains_key(ORIGIN) && head.method != Method::OPTIONS {
+            cors::expose(&mut response);
+        }
+        let headers = response.headers_mut();
+        headers.insert("x-amzn-requestid", HeaderValue::try_from(request_id.to_string()).expect("a UUID is ASCII"));
+        headers.insert("x-amz-id-2", id_2);
+        let now = dates::format_http(self.env.clock.wall());
+        headers.insert(DATE, HeaderValue::try_from(now).expect("dates are ASCII"));
+        response
+    }
+
+    /// Produces the response, and counts and logs the request once.
+    async fn respond<B: Body<Data = Bytes> + Unpin>(
+        &self,
+        exchange: &Exchange<'_>,
+        body: &mut B,
+    ) -> Response<ResponseBody> {
+        let Exchange { head, connection, .. } = *exchange;
+        if self.check_origin(head).is_ok()
+            && let Some(response) = cors::preflight(head)
+        {
+            return response;
+        }
+        let _in_flight = GaugeGuard::request();
+        let started = self.env.clock.monotonic();
+        let (reply, progress) = self.read_and_call(exchange, body).await;
+        let elapsed = self.env.clock.monotonic().saturating_sub(started);
+        metrics::request_completed(reply.operation.unwrap_or(exchange.operation).name, reply.code, elapsed);
+        let body_bytes = if let BodyProgress::Complete { bytes } = progress { Some(bytes) } else { None };
+        debug!(code = reply.code, body_bytes, elapsed_us = elapsed.as_micros() as u64, "request completed");
+
+        let is_body_consumed = self.discard_rest(exchange, body, progress).await;
+        let mut response = Response::new(match reply.body {
+            Either::Left(bytes) => full_body(self.hold_if_unauthenticated(bytes, head, connection).await),
+            Either::Right(stream) => Either::Right(stream),
+        });
+        (*response.status_mut(), *response.headers_mut()) = (reply.status, reply.headers);
+        if head.version < Version::HTTP_2 && !is_body_consumed {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        response
+    }
+
+    async fn read_and_call<B: Body<Data = Bytes> + Unpin>(
+        &self,
+        exchange: &Exchange<'_>,
+        body: &mut B,
+    ) -> (Reply, BodyProgress) {
+        let Exchange { service, head, connection, .. } = *exchange;
+        if let Err(rejection) = self.check_head(exchange) {
+            return (exchange.reject(rejection), BodyProgress::NotStarted);
+        }
+        let claim = self.verifier.check_head(head, service.signing_name(), self.env.clock.wall());
+        let has_length = body.size_hint().exact().is_some();
+        let collected = if claim.is_ok() {
+            self.reader.collect(body).await
+        } else {
+            self.collect_unauthenticated(head, body, connection).await
+        };
+        let Collected { bytes, hash, charge } = match collected {
+            Ok(collected) => collected,
+            Err(body_error) => {
+                let progress = match body_error {
+                    BodyError::TooLarge if has_length => BodyProgress::NotStarted,
+                    BodyError::TooSlow => BodyProgress::TimedOut,
+                    BodyError::TooLarge | BodyError::NoMemory | BodyError::Broken => BodyProgress::Partial,
+                };
+                let rejection = match claim {
+                    // A retry would not help this client, so report the signature error.
+                    Err(error) if body_error == BodyError::NoMemory => Rejection::Other(error),
+                    Ok(_) | Err(_) => self.body_rejection(body_error),
+                };
+                return (exchange.reject(rejection), progress);
+            }
+        };
+        let progress = BodyProgress::Complete { bytes: bytes.len() };
+        let reply = match claim.and_then(|claim| self.verifier.verify_claim(head, claim, &hash)) {
+            Ok(signer) => self.call(exchange, signer, bytes, charge).await,
+            Err(error) => exchange.reject(Rejection::Unauthenticated { error, body: bytes }),
+        };
+        (reply, progress)
+    }
+
+    /// Runs before the body is read, so that these rejections cost no memory.
+    fn check_head(&self, exchange: &Exchange<'_>) -> Result<(), Rejection> {
+        if head_bytes(exchange.head) > self.options.limits.header_bytes_max as usize {
+            return Err(Rejection::HeadTooLarge);
+        }
+        if exchange.head.method != Method::POST {
+            return Err(Rejection::NotPost);
+        }
+        self.check_origin(exchange.head).map_err(Rejection::Other)?;
+        if exchange.connection.opened_during_drain {
+            return Err(Rejection::Other(backend::draining()));
+        }
+        if !exchange.service.is_ready() {
+            return Err(Rejection::Other(backend::starting()));
+        }
+        Ok(())
+    }
+
+    /// If any credentials are accepted, any web page that the user visits could read and delete streams.
+    fn check_origin(&self, head: &Parts) -> Result<(), ApiError> {
+        if !self.verifier.accepts_anyone() || cors::is_origin_allowed(head, &self.options.allowed_origins) {
+            return Ok(());
+        }
+        let message = "This node accepts any credentials, so a web page from another host may call it only if the \
+                       page's origin is allowed.";
+        Err(ApiError::new(ErrorCode::AccessDenied, message))
+    }
+
+    async fn call(&self, exchange: &Exchange<'_>, signer: Signer, body: Bytes, charge: Charge) -> Reply {
+        let Exchange { service, head, connection, request_id, operation } = *exchange;
+        connection.authenticated.set();
+        let timeout = self.options.timeouts.request;
+        let (proof, origin) = (self.verifier.proof(), connection.origin);
+        let context = RequestContext {
+            request_id,
+            principal: Principal { access_key: signer.access_key.into(), proof, origin },
+            account: self.options.account,
+            region: signer.region,
+            deadline: self.env.clock.monotonic() + timeout,
+        };
+        let (env, memory) = (&self.api_env, &self.options.memory);
+        let call = service.call(Call { head, body, context, env, memory, connection: &connection.close });
+        match tokio::time::timeout(timeout + DEADLINE_GRACE, call).await {
+            Ok(reply) => charge_reply(exchange, reply, charge),
+            Err(_) => exchange.reject(Rejection::Other(timed_out(operation))),
+        }
+    }
+
+    fn body_rejection(&self, error: BodyError) -> Rejection {
+        let (code, message) = match error {
+            BodyError::TooSlow => return Rejection::BodyTooSlow,
+            BodyError::TooLarge => (
+                ErrorCode::RequestEntityTooLarge,
+                format!("The request body is larger than {} bytes.", self.options.limits.body_bytes_max),
+            ),
+            BodyError::NoMemory => (ErrorCode::ServiceUnavailable, NO_MEMORY.to_owned()),
+            BodyError::Broken => (ErrorCode::Serialization, String::new()),
+        };
+        Rejection::Other(ApiError::new(code, message))
+    }
+
+    /// Reads and drops the rest of a rejected body. Returns whether the body has ended.
+    ///
+    /// An HTTP/1.1 client that writes before it reads would otherwise see a reset instead of the error.
+    async fn discard_rest<B: Body<Data = Bytes> + Unpin>(
+        &self,
+        exchange: &Exchange<'_>,
+        body: &mut B,
+        progress: BodyProgress,
+    ) -> bool {
+        let is_sending = match progress {
+            BodyProgress::Complete { .. } => return true,
+            BodyProgress::NotStarted => !exchange.head.headers.contains_key(EXPECT),
+            BodyProgress::Partial => true,
+            BodyProgress::TimedOut => false,
+        };
+        body.is_end_stream() || (is_sending && self.discard(exchange.head, body, exchange.connection).await)
+    }
+}
+
+/// A read is safe to retry. A write may have taken effect.
+fn timed_out(operation: OperationInfo) -> ApiError {
+    if operation.is_read {
+        return ApiError::new(ErrorCode::ServiceUnavailable, "The request timed out; retry.");
+    }
+    ApiError::new(ErrorCode::InternalFailure, "The request timed out; its outcome is unknown.")
+}
+
+/// Moves the request's charge to a large successful reply until the client has read it.
+///
+/// If the budget is exhausted, a read gets a retryable error. The result of a write is always sent.
+fn charge_reply(exchange: &Exchange<'_>, mut reply: Reply, mut charge: Charge) -> Reply {
+    let Either::Left(bytes) = &mut reply.body else { return reply };
+    if !reply.status.is_success() || bytes.len() <= SMALL_RESPONSE_BYTES {
+        return reply;
+    }
+    let operation = reply.operation.unwrap_or(exchange.operation);
+    if charge.grow_to(bytes.len()).is_err() && operation.is_read {
+        let error = ApiError::new(ErrorCode::ServiceUnavailable, NO_MEMORY);
+        return exchange.reject(Rejection::Other(error)).with_operation(operation);
+    }
+    charge.shrink_to(bytes.len());
+    *bytes = charge.hold_for_client(std::mem::take(bytes), exchange.connection.close.clone());
+    reply
+}
+
+/// Returns the values of `x-amzn-RequestId` and `x-amz-id-2`.
+fn random_ids(env: &Env) -> (Uuid, HeaderValue) {
+    let mut random = [0; 16 + ID_2_BYTES];
+    env.random.fill(&mut random);
+    let (for_request_id, for_id_2) = random.split_at(16);
+    let request_id = uuid::Builder::from_random_bytes(for_request_id.try_into().expect("split at 16")).into_uuid();
+    let id_2: String = base64_simd::STANDARD.encode_type(for_id_2);
+    (request_id, HeaderValue::try_from(id_2).expect("base64 is ASCII"))
+}

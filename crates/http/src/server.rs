@@ -1,0 +1,118 @@
+//! The server's shared state, and the routing of a request by method, path and signature.
+
+use crate::body::BodyReader;
+use crate::connection::{ConnectionSlots, ConnectionState};
+use crate::options::HttpOptions;
+use crate::protocol::Http2Protocol;
+use crate::response::ResponseBody;
+use crate::service::Service;
+use crate::sigv4::{self, Verifier};
+use anabranch_runtime::{Env, MemoryBudget, TaskGroup};
+use bytes::Bytes;
+use http::header::CONNECTION;
+use http::request::Parts;
+use http::{HeaderValue, Method, Request, Response, Version};
+use hyper::body::Body;
+
+/// The budget for all unauthenticated request bodies. It comes out of the node's uncounted reserve (D16).
+const UNAUTHENTICATED_BODY_BYTES: usize = 8 << 20;
+/// The budget for unread endpoint responses, and for the heads and error responses of unauthenticated
+/// requests. It comes out of the same reserve.
+pub(crate) const PUBLIC_BYTES: usize = 8 << 20;
+
+/// The HTTP server. One instance serves all listeners, and its limits apply to their sum.
+///
+/// Endpoints are served for as long as it accepts connections. API calls get ServiceUnavailable
+/// until their service is ready, and on connections that open during a drain.
+pub struct HttpServer {
+    pub(crate) options: HttpOptions,
+    /// Its task group runs the accept loops and the connections that open during a drain.
+    pub(crate) env: Env,
+    /// Its task group runs all other connections. It stops before the group of `env`, or with it.
+    pub(crate) api_env: Env,
+    /// Never empty. The first is the default.
+    services: Vec<Box<dyn Service>>,
+    pub(crate) protocol: Option<Box<dyn Http2Protocol>>,
+    pub(crate) slots: ConnectionSlots,
+    pub(crate) verifier: Verifier,
+    pub(crate) reader: BodyReader,
+    /// Has its own budget, so that clients without credentials take no memory from the others.
+    pub(crate) unauthenticated_reader: BodyReader,
+    /// See [`PUBLIC_BYTES`]. It is separate so that request bodies cannot starve the endpoints.
+    pub(crate) public_memory: MemoryBudget,
+}
+
+impl HttpServer {
+    /// Creates a server. `default_service` also gets every request that no other route matches.
+    ///
+    /// Connections run in the task group of `env` and in a child of it.
+    pub fn new(default_service: impl Service, options: HttpOptions, env: Env) -> Self {
+        let verifier = Verifier::new(options.verification.clone(), options.region.clone());
+        let reader = |memory, hashing| BodyReader::new(&options.limits, &options.timeouts, memory, hashing);
+        HttpServer {
+            api_env: Env { tasks: env.tasks.child("calls"), ..env.clone() },
+            env,
+            services: vec![Box::new(default_service)],
+            protocol: None,
+            slots: ConnectionSlots::new(options.limits.connections_max),
+            reader: reader(options.memory.clone(), verifier.needs_body_hash()),
+            unauthenticated_reader: reader(MemoryBudget::new(UNAUTHENTICATED_BODY_BYTES), false),
+            public_memory: MemoryBudget::new(PUBLIC_BYTES),
+            verifier,
+            options,
+        }
+    }
+
+    /// Adds a service for the requests that are signed for its [`Service::signing_name`].
+    #[must_use]
+    pub fn with_service(mut self, service: impl Service) -> Self {
+        self.services.push(Box::new(service));
+        self
+    }
+
+    /// Sets the protocol that gets the first pick of all HTTP/2 requests.
+    #[must_use]
+    pub fn with_protocol(self, protocol: impl Http2Protocol) -> Self {
+        HttpServer { protocol: Some(Box::new(protocol)), ..self }
+    }
+
+    /// The tasks that serve API calls. Shutting them down drains the server: open requests finish,
+    /// new calls are rejected, and endpoints stay available.
+    pub fn api_tasks(&self) -> TaskGroup {
+        self.api_env.tasks.clone()
+    }
+
+    /// Serves one request without a connection. Dropping the future cancels the call and leaves its outcome unknown.
+    pub async fn handle<B: Body<Data = Bytes> + Unpin>(&self, request: Request<B>) -> Response<ResponseBody> {
+        self.handle_on(request, &ConnectionState::default()).await
+    }
+
+    pub(crate) async fn handle_on<B: Body<Data = Bytes> + Unpin>(
+        &self,
+        request: Request<B>,
+        connection: &ConnectionState,
+    ) -> Response<ResponseBody> {
+        let (head, mut body) = request.into_parts();
+        let path = head.uri.path();
+        let endpoint = if head.method == Method::GET { self.options.endpoints.find(path) } else { None };
+        let admin = if head.method == Method::POST { self.options.admin_routes.find(path) } else { None };
+        let mut response = match (endpoint, admin) {
+            (Some(endpoint), _) => self.handle_endpoint(endpoint, &head, connection).await,
+            (None, Some(handler)) => self.handle_admin(handler, &head, &mut body, connection).await,
+            (None, None) => self.handle_aws(self.service_for(&head), &head, &mut body, connection).await,
+        };
+        if connection.opened_during_drain && head.version < Version::HTTP_2 {
+            // The client's next connection may reach a node that is not draining.
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        response
+    }
+
+    /// The name is not verified yet. Verification later requires the name of the service chosen here.
+    fn service_for(&self, head: &Parts) -> &dyn Service {
+        let name = sigv4::signing_name(head);
+        let named = self.services.iter().find(|service| name.as_deref() == Some(service.signing_name()));
+        let recognized = || self.services.iter().find(|service| service.recognizes(head));
+        named.or_else(recognized).unwrap_or(&self.services[0]).as_ref()
+    }
+}

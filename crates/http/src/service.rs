@@ -1,0 +1,188 @@
+//! The interface between the server and an AWS service.
+
+use crate::response::{StreamingBody, buffered};
+use anabranch_api::{ApiError, ErrorCode, RequestContext};
+use anabranch_runtime::{Env, MemoryBudget};
+use anabranch_types::RequestId;
+use bytes::Bytes;
+use http::header::CONTENT_TYPE;
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use http_body_util::Either;
+use std::future::Future;
+use std::pin::Pin;
+use tokio_util::sync::CancellationToken;
+
+/// The future that [`Service::call`] returns.
+pub type ReplyFuture<'a> = Pin<Box<dyn Future<Output = Reply> + Send + 'a>>;
+
+/// An AWS service, such as Kinesis.
+///
+/// The server reads the body within its limits, verifies the signature and enforces the deadline. It
+/// also adds the request id, `Date` and CORS headers, and records the request metrics. The service
+/// parses requests and renders all responses, errors included, in its own protocol.
+pub trait Service: Send + Sync + 'static {
+    /// The service name in a signature's credential scope, such as `kinesis`.
+    fn signing_name(&self) -> &'static str;
+
+    /// Whether the head alone shows that a request is meant for this service.
+    ///
+    /// The server asks this only if the signature is missing or names no registered service. The
+    /// request then fails authentication, and the result selects the protocol of that error.
+    fn recognizes(&self, _head: &Parts) -> bool {
+        false
+    }
+
+    /// Whether the service can take calls yet. Until then the server rejects them without buffering their bodies.
+    fn is_ready(&self) -> bool {
+        true
+    }
+
+    /// The operation that the head names, or [`OperationInfo::UNKNOWN`].
+    ///
+    /// A protocol that names it in the body reports it with [`Reply::with_operation`].
+    fn operation(&self, head: &Parts) -> OperationInfo;
+
+    /// Serves an authenticated request. The server may drop the future at any point.
+    fn call<'a>(&'a self, call: Call<'a>) -> ReplyFuture<'a>;
+
+    /// Renders an error that the server has detected.
+    fn reject(&self, head: &Parts, request_id: RequestId, rejection: Rejection) -> Reply;
+}
+
+/// What the server needs to know about an operation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OperationInfo {
+    /// The `operation` label in metrics and logs.
+    pub name: &'static str,
+    /// Whether the operation changes nothing. Only then may the server replace its result with a
+    /// retryable error, after a timeout or for lack of memory.
+    pub is_read: bool,
+}
+
+impl OperationInfo {
+    /// For a request that names no known operation.
+    pub const UNKNOWN: OperationInfo = OperationInfo { name: "unknown", is_read: false };
+}
+
+/// An authenticated `POST` request.
+pub struct Call<'a> {
+    /// The method, URI and headers.
+    pub head: &'a Parts,
+    /// The whole body as received. The server does not undo `Content-Encoding`.
+    pub body: Bytes,
+    /// The caller, request id and deadline.
+    pub context: RequestContext,
+    /// The clock and randomness. Its task group starts stopping when the node drains.
+    pub env: &'a Env,
+    /// The server's memory budget. The server charges `body` and a buffered reply. The service charges
+    /// anything larger that it allocates, and the messages of a streaming reply.
+    pub memory: &'a MemoryBudget,
+    /// Closes the connection when cancelled. Pass it to `Charge::hold_for_client`.
+    pub connection: &'a CancellationToken,
+}
+
+/// An error that the server has detected. Most services only render its status, code and message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Rejection {
+    /// The path and headers exceed their limit.
+    HeadTooLarge,
+    /// The method is not `POST`.
+    NotPost,
+    /// The body arrived too slowly.
+    BodyTooSlow,
+    /// The signature is missing or invalid.
+    Unauthenticated {
+        /// What is wrong with the signature.
+        error: ApiError,
+        /// The body, for a protocol in which a malformed body takes precedence.
+        body: Bytes,
+    },
+    /// Any other error, such as a body that is too large or a node that is draining.
+    Other(ApiError),
+}
+
+impl Rejection {
+    /// The HTTP status that Kinesis uses for this error.
+    pub fn status(&self) -> StatusCode {
+        match self {
+            Rejection::HeadTooLarge => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
+            Rejection::NotPost => StatusCode::FORBIDDEN,
+            Rejection::BodyTooSlow => StatusCode::REQUEST_TIMEOUT,
+            Rejection::Unauthenticated { error, .. } | Rejection::Other(error) => {
+                StatusCode::from_u16(error.code.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
+            }
+        }
+    }
+
+    /// The error code that Kinesis uses for this error.
+    pub fn code(&self) -> &'static str {
+        match self {
+            Rejection::HeadTooLarge => "RequestHeaderFieldsTooLargeException",
+            Rejection::NotPost => ErrorCode::AccessDenied.name(),
+            Rejection::BodyTooSlow => "RequestTimeoutException",
+            Rejection::Unauthenticated { error, .. } | Rejection::Other(error) => error.code.name(),
+        }
+    }
+
+    /// The error message. It can be empty or contain client text, so the service must escape it.
+    pub fn message(&self) -> &str {
+        match self {
+            Rejection::HeadTooLarge => "The path and headers of the request are too large.",
+            Rejection::NotPost => "Unable to determine service/operation name to be authorized",
+            Rejection::BodyTooSlow => "The request body arrived too slowly.",
+            Rejection::Unauthenticated { error, .. } | Rejection::Other(error) => &error.message,
+        }
+    }
+}
+
+/// A service's response, with its labels for metrics and logs.
+pub struct Reply {
+    pub(crate) status: StatusCode,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Either<Bytes, StreamingBody>,
+    /// `ok` or the error code.
+    pub(crate) code: &'static str,
+    pub(crate) operation: Option<OperationInfo>,
+}
+
+impl Reply {
+    /// A successful response.
+    pub fn ok(content_type: &'static str, body: Bytes) -> Self {
+        Reply::buffered(StatusCode::OK, "ok", content_type, body)
+    }
+
+    /// An error response. `code` becomes the `code` label in metrics and logs.
+    pub fn error(status: StatusCode, code: &'static str, content_type: &'static str, body: Bytes) -> Self {
+        Reply::buffered(status, code, content_type, body)
+    }
+
+    /// A successful response of unknown length. Its connection counts as busy until the body ends.
+    pub fn streaming(content_type: &'static str, body: StreamingBody) -> Self {
+        let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(content_type))]);
+        Reply { status: StatusCode::OK, headers, body: Either::Right(body), code: "ok", operation: None }
+    }
+
+    /// The HTTP status.
+    pub fn status(&self) -> StatusCode {
+        self.status
+    }
+
+    /// Sets a response header.
+    #[must_use]
+    pub fn with_header(mut self, name: HeaderName, value: HeaderValue) -> Self {
+        self.headers.insert(name, value);
+        self
+    }
+
+    /// Overrides the result of [`Service::operation`].
+    #[must_use]
+    pub fn with_operation(self, operation: OperationInfo) -> Self {
+        Reply { operation: Some(operation), ..self }
+    }
+
+    fn buffered(status: StatusCode, code: &'static str, content_type: &'static str, body: Bytes) -> Self {
+        let (head, body) = buffered(status, content_type, body).into_parts();
+        Reply { status, headers: head.headers, body: Either::Left(body), code, operation: None }
+    }
+}

@@ -1,0 +1,103 @@
+//! Who may make a call that the node answers itself.
+
+use super::*;
+use crate::connection::ConnectionState;
+
+const PATH: &str = "/admin/v1/echo";
+
+/// A server with one call, which answers its body.
+fn echoing(verification: Verification) -> Arc<HttpServer> {
+    let calls = AdminRoutes::new(|path| {
+        let echo = |body: Bytes| {
+            let page = EndpointResponse { status: http::StatusCode::OK, content_type: "application/json", body };
+            Box::pin(std::future::ready(page)) as EndpointFuture
+        };
+        (path == PATH).then(|| Box::new(echo) as AdminHandler)
+    });
+    server(HttpOptions { admin_routes: calls, verification, ..options() })
+}
+
+fn post(headers: &[(&str, &str)], body: &'static str) -> Request<Full<Bytes>> {
+    let mut request = unsigned(headers, body);
+    *request.uri_mut() = PATH.parse().expect("a path");
+    request
+}
+
+/// Status and text of the answer to a request from this machine, or from another one.
+async fn answer_to(server: &HttpServer, request: Request<Full<Bytes>>, from_this_machine: bool) -> (u16, String) {
+    let address = from_this_machine.then_some(std::net::Ipv4Addr::LOCALHOST.into());
+    let origin = anabranch_api::Origin { address, by_tls: false };
+    read(server.handle_on(request, &ConnectionState { origin, ..Default::default() }).await).await
+}
+
+/// Signed with this secret.
+fn signed_post(secret: &str, body: &'static str) -> Request<Full<Bytes>> {
+    let region = anabranch_types::Region::parse("us-east-1").expect("a region");
+    let signer = RequestSigner::new(ACCESS_KEY, SecretKey::new(secret), region);
+    let content_type = "application/json";
+    let post_of = Post { host: "broker", path: PATH, content_type, body: body.as_bytes() };
+    let signed = signer.sign(&post_of, NOW).expect("texts");
+    let (date, authorization) = (signed.date.as_str(), signed.authorization.as_str());
+    post(&[("content-type", content_type), ("x-amz-date", date), ("authorization", authorization)], body)
+}
+
+#[tokio::test]
+async fn where_signatures_are_verified_only_who_signs_is_answered() {
+    let server = echoing(Verification::Full(Arc::new(OneKey)));
+    assert_eq!(answer_to(&server, signed_post(SECRET, "{}"), false).await, (200, "{}".to_owned()));
+    for (request, code) in
+        [(post(&[], "{}"), "MissingAuthenticationToken"), (signed_post("another secret", "{}"), "InvalidSignature")]
+    {
+        let (status, text) = answer_to(&server, request, true).await;
+        assert!((400..404).contains(&status) && text.contains(code), "{status} {text}");
+    }
+}
+
+#[tokio::test]
+async fn credentials_with_policies_are_no_operators() {
+    struct Restricted;
+    impl Credentials for Restricted {
+        fn secret(&self, access_key: &str) -> Option<SecretKey> {
+            OneKey.secret(access_key)
+        }
+
+        fn is_operator(&self, _: &str) -> bool {
+            false
+        }
+    }
+    let server = echoing(Verification::Full(Arc::new(Restricted)));
+    let (status, text) = answer_to(&server, signed_post(SECRET, "{}"), true).await;
+    assert!(status == 403 && text.contains("AccessDenied"), "{status} {text}");
+}
+
+#[tokio::test]
+async fn where_signatures_are_not_verified_only_this_machine_is_answered() {
+    let server = echoing(Verification::FormOnly);
+    assert_eq!(answer_to(&server, post(&[], "{}"), true).await, (200, "{}".to_owned()));
+    for request in [post(&[], "{}"), signed_post(SECRET, "{}")] {
+        let (status, text) = answer_to(&server, request, false).await;
+        assert!(status == 403 && text.contains("only this machine"), "{status} {text}");
+    }
+}
+
+#[tokio::test]
+async fn a_page_of_a_browser_is_refused() {
+    let server = echoing(Verification::FormOnly);
+    let (status, text) = answer_to(&server, post(&[("origin", "https://a.example")], "{}"), true).await;
+    assert!(status == 403 && text.contains("browsers"), "{status} {text}");
+}
+
+#[tokio::test]
+async fn a_body_that_cannot_be_a_few_ids_is_refused() {
+    let server = echoing(Verification::FormOnly);
+    let long: &'static str = Box::leak("a".repeat((64 << 10) + 1).into_boxed_str());
+    assert_eq!(answer_to(&server, post(&[], long), true).await.0, 413);
+}
+
+#[tokio::test]
+async fn other_paths_and_methods_are_left_to_the_service() {
+    let server = echoing(Verification::FormOnly);
+    let get = Request::get(PATH).header("host", "broker").body(Full::new(Bytes::new())).expect("a request");
+    assert_eq!(answer_to(&server, get, true).await.0, 403);
+    assert_eq!(answer_to(&server, signed("ListStreams", "{}"), true).await.0, 200);
+}

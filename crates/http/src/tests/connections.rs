@@ -1,0 +1,431 @@
+//! Clients that are slow, silent, many or odd, and a node that stops.
+
+use super::transports::signed_with_authority;
+use super::*;
+use anabranch_runtime::{BudgetSpent, SLOW_AFTER};
+use futures::StreamExt;
+use futures::stream::{self, Pending};
+use http_body_util::StreamBody;
+use hyper::body::{Body, Frame};
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use std::convert::Infallible;
+use std::io;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+/// A whole request as bytes.
+fn head_of(request: &Request<Full<Bytes>>, length: usize, more: &str) -> String {
+    let headers: String = request
+        .headers()
+        .iter()
+        .map(|(name, value)| format!("{name}: {}\r\n", value.to_str().expect("ASCII")))
+        .collect();
+    format!("POST / HTTP/1.1\r\n{headers}content-length: {length}\r\n{more}\r\n")
+}
+
+async fn read_until(io: &mut DuplexStream, end: &str) -> String {
+    let mut text = Vec::new();
+    while !text.ends_with(end.as_bytes()) {
+        text.push(io.read_u8().await.expect("more bytes"));
+    }
+    String::from_utf8_lossy(&text).into_owned()
+}
+
+/// Waits until the server closes, and says after how many seconds it did.
+async fn closed_after(io: &mut DuplexStream) -> u64 {
+    let started = Instant::now();
+    let mut rest = Vec::new();
+    let _ = io.read_to_end(&mut rest).await;
+    started.elapsed().as_secs()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_client_is_dropped_after_the_head_timeout() {
+    let mut io = connect(&server(options()));
+    assert_eq!(closed_after(&mut io).await, 10);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_head_that_drips_is_dropped_after_the_head_timeout() {
+    let io = connect(&server(options()));
+    let (mut reader, mut writer) = tokio::io::split(io);
+    let started = Instant::now();
+    tokio::spawn(async move {
+        while writer.write_all(b"P").await.is_ok() {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    });
+    let mut rest = Vec::new();
+    let _ = reader.read_to_end(&mut rest).await;
+    assert!(started.elapsed() <= Duration::from_secs(11), "{:?}", started.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_is_kept_for_its_next_request_and_then_closed() {
+    let mut io = connect(&server(options()));
+    for _ in 0..2 {
+        io.write_all(format!("{}{{}}", head_of(&signed("ListStreams", "{}"), 2, "")).as_bytes())
+            .await
+            .expect("written");
+        let answer = read_until(&mut io, "}").await;
+        assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
+        tokio::time::sleep(Duration::from_secs(60)).await;
+    }
+    assert_eq!(closed_after(&mut io).await, 30);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_body_that_stalls_is_refused_and_its_connection_closed() {
+    let mut io = connect(&server(options()));
+    io.write_all(format!("{}{{", head_of(&signed("ListStreams", "{}"), 2, "")).as_bytes()).await.expect("written");
+    let answer = read_until(&mut io, "}").await;
+    assert!(answer.starts_with("HTTP/1.1 408 "), "{answer}");
+    assert!(answer.contains("connection: close") && answer.contains("RequestTimeoutException"), "{answer}");
+    assert_eq!(closed_after(&mut io).await, 0);
+}
+
+/// The same request, of whose body one byte comes.
+fn unfinished(request: Request<Full<Bytes>>) -> Request<impl Body<Data = Bytes> + Unpin> {
+    let rest: Pending<Result<Frame<Bytes>, Infallible>> = stream::pending();
+    let byte = Ok(Frame::data(Bytes::from_static(b"{")));
+    request.map(|_| StreamBody::new(stream::iter([byte]).chain(rest)))
+}
+
+#[tokio::test]
+async fn who_is_not_known_takes_no_memory_from_those_who_are() {
+    let given = options();
+    let memory = given.memory.clone();
+    let (server, free) = (server(given), memory.free_bytes());
+    let mut stranger = Box::pin(server.handle(unfinished(unsigned(&[], ""))));
+    assert!(futures::poll!(stranger.as_mut()).is_pending(), "the rest does not come");
+    assert_eq!(memory.free_bytes(), free);
+    let mut known = Box::pin(server.handle(unfinished(signed("ListStreams", "{}"))));
+    assert!(futures::poll!(known.as_mut()).is_pending(), "the rest does not come");
+    assert_eq!(memory.free_bytes(), free - 1, "a byte costs a byte");
+}
+
+#[tokio::test(start_paused = true)]
+async fn strangers_whose_bodies_do_not_come_are_refused_at_once_when_their_heads_take_too_much() {
+    const REQUESTS: usize = 500;
+    let server = server(options());
+    let mut requests = Vec::new();
+    for _ in 0..REQUESTS {
+        let mut request = unfinished(unsigned(&[("x", "y"); 300], ""));
+        *request.version_mut() = http::Version::HTTP_2;
+        requests.push(Box::pin(server.handle(request)));
+    }
+    let mut answered = 0;
+    for request in &mut requests {
+        answered += usize::from(futures::poll!(request.as_mut()).is_ready());
+    }
+    assert!((REQUESTS / 2..REQUESTS).contains(&answered), "{answered}");
+}
+
+#[tokio::test]
+async fn a_client_that_asks_first_is_told_to_continue() {
+    let mut io = connect(&server(options()));
+    let head = head_of(&signed("ListStreams", "{}"), 2, "expect: 100-continue\r\n");
+    io.write_all(head.as_bytes()).await.expect("written");
+    assert_eq!(read_until(&mut io, "\r\n\r\n").await, "HTTP/1.1 100 Continue\r\n\r\n");
+    io.write_all(b"{}").await.expect("written");
+    assert!(read_until(&mut io, "}").await.starts_with("HTTP/1.1 200 OK\r\n"));
+}
+
+#[tokio::test]
+async fn a_client_that_asks_first_for_too_much_is_refused_before_it_sends() {
+    let mut io = connect(&server(options()));
+    let head = head_of(&signed("ListStreams", "{}"), 20 << 20, "expect: 100-continue\r\n");
+    io.write_all(head.as_bytes()).await.expect("written");
+    let answer = read_until(&mut io, "}").await;
+    assert!(answer.starts_with("HTTP/1.1 413 ") && answer.contains("connection: close"), "{answer}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_was_told_to_continue_hears_why_it_is_refused_however_much_it_sends() {
+    const BODY_BYTES: usize = 9 << 20;
+    let mut io = connect(&server(options()));
+    let head = head_of(&signed("PutRecords", "{}"), BODY_BYTES, "expect: 100-continue\r\n");
+    let late = head.replace("20150830T123600Z", "20150830T113600Z");
+    io.write_all(late.as_bytes()).await.expect("written");
+    assert_eq!(read_until(&mut io, "\r\n\r\n").await, "HTTP/1.1 100 Continue\r\n\r\n");
+    io.write_all(&vec![b' '; BODY_BYTES]).await.expect("all of it is taken");
+    let answer = read_until(&mut io, "}").await;
+    assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains("Signature expired"), "{answer}");
+}
+
+#[tokio::test]
+async fn a_chunked_body_is_read_like_any_other() {
+    let mut io = connect(&server(options()));
+    let head = head_of(&signed("ListStreams", "{}"), 2, "").replace("content-length: 2", "transfer-encoding: chunked");
+    io.write_all(format!("{head}1\r\n{{\r\n1\r\n}}\r\n0\r\n\r\n").as_bytes()).await.expect("written");
+    assert!(read_until(&mut io, "}").await.starts_with("HTTP/1.1 200 OK\r\n"));
+}
+
+#[tokio::test]
+async fn what_is_not_http_and_folded_headers_end_the_connection() {
+    let folded = head_of(&signed("ListStreams", "{}"), 2, "x-folded: a\r\n b\r\n");
+    let both = head_of(&signed("ListStreams", "{}"), 2, "content-length: 3\r\n");
+    for odd in ["\u{16}\u{3}\u{1}\r\n\r\n", "GET\r\n\r\n", "POST / HTTP/9.9\r\n\r\n", &folded, &both] {
+        let mut io = connect(&server(options()));
+        io.write_all(odd.as_bytes()).await.expect("written");
+        let mut answer = Vec::new();
+        io.read_to_end(&mut answer).await.expect("closed");
+        let answer = String::from_utf8_lossy(&answer);
+        assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 4"), "{odd:?} got {answer}");
+    }
+}
+
+#[tokio::test]
+async fn an_endless_head_is_refused() {
+    let mut io = connect(&server(options()));
+    io.write_all(b"POST / HTTP/1.1\r\nx: ").await.expect("written");
+    io.write_all(&vec![b'a'; 100 << 10]).await.expect("written");
+    let answer = read_until(&mut io, "\r\n\r\n").await;
+    assert!(answer.starts_with("HTTP/1.1 431 "), "{answer}");
+}
+
+/// Two of them are more than all pages may occupy.
+const PAGE_BYTES: usize = 5 << 20;
+
+/// A server with a page of [`PAGE_BYTES`] at every path.
+fn server_with_large_pages() -> Arc<HttpServer> {
+    let endpoints = EndpointRoutes::new(|_| {
+        let body = Bytes::from(vec![b'.'; PAGE_BYTES]);
+        let page = EndpointResponse { status: http::StatusCode::OK, content_type: "text/plain", body };
+        Some(Box::pin(std::future::ready(page)) as EndpointFuture)
+    });
+    server(HttpOptions { endpoints, ..options() })
+}
+
+/// Asks for a page and reads the head of the answer.
+async fn ask_for_page(io: &mut DuplexStream) -> String {
+    io.write_all(b"GET / HTTP/1.1\r\nhost: broker\r\n\r\n").await.expect("written");
+    read_until(io, "\r\n\r\n").await
+}
+
+#[tokio::test]
+async fn a_page_is_shown_while_refused_bodies_take_all_that_they_may() {
+    let server = server_with_large_pages();
+    let strangers = &server.unauthenticated_reader.memory;
+    let _bodies = strangers.charge(strangers.free_bytes()).expect("all of it");
+    let head = ask_for_page(&mut connect(&server)).await;
+    assert!(head.starts_with("HTTP/1.1 200 "), "{head}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_that_is_not_read_gives_way_to_the_next_one() {
+    let server = server_with_large_pages();
+    let (mut idle, mut reading) = (connect(&server), connect(&server));
+    ask_for_page(&mut idle).await;
+    tokio::time::advance(SLOW_AFTER).await;
+    ask_for_page(&mut reading).await;
+    reading.read_exact(&mut vec![0; PAGE_BYTES]).await.expect("all of it");
+    let mut rest = Vec::new();
+    let _ = idle.read_to_end(&mut rest).await;
+    assert!(rest.len() < PAGE_BYTES, "its connection has ended");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_on_which_somebody_was_let_in_does_not_end_for_a_page() {
+    let server = server_with_large_pages();
+    let mut known = connect(&server);
+    call(&mut known, "ListStreams", "{}").await;
+    read_until(&mut known, "}").await;
+    ask_for_page(&mut known).await;
+    tokio::time::advance(SLOW_AFTER).await;
+    let head = ask_for_page(&mut connect(&server)).await;
+    assert!(head.starts_with("HTTP/1.1 503 "), "{head}");
+    known.read_exact(&mut vec![0; PAGE_BYTES]).await.expect("all of it");
+}
+
+/// A client of HTTP/2 that takes heads of answers and nothing else.
+async fn connect_for_heads(server: &Arc<HttpServer>) -> http2::SendRequest<Full<Bytes>> {
+    let mut client = http2::Builder::new(TokioExecutor::new());
+    client.initial_stream_window_size(0_u32);
+    let (sender, connection) = client.handshake(TokioIo::new(connect(server))).await.expect("handshake");
+    tokio::spawn(connection);
+    sender
+}
+
+/// A call of HTTP/2 that nobody signed.
+fn of_a_stranger() -> Request<Full<Bytes>> {
+    let mut request = unsigned(&[], "{}");
+    *request.uri_mut() = "http://broker/".parse().expect("a uri");
+    request
+}
+
+/// The answer to what is `asked` is not taken: its connection ends when others need the memory.
+async fn gives_way_untaken(server: &Arc<HttpServer>, asked: Request<Full<Bytes>>) {
+    let mut sender = connect_for_heads(server).await;
+    let _unread = sender.send_request(asked).await.expect("its head needs no window");
+    let free = server.public_memory.free_bytes();
+    tokio::time::advance(SLOW_AFTER).await;
+    let mut needed = server.public_memory.open();
+    assert_eq!(needed.grow_to_claiming(free + 1).await, Ok(()), "its connection has ended");
+}
+
+/// What a probe asks by HTTP/2.
+fn of_a_probe() -> Request<Full<Bytes>> {
+    Request::get("http://broker/health/ready").body(Full::new(Bytes::new())).expect("well formed")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_page_that_is_not_taken_gives_way_to_others() {
+    gives_way_untaken(&server(HttpOptions { endpoints: ready_endpoint(), ..options() }), of_a_probe()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_probe_is_answered_however_much_strangers_keep() {
+    let server = server(HttpOptions { endpoints: ready_endpoint(), ..options() });
+    let _kept = server.public_memory.charge(server.public_memory.free_bytes()).expect("all of it");
+    let mut sender = connect_for_heads(&server).await;
+    let answer = sender.send_request(of_a_probe()).await.expect("its head needs no window");
+    assert_eq!(answer.status(), 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_that_is_not_taken_ends_no_connection_on_which_somebody_was_let_in_since() {
+    let server = server(options());
+    let mut sender = connect_for_heads(&server).await;
+    let _unread = sender.send_request(of_a_stranger()).await.expect("its head needs no window");
+    sender.send_request(signed_with_authority()).await.expect("somebody is let in");
+    let free = server.public_memory.free_bytes();
+    tokio::time::advance(SLOW_AFTER).await;
+    assert_eq!(server.public_memory.open().grow_to_claiming(free + 1).await, Err(BudgetSpent));
+    sender.send_request(signed_with_authority()).await.expect("the connection goes on");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_that_is_not_taken_gives_way_to_others() {
+    gives_way_untaken(&server(options()), of_a_stranger()).await;
+}
+
+/// Connections that a test hands over.
+struct HandedOver(mpsc::Receiver<DuplexStream>);
+
+impl Listener for HandedOver {
+    type Io = DuplexStream;
+
+    async fn accept(&mut self) -> io::Result<DuplexStream> {
+        self.0.recv().await.ok_or_else(|| io::Error::other("no more connections"))
+    }
+}
+
+/// A listening server and a way to reach it.
+fn listening(options: HttpOptions) -> (Arc<HttpServer>, FakeService, mpsc::Sender<DuplexStream>) {
+    let service = FakeService::named("kinesis");
+    let server = Arc::new(HttpServer::new(service.clone(), options, Env::simulated(NOW, 1)));
+    let (sender, receiver) = mpsc::channel(1);
+    tokio::spawn(Arc::clone(&server).serve(HandedOver(receiver), None));
+    (server, service, sender)
+}
+
+async fn dial(sender: &mpsc::Sender<DuplexStream>) -> DuplexStream {
+    let (client, server) = tokio::io::duplex(256 << 10);
+    sender.send(server).await.expect("the server accepts");
+    client
+}
+
+async fn call(io: &mut DuplexStream, operation: &str, body: &str) {
+    let text = format!("{}{body}", head_of(&signed(operation, body.to_owned()), body.len(), ""));
+    io.write_all(text.as_bytes()).await.expect("written");
+}
+
+#[tokio::test(start_paused = true)]
+async fn connections_beyond_the_limit_are_closed_until_one_is_free() {
+    let limits = HttpLimits { connections_max: 1, ..HttpLimits::default() };
+    let (_server, _, sender) = listening(HttpOptions { limits, ..options() });
+    let mut first = dial(&sender).await;
+    call(&mut first, "ListStreams", "{}").await;
+    assert!(read_until(&mut first, "}").await.starts_with("HTTP/1.1 200 "));
+    assert_eq!(closed_after(&mut dial(&sender).await).await, 0);
+    drop(first);
+    let mut third = loop {
+        let mut io = dial(&sender).await;
+        if io.write_all(head_of(&signed("ListStreams", "{}"), 2, "").as_bytes()).await.is_ok() {
+            break io;
+        }
+        tokio::task::yield_now().await;
+    };
+    third.write_all(b"{}").await.expect("written");
+    assert!(read_until(&mut third, "}").await.starts_with("HTTP/1.1 200 "));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_oldest_connection_on_which_nobody_was_let_in_makes_room_for_a_new_one() {
+    let limits = HttpLimits { connections_max: 2, ..HttpLimits::default() };
+    let (_server, _, sender) = listening(HttpOptions { limits, ..options() });
+    let mut known = dial(&sender).await;
+    call(&mut known, "ListStreams", "{}").await;
+    read_until(&mut known, "}").await;
+    let (mut silent, mut next) = (dial(&sender).await, dial(&sender).await);
+    assert_eq!(closed_after(&mut silent).await, 0);
+    for io in [&mut known, &mut next] {
+        call(io, "ListStreams", "{}").await;
+        assert!(read_until(io, "}").await.starts_with("HTTP/1.1 200 "));
+    }
+    assert_eq!(closed_after(&mut dial(&sender).await).await, 0, "both have somebody on them");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopping_door_answers_open_requests_and_takes_no_more() {
+    let (server, service, sender) = listening(options());
+    let (mut busy, mut idle) = (dial(&sender).await, dial(&sender).await);
+    call(&mut idle, "ListStreams", "{}").await;
+    read_until(&mut idle, "}").await;
+    call(&mut busy, "Block", "{}").await;
+    service.entered.notified().await;
+
+    let tasks = server.env.tasks.clone();
+    let shutdown = tokio::spawn(async move { tasks.shutdown(Duration::from_secs(60)).await });
+    assert_eq!(closed_after(&mut idle).await, 0);
+    service.release.notify_one();
+    let answer = read_until(&mut busy, "}").await;
+    assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains("ResourceNotFoundException"), "{answer}");
+    assert_eq!(shutdown.await.expect("no panic"), Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_draining_door_answers_pages_to_who_connects_until_it_ends() {
+    let (server, service, sender) = listening(HttpOptions { endpoints: ready_endpoint(), ..options() });
+    let (mut busy, mut idle) = (dial(&sender).await, dial(&sender).await);
+    call(&mut idle, "ListStreams", "{}").await;
+    read_until(&mut idle, "}").await;
+    call(&mut busy, "Block", "{}").await;
+    service.entered.notified().await;
+    let calls = server.api_tasks();
+    let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(60)).await });
+    closed_after(&mut idle).await;
+
+    let get_page = async || {
+        let mut io = dial(&sender).await;
+        io.write_all(b"GET /health/ready HTTP/1.1\r\nhost: broker\r\n\r\n").await.expect("written");
+        read_until(&mut io, "ready\n").await
+    };
+    assert!(get_page().await.starts_with("HTTP/1.1 200 "));
+    let mut late = dial(&sender).await;
+    call(&mut late, "ListStreams", "{}").await;
+    let answer = read_until(&mut late, "}").await;
+    assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("ServiceUnavailable"), "{answer}");
+    assert!(answer.contains("connection: close"), "{answer}");
+
+    service.release.notify_one();
+    assert!(read_until(&mut busy, "}").await.starts_with("HTTP/1.1 400 "));
+    assert_eq!(drained.await.expect("no panic"), Ok(()));
+    assert!(get_page().await.starts_with("HTTP/1.1 200 "));
+    assert_eq!(server.env.tasks.shutdown(Duration::from_secs(60)).await, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_does_not_end_is_cut_off_after_the_drain_time() {
+    let (server, service, sender) = listening(options());
+    let mut stuck = dial(&sender).await;
+    call(&mut stuck, "Block", "{}").await;
+    service.entered.notified().await;
+    let tasks = server.env.tasks.clone();
+    tokio::spawn(async move { tasks.shutdown(Duration::from_secs(60)).await });
+    assert_eq!(closed_after(&mut stuck).await, HttpTimeouts::default().drain.as_secs());
+}

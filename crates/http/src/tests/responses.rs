@@ -1,0 +1,74 @@
+//! Request ids, CORS and endpoints.
+
+use super::*;
+
+#[tokio::test]
+async fn two_answers_of_one_door_have_different_ids() {
+    let server = server(options());
+    let first = server.handle(signed("ListStreams", "{}")).await;
+    let second = server.handle(signed("ListStreams", "{}")).await;
+    assert_ne!(first.headers()["x-amzn-requestid"], second.headers()["x-amzn-requestid"]);
+    assert_ne!(first.headers()["x-amz-id-2"], second.headers()["x-amz-id-2"]);
+}
+
+#[tokio::test]
+async fn a_browser_may_ask_and_then_read() {
+    let mut preflight = unsigned(
+        &[
+            ("origin", "https://page"),
+            ("access-control-request-headers", "a, b"),
+            ("access-control-request-method", "POST"),
+        ],
+        "",
+    );
+    *preflight.method_mut() = http::Method::OPTIONS;
+    let response = server(options()).handle(preflight).await;
+    let header = |name: &str| response.headers()[name].to_str().expect("ASCII").to_owned();
+    assert_eq!(response.status(), 200);
+    assert_eq!(
+        (header("access-control-allow-headers"), header("access-control-allow-methods")),
+        ("a, b".to_owned(), "POST".to_owned())
+    );
+    assert_eq!(
+        (header("access-control-max-age"), header("access-control-allow-origin")),
+        ("172800".to_owned(), "*".to_owned())
+    );
+
+    let response = server(options()).handle(unsigned(&[("origin", "https://page")], "{}")).await;
+    assert_eq!(response.headers()["access-control-allow-origin"], "*");
+    assert!(response.headers().contains_key("access-control-expose-headers"));
+}
+
+#[tokio::test]
+async fn where_any_credentials_pass_only_pages_of_this_machine_and_allowed_ones_may_call() {
+    let allowed_origins = vec!["https://app.example".to_owned()];
+    let server = server(HttpOptions { verification: Verification::FormOnly, allowed_origins, ..options() });
+    let known = [
+        "http://localhost:3000",
+        "http://app.localhost",
+        "http://127.0.0.2",
+        "https://[::1]:80",
+        "http://0.0.0.0:80",
+        "http://[::]:80",
+    ];
+    let foreign =
+        ["https://page.example", "https://localhost.example", "http://app.example", "http://192.0.2.1", "null"];
+    let known = known.into_iter().chain(["https://app.example"]).map(|origin| (origin, true, 200));
+    for (origin, is_allowed, status) in known.chain(foreign.map(|origin| (origin, false, 400))) {
+        let mut preflight = unsigned(&[("origin", origin), ("access-control-request-method", "POST")], "");
+        *preflight.method_mut() = http::Method::OPTIONS;
+        let preflight = server.handle(preflight).await;
+        assert_eq!(preflight.headers().contains_key("access-control-allow-origin"), is_allowed, "{origin}");
+        let mut call = signed("ListStreams", "{}");
+        call.headers_mut().insert("origin", origin.parse().expect("ASCII"));
+        assert_eq!(server.handle(call).await.status(), status, "{origin}");
+    }
+}
+
+#[tokio::test]
+async fn local_pages_need_no_signature_and_other_paths_stay_closed() {
+    let server = server(HttpOptions { endpoints: ready_endpoint(), ..options() });
+    let get = |path: &str| Request::builder().uri(path).body(Full::new(Bytes::new())).expect("well formed");
+    assert_eq!(read(server.handle(get("/health/ready")).await).await, (200, "ready\n".to_owned()));
+    assert_eq!(server.handle(get("/health")).await.status(), 403);
+}
