@@ -1,99 +1,37 @@
-//! The service as both doors see it: one trait, one file per operation, one table of errors.
+//! The Kinesis service, independent of any wire format: its operations, requests, responses and errors.
 //!
-//! Doors (`aws-api`, `grpc-api`) parse, authenticate, call one method of [`Kinesis`] and
-//! print. Every rule about streams lives behind the trait; nothing here knows a wire format.
+//! The API frontends (`aws-api`, `grpc-api`) decode a request, call one method of [`Kinesis`] and encode the result.
+//! The gateway implements the trait. This crate has no rules about streams and does no I/O.
+//!
+//! Start with the table of operations in `operations.rs`.
 
-mod add_tags_to_stream;
-mod consumer;
+mod account;
+mod consumers;
 mod context;
-mod create_stream;
-mod decrease_stream_retention_period;
-mod delete_resource_policy;
-mod delete_stream;
-mod deregister_stream_consumer;
-mod describe_account_settings;
-mod describe_limits;
-mod describe_stream;
-mod describe_stream_consumer;
-mod describe_stream_summary;
-mod disable_enhanced_monitoring;
-mod enable_enhanced_monitoring;
+mod encryption;
 mod error;
-mod get_records;
-mod get_resource_policy;
-mod get_shard_iterator;
-mod increase_stream_retention_period;
-mod list_shards;
-mod list_stream_consumers;
-mod list_streams;
-mod list_tags_for_resource;
-mod list_tags_for_stream;
-mod merge_shards;
 pub mod messages;
-mod put_record;
-mod put_records;
-mod put_resource_policy;
-mod register_stream_consumer;
-mod remove_tags_from_stream;
+mod monitoring;
+mod operations;
+mod policies;
+mod records;
 mod resource_arn;
 mod service;
-mod shard;
-mod split_shard;
-mod start_stream_encryption;
-mod stop_stream_encryption;
 mod stream_selector;
-mod subscribe_to_shard;
-mod tag_resource;
-mod untag_resource;
-mod update_account_settings;
-mod update_max_record_size;
-mod update_shard_count;
-mod update_stream_mode;
-mod update_stream_warm_throughput;
+mod streams;
+mod tags;
 
-pub use add_tags_to_stream::AddTagsToStream;
-pub use consumer::{Consumer, ConsumerSelector, ConsumerStatus};
+pub use account::*;
+pub use consumers::*;
 pub use context::{Origin, Principal, Proof, RequestContext};
-pub use create_stream::CreateStream;
-pub use decrease_stream_retention_period::DecreaseStreamRetentionPeriod;
-pub use delete_resource_policy::DeleteResourcePolicy;
-pub use delete_stream::DeleteStream;
-pub use deregister_stream_consumer::DeregisterStreamConsumer;
-pub use describe_account_settings::{AccountSettings, BillingCommitment};
-pub use describe_limits::AccountLimits;
-pub use describe_stream::{DescribeStream, StreamDescription, StreamStatus};
-pub use describe_stream_consumer::DescribeStreamConsumer;
-pub use describe_stream_summary::{DescribeStreamSummary, StreamDescriptionSummary};
-pub use disable_enhanced_monitoring::DisableEnhancedMonitoring;
-pub use enable_enhanced_monitoring::{EnableEnhancedMonitoring, EnhancedMonitoringOutput};
+pub use encryption::*;
 pub use error::{ApiError, ErrorCode};
-pub use get_records::{ChildShard, GetRecords, GetRecordsOutput, Record};
-pub use get_resource_policy::GetResourcePolicy;
-pub use get_shard_iterator::{GetShardIterator, IteratorStart, ShardIterator};
-pub use increase_stream_retention_period::IncreaseStreamRetentionPeriod;
-pub use list_shards::{ListShards, ListShardsOutput, ShardFilter, ShardPage};
-pub use list_stream_consumers::{ConsumerPage, ListStreamConsumers, ListStreamConsumersOutput};
-pub use list_streams::{ListStreams, ListStreamsOutput, StreamSummary};
-pub use list_tags_for_resource::ListTagsForResource;
-pub use list_tags_for_stream::{ListTagsForStream, ListTagsForStreamOutput};
-pub use merge_shards::MergeShards;
-pub use put_record::{PutRecord, PutRecordOutput};
-pub use put_records::{PutEntry, PutRecords, PutRecordsOutput, PutResult};
-pub use put_resource_policy::PutResourcePolicy;
-pub use register_stream_consumer::RegisterStreamConsumer;
-pub use remove_tags_from_stream::RemoveTagsFromStream;
+pub use monitoring::*;
+pub use operations::Operation;
+pub use policies::*;
+pub use records::*;
 pub use resource_arn::ResourceArn;
 pub use service::{Kinesis, PartialKinesis};
-pub use shard::Shard;
-pub use split_shard::SplitShard;
-pub use start_stream_encryption::StartStreamEncryption;
-pub use stop_stream_encryption::StopStreamEncryption;
 pub use stream_selector::StreamSelector;
-pub use subscribe_to_shard::{SubscribeToShard, SubscribeToShardEvent};
-pub use tag_resource::TagResource;
-pub use untag_resource::UntagResource;
-pub use update_account_settings::UpdateAccountSettings;
-pub use update_max_record_size::UpdateMaxRecordSize;
-pub use update_shard_count::{UpdateShardCount, UpdateShardCountOutput};
-pub use update_stream_mode::UpdateStreamMode;
-pub use update_stream_warm_throughput::{UpdateStreamWarmThroughput, UpdateStreamWarmThroughputOutput, WarmThroughput};
+pub use streams::*;
+pub use tags::*;

@@ -7,7 +7,7 @@
 use crate::call_times;
 use crate::codec::{fields, variants};
 use crate::limits::MODE_CHANGES_PER_DAY;
-use crate::retention::remembered;
+use crate::recent::remembered;
 use anabranch_types::limits::{ON_DEMAND_SHARDS_AT_FIRST, ON_DEMAND_SHARDS_MAX};
 use anabranch_types::{RequestId, StreamMode, Timestamp};
 

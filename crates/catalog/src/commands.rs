@@ -1,6 +1,6 @@
-//! The commands, one file each: its fields, its outcome, its rule. What those that are about
-//! nodes and replicas have in common is in `membership` and `refusals`, what rounds of splits and
-//! merges have in common in `steps`.
+//! The table of commands. Each command has a file with its fields, its errors and its effect.
+//!
+//! `membership` has the checks that commands share, and `refusals` the error variants that those checks produce.
 
 mod abort_reshard;
 mod activate_stream;
@@ -54,53 +54,172 @@ mod update_shard_count;
 mod update_stream_mode;
 mod update_warm_throughput;
 
-pub use abort_reshard::{AbortReshard, AbortReshardRefused};
-pub use activate_stream::{ActivateStream, ActivateStreamRefused, StreamActivated};
-pub use add_replica::{AddReplica, AddReplicaRefused, ReplicaAdded};
-pub use begin_delete_stream::{BeginDeleteStream, BeginDeleteStreamRefused, StreamDeleting};
-pub use begin_reshard::{BeginReshard, BeginReshardRefused};
-pub use bootstrap::{Bootstrap, BootstrapRefused, Bootstrapped};
-pub(crate) use commit_reshard::shards_after;
-pub use commit_reshard::{CommitReshard, CommitReshardRefused, Ending};
-pub use continue_scaling::{ContinueScaling, ContinueScalingRefused, RoundBegun};
-pub use create_group::{CreateGroup, CreateGroupRefused, GroupCreated};
-pub use create_on_demand_stream::{CreateOnDemandStream, CreateOnDemandStreamRefused};
-pub use create_stream::{CreateStream, CreateStreamRefused, StreamCreated};
-pub use deregister_consumer::{DeregisterConsumer, DeregisterConsumerRefused};
-pub use describe_node::{DescribeNode, DescribeNodeRefused};
-pub use finish_delete_stream::{FinishDeleteStream, FinishDeleteStreamRefused, StreamDeleted};
-pub use finish_retention::{FinishRetention, FinishRetentionRefused};
-pub use finish_scaling::{FinishScaling, FinishScalingRefused};
-pub use forget_replica::{ForgetReplica, ForgetReplicaRefused};
-pub use move_replica::{MoveReplica, MoveReplicaRefused};
-pub use promote_replica::{PromoteReplica, PromoteReplicaRefused};
-pub use recorded::Recorded;
-pub use register_consumer::{RegisterConsumer, RegisterConsumerRefused};
-pub use register_node::{NodeRegistered, RegisterNode, RegisterNodeRefused};
-pub use register_tagged_consumer::RegisterTaggedConsumer;
-pub use remove_node::{RemoveNode, RemoveNodeRefused};
-pub use remove_policy::{RemovePolicy, RemovePolicyRefused};
-pub use remove_replica::{RemoveReplica, RemoveReplicaRefused};
-pub use remove_shards::{RemoveShards, RemoveShardsRefused};
-pub use replica_joined::{ReplicaJoined, ReplicaJoinedRefused};
-pub use replica_left::{ReplicaLeft, ReplicaLeftRefused};
-pub use rotate_data_key::{RotateDataKey, RotateDataKeyRefused};
-pub use rotate_token_key::{RotateTokenKey, RotateTokenKeyRefused, TokenKeyRotated};
-pub use scale_stream::ScaleStream;
-pub use seal_parents::{SealParents, SealParentsRefused};
-pub use set_node_state::{SetNodeState, SetNodeStateRefused};
-pub use set_policy::{SetPolicy, SetPolicyRefused};
-pub use set_retention::{RetentionMove, SetRetention, SetRetentionRefused};
-pub use set_shard_metrics::{MetricsMove, SetShardMetrics, SetShardMetricsRefused, ShardMetricsSet};
-pub use start_stream_encryption::{StartStreamEncryption, StartStreamEncryptionRefused};
+pub use abort_reshard::*;
+pub use activate_stream::*;
+pub use add_replica::*;
+pub use begin_delete_stream::*;
+pub use begin_reshard::*;
+pub use bootstrap::*;
+pub use commit_reshard::*;
+pub use continue_scaling::*;
+pub use create_group::*;
+pub use create_on_demand_stream::*;
+pub use create_stream::*;
+pub use deregister_consumer::*;
+pub use describe_node::*;
+pub use finish_delete_stream::*;
+pub use finish_retention::*;
+pub use finish_scaling::*;
+pub use forget_replica::*;
+pub use move_replica::*;
+pub use promote_replica::*;
+pub use recorded::*;
+pub use register_consumer::*;
+pub use register_node::*;
+pub use register_tagged_consumer::*;
+pub use remove_node::*;
+pub use remove_policy::*;
+pub use remove_replica::*;
+pub use remove_shards::*;
+pub use replica_joined::*;
+pub use replica_left::*;
+pub use rotate_data_key::*;
+pub use rotate_token_key::*;
+pub use scale_stream::*;
+pub use seal_parents::*;
+pub use set_node_state::*;
+pub use set_policy::*;
+pub use set_retention::*;
+pub use set_shard_metrics::*;
+pub use start_stream_encryption::*;
 pub use steps::StepsRefused;
-pub use stop_stream_encryption::{StopStreamEncryption, StopStreamEncryptionRefused};
-pub use tag_consumer::{TagChange, TagConsumer, TagConsumerRefused};
-pub use tag_stream::{TagStream, TagStreamRefused};
-pub use untag_stream::{UntagStream, UntagStreamRefused};
-pub use update_account_settings::{CommitmentMove, UpdateAccountSettings, UpdateAccountSettingsRefused};
-pub use update_max_record_size::{UpdateMaxRecordSize, UpdateMaxRecordSizeRefused};
-pub use update_node::{NodeUpdated, UpdateNode, UpdateNodeRefused};
-pub use update_shard_count::{UpdateShardCount, UpdateShardCountRefused};
-pub use update_stream_mode::{UpdateStreamMode, UpdateStreamModeRefused};
-pub use update_warm_throughput::{UpdateWarmThroughput, UpdateWarmThroughputRefused};
+pub use stop_stream_encryption::*;
+pub use tag_consumer::*;
+pub use tag_stream::*;
+pub use untag_stream::*;
+pub use update_account_settings::*;
+pub use update_max_record_size::*;
+pub use update_node::*;
+pub use update_shard_count::*;
+pub use update_stream_mode::*;
+pub use update_warm_throughput::*;
+
+use crate::catalog::{
+    CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, GROUPS_LEVEL, MEMBERSHIP_LEVEL, PLACEMENT_LEVEL, RESHARD_LEVEL,
+    SETTINGS_LEVEL, TAGS_LEVEL,
+};
+
+/// How a command is treated when a node runs out of space.
+#[derive(PartialEq, Eq)]
+enum Priority {
+    /// Waits while the disk is full, as puts do. Most client commands have this priority.
+    Low,
+    /// Proceeds while the disk is full. These commands keep the cluster running, free space or revoke access.
+    Normal,
+    /// Also uses the reserve of a full log. These commands free space, are needed to start a node and so to flush, or
+    /// end a reshard that puts wait for.
+    High,
+}
+
+/// Derives [`CommandKind`] from the table. A row has the command, its kind byte, its feature level and its priority.
+macro_rules! commands {
+    ($($kind:ident = $byte:literal, $level:expr, $priority:ident;)*) => {
+        /// The second byte of an encoded command.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum CommandKind {
+            $(#[doc = concat!("[`", stringify!($kind), "`]")] $kind = $byte,)*
+        }
+
+        impl CommandKind {
+            /// Every kind, ordered by its byte.
+            pub const ALL: [CommandKind; [$($byte),*].len()] = [$(CommandKind::$kind),*];
+
+            /// The lowest feature level at which the command may be in the log (D15).
+            pub fn level(self) -> u16 {
+                match self {
+                    $(CommandKind::$kind => $level,)*
+                }
+            }
+
+            fn priority(self) -> Priority {
+                match self {
+                    $(CommandKind::$kind => Priority::$priority,)*
+                }
+            }
+
+            /// Returns the function that decodes and applies a command of this kind.
+            pub(crate) fn handler(self) -> crate::apply::Handler {
+                match self {
+                    $(CommandKind::$kind => crate::Catalog::run::<$kind>,)*
+                }
+            }
+        }
+    };
+}
+
+// Kind bytes are stored in the log. Never change or reuse one.
+commands! {
+    Bootstrap = 1, 1, Normal;
+    RegisterNode = 2, 1, Normal;
+    UpdateNode = 3, 1, High;
+    CreateStream = 4, 1, Normal;
+    ActivateStream = 5, 1, Normal;
+    BeginDeleteStream = 6, 1, High;
+    FinishDeleteStream = 7, 1, High;
+    RotateTokenKey = 8, 1, Normal;
+    AddReplica = 9, MEMBERSHIP_LEVEL, Normal;
+    PromoteReplica = 10, MEMBERSHIP_LEVEL, Normal;
+    ReplicaJoined = 11, MEMBERSHIP_LEVEL, Normal;
+    RemoveReplica = 12, MEMBERSHIP_LEVEL, Normal;
+    ReplicaLeft = 13, MEMBERSHIP_LEVEL, Normal;
+    ForgetReplica = 14, MEMBERSHIP_LEVEL, Normal;
+    SetNodeState = 15, MEMBERSHIP_LEVEL, Normal;
+    DescribeNode = 16, MEMBERSHIP_LEVEL, High;
+    RemoveNode = 17, MEMBERSHIP_LEVEL, Normal;
+    CreateGroup = 18, GROUPS_LEVEL, Normal;
+    BeginReshard = 19, RESHARD_LEVEL, Low;
+    UpdateShardCount = 20, RESHARD_LEVEL, Low;
+    ContinueScaling = 21, RESHARD_LEVEL, Normal;
+    SealParents = 22, RESHARD_LEVEL, Normal;
+    CommitReshard = 23, RESHARD_LEVEL, High;
+    AbortReshard = 24, RESHARD_LEVEL, High;
+    FinishScaling = 25, RESHARD_LEVEL, Normal;
+    RemoveShards = 26, RESHARD_LEVEL, Normal;
+    TagStream = 27, TAGS_LEVEL, Low;
+    UntagStream = 28, TAGS_LEVEL, Low;
+    SetRetention = 29, SETTINGS_LEVEL, High;
+    FinishRetention = 30, SETTINGS_LEVEL, High;
+    UpdateMaxRecordSize = 31, SETTINGS_LEVEL, Low;
+    RegisterConsumer = 32, CONSUMERS_LEVEL, Low;
+    DeregisterConsumer = 33, CONSUMERS_LEVEL, Normal;
+    SetPolicy = 34, CONTROL_PLANE_LEVEL, Low;
+    RemovePolicy = 35, CONTROL_PLANE_LEVEL, Normal;
+    StartStreamEncryption = 38, CONTROL_PLANE_LEVEL, Low;
+    StopStreamEncryption = 39, CONTROL_PLANE_LEVEL, Low;
+    RotateDataKey = 40, CONTROL_PLANE_LEVEL, Low;
+    CreateOnDemandStream = 42, CONTROL_PLANE_LEVEL, Low;
+    UpdateStreamMode = 43, CONTROL_PLANE_LEVEL, Low;
+    UpdateWarmThroughput = 44, CONTROL_PLANE_LEVEL, Low;
+    SetShardMetrics = 47, CONTROL_PLANE_LEVEL, Low;
+    UpdateAccountSettings = 48, CONTROL_PLANE_LEVEL, Low;
+    ScaleStream = 49, CONTROL_PLANE_LEVEL, Low;
+    RegisterTaggedConsumer = 50, CONTROL_PLANE_LEVEL, Low;
+    TagConsumer = 51, CONTROL_PLANE_LEVEL, Low;
+    MoveReplica = 52, PLACEMENT_LEVEL, Normal;
+}
+
+impl CommandKind {
+    /// Whether the command waits while the disk is full.
+    pub fn waits_for_room(self) -> bool {
+        self.priority() == Priority::Low
+    }
+
+    /// Whether the command may use the reserve of a full log.
+    pub fn enters_full_log(self) -> bool {
+        self.priority() == Priority::High
+    }
+
+    pub(crate) fn from_byte(byte: u8) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| *kind as u8 == byte)
+    }
+}

@@ -4,6 +4,7 @@
 
 use crate::codec::{DecodeError, Field, Reader, fields};
 use crate::limits::CONSUMER_CALLS_REMEMBERED;
+use crate::recent::push_bounded;
 use crate::rows::RowValue;
 use anabranch_types::{ConsumerName, MapVersion, RequestId, Tags, Timestamp};
 use std::collections::BTreeMap;
@@ -96,8 +97,6 @@ impl Consumers {
     /// Remembers the answer, in place of the oldest when there are many.
     pub fn remember(&mut self, request: RequestId, changed: ConsumerChanged) {
         let answered = &mut self.calls.answered;
-        let surplus = (answered.len() + 1).saturating_sub(CONSUMER_CALLS_REMEMBERED);
-        answered.drain(..surplus);
-        answered.push(AnsweredCall { request, changed });
+        push_bounded(answered, AnsweredCall { request, changed }, CONSUMER_CALLS_REMEMBERED);
     }
 }

@@ -7,6 +7,7 @@
 use crate::call_times;
 use crate::codec::fields;
 use crate::limits::{ENCRYPTION_CALLS_REMEMBERED, ENCRYPTION_SWITCHES_PER_DAY};
+use crate::recent::push_bounded;
 use anabranch_types::{DataKeyId, KmsKeyId, RequestId, Timestamp, WrappedKey};
 use std::collections::BTreeMap;
 
@@ -71,9 +72,7 @@ impl EncryptionSetting {
 
     /// Remembers a call, in place of the oldest when there are many.
     pub fn remember(&mut self, request: RequestId) {
-        let surplus = (self.answered.len() + 1).saturating_sub(ENCRYPTION_CALLS_REMEMBERED);
-        self.answered.drain(..surplus);
-        self.answered.push(request);
+        push_bounded(&mut self.answered, request, ENCRYPTION_CALLS_REMEMBERED);
     }
 }
 

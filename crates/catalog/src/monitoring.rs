@@ -4,6 +4,7 @@
 
 use crate::codec::{DecodeError, Field, Reader, fields};
 use crate::limits::SETTING_CALLS_REMEMBERED;
+use crate::recent::push_bounded;
 use anabranch_types::{RequestId, ShardMetrics};
 
 /// Of a stream whose metrics were changed at least once.
@@ -37,8 +38,8 @@ impl Monitoring {
     /// With other metrics, and the call that asked for them remembered in place of the oldest when there
     /// are many.
     pub fn with(&self, change: Remeasured) -> Self {
-        let surplus = (self.answered.len() + 1).saturating_sub(SETTING_CALLS_REMEMBERED);
-        let answered = self.answered[surplus..].iter().copied().chain([change]).collect();
+        let mut answered = self.answered.clone();
+        push_bounded(&mut answered, change, SETTING_CALLS_REMEMBERED);
         Monitoring { metrics: change.after, answered }
     }
 }

@@ -7,6 +7,7 @@
 use crate::codec::fields;
 use crate::consumer::Consumers;
 use crate::limits::POLICY_CALLS_REMEMBERED;
+use crate::recent::push_bounded;
 use anabranch_types::{MapVersion, RequestId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,9 +38,7 @@ fields!(PolicyRow { policy, answered });
 impl PolicyRow {
     /// Remembers a call, in place of the oldest when there are many.
     pub fn remember(&mut self, request: RequestId) {
-        let surplus = (self.answered.len() + 1).saturating_sub(POLICY_CALLS_REMEMBERED);
-        self.answered.drain(..surplus);
-        self.answered.push(request);
+        push_bounded(&mut self.answered, request, POLICY_CALLS_REMEMBERED);
     }
 }
 

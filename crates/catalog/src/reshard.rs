@@ -5,6 +5,7 @@
 use crate::call_times;
 use crate::codec::{fields, variants};
 use crate::limits::{RESHARDS_REMEMBERED, SCALINGS_PER_DAY};
+use crate::recent::push_bounded;
 use crate::shard::Shard;
 use anabranch_types::{HashKey, MapVersion, RequestId, ShardId, Timestamp};
 use std::collections::BTreeSet;
@@ -129,9 +130,7 @@ impl ReshardHistory {
 
     /// Remembers the answer, in place of the oldest when there are many.
     pub fn remember(&mut self, request: RequestId, begun: ReshardBegun) {
-        let surplus = (self.answered.len() + 1).saturating_sub(RESHARDS_REMEMBERED);
-        self.answered.drain(..surplus);
-        self.answered.push(Answered { request, begun });
+        push_bounded(&mut self.answered, Answered { request, begun }, RESHARDS_REMEMBERED);
     }
 
     /// Remembers when UpdateShardCount was called, in a cluster of `level`.

@@ -3,7 +3,7 @@
 //! The order of the steps, and why nothing expires early by it: docs/internals/adr/0011-retention.md.
 
 use crate::codec::fields;
-use crate::limits::SETTING_CALLS_REMEMBERED;
+use crate::recent::remembered;
 use anabranch_types::{MapVersion, RequestId};
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub struct RetentionChanges {
     /// `Updating` meanwhile.
     pub pending: Option<Duration>,
     /// The last calls about the retention, oldest first; at most
-    /// [`SETTING_CALLS_REMEMBERED`]. Repeated, they get the same answer (I12).
+    /// [`crate::limits::SETTING_CALLS_REMEMBERED`]. Repeated, they get the same answer (I12).
     pub calls: Vec<RequestId>,
 }
 
@@ -34,10 +34,4 @@ impl RetentionChanges {
     pub(crate) fn with(&self, change: MapVersion, retention: Duration, call: RequestId) -> Self {
         RetentionChanges { last: change, pending: Some(retention), calls: remembered(&self.calls, call) }
     }
-}
-
-/// `calls` with one more, in place of the oldest when there are many.
-pub(crate) fn remembered(calls: &[RequestId], call: RequestId) -> Vec<RequestId> {
-    let surplus = (calls.len() + 1).saturating_sub(SETTING_CALLS_REMEMBERED);
-    calls[surplus..].iter().copied().chain([call]).collect()
 }

@@ -7,6 +7,7 @@
 
 use crate::codec::fields;
 use crate::limits::TAGGINGS_REMEMBERED;
+use crate::recent::push_bounded;
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
 use anabranch_types::{RequestId, Tags};
 
@@ -25,9 +26,7 @@ fields!(Tagging { tags, answered });
 impl Tagging {
     /// Remembers a call, in place of the oldest when there are many.
     pub fn remember(&mut self, request: RequestId) {
-        let surplus = (self.answered.len() + 1).saturating_sub(TAGGINGS_REMEMBERED);
-        self.answered.drain(..surplus);
-        self.answered.push(request);
+        push_bounded(&mut self.answered, request, TAGGINGS_REMEMBERED);
     }
 }
 

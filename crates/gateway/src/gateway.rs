@@ -1,14 +1,14 @@
 //! What the operations are served with: the view of the catalog, the way to storage, and time.
 
-use crate::call_rates::{Call, CallRates, CallsPerSecond};
+use crate::call_rates::{CallRates, CallsPerSecond};
 use crate::encryption::DataKeys;
 use crate::monitoring::ShardMeters;
 use crate::records::backlog::Backlogs;
 use crate::records::refusals::Refusals;
 use crate::refresh::Refresh;
-use crate::resolve::read_failed;
-use anabranch_api::{ApiError, ErrorCode, RequestContext, messages};
-use anabranch_catalog::{CommandKind, ScalingRules, TokenKeys};
+use crate::resolve::{node_failed, read_failed};
+use anabranch_api::{ApiError, ErrorCode, Operation, RequestContext, messages};
+use anabranch_catalog::{Command, CommandKind, ScalingRules, TokenKeys};
 use anabranch_cluster::{ClusterView, MetadataNode, Router, ViewWatch};
 use anabranch_kms::{Kms, NoKeys};
 use anabranch_runtime::{Env, MemoryBudget};
@@ -127,29 +127,29 @@ impl Gateway {
         self.env.now()
     }
 
-    /// Counts a call that names no stream.
+    /// Counts a call against the account's rate for `operation`. `stream` appears only in the error message.
     ///
     /// # Errors
-    /// `LimitExceeded` when the account makes too many of them.
-    pub(crate) fn admit(&self, call: Call, context: &RequestContext) -> Result<(), ApiError> {
-        self.admit_about(call, context, None)
-    }
-
-    /// Counts a call about `stream`. It counts for the account all the same.
-    ///
-    /// # Errors
-    /// As [`Gateway::admit`].
-    pub(crate) fn admit_about(
+    /// `LimitExceeded` if the rate is exceeded.
+    pub(crate) fn check_call_rate(
         &self,
-        call: Call,
+        operation: Operation,
         context: &RequestContext,
         stream: Option<&StreamName>,
     ) -> Result<(), ApiError> {
-        let admitted = self.rates.admit(call, self.env.clock.monotonic());
-        let (name, per_second) = (call.name(), u64::from(self.options.calls_per_second.of(call).get()));
-        admitted.map_err(|exceeded| {
-            messages::too_many_calls(name, stream, context.account, per_second, exceeded.retry_after)
+        let Some(per_second) = self.options.calls_per_second.of(operation) else { return Ok(()) };
+        self.rates.admit(operation, self.env.clock.monotonic()).map_err(|exceeded| {
+            let per_second = u64::from(per_second.get());
+            messages::too_many_calls(operation.name(), stream, context.account, per_second, exceeded.retry_after)
         })
+    }
+
+    /// Proposes `command` to the metadata group and returns its outcome.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable` or `InternalFailure` if the metadata group returns no outcome.
+    pub(crate) async fn propose<C: Command>(&self, command: &C) -> Result<Result<C::Done, C::Refused>, ApiError> {
+        anabranch_cluster::propose(&*self.metadata, command).await.map_err(|error| node_failed(&error))
     }
 
     /// Whether an account has committed itself to a minimum of throughput, as far as this node knows.

@@ -18,6 +18,7 @@ mod resolve;
 mod service;
 mod streams;
 mod tags;
+mod target;
 mod tokens;
 
 #[cfg(test)]

@@ -49,6 +49,20 @@ pub(crate) async fn stream(
     find(gateway, context, selector, |_| true).await
 }
 
+/// Like [`stream`], but refreshes the view first. A command names a stream by uid, so it must not use a stale view in
+/// which the name still belongs to a deleted stream.
+///
+/// # Errors
+/// Those of [`stream`] and [`Gateway::refresh`].
+pub(crate) async fn latest_stream(
+    gateway: &Gateway,
+    context: &RequestContext,
+    selector: &StreamSelector,
+) -> Result<Arc<StreamMap>, ApiError> {
+    gateway.refresh().await?;
+    stream(gateway, context, selector).await
+}
+
 /// The stream a request means, once it is as `wanted` here or the leader of the catalog has been
 /// asked whether it is.
 async fn find(

@@ -29,7 +29,6 @@ mod list_streams;
 mod list_tags_for_resource;
 mod list_tags_for_stream;
 mod merge_shards;
-mod operation;
 mod output;
 mod put_record;
 mod put_records;
@@ -58,7 +57,7 @@ pub mod bad_inputs;
 #[cfg(test)]
 mod tests;
 
-pub use operation::Operation;
+pub use anabranch_api::Operation;
 pub(crate) use subscribe_to_shard::{EventPrinter, print_exception};
 
 use crate::encoding::Encoded;
@@ -87,52 +86,27 @@ pub async fn dispatch<S: Kinesis>(
     operation: Operation,
     body: Encoded,
 ) -> Result<Answer<S::Subscription>, ApiError> {
-    let whole = match operation {
-        Operation::AddTagsToStream => add_tags_to_stream::serve(service, context, &body).await,
-        Operation::CreateStream => create_stream::serve(service, context, &body).await,
-        Operation::DecreaseStreamRetentionPeriod => {
-            decrease_stream_retention_period::serve(service, context, &body).await
-        }
-        Operation::DeleteResourcePolicy => delete_resource_policy::serve(service, context, &body).await,
-        Operation::DeleteStream => delete_stream::serve(service, context, &body).await,
-        Operation::DeregisterStreamConsumer => deregister_stream_consumer::serve(service, context, &body).await,
-        Operation::DescribeAccountSettings => describe_account_settings::serve(service, context, &body).await,
-        Operation::DescribeLimits => describe_limits::serve(service, context, &body).await,
-        Operation::DescribeStream => describe_stream::serve(service, context, &body).await,
-        Operation::DescribeStreamConsumer => describe_stream_consumer::serve(service, context, &body).await,
-        Operation::DescribeStreamSummary => describe_stream_summary::serve(service, context, &body).await,
-        Operation::DisableEnhancedMonitoring => disable_enhanced_monitoring::serve(service, context, &body).await,
-        Operation::EnableEnhancedMonitoring => enable_enhanced_monitoring::serve(service, context, &body).await,
-        Operation::GetRecords => get_records::serve(service, context, &body).await,
-        Operation::GetResourcePolicy => get_resource_policy::serve(service, context, &body).await,
-        Operation::GetShardIterator => get_shard_iterator::serve(service, context, &body).await,
-        Operation::IncreaseStreamRetentionPeriod => {
-            increase_stream_retention_period::serve(service, context, &body).await
-        }
-        Operation::ListShards => list_shards::serve(service, context, &body).await,
-        Operation::ListStreamConsumers => list_stream_consumers::serve(service, context, &body).await,
-        Operation::ListStreams => list_streams::serve(service, context, &body).await,
-        Operation::ListTagsForResource => list_tags_for_resource::serve(service, context, &body).await,
-        Operation::ListTagsForStream => list_tags_for_stream::serve(service, context, &body).await,
-        Operation::MergeShards => merge_shards::serve(service, context, &body).await,
-        Operation::PutRecord => put_record::serve(service, context, body).await,
-        Operation::PutRecords => put_records::serve(service, context, body).await,
-        Operation::PutResourcePolicy => put_resource_policy::serve(service, context, &body).await,
-        Operation::RegisterStreamConsumer => register_stream_consumer::serve(service, context, &body).await,
-        Operation::RemoveTagsFromStream => remove_tags_from_stream::serve(service, context, &body).await,
-        Operation::SplitShard => split_shard::serve(service, context, &body).await,
-        Operation::StartStreamEncryption => start_stream_encryption::serve(service, context, &body).await,
-        Operation::StopStreamEncryption => stop_stream_encryption::serve(service, context, &body).await,
-        Operation::SubscribeToShard => {
-            return subscribe_to_shard::serve(service, context, &body).await.map(Answer::Events);
-        }
-        Operation::TagResource => tag_resource::serve(service, context, &body).await,
-        Operation::UntagResource => untag_resource::serve(service, context, &body).await,
-        Operation::UpdateAccountSettings => update_account_settings::serve(service, context, &body).await,
-        Operation::UpdateMaxRecordSize => update_max_record_size::serve(service, context, &body).await,
-        Operation::UpdateShardCount => update_shard_count::serve(service, context, &body).await,
-        Operation::UpdateStreamMode => update_stream_mode::serve(service, context, &body).await,
-        Operation::UpdateStreamWarmThroughput => update_stream_warm_throughput::serve(service, context, &body).await,
-    };
-    whole.map(Answer::Whole)
+    macro_rules! serve {
+        (SubscribeToShard $codec:ident) => {
+            $codec::serve(service, context, &body).await.map(Answer::Events)
+        };
+        // Puts take the body by value, because their records share its memory.
+        (PutRecord $codec:ident) => {
+            $codec::serve(service, context, body).await.map(Answer::Whole)
+        };
+        (PutRecords $codec:ident) => {
+            $codec::serve(service, context, body).await.map(Answer::Whole)
+        };
+        ($name:ident $codec:ident) => {
+            $codec::serve(service, context, &body).await.map(Answer::Whole)
+        };
+    }
+    macro_rules! dispatch {
+        ($($(#[$doc:meta])* $name:ident $attributes:tt $subject:ident::$method:ident $request:tt -> $output:ty;)*) => {
+            match operation {
+                $(Operation::$name => serve!($name $method),)*
+            }
+        };
+    }
+    anabranch_api::kinesis_operations!(dispatch)
 }

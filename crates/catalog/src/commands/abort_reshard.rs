@@ -1,9 +1,10 @@
 //! Gives up a reshard that cannot be prepared.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
 use crate::reshard::RoundStage;
@@ -28,12 +29,7 @@ refusals! {
     AbortReshardRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
+        3 => NoStream,
         /// The call is carried out or given up, or the stream is being deleted.
         #[error("the stream is not being resharded by call {request}")]
         4 => NotUnderway {
@@ -58,7 +54,7 @@ impl Command for AbortReshard {
 impl Gated for AbortReshard {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, AbortReshardRefused> {
         let (uid, request, catalog) = (self.uid, self.request, edit.catalog());
-        let stream = catalog.map.stream(uid).cloned().ok_or(AbortReshardRefused::NoStream { uid })?;
+        let stream = find_stream(catalog, uid)?;
         let of_scaling = stream.scaling().map(|scaling| scaling.request);
         let by_call = of_scaling.or(stream.round().map(|round| round.request)) == Some(request);
         if !by_call || stream.stream.status != StreamStatus::Updating {

@@ -2,7 +2,8 @@
 
 use crate::apply::Apply;
 use crate::codec::{fields, variants};
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::edit::Edit;
 use crate::stream::StreamStatus;
 use anabranch_types::{AccountId, GroupId, MapVersion, StreamName, StreamUid};

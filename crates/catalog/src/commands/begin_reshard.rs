@@ -1,8 +1,9 @@
 //! Begins to split and merge shards of a stream (D7).
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
-use crate::commands::membership::Gated;
+use crate::command::Command;
+use crate::commands::CommandKind;
+use crate::commands::membership::{Gated, check_stream_active, find_stream};
 use crate::commands::refusals::refusals;
 use crate::commands::steps::{self, StepsRefused};
 use crate::edit::Edit;
@@ -34,18 +35,8 @@ refusals! {
     BeginReshardRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// Only shards of an active stream are split and merged.
-        #[error("the stream is {status:?}")]
-        4 => Status {
-            /// Where the stream stands.
-            status: StreamStatus,
-        },
+        3 => NoStream,
+        4 => Status,
         /// The account would have too many shards.
         #[error("{asked} more shards asked for, the account has {current} of {limit}")]
         5 => ShardLimit {
@@ -74,17 +65,14 @@ impl Command for BeginReshard {
 impl Gated for BeginReshard {
     fn change(self, edit: &mut Edit<'_>) -> Result<ReshardBegun, BeginReshardRefused> {
         let (uid, catalog) = (self.uid, edit.catalog());
-        let stream = catalog.map.stream(uid).cloned().ok_or(BeginReshardRefused::NoStream { uid })?;
+        let stream = find_stream(catalog, uid)?;
         let mut history = stream.history().cloned().unwrap_or_default();
         if let Some(begun) = history.answered(self.request) {
             return Ok(begun);
         }
         let steps = |reason| BeginReshardRefused::Steps { reason };
         steps::check_known(&stream, &self.steps).map_err(steps)?;
-        let status = stream.stream.status;
-        if status != StreamStatus::Active {
-            return Err(BeginReshardRefused::Status { status });
-        }
+        check_stream_active(&stream.stream)?;
         let (current, limit) = (catalog.open_shard_count(stream.stream.account), self.shard_limit);
         let asked = u32::try_from(steps::added(&self.steps)).unwrap_or(0);
         if asked > 0 && current.saturating_add(asked) > limit {

@@ -1,9 +1,10 @@
 //! Closes the parents of a round and opens its children, at one map version.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, find_stream};
 use crate::commands::refusals::refusals;
 use crate::commands::seal_parents::round_under_way;
 use crate::edit::Edit;
@@ -46,12 +47,7 @@ refusals! {
     CommitReshardRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
+        3 => NoStream,
         /// The round is committed or aborted, or the stream is being deleted.
         #[error("round {round} is not under way")]
         4 => NotUnderway {
@@ -121,7 +117,7 @@ impl CommitReshard {
 impl Gated for CommitReshard {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, CommitReshardRefused> {
         let (uid, catalog) = (self.uid, edit.catalog());
-        let stream = catalog.map.stream(uid).cloned().ok_or(CommitReshardRefused::NoStream { uid })?;
+        let stream = find_stream(catalog, uid)?;
         let round = round_under_way(&stream, self.round);
         let round = round.ok_or(CommitReshardRefused::NotUnderway { round: self.round })?;
         if round.stage == RoundStage::Preparing {

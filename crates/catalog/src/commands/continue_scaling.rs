@@ -1,9 +1,10 @@
 //! Begins the next round on the way to a target of UpdateShardCount.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::begin_reshard::begin_round;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, find_stream};
 use crate::commands::refusals::refusals;
 use crate::commands::steps::{self, StepsRefused};
 use crate::commands::update_shard_count::scaling_under_way;
@@ -42,12 +43,7 @@ refusals! {
     ContinueScalingRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
+        3 => NoStream,
         /// The call is carried out or given up, or the stream is being deleted.
         #[error("the stream is not being scaled by call {request}")]
         4 => NotUnderway {
@@ -78,7 +74,7 @@ impl Command for ContinueScaling {
 impl Gated for ContinueScaling {
     fn change(self, edit: &mut Edit<'_>) -> Result<RoundBegun, ContinueScalingRefused> {
         let (uid, request, catalog) = (self.uid, self.request, edit.catalog());
-        let stream = catalog.map.stream(uid).cloned().ok_or(ContinueScalingRefused::NoStream { uid })?;
+        let stream = find_stream(catalog, uid)?;
         scaling_under_way(&stream, request).ok_or(ContinueScalingRefused::NotUnderway { request })?;
         if let Some(round) = stream.round() {
             return Err(ContinueScalingRefused::Round { round: round.id });

@@ -1,7 +1,8 @@
 //! Makes a data group.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::membership::{Gated, check_active, find_node};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;

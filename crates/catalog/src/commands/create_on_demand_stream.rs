@@ -3,7 +3,8 @@
 use crate::apply::Apply;
 use crate::capacity::Capacity;
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::create_stream::{CreateStream, CreateStreamRefused, StreamCreated};
 use crate::commands::membership::Gated;
 use crate::commands::refusals::refusals;

@@ -3,7 +3,8 @@
 use crate::apply::Apply;
 use crate::catalog::Catalog;
 use crate::codec::{fields, variants};
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::edit::Edit;
 use crate::limits::{CREATED_SECONDS_MAX, STREAM_SHARDS_MAX};
 use crate::placement::place_stream;

@@ -1,8 +1,9 @@
 //! Forgets a consumer of a stream.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
-use crate::commands::membership::Gated;
+use crate::command::Command;
+use crate::commands::CommandKind;
+use crate::commands::membership::{Gated, find_stream};
 use crate::commands::refusals::refusals;
 use crate::consumer::ConsumerChanged;
 use crate::edit::Edit;
@@ -29,18 +30,8 @@ refusals! {
     DeregisterConsumerRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// The stream has no such consumer (any more).
-        #[error("there is no consumer {id}")]
-        4 => NoConsumer {
-            /// The consumer asked for.
-            id: MapVersion,
-        },
+        3 => NoStream,
+        4 => NoConsumer,
     }
 }
 
@@ -53,7 +44,7 @@ impl Command for DeregisterConsumer {
 impl Gated for DeregisterConsumer {
     fn change(self, edit: &mut Edit<'_>) -> Result<ConsumerChanged, DeregisterConsumerRefused> {
         let DeregisterConsumer { uid, name, id, request } = self;
-        let stream = edit.catalog().map.stream(uid).cloned().ok_or(DeregisterConsumerRefused::NoStream { uid })?;
+        let stream = find_stream(edit.catalog(), uid)?;
         let mut consumers = stream.consumer_rows().clone();
         if let Some(changed) = consumers.answered(request) {
             return Ok(changed);

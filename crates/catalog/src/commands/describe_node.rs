@@ -1,7 +1,8 @@
 //! Records where a member stands.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
 use crate::commands::membership::{Gated, check_directory, find_node};
 use crate::commands::refusals::refusals;

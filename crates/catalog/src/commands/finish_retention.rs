@@ -1,9 +1,10 @@
 //! Ends a change of a stream's retention that all of its groups know.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
 use crate::retention::RetentionChanges;
@@ -27,12 +28,7 @@ refusals! {
     FinishRetentionRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
+        3 => NoStream,
         /// The stream's retention was never changed so.
         #[error("the stream's retention has no change {change}")]
         4 => NotUnderway {
@@ -51,7 +47,7 @@ impl Command for FinishRetention {
 impl Gated for FinishRetention {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, FinishRetentionRefused> {
         let (uid, change, catalog) = (self.uid, self.change, edit.catalog());
-        let map = catalog.map.stream(uid).cloned().ok_or(FinishRetentionRefused::NoStream { uid })?;
+        let map = find_stream(catalog, uid)?;
         let stream = &map.stream;
         if change == MapVersion(0) || change > stream.retention_changes.last {
             return Err(FinishRetentionRefused::NotUnderway { change });

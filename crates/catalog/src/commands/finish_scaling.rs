@@ -1,9 +1,10 @@
 //! Ends an UpdateShardCount whose ranges are there.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, find_stream};
 use crate::commands::refusals::refusals;
 use crate::commands::update_shard_count::scaling_under_way;
 use crate::edit::Edit;
@@ -27,12 +28,7 @@ refusals! {
     FinishScalingRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
+        3 => NoStream,
         /// The call is carried out or given up, or the stream is being deleted.
         #[error("the stream is not being scaled by call {request}")]
         4 => NotUnderway {
@@ -65,7 +61,7 @@ impl Command for FinishScaling {
 impl Gated for FinishScaling {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, FinishScalingRefused> {
         let (uid, request, catalog) = (self.uid, self.request, edit.catalog());
-        let stream = catalog.map.stream(uid).cloned().ok_or(FinishScalingRefused::NoStream { uid })?;
+        let stream = find_stream(catalog, uid)?;
         let scaling = scaling_under_way(&stream, request);
         let scaling = scaling.ok_or(FinishScalingRefused::NotUnderway { request })?;
         if let Some(round) = stream.round() {

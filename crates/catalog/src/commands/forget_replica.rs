@@ -1,7 +1,8 @@
 //! Forgets a replica whose data is deleted.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
 use crate::commands::membership::{Gated, find_group};
 use crate::commands::refusals::refusals;

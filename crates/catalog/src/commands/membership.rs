@@ -5,19 +5,34 @@
 //! said what each means.
 
 use crate::apply::Apply;
+use crate::catalog::Catalog;
 use crate::command::Command;
 use crate::commands::Recorded;
 use crate::edit::Edit;
 use crate::group::{Group, Replica, ReplicaState};
 use crate::node::{Node, NodeState};
 use crate::shard_map::ShardMap;
-use anabranch_types::{GroupId, Incarnation, NodeId, ReplicaId};
+use crate::stream::{Stream, StreamMap, StreamStatus};
+use anabranch_types::{GroupId, Incarnation, NodeId, ReplicaId, StreamUid};
+use std::sync::Arc;
 
 pub(crate) struct NotBootstrapped;
 
 pub(crate) struct BelowLevel {
     pub cluster: u16,
     pub needed: u16,
+}
+
+pub(crate) struct NoStream {
+    pub uid: StreamUid,
+}
+
+pub(crate) struct WrongStatus {
+    pub status: StreamStatus,
+}
+
+pub(crate) struct Deleting {
+    pub uid: StreamUid,
 }
 
 pub(crate) struct NoGroup {
@@ -63,6 +78,26 @@ impl<C: Gated> Apply for C {
         }
         self.change(edit)
     }
+}
+
+pub(crate) fn find_stream(catalog: &Catalog, uid: StreamUid) -> Result<Arc<StreamMap>, NoStream> {
+    catalog.map.stream(uid).cloned().ok_or(NoStream { uid })
+}
+
+pub(crate) fn check_stream_active(stream: &Stream) -> Result<(), WrongStatus> {
+    if stream.status == StreamStatus::Active { Ok(()) } else { Err(WrongStatus { status: stream.status }) }
+}
+
+/// Checks that the stream accepts reads and writes, which it also does while it is updating.
+pub(crate) fn check_stream_serving(stream: &Stream) -> Result<(), WrongStatus> {
+    match stream.status {
+        StreamStatus::Active | StreamStatus::Updating => Ok(()),
+        status @ (StreamStatus::Creating | StreamStatus::Deleting) => Err(WrongStatus { status }),
+    }
+}
+
+pub(crate) fn check_not_deleting(stream: &Stream) -> Result<(), Deleting> {
+    if stream.status == StreamStatus::Deleting { Err(Deleting { uid: stream.uid }) } else { Ok(()) }
 }
 
 pub(crate) fn find_group(map: &ShardMap, group: GroupId) -> Result<&Group, NoGroup> {

@@ -1,7 +1,8 @@
 //! Begins to move a replica of a data group to another node.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::ReplicaAdded;
 use crate::commands::membership::{Gated, NoReplica, check_active, check_settled, find_group, find_node};
 use crate::commands::refusals::refusals;

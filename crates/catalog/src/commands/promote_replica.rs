@@ -1,7 +1,8 @@
 //! Begins to give an observer of the metadata group a vote.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
 use crate::commands::membership::{Gated, check_active, check_settled, walk};
 use crate::commands::refusals::refusals;

@@ -88,6 +88,50 @@ macro_rules! refusals {
         }] $($rest)* }
     };
 
+    (@next $head:tt [$($done:tt)*] $(#[$more:meta])* $tag:literal => NoStream, $($rest:tt)*) => {
+        refusals! { @next $head [$($done)* { NoStream
+            /// The stream does not exist.
+            $(#[$more])*
+            #[error("there is no stream {uid}")]
+            $tag => NoStream {
+                /// The stream.
+                uid: anabranch_types::StreamUid,
+            }
+        }] $($rest)* }
+    };
+    (@next $head:tt [$($done:tt)*] $(#[$more:meta])* $tag:literal => Status, $($rest:tt)*) => {
+        refusals! { @next $head [$($done)* { WrongStatus
+            /// The stream's status does not allow the command.
+            $(#[$more])*
+            #[error("the stream is {status:?}")]
+            $tag => Status {
+                /// The stream's status.
+                status: crate::stream::StreamStatus,
+            }
+        }] $($rest)* }
+    };
+    (@next $head:tt [$($done:tt)*] $(#[$more:meta])* $tag:literal => Deleting, $($rest:tt)*) => {
+        refusals! { @next $head [$($done)* { Deleting
+            /// The stream is being deleted.
+            $(#[$more])*
+            #[error("stream {uid} is being deleted")]
+            $tag => Deleting {
+                /// The stream.
+                uid: anabranch_types::StreamUid,
+            }
+        }] $($rest)* }
+    };
+    (@next $head:tt [$($done:tt)*] $(#[$more:meta])* $tag:literal => NoConsumer, $($rest:tt)*) => {
+        refusals! { @next $head [$($done)* {
+            /// The consumer does not exist.
+            $(#[$more])*
+            #[error("there is no consumer {id}")]
+            $tag => NoConsumer {
+                /// The consumer.
+                id: anabranch_types::MapVersion,
+            }
+        }] $($rest)* }
+    };
     // Which states are refused, and why, each command says.
     (@next $head:tt [$($done:tt)*] $(#[$more:meta])+ $tag:literal => NodeState, $($rest:tt)*) => {
         refusals! { @next $head [$($done)* { NotActive

@@ -1,12 +1,13 @@
 //! Registers a consumer of a stream.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
-use crate::commands::membership::Gated;
+use crate::command::Command;
+use crate::commands::CommandKind;
+use crate::commands::membership::{Gated, check_stream_serving, find_stream};
 use crate::commands::refusals::refusals;
 use crate::consumer::{Consumer, ConsumerChanged};
 use crate::edit::Edit;
-use crate::stream::{StreamMap, StreamStatus};
+use crate::stream::StreamMap;
 use crate::tagging::too_many;
 use anabranch_types::{ConsumerName, RequestId, StreamUid, Tags, Timestamp};
 
@@ -35,18 +36,8 @@ refusals! {
     RegisterConsumerRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// Only a stream that takes reads has consumers.
-        #[error("the stream is {status:?}")]
-        4 => Status {
-            /// Where the stream stands.
-            status: StreamStatus,
-        },
+        3 => NoStream,
+        4 => Status,
         /// The name is taken.
         #[error("the stream has a consumer of this name since {created}")]
         5 => Exists {
@@ -80,10 +71,7 @@ impl Command for RegisterConsumer {
 
 impl RegisterConsumer {
     fn judge(&self, stream: &StreamMap) -> Result<(), RegisterConsumerRefused> {
-        let status = stream.stream.status;
-        if matches!(status, StreamStatus::Creating | StreamStatus::Deleting) {
-            return Err(RegisterConsumerRefused::Status { status });
-        }
+        check_stream_serving(&stream.stream)?;
         if let Some(consumer) = stream.consumer(&self.name) {
             return Err(RegisterConsumerRefused::Exists { created: consumer.created });
         }
@@ -94,7 +82,7 @@ impl RegisterConsumer {
     /// Registers the consumer with its tags.
     pub(crate) fn register(self, edit: &mut Edit<'_>, tags: Tags) -> Result<ConsumerChanged, RegisterConsumerRefused> {
         let uid = self.uid;
-        let stream = edit.catalog().map.stream(uid).cloned().ok_or(RegisterConsumerRefused::NoStream { uid })?;
+        let stream = find_stream(edit.catalog(), uid)?;
         if let Some(changed) = stream.consumer_rows().answered(self.request) {
             return Ok(changed);
         }

@@ -3,7 +3,8 @@
 use crate::apply::Apply;
 use crate::catalog::MEMBERSHIP_LEVEL;
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
 use crate::group::{Group, ReplicaState};

@@ -1,7 +1,8 @@
 //! Registers a consumer of a stream with tags.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::membership::Gated;
 use crate::commands::register_consumer::{RegisterConsumer, RegisterConsumerRefused};
 use crate::consumer::ConsumerChanged;

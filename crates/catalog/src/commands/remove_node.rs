@@ -1,7 +1,8 @@
 //! Forgets a node that holds nothing any more.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
 use crate::commands::membership::Gated;
 use crate::commands::refusals::refusals;

@@ -1,12 +1,12 @@
 //! Takes the policy off a stream or one of its consumers.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
-use crate::commands::membership::Gated;
+use crate::command::Command;
+use crate::commands::CommandKind;
+use crate::commands::membership::{Gated, check_not_deleting, find_stream};
 use crate::commands::recorded::Recorded;
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
-use crate::stream::StreamStatus;
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
 /// Proposed for a client's DeleteResourcePolicy.
@@ -27,18 +27,9 @@ refusals! {
     RemovePolicyRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// It is on its way out. Source: AWS API model, ResourceInUseException of DeleteResourcePolicy.
-        #[error("stream {uid} is being deleted")]
-        4 => Deleting {
-            /// The stream.
-            uid: StreamUid,
-        },
+        3 => NoStream,
+        /// Source: AWS API model, ResourceInUseException of DeleteResourcePolicy.
+        4 => Deleting,
         /// There is nothing to take off: no policy, or no such consumer.
         #[error("there is no policy of {consumer:?}")]
         5 => NoPolicy {
@@ -57,15 +48,13 @@ impl Command for RemovePolicy {
 impl Gated for RemovePolicy {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemovePolicyRefused> {
         let RemovePolicy { uid, consumer, request } = self;
-        let stream = edit.catalog().map.stream(uid).cloned().ok_or(RemovePolicyRefused::NoStream { uid })?;
+        let stream = find_stream(edit.catalog(), uid)?;
         let mut policies = stream.policy_rows().clone();
         let row = policies.get_mut(&consumer).ok_or(RemovePolicyRefused::NoPolicy { consumer })?;
         if row.answered.contains(&request) {
             return Ok(edit.recorded());
         }
-        if stream.stream.status == StreamStatus::Deleting {
-            return Err(RemovePolicyRefused::Deleting { uid });
-        }
+        check_not_deleting(&stream.stream)?;
         if row.policy.take().is_none() {
             return Err(RemovePolicyRefused::NoPolicy { consumer });
         }

@@ -1,9 +1,10 @@
 //! Forgets closed shards whose records have all expired.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
 use crate::shard::Shard;
@@ -31,12 +32,7 @@ refusals! {
     RemoveShardsRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
+        3 => NoStream,
         /// The stream never had such a shard.
         #[error("there never was a shard {shard}")]
         4 => NoShard {
@@ -107,7 +103,7 @@ impl RemoveShards {
 impl Gated for RemoveShards {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveShardsRefused> {
         let (uid, catalog) = (self.uid, edit.catalog());
-        let stream = catalog.map.stream(uid).cloned().ok_or(RemoveShardsRefused::NoStream { uid })?;
+        let stream = find_stream(catalog, uid)?;
         let gone = self.judge(&stream)?;
         if gone.is_empty() {
             return Ok(edit.recorded());

@@ -1,7 +1,8 @@
 //! Records that a replica is out of its group.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
 use crate::commands::membership::{Gated, walk};
 use crate::commands::refusals::refusals;

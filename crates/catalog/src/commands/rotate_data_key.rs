@@ -1,9 +1,10 @@
 //! Replaces the data key that seals a stream's new records.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
 use crate::encryption::Sealing;
@@ -31,12 +32,7 @@ refusals! {
     RotateDataKeyRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
+        3 => NoStream,
         /// The key does not seal (any more).
         #[error("data key {key} is not the one that seals")]
         4 => NotSealing {
@@ -61,7 +57,7 @@ impl Command for RotateDataKey {
 impl Gated for RotateDataKey {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RotateDataKeyRefused> {
         let (uid, key) = (self.uid, self.replaced);
-        let stream = edit.catalog().map.stream(uid).cloned().ok_or(RotateDataKeyRefused::NoStream { uid })?;
+        let stream = find_stream(edit.catalog(), uid)?;
         let mut encryption = stream.encryption().clone();
         let sealing = encryption.setting.sealing.clone().filter(|sealing| sealing.key == key);
         let Some(Sealing { master, .. }) = sealing else { return Err(RotateDataKeyRefused::NotSealing { key }) };

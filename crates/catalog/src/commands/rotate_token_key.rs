@@ -2,7 +2,8 @@
 
 use crate::apply::Apply;
 use crate::codec::{fields, variants};
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::edit::Edit;
 use crate::token_key::{TokenKey, TokenKeys, TokenSecret};
 use anabranch_types::Timestamp;

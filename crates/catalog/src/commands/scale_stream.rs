@@ -1,7 +1,8 @@
 //! Begins to bring a stream to another number of shards, by the rules of its proposer.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::membership::Gated;
 use crate::commands::update_shard_count::{UpdateShardCount, UpdateShardCountRefused};
 use crate::edit::Edit;

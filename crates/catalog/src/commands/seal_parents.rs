@@ -1,9 +1,10 @@
 //! Takes a round past the point of no return: its parents may be sealed.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
 use crate::reshard::{Round, RoundStage};
@@ -28,12 +29,7 @@ refusals! {
     SealParentsRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
+        3 => NoStream,
         /// The round is committed or aborted, or the stream is being deleted.
         #[error("round {round} is not under way")]
         4 => NotUnderway {
@@ -52,7 +48,7 @@ impl Command for SealParents {
 impl Gated for SealParents {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SealParentsRefused> {
         let (uid, catalog) = (self.uid, edit.catalog());
-        let stream = catalog.map.stream(uid).cloned().ok_or(SealParentsRefused::NoStream { uid })?;
+        let stream = find_stream(catalog, uid)?;
         let round = round_under_way(&stream, self.round);
         let round = round.ok_or(SealParentsRefused::NotUnderway { round: self.round })?;
         if round.stage == RoundStage::Sealing {

@@ -2,7 +2,8 @@
 
 use crate::catalog::PLACEMENT_LEVEL;
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
 use crate::commands::membership::{Gated, check_directory, find_node};
 use crate::commands::refusals::refusals;

@@ -1,14 +1,14 @@
 //! Writes the policy of a stream or of one of its consumers.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
-use crate::commands::membership::Gated;
+use crate::command::Command;
+use crate::commands::CommandKind;
+use crate::commands::membership::{Gated, check_not_deleting, find_stream};
 use crate::commands::recorded::Recorded;
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
 use crate::limits::POLICY_BYTES_MAX;
 use crate::policy::ResourcePolicy;
-use crate::stream::StreamStatus;
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
 /// Proposed for a client's PutResourcePolicy, in place of the policy that there is. The text was judged before.
@@ -31,24 +31,10 @@ refusals! {
     SetPolicyRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// It is on its way out. Source: AWS API model, ResourceInUseException of PutResourcePolicy.
-        #[error("stream {uid} is being deleted")]
-        4 => Deleting {
-            /// The stream.
-            uid: StreamUid,
-        },
-        /// The stream has no such consumer (any more).
-        #[error("there is no consumer {id}")]
-        5 => NoConsumer {
-            /// The consumer asked for.
-            id: MapVersion,
-        },
+        3 => NoStream,
+        /// Source: AWS API model, ResourceInUseException of PutResourcePolicy.
+        4 => Deleting,
+        5 => NoConsumer,
         /// Longer than a policy can be.
         #[error("the policy has {bytes} bytes of {limit}")]
         6 => Size {
@@ -69,15 +55,13 @@ impl Command for SetPolicy {
 impl Gated for SetPolicy {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SetPolicyRefused> {
         let SetPolicy { uid, consumer, text, request } = self;
-        let stream = edit.catalog().map.stream(uid).cloned().ok_or(SetPolicyRefused::NoStream { uid })?;
+        let stream = find_stream(edit.catalog(), uid)?;
         let mut policies = stream.policy_rows().clone();
         let row = policies.entry(consumer).or_default();
         if row.answered.contains(&request) {
             return Ok(edit.recorded());
         }
-        if stream.stream.status == StreamStatus::Deleting {
-            return Err(SetPolicyRefused::Deleting { uid });
-        }
+        check_not_deleting(&stream.stream)?;
         if let Some(id) = consumer.filter(|id| stream.consumers().all(|consumer| consumer.id != *id)) {
             return Err(SetPolicyRefused::NoConsumer { id });
         }

@@ -2,12 +2,14 @@
 
 use crate::catalog::CALLS_LEVEL;
 use crate::codec::{fields, variants};
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, check_stream_active, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
-use crate::retention::{RetentionChanges, remembered};
+use crate::recent::remembered;
+use crate::retention::RetentionChanges;
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX};
 use anabranch_types::{RequestId, StreamUid};
@@ -50,18 +52,8 @@ refusals! {
     SetRetentionRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// Only an active stream's retention is changed.
-        #[error("the stream is {status:?}")]
-        4 => Status {
-            /// Where the stream stands.
-            status: StreamStatus,
-        },
+        3 => NoStream,
+        4 => Status,
         /// No stream keeps its records so short or so long.
         #[error("streams keep records for {least:?} to {most:?}")]
         5 => Bounds {
@@ -96,10 +88,8 @@ impl SetRetention {
         if !(RETENTION_DEFAULT..=RETENTION_MAX).contains(&self.retention) {
             return Err(SetRetentionRefused::Bounds { least: RETENTION_DEFAULT, most: RETENTION_MAX });
         }
-        let (status, current) = (stream.status, stream.retention);
-        if status != StreamStatus::Active {
-            return Err(SetRetentionRefused::Status { status });
-        }
+        check_stream_active(stream)?;
+        let current = stream.retention;
         match self.direction {
             RetentionMove::Increase if self.retention < current => Err(SetRetentionRefused::BelowCurrent { current }),
             RetentionMove::Decrease if self.retention > current => Err(SetRetentionRefused::AboveCurrent { current }),
@@ -111,7 +101,7 @@ impl SetRetention {
 impl Gated for SetRetention {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SetRetentionRefused> {
         let (uid, catalog) = (self.uid, edit.catalog());
-        let map = catalog.map.stream(uid).cloned().ok_or(SetRetentionRefused::NoStream { uid })?;
+        let map = find_stream(catalog, uid)?;
         let stream = &map.stream;
         if stream.retention_changes.calls.contains(&self.request) {
             return Ok(edit.recorded());

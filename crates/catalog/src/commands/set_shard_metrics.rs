@@ -1,12 +1,12 @@
 //! Changes what is measured of each shard of a stream.
 
 use crate::codec::{fields, variants};
-use crate::command::{Command, CommandKind};
-use crate::commands::membership::Gated;
+use crate::command::Command;
+use crate::commands::CommandKind;
+use crate::commands::membership::{Gated, check_stream_active, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
 use crate::monitoring::Remeasured;
-use crate::stream::StreamStatus;
 use anabranch_types::{MapVersion, RequestId, ShardMetrics, StreamUid};
 
 /// Which of the two operations asks.
@@ -54,18 +54,8 @@ refusals! {
     SetShardMetricsRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// Only an active stream is changed.
-        #[error("the stream is {status:?}")]
-        4 => Status {
-            /// Where the stream stands.
-            status: StreamStatus,
-        },
+        3 => NoStream,
+        4 => Status,
     }
 }
 
@@ -78,15 +68,12 @@ impl Command for SetShardMetrics {
 impl Gated for SetShardMetrics {
     fn change(self, edit: &mut Edit<'_>) -> Result<ShardMetricsSet, SetShardMetricsRefused> {
         let uid = self.uid;
-        let stream = edit.catalog().map.stream(uid).cloned().ok_or(SetShardMetricsRefused::NoStream { uid })?;
+        let stream = find_stream(edit.catalog(), uid)?;
         let monitoring = stream.monitoring().cloned().unwrap_or_default();
         if let Some(Remeasured { before, after, .. }) = monitoring.answered(self.request) {
             return Ok(ShardMetricsSet { version: edit.recorded().version, before, after });
         }
-        let status = stream.stream.status;
-        if status != StreamStatus::Active {
-            return Err(SetShardMetricsRefused::Status { status });
-        }
+        check_stream_active(&stream.stream)?;
         let before = monitoring.metrics;
         let after = match self.direction {
             MetricsMove::Enable => before | self.metrics,

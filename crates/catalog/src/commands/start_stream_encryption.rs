@@ -1,14 +1,14 @@
 //! Has the new records of a stream sealed by a new data key.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, check_stream_active, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
 use crate::encryption::Sealing;
 use crate::limits::DATA_KEYS_MAX;
-use crate::stream::StreamStatus;
 use anabranch_types::{KmsKeyId, RequestId, StreamUid, Timestamp, WrappedKey};
 
 /// Proposed for a client's StartStreamEncryption. Gateways go by it as soon as they see it; records that
@@ -35,18 +35,8 @@ refusals! {
     StartStreamEncryptionRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// Only an active stream is changed.
-        #[error("the stream is {status:?}")]
-        4 => Status {
-            /// Where the stream stands.
-            status: StreamStatus,
-        },
+        3 => NoStream,
+        4 => Status,
         /// The stream was switched as often as it may be in a day.
         #[error("the stream's encryption may be changed again at {until}")]
         5 => TooOften {
@@ -71,15 +61,12 @@ impl Command for StartStreamEncryption {
 impl Gated for StartStreamEncryption {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, StartStreamEncryptionRefused> {
         let (uid, level) = (self.uid, edit.catalog().feature_level());
-        let stream = edit.catalog().map.stream(uid).cloned().ok_or(StartStreamEncryptionRefused::NoStream { uid })?;
+        let stream = find_stream(edit.catalog(), uid)?;
         let mut encryption = stream.encryption().clone();
         if encryption.setting.answered.contains(&self.request) {
             return Ok(edit.recorded());
         }
-        let status = stream.stream.status;
-        if status != StreamStatus::Active {
-            return Err(StartStreamEncryptionRefused::Status { status });
-        }
+        check_stream_active(&stream.stream)?;
         if let Some(until) = encryption.setting.closed_until(self.now, level) {
             return Err(StartStreamEncryptionRefused::TooOften { until });
         }

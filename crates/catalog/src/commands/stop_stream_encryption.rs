@@ -1,12 +1,12 @@
 //! Has the new records of a stream written as they are.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, check_stream_active, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
-use crate::stream::StreamStatus;
 use anabranch_types::{RequestId, StreamUid, Timestamp};
 
 /// Proposed for a client's StopStreamEncryption. The data keys stay: what they have sealed is read on. A
@@ -28,18 +28,8 @@ refusals! {
     StopStreamEncryptionRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// Only an active stream is changed.
-        #[error("the stream is {status:?}")]
-        4 => Status {
-            /// Where the stream stands.
-            status: StreamStatus,
-        },
+        3 => NoStream,
+        4 => Status,
         /// The stream was switched as often as it may be in a day.
         #[error("the stream's encryption may be changed again at {until}")]
         5 => TooOften {
@@ -58,16 +48,13 @@ impl Command for StopStreamEncryption {
 impl Gated for StopStreamEncryption {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, StopStreamEncryptionRefused> {
         let (uid, level) = (self.uid, edit.catalog().feature_level());
-        let stream = edit.catalog().map.stream(uid).cloned().ok_or(StopStreamEncryptionRefused::NoStream { uid })?;
+        let stream = find_stream(edit.catalog(), uid)?;
         let mut encryption = stream.encryption().clone();
         let setting = &mut encryption.setting;
         if setting.answered.contains(&self.request) {
             return Ok(edit.recorded());
         }
-        let status = stream.stream.status;
-        if status != StreamStatus::Active {
-            return Err(StopStreamEncryptionRefused::Status { status });
-        }
+        check_stream_active(&stream.stream)?;
         if setting.sealing.is_some() {
             if let Some(until) = setting.closed_until(self.now, level) {
                 return Err(StopStreamEncryptionRefused::TooOften { until });

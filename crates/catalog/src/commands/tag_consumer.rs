@@ -1,13 +1,13 @@
 //! Writes tags on a consumer, or takes them off.
 
 use crate::codec::{fields, variants};
-use crate::command::{Command, CommandKind};
-use crate::commands::membership::Gated;
+use crate::command::Command;
+use crate::commands::CommandKind;
+use crate::commands::membership::{Gated, check_not_deleting, find_stream};
 use crate::commands::recorded::Recorded;
 use crate::commands::refusals::refusals;
 use crate::consumer::ConsumerChanged;
 use crate::edit::Edit;
-use crate::stream::StreamStatus;
 use crate::tagging::too_many;
 use anabranch_types::{ConsumerName, MapVersion, RequestId, StreamUid, TagKey, Tags};
 use std::collections::BTreeSet;
@@ -51,24 +51,9 @@ refusals! {
     TagConsumerRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// The consumer is on its way out with its stream.
-        #[error("stream {uid} is being deleted")]
-        4 => Deleting {
-            /// The stream.
-            uid: StreamUid,
-        },
-        /// The stream has no such consumer (any more).
-        #[error("there is no consumer {id}")]
-        5 => NoConsumer {
-            /// The consumer asked for.
-            id: MapVersion,
-        },
+        3 => NoStream,
+        4 => Deleting,
+        5 => NoConsumer,
         /// More than a consumer can have.
         #[error("the consumer would have {asked} tags of {limit}")]
         6 => TagLimit {
@@ -89,14 +74,12 @@ impl Command for TagConsumer {
 impl Gated for TagConsumer {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TagConsumerRefused> {
         let TagConsumer { uid, name, id, change, request } = self;
-        let stream = edit.catalog().map.stream(uid).cloned().ok_or(TagConsumerRefused::NoStream { uid })?;
+        let stream = find_stream(edit.catalog(), uid)?;
         let mut consumers = stream.consumer_rows().clone();
         if consumers.answered(request).is_some() {
             return Ok(edit.recorded());
         }
-        if stream.stream.status == StreamStatus::Deleting {
-            return Err(TagConsumerRefused::Deleting { uid });
-        }
+        check_not_deleting(&stream.stream)?;
         let named = consumers.by_name.get_mut(&name).filter(|consumer| consumer.id == id);
         let consumer = named.ok_or(TagConsumerRefused::NoConsumer { id })?;
         match change {

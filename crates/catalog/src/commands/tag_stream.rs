@@ -1,12 +1,12 @@
 //! Writes tags on a stream.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
-use crate::commands::membership::Gated;
+use crate::command::Command;
+use crate::commands::CommandKind;
+use crate::commands::membership::{Gated, check_not_deleting, find_stream};
 use crate::commands::recorded::Recorded;
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
-use crate::stream::StreamStatus;
 use crate::tagging::too_many;
 use anabranch_types::{RequestId, StreamUid, Tags};
 
@@ -29,18 +29,9 @@ refusals! {
     TagStreamRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// It is on its way out. Source: AWS API model, ResourceInUseException of AddTagsToStream.
-        #[error("stream {uid} is being deleted")]
-        4 => Deleting {
-            /// The stream.
-            uid: StreamUid,
-        },
+        3 => NoStream,
+        /// Source: AWS API model, ResourceInUseException of AddTagsToStream.
+        4 => Deleting,
         /// More than a stream can have. Source: AWS API reference, AddTagsToStream.
         #[error("the stream would have {asked} tags of {limit}")]
         5 => TagLimit {
@@ -61,14 +52,12 @@ impl Command for TagStream {
 impl Gated for TagStream {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TagStreamRefused> {
         let uid = self.uid;
-        let stream = edit.catalog().map.stream(uid).cloned().ok_or(TagStreamRefused::NoStream { uid })?;
+        let stream = find_stream(edit.catalog(), uid)?;
         let mut tagging = stream.tagging().cloned().unwrap_or_default();
         if tagging.answered.contains(&self.request) {
             return Ok(edit.recorded());
         }
-        if stream.stream.status == StreamStatus::Deleting {
-            return Err(TagStreamRefused::Deleting { uid });
-        }
+        check_not_deleting(&stream.stream)?;
         tagging.tags.extend(self.tags);
         if let Some((asked, limit)) = too_many(&tagging.tags) {
             return Err(TagStreamRefused::TagLimit { asked, limit });

@@ -1,12 +1,12 @@
 //! Takes tags off a stream.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
-use crate::commands::membership::Gated;
+use crate::command::Command;
+use crate::commands::CommandKind;
+use crate::commands::membership::{Gated, check_not_deleting, find_stream};
 use crate::commands::recorded::Recorded;
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
-use crate::stream::StreamStatus;
 use anabranch_types::{RequestId, StreamUid, TagKey};
 use std::collections::BTreeSet;
 
@@ -29,19 +29,9 @@ refusals! {
     UntagStreamRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// It is on its way out. Source: AWS API model, ResourceInUseException of
-        /// RemoveTagsFromStream.
-        #[error("stream {uid} is being deleted")]
-        4 => Deleting {
-            /// The stream.
-            uid: StreamUid,
-        },
+        3 => NoStream,
+        /// Source: AWS API model, ResourceInUseException of RemoveTagsFromStream.
+        4 => Deleting,
     }
 }
 
@@ -54,14 +44,12 @@ impl Command for UntagStream {
 impl Gated for UntagStream {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UntagStreamRefused> {
         let uid = self.uid;
-        let stream = edit.catalog().map.stream(uid).cloned().ok_or(UntagStreamRefused::NoStream { uid })?;
+        let stream = find_stream(edit.catalog(), uid)?;
         let mut tagging = stream.tagging().cloned().unwrap_or_default();
         if tagging.answered.contains(&self.request) {
             return Ok(edit.recorded());
         }
-        if stream.stream.status == StreamStatus::Deleting {
-            return Err(UntagStreamRefused::Deleting { uid });
-        }
+        check_not_deleting(&stream.stream)?;
         tagging.tags.retain(|key, _| !self.keys.contains(key));
         tagging.remember(self.request);
         edit.replace_stream(&stream, stream.with_tagging(Some(tagging)));

@@ -2,12 +2,13 @@
 
 use crate::account::{Account, Commitment};
 use crate::codec::{fields, variants};
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
 use crate::commands::membership::Gated;
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
-use crate::retention::remembered;
+use crate::recent::remembered;
 use anabranch_types::{AccountId, RequestId, Timestamp};
 
 /// What becomes of a commitment to pay for a minimum of throughput.

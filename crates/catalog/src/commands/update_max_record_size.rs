@@ -2,13 +2,14 @@
 
 use crate::catalog::CALLS_LEVEL;
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, check_stream_active, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
-use crate::retention::remembered;
-use crate::stream::{Stream, StreamStatus};
+use crate::recent::remembered;
+use crate::stream::Stream;
 use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX};
 use anabranch_types::{RequestId, StreamUid};
 
@@ -31,18 +32,8 @@ refusals! {
     UpdateMaxRecordSizeRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// Only an active stream is changed.
-        #[error("the stream is {status:?}")]
-        4 => Status {
-            /// Where the stream stands.
-            status: StreamStatus,
-        },
+        3 => NoStream,
+        4 => Status,
         /// No stream has so small or so large a limit.
         #[error("a stream's largest record has {least} to {most} bytes")]
         5 => Bounds {
@@ -63,7 +54,7 @@ impl Command for UpdateMaxRecordSize {
 impl Gated for UpdateMaxRecordSize {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateMaxRecordSizeRefused> {
         let (uid, max_record_bytes, catalog) = (self.uid, self.max_record_bytes, edit.catalog());
-        let map = catalog.map.stream(uid).cloned().ok_or(UpdateMaxRecordSizeRefused::NoStream { uid })?;
+        let map = find_stream(catalog, uid)?;
         let stream = &map.stream;
         if stream.record_size_calls.contains(&self.request) {
             return Ok(edit.recorded());
@@ -72,10 +63,7 @@ impl Gated for UpdateMaxRecordSize {
         if !(least..=most).contains(&max_record_bytes) {
             return Err(UpdateMaxRecordSizeRefused::Bounds { least, most });
         }
-        let status = stream.status;
-        if status != StreamStatus::Active {
-            return Err(UpdateMaxRecordSizeRefused::Status { status });
-        }
+        check_stream_active(stream)?;
         if max_record_bytes == stream.max_record_bytes && catalog.feature_level() < CALLS_LEVEL {
             return Ok(edit.recorded());
         }

@@ -2,7 +2,8 @@
 
 use crate::apply::Apply;
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::membership::check_directory;
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;

@@ -3,8 +3,9 @@
 use crate::call_times::closed_until;
 use crate::catalog::Catalog;
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
-use crate::commands::membership::Gated;
+use crate::command::Command;
+use crate::commands::CommandKind;
+use crate::commands::membership::{Gated, check_stream_active, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
 use crate::reshard::{ReshardBegun, ReshardHistory, Scaling};
@@ -37,18 +38,8 @@ refusals! {
     UpdateShardCountRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// Only the shards of an active stream are split and merged.
-        #[error("the stream is {status:?}")]
-        4 => Status {
-            /// Where the stream stands.
-            status: StreamStatus,
-        },
+        3 => NoStream,
+        4 => Status,
         /// The stream has so many shards.
         #[error("the stream has {current} open shards")]
         5 => Same {
@@ -112,10 +103,8 @@ impl UpdateShardCount {
         history: &ReshardHistory,
         rules: ScalingRules,
     ) -> Result<(), UpdateShardCountRefused> {
-        let (status, current, target) = (stream.stream.status, stream.open_count(), self.target.get());
-        if status != StreamStatus::Active {
-            return Err(UpdateShardCountRefused::Status { status });
-        }
+        check_stream_active(&stream.stream)?;
+        let (current, target) = (stream.open_count(), self.target.get());
         if target == current {
             return Err(UpdateShardCountRefused::Same { current });
         }
@@ -147,7 +136,7 @@ impl UpdateShardCount {
         rules: ScalingRules,
     ) -> Result<ReshardBegun, UpdateShardCountRefused> {
         let (uid, catalog) = (self.uid, edit.catalog());
-        let stream = catalog.map.stream(uid).cloned().ok_or(UpdateShardCountRefused::NoStream { uid })?;
+        let stream = find_stream(catalog, uid)?;
         let mut history = stream.history().cloned().unwrap_or_default();
         if let Some(begun) = history.answered(self.request) {
             return Ok(begun);

@@ -2,12 +2,12 @@
 
 use crate::call_times::closed_until;
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, check_stream_active, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
-use crate::stream::StreamStatus;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
 use anabranch_types::{RequestId, StreamMode, StreamUid, Timestamp};
 
@@ -40,18 +40,8 @@ refusals! {
     UpdateStreamModeRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// Only an active stream is changed.
-        #[error("the stream is {status:?}")]
-        4 => Status {
-            /// Where the stream stands.
-            status: StreamStatus,
-        },
+        3 => NoStream,
+        4 => Status,
         /// The account has as many on-demand streams as it may have.
         #[error("the account has {current} on-demand streams of {limit}")]
         5 => StreamLimit {
@@ -84,15 +74,12 @@ impl Command for UpdateStreamMode {
 impl Gated for UpdateStreamMode {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateStreamModeRefused> {
         let (uid, mode, catalog) = (self.uid, self.mode, edit.catalog());
-        let map = catalog.map.stream(uid).cloned().ok_or(UpdateStreamModeRefused::NoStream { uid })?;
+        let map = find_stream(catalog, uid)?;
         let mut capacity = map.capacity().cloned().unwrap_or_default();
         if capacity.calls.contains(&self.request) {
             return Ok(edit.recorded());
         }
-        let status = map.stream.status;
-        if status != StreamStatus::Active {
-            return Err(UpdateStreamModeRefused::Status { status });
-        }
+        check_stream_active(&map.stream)?;
         if self.warm_mibps.is_some_and(|warm| warm > ON_DEMAND_SHARDS_MAX) {
             return Err(UpdateStreamModeRefused::WarmThroughput { most: ON_DEMAND_SHARDS_MAX });
         }

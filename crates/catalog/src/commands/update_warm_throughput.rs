@@ -1,12 +1,12 @@
 //! Changes what an on-demand stream takes without having to grow first.
 
 use crate::codec::fields;
-use crate::command::{Command, CommandKind};
+use crate::command::Command;
+use crate::commands::CommandKind;
 use crate::commands::Recorded;
-use crate::commands::membership::Gated;
+use crate::commands::membership::{Gated, check_stream_serving, find_stream};
 use crate::commands::refusals::refusals;
 use crate::edit::Edit;
-use crate::stream::StreamStatus;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
 use anabranch_types::{RequestId, StreamMode, StreamUid};
 
@@ -28,18 +28,8 @@ refusals! {
     UpdateWarmThroughputRefused {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream has this uid (any more).
-        #[error("there is no stream {uid}")]
-        3 => NoStream {
-            /// The uid asked for.
-            uid: StreamUid,
-        },
-        /// It is not there yet, or on its way out.
-        #[error("the stream is {status:?}")]
-        4 => Status {
-            /// Where the stream stands.
-            status: StreamStatus,
-        },
+        3 => NoStream,
+        4 => Status,
         /// A provisioned stream has the shards that its owner gives it.
         #[error("the stream is {mode:?}")]
         5 => Mode {
@@ -64,16 +54,14 @@ impl Command for UpdateWarmThroughput {
 impl Gated for UpdateWarmThroughput {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateWarmThroughputRefused> {
         let (uid, warm_mibps, catalog) = (self.uid, self.warm_mibps, edit.catalog());
-        let map = catalog.map.stream(uid).cloned().ok_or(UpdateWarmThroughputRefused::NoStream { uid })?;
+        let map = find_stream(catalog, uid)?;
         let mut capacity = map.capacity().cloned().unwrap_or_default();
         if capacity.calls.contains(&self.request) {
             return Ok(edit.recorded());
         }
-        let (status, mode) = (map.stream.status, capacity.mode);
+        let mode = capacity.mode;
         // The controllers may be splitting its shards: that is no reason to wait.
-        if !matches!(status, StreamStatus::Active | StreamStatus::Updating) {
-            return Err(UpdateWarmThroughputRefused::Status { status });
-        }
+        check_stream_serving(&map.stream)?;
         if mode != StreamMode::OnDemand {
             return Err(UpdateWarmThroughputRefused::Mode { mode });
         }

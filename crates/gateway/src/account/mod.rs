@@ -1,5 +1,10 @@
 //! Operations on what an account has settled for all of its streams.
 
-pub(crate) mod describe_account_settings;
+mod describe_account_settings;
+mod describe_limits;
 mod settings;
-pub(crate) mod update_account_settings;
+mod update_account_settings;
+
+pub(crate) use describe_account_settings::describe_account_settings;
+pub(crate) use describe_limits::describe_limits;
+pub(crate) use update_account_settings::update_account_settings;

@@ -2,12 +2,10 @@
 
 use super::settings::settings;
 use crate::gateway::Gateway;
-use crate::resolve::node_failed;
 use anabranch_api::{AccountSettings, ApiError, RequestContext, UpdateAccountSettings, messages};
 use anabranch_catalog::{
     CommandKind, CommitmentMove, UpdateAccountSettings as Command, UpdateAccountSettingsRefused as Refused,
 };
-use anabranch_cluster::propose;
 
 pub(crate) async fn update_account_settings(
     gateway: &Gateway,
@@ -21,7 +19,7 @@ pub(crate) async fn update_account_settings(
         now: gateway.now(),
         request: context.request_id,
     };
-    let outcome = propose(&*gateway.metadata, &command).await.map_err(|error| node_failed(&error))?;
+    let outcome = gateway.propose(&command).await?;
     let recorded = outcome.map_err(|refused| match refused {
         Refused::NotBootstrapped | Refused::FeatureLevel { .. } => messages::cluster_below_level(),
     })?;

@@ -2,9 +2,9 @@
 
 use super::identity::{Identities, Identity};
 use super::kept_policies::KeptPolicies;
-use super::target::{Found, Target};
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, ErrorCode, RequestContext, messages};
+use crate::target::{Found, Target};
+use anabranch_api::{ApiError, ErrorCode, Operation, RequestContext, messages};
 use anabranch_catalog::ResourcePolicy;
 use anabranch_policy::{Refusal, Request, Resource, Source, decide, user_arn};
 use std::sync::Arc;
@@ -33,22 +33,22 @@ impl Guard {
     pub(super) async fn admit(
         &self,
         context: &RequestContext,
-        action: &str,
+        operation: Operation,
         target: Target<'_>,
     ) -> Result<(), ApiError> {
         let identity = self.identities.identify(&context.principal).ok_or_else(messages::unrecognized_client)?;
-        if let Some(judged) = self.judge_by_view(context, action, &identity, target, false) {
+        if let Some(judged) = self.judge_by_view(context, operation, &identity, target, false) {
             return judged;
         }
         self.gateway.refresh().await?;
-        self.judge_by_view(context, action, &identity, target, true).expect("it judges whatever is there")
+        self.judge_by_view(context, operation, &identity, target, true).expect("it judges whatever is there")
     }
 
     /// None when the view lacks what the call is about, unless it `is_new`.
     fn judge_by_view(
         &self,
         context: &RequestContext,
-        action: &str,
+        operation: Operation,
         identity: &Identity,
         target: Target<'_>,
         is_new: bool,
@@ -61,20 +61,20 @@ impl Guard {
         };
         Some(match found.policy() {
             None if identity.policies.is_none() => Ok(()),
-            policy => self.judge(context, action, identity, &found, policy),
+            policy => self.judge(context, operation, identity, &found, policy),
         })
     }
 
     fn judge(
         &self,
         context: &RequestContext,
-        operation: &str,
+        operation: Operation,
         identity: &Identity,
         found: &Found<'_>,
         policy: Option<&ResourcePolicy>,
     ) -> Result<(), ApiError> {
         let (account, region, path) = (context.account, &context.region, found.path());
-        let action = format!("kinesis:{operation}");
+        let action = format!("kinesis:{}", operation.name());
         let policy = policy.map(|policy| self.kept.get(policy)).transpose().map_err(|error| {
             tracing::error!(%error, "a resource policy cannot be read: upgrade this node");
             ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)

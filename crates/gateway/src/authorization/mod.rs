@@ -7,7 +7,6 @@ mod guard;
 mod identity;
 mod kept_policies;
 mod service;
-mod target;
 
 pub use guard::Guard;
 pub use identity::{Everybody, Identities, Identity};

@@ -2,10 +2,8 @@
 
 use super::named;
 use crate::gateway::Gateway;
-use crate::resolve::node_failed;
 use anabranch_api::{ApiError, DeregisterStreamConsumer, RequestContext, messages};
 use anabranch_catalog::{DeregisterConsumer, DeregisterConsumerRefused};
-use anabranch_cluster::propose;
 
 pub(crate) async fn deregister_stream_consumer(
     gateway: &Gateway,
@@ -15,7 +13,7 @@ pub(crate) async fn deregister_stream_consumer(
     let found = named::consumer(gateway, context, &request.consumer).await?;
     let (stream, name) = (&found.map.stream, found.consumer.name);
     let command = DeregisterConsumer { uid: stream.uid, name, id: found.consumer.id, request: context.request_id };
-    let outcome = propose(&*gateway.metadata, &command).await.map_err(|error| node_failed(&error))?;
+    let outcome = gateway.propose(&command).await?;
     let changed = outcome.map_err(|refused| match refused {
         DeregisterConsumerRefused::NotBootstrapped | DeregisterConsumerRefused::FeatureLevel { .. } => {
             messages::cluster_below_level()

@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub(crate) async fn list_stream_consumers(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &ListStreamConsumers,
+    request: ListStreamConsumers,
 ) -> Result<ListStreamConsumersOutput, ApiError> {
     let view = gateway.view.load();
     let (keys, now) = (token_keys(&view)?, gateway.now());

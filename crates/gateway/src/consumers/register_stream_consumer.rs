@@ -1,14 +1,12 @@
 //! RegisterStreamConsumer.
 
 use crate::gateway::Gateway;
-use crate::resolve::node_failed;
 use crate::tags::change;
 use crate::{convert, resolve};
 use anabranch_api::{ApiError, Consumer, RegisterStreamConsumer, RequestContext, StreamSelector, messages};
 use anabranch_catalog::{
     CommandKind, Consumer as CatalogConsumer, RegisterConsumer, RegisterConsumerRefused, RegisterTaggedConsumer,
 };
-use anabranch_cluster::propose;
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
 
 pub(crate) async fn register_stream_consumer(
@@ -16,10 +14,8 @@ pub(crate) async fn register_stream_consumer(
     context: &RequestContext,
     request: RegisterStreamConsumer,
 ) -> Result<Consumer, ApiError> {
-    // A stream that was created again since this node looked is another one.
-    gateway.refresh().await?;
     let selector = StreamSelector { name: None, arn: Some(request.stream) };
-    let map = resolve::stream(gateway, context, &selector).await?;
+    let map = resolve::latest_stream(gateway, context, &selector).await?;
     let (stream, account) = (&map.stream.name, context.account);
     change::check(context, stream, &request.tags)?;
     let consumer = RegisterConsumer {
@@ -32,12 +28,12 @@ pub(crate) async fn register_stream_consumer(
     let tagged = RegisterTaggedConsumer { consumer, tags: request.tags };
     let outcome = if tagged.tags.is_empty() {
         gateway.check_level(CommandKind::RegisterConsumer)?;
-        propose(&*gateway.metadata, &tagged.consumer).await
+        gateway.propose(&tagged.consumer).await?
     } else {
         gateway.check_level(CommandKind::RegisterTaggedConsumer)?;
-        propose(&*gateway.metadata, &tagged).await
+        gateway.propose(&tagged).await?
     };
-    let changed = outcome.map_err(|error| node_failed(&error))?.map_err(|refused| match refused {
+    let changed = outcome.map_err(|refused| match refused {
         RegisterConsumerRefused::NotBootstrapped | RegisterConsumerRefused::FeatureLevel { .. } => {
             messages::cluster_below_level()
         }

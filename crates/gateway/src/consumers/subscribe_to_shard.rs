@@ -13,7 +13,7 @@ use anabranch_cluster::NodeError;
 pub(crate) async fn subscribe_to_shard(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &SubscribeToShard,
+    request: SubscribeToShard,
 ) -> Result<Subscription, ApiError> {
     let selector = ConsumerSelector { arn: Some(request.consumer.clone()), stream: None, name: None };
     let Found { map, consumer } = named::consumer(gateway, context, &selector).await?;

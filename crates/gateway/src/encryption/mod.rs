@@ -10,9 +10,11 @@ mod open;
 mod rotation;
 mod seal;
 mod sealed_record;
-pub(crate) mod start_stream_encryption;
-pub(crate) mod stop_stream_encryption;
+mod start_stream_encryption;
+mod stop_stream_encryption;
 
 pub(crate) use data_keys::DataKeys;
 pub(crate) use open::readable;
 pub(crate) use seal::sealed;
+pub(crate) use start_stream_encryption::start_stream_encryption;
+pub(crate) use stop_stream_encryption::stop_stream_encryption;

@@ -3,10 +3,9 @@
 use super::failures::kms_failed;
 use crate::convert;
 use crate::gateway::Gateway;
-use crate::resolve::{self, node_failed};
+use crate::resolve::{self};
 use anabranch_api::{ApiError, RequestContext, StartStreamEncryption, messages};
 use anabranch_catalog::{CommandKind, StartStreamEncryption as Command, StartStreamEncryptionRefused as Refused};
-use anabranch_cluster::propose;
 use anabranch_kms::KmsError;
 
 pub(crate) async fn start_stream_encryption(
@@ -14,9 +13,7 @@ pub(crate) async fn start_stream_encryption(
     context: &RequestContext,
     request: StartStreamEncryption,
 ) -> Result<(), ApiError> {
-    // A stream that was created again since this node looked is another one.
-    gateway.refresh().await?;
-    let map = resolve::stream(gateway, context, &request.stream).await?;
+    let map = resolve::latest_stream(gateway, context, &request.stream).await?;
     gateway.check_level(CommandKind::StartStreamEncryption)?;
     let uid = map.stream.uid;
     let wrapped = gateway.options.kms.make_data_key(&request.key, uid).await;
@@ -31,7 +28,7 @@ pub(crate) async fn start_stream_encryption(
         }
     })?;
     let command = Command { uid, master: request.key, wrapped, now: gateway.now(), request: context.request_id };
-    let outcome = propose(&*gateway.metadata, &command).await.map_err(|error| node_failed(&error))?;
+    let outcome = gateway.propose(&command).await?;
     let (stream, account) = (&map.stream.name, context.account);
     let recorded = outcome.map_err(|refused| match refused {
         Refused::NoStream { .. } => messages::stream_not_found(stream, account),

@@ -2,12 +2,11 @@
 
 use crate::convert;
 use crate::gateway::Gateway;
-use crate::resolve::{self, node_failed};
+use crate::resolve::{self};
 use anabranch_api::{ApiError, RequestContext, StopStreamEncryption, messages};
 use anabranch_catalog::{
     CommandKind, StopStreamEncryption as Command, StopStreamEncryptionRefused as Refused, StreamMap, StreamStatus,
 };
-use anabranch_cluster::propose;
 use anabranch_kms::KmsError;
 use anabranch_types::KmsKeyId;
 
@@ -16,9 +15,7 @@ pub(crate) async fn stop_stream_encryption(
     context: &RequestContext,
     request: StopStreamEncryption,
 ) -> Result<(), ApiError> {
-    // A stream that was created again since this node looked is another one.
-    gateway.refresh().await?;
-    let map = resolve::stream(gateway, context, &request.stream).await?;
+    let map = resolve::latest_stream(gateway, context, &request.stream).await?;
     gateway.check_level(CommandKind::StopStreamEncryption)?;
     // A call that is repeated has found an encrypted stream before (I12), and a stream in another status is refused by
     // the catalog.
@@ -26,7 +23,7 @@ pub(crate) async fn stop_stream_encryption(
         check(gateway, &map, &request.key).await?;
     }
     let command = Command { uid: map.stream.uid, now: gateway.now(), request: context.request_id };
-    let outcome = propose(&*gateway.metadata, &command).await.map_err(|error| node_failed(&error))?;
+    let outcome = gateway.propose(&command).await?;
     let (stream, account) = (&map.stream.name, context.account);
     let recorded = outcome.map_err(|refused| match refused {
         Refused::NoStream { .. } => messages::stream_not_found(stream, account),

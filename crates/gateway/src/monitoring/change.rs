@@ -3,10 +3,9 @@
 
 use crate::convert;
 use crate::gateway::Gateway;
-use crate::resolve::{self, node_failed};
+use crate::resolve::{self};
 use anabranch_api::{ApiError, EnhancedMonitoringOutput, RequestContext, StreamSelector, messages};
 use anabranch_catalog::{CommandKind, MetricsMove, SetShardMetrics, SetShardMetricsRefused};
-use anabranch_cluster::propose;
 use anabranch_types::ShardMetrics;
 
 /// Changes what is measured of the stream that `selector` means, and returns once this node goes by it.
@@ -22,13 +21,11 @@ pub(super) async fn change(
     metrics: ShardMetrics,
     direction: MetricsMove,
 ) -> Result<EnhancedMonitoringOutput, ApiError> {
-    // A stream that was created again since this node looked is another one.
-    gateway.refresh().await?;
-    let map = resolve::stream(gateway, context, selector).await?;
+    let map = resolve::latest_stream(gateway, context, selector).await?;
     gateway.check_level(CommandKind::SetShardMetrics)?;
     let command = SetShardMetrics { uid: map.stream.uid, metrics, direction, request: context.request_id };
     let (stream, account) = (&map.stream.name, context.account);
-    let outcome = propose(&*gateway.metadata, &command).await.map_err(|error| node_failed(&error))?;
+    let outcome = gateway.propose(&command).await?;
     let set = outcome.map_err(|refused| match refused {
         SetShardMetricsRefused::NotBootstrapped | SetShardMetricsRefused::FeatureLevel { .. } => {
             messages::cluster_below_level()

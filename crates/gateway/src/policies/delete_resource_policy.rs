@@ -2,10 +2,8 @@
 
 use super::resource;
 use crate::gateway::Gateway;
-use crate::resolve::node_failed;
 use anabranch_api::{ApiError, DeleteResourcePolicy, RequestContext, ResourceArn, StreamStatus, messages};
 use anabranch_catalog::{CommandKind, RemovePolicy, RemovePolicyRefused};
-use anabranch_cluster::propose;
 
 pub(crate) async fn delete_resource_policy(
     gateway: &Gateway,
@@ -17,7 +15,7 @@ pub(crate) async fn delete_resource_policy(
     let found = resource::find(gateway, context, &request.resource).await?;
     let (stream, account) = (&found.map.stream, context.account);
     let command = RemovePolicy { uid: stream.uid, consumer: found.consumer, request: context.request_id };
-    let outcome = propose(&*gateway.metadata, &command).await.map_err(|error| node_failed(&error))?;
+    let outcome = gateway.propose(&command).await?;
     let recorded = outcome.map_err(|refused| match refused {
         RemovePolicyRefused::NotBootstrapped | RemovePolicyRefused::FeatureLevel { .. } => {
             messages::cluster_below_level()

@@ -2,10 +2,8 @@
 
 use super::resource;
 use crate::gateway::Gateway;
-use crate::resolve::node_failed;
 use anabranch_api::{ApiError, PutResourcePolicy, RequestContext, ResourceArn, StreamStatus, messages};
 use anabranch_catalog::{CommandKind, SetPolicy, SetPolicyRefused};
-use anabranch_cluster::propose;
 use anabranch_policy::{CONSUMER_ACTIONS, InvalidPolicy, Policy, STREAM_ACTIONS};
 
 /// The policy is judged before its resource is looked for, as the service does.
@@ -21,7 +19,7 @@ pub(crate) async fn put_resource_policy(
     let (stream, account) = (&found.map.stream, context.account);
     let command =
         SetPolicy { uid: stream.uid, consumer: found.consumer, text: request.policy, request: context.request_id };
-    let outcome = propose(&*gateway.metadata, &command).await.map_err(|error| node_failed(&error))?;
+    let outcome = gateway.propose(&command).await?;
     let recorded = outcome.map_err(|refused| match refused {
         SetPolicyRefused::NotBootstrapped | SetPolicyRefused::FeatureLevel { .. } => messages::cluster_below_level(),
         SetPolicyRefused::NoStream { .. } => messages::stream_not_found(&stream.name, account),

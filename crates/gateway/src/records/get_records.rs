@@ -25,9 +25,9 @@ const AGAIN_BYTES_MAX: u64 = 1 << 20;
 pub(crate) async fn get_records(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &GetRecords,
+    request: GetRecords,
 ) -> Result<GetRecordsOutput, ApiError> {
-    read(gateway, context, request, open(gateway, request)?).await
+    read(gateway, context, &request, open(gateway, &request)?).await
 }
 
 /// Reads on from the position that the request's iterator holds.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub(crate) async fn get_shard_iterator(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &GetShardIterator,
+    request: GetShardIterator,
 ) -> Result<ShardIterator, ApiError> {
     let name = resolve::stream_name(context, &request.stream)?;
     let id = resolve::shard_id(context, &name, &request.shard)?;

@@ -5,7 +5,12 @@ pub(crate) mod backlog;
 pub(crate) mod get_records;
 pub(crate) mod get_shard_iterator;
 pub(crate) mod parking;
-pub(crate) mod put_record;
+mod put_record;
 pub(crate) mod put_records;
 pub(crate) mod refusals;
 pub(crate) mod route;
+
+pub(crate) use get_records::get_records;
+pub(crate) use get_shard_iterator::get_shard_iterator;
+pub(crate) use put_record::put_record;
+pub(crate) use put_records::put_records;

@@ -5,7 +5,6 @@
 //! between leaves them to the controllers.
 
 use crate::gateway::Gateway;
-use crate::resolve::node_failed;
 use crate::tags::tag_new_stream;
 use anabranch_api::{ApiError, RequestContext, messages};
 use anabranch_catalog::{
@@ -47,8 +46,8 @@ pub(super) async fn create(
         request: context.request_id,
     };
     let command = CreateOnDemandStream { stream, warm_mibps, stream_limit: gateway.options.on_demand_streams_max };
-    let outcome = anabranch_cluster::propose(&*gateway.metadata, &command).await;
-    if let Err(refused) = outcome.map_err(|error| node_failed(&error))? {
+    let outcome = gateway.propose(&command).await?;
+    if let Err(refused) = outcome {
         // Made by this call, and being deleted by now: it was created all the same (I12).
         let is_own = is_deleting(&refused) && tag_new_stream::made(gateway, context, name).await?.is_some();
         return if is_own { Ok(()) } else { Err(told(context, name, &refused)) };

@@ -1,6 +1,6 @@
 //! CreateStream.
 
-use super::{create_on_demand_stream, size_new_stream};
+use super::{create_on_demand_stream, record_size};
 use crate::gateway::Gateway;
 use crate::resolve::node_failed;
 use crate::tags::tag_new_stream;
@@ -15,14 +15,14 @@ pub(crate) async fn create_stream(
     request: CreateStream,
 ) -> Result<(), ApiError> {
     let CreateStream { name, shard_count, mode, warm_throughput_mibps, max_record_kib, tags } = request;
-    size_new_stream::check(gateway, max_record_kib)?;
+    record_size::check_for_new_stream(gateway, max_record_kib)?;
     tag_new_stream::check(gateway, context, &name, &tags).await?;
     match (mode, warm_throughput_mibps) {
         (StreamMode::Provisioned, None) => create_provisioned(gateway, context, &name, shard_count).await?,
         (StreamMode::Provisioned, Some(_)) => return Err(messages::warm_throughput_of_provisioned()),
         (StreamMode::OnDemand, warm) => create_on_demand_stream::create(gateway, context, &name, warm).await?,
     }
-    size_new_stream::size(gateway, context, &name, max_record_kib).await?;
+    record_size::set_for_new_stream(gateway, context, &name, max_record_kib).await?;
     tag_new_stream::tag(gateway, context, &name, tags).await
 }
 

@@ -8,7 +8,7 @@ use anabranch_types::limits;
 pub(crate) async fn describe_stream(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &DescribeStream,
+    request: DescribeStream,
 ) -> Result<StreamDescription, ApiError> {
     let map = resolve::stream(gateway, context, &request.stream).await?;
     let page = request.limit.unwrap_or(limits::DESCRIBE_STREAM_SHARDS_MAX).min(limits::DESCRIBE_STREAM_SHARDS_MAX);

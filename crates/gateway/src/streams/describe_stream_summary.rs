@@ -7,7 +7,7 @@ use anabranch_api::{ApiError, DescribeStreamSummary, RequestContext, StreamDescr
 pub(crate) async fn describe_stream_summary(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &DescribeStreamSummary,
+    request: DescribeStreamSummary,
 ) -> Result<StreamDescriptionSummary, ApiError> {
     let map = resolve::stream(gateway, context, &request.stream).await?;
     let max_record_kib = map.stream.max_record_bytes / 1024;

@@ -20,7 +20,7 @@ struct Wanted {
 pub(crate) async fn list_shards(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &ListShards,
+    request: ListShards,
 ) -> Result<ListShardsOutput, ApiError> {
     let view = gateway.view.load();
     let keys = token_keys(&view)?;

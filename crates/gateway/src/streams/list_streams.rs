@@ -6,10 +6,10 @@ use crate::tokens::page::{self, Cursor, Page};
 use anabranch_api::{ApiError, ListStreams, ListStreamsOutput, RequestContext, StreamSummary, messages};
 use anabranch_types::{StreamName, limits};
 
-pub(crate) fn list_streams(
+pub(crate) async fn list_streams(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &ListStreams,
+    request: ListStreams,
 ) -> Result<ListStreamsOutput, ApiError> {
     let view = gateway.view.load();
     let keys = token_keys(&view)?;

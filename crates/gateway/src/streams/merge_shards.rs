@@ -9,7 +9,7 @@ use anabranch_catalog::ReshardStep;
 pub(crate) async fn merge_shards(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &MergeShards,
+    request: MergeShards,
 ) -> Result<(), ApiError> {
     let name = resolve::stream_name(context, &request.stream)?;
     let parent = resolve::shard_id(context, &name, &request.shard)?;

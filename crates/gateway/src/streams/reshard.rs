@@ -2,8 +2,8 @@
 //! and refusals of the catalog in the service's words.
 
 use crate::gateway::Gateway;
-use crate::resolve::{self, node_failed};
-use anabranch_api::{ApiError, ErrorCode, RequestContext, StreamSelector, messages};
+use crate::resolve::{self};
+use anabranch_api::{ApiError, RequestContext, StreamSelector, messages};
 use anabranch_catalog::{BeginReshard, BeginReshardRefused, ReshardStep, StepsRefused, StreamMap, StreamStatus};
 use anabranch_types::{MapVersion, ShardId, StreamMode};
 use std::sync::Arc;
@@ -23,8 +23,7 @@ pub(crate) async fn current_stream(
     context: &RequestContext,
     selector: &StreamSelector,
 ) -> Result<Arc<StreamMap>, ApiError> {
-    gateway.refresh().await?;
-    let map = resolve::stream(gateway, context, selector).await?;
+    let map = resolve::latest_stream(gateway, context, selector).await?;
     match map.mode() {
         StreamMode::Provisioned => Ok(map),
         StreamMode::OnDemand => Err(messages::shards_on_demand(&map.stream.name, context.account)),
@@ -58,7 +57,7 @@ pub(crate) async fn begin(
         shard_limit: gateway.options.shards_max,
         request: context.request_id,
     };
-    match anabranch_cluster::propose(&*gateway.metadata, &command).await.map_err(|error| node_failed(&error))? {
+    match gateway.propose(&command).await? {
         Ok(begun) => {
             see(gateway, begun.version).await;
             Ok(())
@@ -76,7 +75,7 @@ pub(crate) async fn see(gateway: &Gateway, version: MapVersion) {
 
 fn told(context: &RequestContext, map: &StreamMap, refused: &BeginReshardRefused) -> ApiError {
     match refused {
-        BeginReshardRefused::NotBootstrapped | BeginReshardRefused::FeatureLevel { .. } => not_now(refused),
+        BeginReshardRefused::NotBootstrapped | BeginReshardRefused::FeatureLevel { .. } => messages::not_yet(refused),
         BeginReshardRefused::NoStream { .. } => messages::stream_not_found(&map.stream.name, context.account),
         BeginReshardRefused::Status { status } => not_active(context, map, *status),
         BeginReshardRefused::ShardLimit { current, limit, asked } => {
@@ -101,7 +100,7 @@ fn step_refused(context: &RequestContext, map: &StreamMap, reason: &StepsRefused
             messages::stream_limit(name, account, &reason.to_string())
         }
         // Of one step that names its shards, with a clock that is not centuries off.
-        StepsRefused::NoSteps | StepsRefused::Repeated { .. } | StepsRefused::Time { .. } => not_now(reason),
+        StepsRefused::NoSteps | StepsRefused::Repeated { .. } | StepsRefused::Time { .. } => messages::not_yet(reason),
     }
 }
 
@@ -114,10 +113,4 @@ pub(crate) fn not_active(context: &RequestContext, map: &StreamMap, status: Stre
 /// The account's limit of shards.
 pub(crate) fn shard_limit(context: &RequestContext, current: u64, limit: u64, asked: u64) -> ApiError {
     messages::shard_limit(context.account, &context.region, current, limit, asked)
-}
-
-/// The cluster cannot do it yet.
-pub(crate) fn not_now(refused: &impl ToString) -> ApiError {
-    let message = format!("Service temporarily unavailable: {}. Retry.", refused.to_string());
-    ApiError::new(ErrorCode::ServiceUnavailable, message)
 }

@@ -2,10 +2,10 @@
 
 use crate::convert;
 use crate::gateway::Gateway;
-use crate::resolve::{self, node_failed};
+use crate::resolve::{self};
 use anabranch_api::{ApiError, RequestContext, StreamSelector, messages};
 use anabranch_catalog::{RetentionMove, SetRetention, SetRetentionRefused};
-use anabranch_cluster::{ClusterView, propose};
+use anabranch_cluster::ClusterView;
 use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX};
 use anabranch_types::{MapVersion, StreamName, StreamUid};
 use futures::future::{Either, select};
@@ -27,12 +27,10 @@ pub(super) async fn change(
     hours: i64,
 ) -> Result<(), ApiError> {
     let retention = asked(hours)?;
-    // A stream that was created again since this node looked is another one.
-    gateway.refresh().await?;
-    let map = resolve::stream(gateway, context, selector).await?;
+    let map = resolve::latest_stream(gateway, context, selector).await?;
     let (uid, request) = (map.stream.uid, context.request_id);
     let command = SetRetention { uid, retention, direction, request };
-    let outcome = propose(&*gateway.metadata, &command).await.map_err(|error| node_failed(&error))?;
+    let outcome = gateway.propose(&command).await?;
     let recorded = outcome.map_err(|refused| explained(context, &map.stream.name, hours, &refused))?;
     finished(gateway, context, uid, recorded.version).await;
     Ok(())

@@ -10,7 +10,7 @@ use anabranch_types::HashKey;
 pub(crate) async fn split_shard(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &SplitShard,
+    request: SplitShard,
 ) -> Result<(), ApiError> {
     let name = resolve::stream_name(context, &request.stream)?;
     let parent = resolve::shard_id(context, &name, &request.shard)?;

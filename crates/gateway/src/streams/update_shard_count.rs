@@ -3,17 +3,15 @@
 use super::reshard;
 use crate::convert;
 use crate::gateway::Gateway;
-use crate::resolve::node_failed;
 use anabranch_api::{ApiError, RequestContext, UpdateShardCount, UpdateShardCountOutput, messages};
 use anabranch_catalog::{
     CommandKind, ScaleStream, ScalingRules, StreamMap, UpdateShardCount as Command, UpdateShardCountRefused as Refused,
 };
-use anabranch_cluster::propose;
 
 pub(crate) async fn update_shard_count(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &UpdateShardCount,
+    request: UpdateShardCount,
 ) -> Result<UpdateShardCountOutput, ApiError> {
     let map = reshard::current_stream(gateway, context, &request.stream).await?;
     let command = Command {
@@ -27,11 +25,11 @@ pub(crate) async fn update_shard_count(
     let knows_others = gateway.has_level(&gateway.view.load(), CommandKind::ScaleStream);
     let rules = if knows_others { gateway.options.scaling } else { ScalingRules::AWS };
     let begun = if rules == ScalingRules::AWS {
-        propose(&*gateway.metadata, &command).await
+        gateway.propose(&command).await?
     } else {
-        propose(&*gateway.metadata, &ScaleStream { call: command, rules }).await
+        gateway.propose(&ScaleStream { call: command, rules }).await?
     };
-    match begun.map_err(|error| node_failed(&error))? {
+    match begun {
         Ok(begun) => {
             reshard::see(gateway, begun.version).await;
             let arn = convert::arn(context, &map);
@@ -45,7 +43,7 @@ pub(crate) async fn update_shard_count(
 fn told(context: &RequestContext, map: &StreamMap, target: u32, rules: ScalingRules, refused: &Refused) -> ApiError {
     let (name, account) = (&map.stream.name, context.account);
     match refused {
-        Refused::NotBootstrapped | Refused::FeatureLevel { .. } => reshard::not_now(refused),
+        Refused::NotBootstrapped | Refused::FeatureLevel { .. } => messages::not_yet(refused),
         Refused::NoStream { .. } => messages::stream_not_found(name, account),
         Refused::Status { status } => reshard::not_active(context, map, *status),
         Refused::Same { .. } => messages::target_shard_count(target, name, account, &refused.to_string()),

@@ -2,7 +2,7 @@
 
 use super::reshard;
 use crate::gateway::Gateway;
-use crate::resolve::{self, node_failed};
+use crate::resolve::{self};
 use anabranch_api::{ApiError, RequestContext, UpdateStreamMode, messages};
 use anabranch_catalog::{CommandKind, UpdateStreamMode as Command, UpdateStreamModeRefused as Refused};
 use anabranch_types::StreamMode;
@@ -31,9 +31,9 @@ pub(crate) async fn update_stream_mode(
         changes_per_day: gateway.options.mode_changes_per_day,
         request: context.request_id,
     };
-    let outcome = anabranch_cluster::propose(&*gateway.metadata, &command).await;
+    let outcome = gateway.propose(&command).await?;
     let (name, account) = (&map.stream.name, context.account);
-    let recorded = outcome.map_err(|error| node_failed(&error))?.map_err(|refused| match refused {
+    let recorded = outcome.map_err(|refused| match refused {
         Refused::NotBootstrapped | Refused::FeatureLevel { .. } => messages::not_yet(refused),
         Refused::NoStream { .. } => messages::stream_not_found(name, account),
         Refused::Status { status } => reshard::not_active(context, &map, status),

@@ -3,7 +3,7 @@
 use super::reshard;
 use crate::convert;
 use crate::gateway::Gateway;
-use crate::resolve::{self, node_failed};
+use crate::resolve::{self};
 use anabranch_api::{ApiError, RequestContext, UpdateStreamWarmThroughput, UpdateStreamWarmThroughputOutput, messages};
 use anabranch_catalog::{CommandKind, UpdateWarmThroughput, UpdateWarmThroughputRefused as Refused};
 
@@ -19,8 +19,8 @@ pub(crate) async fn update_stream_warm_throughput(
     let map = resolve::stream(gateway, context, &request.stream).await?;
     let warm_mibps = request.warm_throughput_mibps;
     let command = UpdateWarmThroughput { uid: map.stream.uid, warm_mibps, request: context.request_id };
-    let outcome = anabranch_cluster::propose(&*gateway.metadata, &command).await;
-    let recorded = outcome.map_err(|error| node_failed(&error))?.map_err(|refused| match refused {
+    let outcome = gateway.propose(&command).await?;
+    let recorded = outcome.map_err(|refused| match refused {
         Refused::NotBootstrapped | Refused::FeatureLevel { .. } => messages::not_yet(refused),
         Refused::NoStream { .. } => messages::stream_not_found(&map.stream.name, context.account),
         Refused::Status { status } => reshard::not_active(context, &map, status),

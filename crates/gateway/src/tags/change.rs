@@ -3,10 +3,8 @@
 use super::rules;
 use crate::consumers::named;
 use crate::gateway::Gateway;
-use crate::resolve::{self, node_failed};
-use anabranch_api::{
-    ApiError, ConsumerSelector, ErrorCode, RequestContext, ResourceArn, StreamSelector, StreamStatus, messages,
-};
+use crate::resolve::{self};
+use anabranch_api::{ApiError, ConsumerSelector, RequestContext, ResourceArn, StreamSelector, StreamStatus, messages};
 use anabranch_catalog::{
     Command, Recorded, TagChange, TagConsumer, TagConsumerRefused, TagStream, TagStreamRefused, UntagStream,
     UntagStreamRefused,
@@ -56,8 +54,7 @@ pub(super) async fn change(
     selector: &StreamSelector,
     change: TagChange,
 ) -> Result<(), ApiError> {
-    gateway.refresh().await?;
-    let map = resolve::stream(gateway, context, selector).await?;
+    let map = resolve::latest_stream(gateway, context, selector).await?;
     let (uid, name, request) = (map.stream.uid, &map.stream.name, context.request_id);
     match change {
         TagChange::Add { tags } => {
@@ -98,7 +95,7 @@ async fn change_consumer(
         TagConsumerRefused::TagLimit { .. } => {
             messages::too_many_tags(&stream.name, context.account, TAGS_PER_STREAM_MAX)
         }
-        TagConsumerRefused::NotBootstrapped | TagConsumerRefused::FeatureLevel { .. } => not_yet(&refused.to_string()),
+        TagConsumerRefused::NotBootstrapped | TagConsumerRefused::FeatureLevel { .. } => messages::not_yet(refused),
     })
 }
 
@@ -117,7 +114,7 @@ pub(super) async fn propose<C: Command<Done = Recorded>>(
     gateway: &Gateway,
     command: &C,
 ) -> Result<Result<(), C::Refused>, ApiError> {
-    let answer = anabranch_cluster::propose(&*gateway.metadata, command).await.map_err(|error| node_failed(&error))?;
+    let answer = gateway.propose(command).await?;
     let version = match answer {
         Ok(Recorded { version }) => version,
         Err(refused) => return Ok(Err(refused)),
@@ -136,7 +133,7 @@ pub(super) fn add_refused(context: &RequestContext, stream: &StreamName, refused
         TagStreamRefused::NoStream { .. } => messages::stream_not_found(stream, context.account),
         TagStreamRefused::Deleting { .. } => deleting(context, stream),
         TagStreamRefused::TagLimit { .. } => messages::too_many_tags(stream, context.account, TAGS_PER_STREAM_MAX),
-        TagStreamRefused::NotBootstrapped | TagStreamRefused::FeatureLevel { .. } => not_yet(&refused.to_string()),
+        TagStreamRefused::NotBootstrapped | TagStreamRefused::FeatureLevel { .. } => messages::not_yet(refused),
     }
 }
 
@@ -144,15 +141,10 @@ fn remove_refused(context: &RequestContext, stream: &StreamName, refused: &Untag
     match refused {
         UntagStreamRefused::NoStream { .. } => messages::stream_not_found(stream, context.account),
         UntagStreamRefused::Deleting { .. } => deleting(context, stream),
-        UntagStreamRefused::NotBootstrapped | UntagStreamRefused::FeatureLevel { .. } => not_yet(&refused.to_string()),
+        UntagStreamRefused::NotBootstrapped | UntagStreamRefused::FeatureLevel { .. } => messages::not_yet(refused),
     }
 }
 
 fn deleting(context: &RequestContext, stream: &StreamName) -> ApiError {
     messages::stream_not_active(stream, context.account, StreamStatus::Deleting.as_str())
-}
-
-/// Some node does not know tags yet (D15).
-pub(super) fn not_yet(reason: &str) -> ApiError {
-    ApiError::new(ErrorCode::ServiceUnavailable, format!("Service temporarily unavailable: {reason}. Retry."))
 }

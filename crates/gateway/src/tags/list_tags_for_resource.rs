@@ -11,7 +11,7 @@ use anabranch_types::Tags;
 pub(crate) async fn list_tags_for_resource(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &ListTagsForResource,
+    request: ListTagsForResource,
 ) -> Result<Tags, ApiError> {
     match &request.resource {
         ResourceArn::Stream(arn) => {

@@ -9,7 +9,7 @@ use std::ops::Bound;
 pub(crate) async fn list_tags_for_stream(
     gateway: &Gateway,
     context: &RequestContext,
-    request: &ListTagsForStream,
+    request: ListTagsForStream,
 ) -> Result<ListTagsForStreamOutput, ApiError> {
     let map = resolve::stream(gateway, context, &request.stream).await?;
     let from = request.after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);

@@ -11,6 +11,7 @@
 
 use super::change;
 use crate::gateway::Gateway;
+use anabranch_api::messages;
 use anabranch_api::{ApiError, RequestContext};
 use anabranch_catalog::{CommandKind, TagStream, TagStreamRefused};
 use anabranch_types::{StreamName, StreamUid, Tags};
@@ -39,7 +40,7 @@ pub(crate) async fn check(
     if cluster >= needed {
         return Ok(());
     }
-    Err(change::not_yet(&TagStreamRefused::FeatureLevel { cluster, needed }.to_string()))
+    Err(messages::not_yet(TagStreamRefused::FeatureLevel { cluster, needed }))
 }
 
 /// Writes `tags` on the stream that this call has made. One that was deleted meanwhile needs none.

@@ -12,8 +12,8 @@ const PAGE: &str = "docs/reference/compatibility.md";
 /// How the table's first line begins.
 const TABLE: &str = "| operation |";
 const HEAD: &str = "| operation | JSON | CBOR | gRPC | called by | proof | notes |\n|---|---|---|---|---|---|---|\n";
-/// The list of the operations that the AWS door parses, in both of its encodings.
-const OPERATIONS: &str = "crates/aws-api/src/kinesis/operation.rs";
+/// The table that defines the operations.
+const OPERATIONS: &str = "crates/api/src/operations.rs";
 
 /// A client of AWS: where its calls are, and how it spells them.
 struct Client {
@@ -74,11 +74,11 @@ fn text<'a>(files: &'a [SourceFile], path: &str) -> &'a str {
     files.iter().find(|file| file.path == Path::new(path)).map_or("", |file| &file.text)
 }
 
-/// The names in the list of operations, in its order.
+/// The operation names in table order. A row starts with `Name [Read` or `Name [Write`.
 fn operations(files: &[SourceFile]) -> impl Iterator<Item = &str> {
-    let list = text(files, OPERATIONS).split_once("\noperations!(").map_or("", |(_, list)| list);
-    let list = list.split_once(");").map_or("", |(list, _)| list);
-    list.split(',').map(str::trim).filter(|name| !name.is_empty())
+    let rows = text(files, OPERATIONS).lines().filter_map(|line| line.trim().split_once(" ["));
+    let rows = rows.filter(|(_, attributes)| attributes.starts_with("Read") || attributes.starts_with("Write"));
+    rows.map(|(name, _)| name).filter(|name| name.chars().all(char::is_alphanumeric))
 }
 
 /// The last two cells of each row, by operation. A row may name several; what several rows say is put together.
@@ -138,7 +138,7 @@ mod tests {
             file(PAGE, &format!("# Page\n\n{table}\nAfter.\n")),
             file(
                 OPERATIONS,
-                "macro_rules! operations {\n}\n\noperations!(\n    PutRecord,\n    UpdateStreamMode,\n);\n",
+                "/// Name [Read]\n    PutRecord [Write]\n        records::put_record(request) -> ();\n    UpdateStreamMode [Write]\n",
             ),
             file("proto/anabranch/v1/records.proto", "  rpc PutRecord(PutRecordRequest)"),
             file("tests/aws/test_a.py", "client.put_record(x)\nclient.update_stream_mode(x)"),

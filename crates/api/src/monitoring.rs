@@ -1,7 +1,16 @@
-//! EnableEnhancedMonitoring.
+//! Requests and responses of the operations on shard-level metrics.
 
 use crate::stream_selector::StreamSelector;
 use anabranch_types::{ShardMetrics, StreamArn};
+
+/// Has fewer metrics measured of each shard of a stream.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DisableEnhancedMonitoring {
+    /// Which stream.
+    pub stream: StreamSelector,
+    /// Those that are not to be measured any more; at least one.
+    pub metrics: ShardMetrics,
+}
 
 /// Has more metrics measured of each shard of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]

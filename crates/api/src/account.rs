@@ -1,4 +1,4 @@
-//! DescribeAccountSettings.
+//! Requests and responses of the operations on an account.
 
 use anabranch_types::Timestamp;
 
@@ -32,4 +32,24 @@ pub enum BillingCommitment {
         /// When it ends: as early as it may.
         earliest_end: Timestamp,
     },
+}
+
+/// What an account has of what it may have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AccountLimits {
+    /// Open shards of its streams, those being created or deleted included.
+    pub open_shards: u32,
+    /// Open shards that it may have.
+    pub shard_limit: u32,
+    /// Its on-demand streams.
+    pub on_demand_streams: u32,
+    /// On-demand streams that it may have.
+    pub on_demand_stream_limit: u32,
+}
+
+/// Changes what an account has settled for all of its streams.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct UpdateAccountSettings {
+    /// Whether it is to pay for a minimum of throughput.
+    pub is_committed: bool,
 }

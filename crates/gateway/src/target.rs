@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 /// What a request names.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Target<'a> {
+pub(crate) enum Target<'a> {
     /// The account as a whole.
     Account,
     Stream(&'a StreamSelector),
@@ -23,7 +23,7 @@ pub(super) enum Target<'a> {
 
 /// What that is, as far as this node knows. It need not be there: who may not use it is not told.
 #[derive(Debug, Clone)]
-pub(super) enum Found<'a> {
+pub(crate) enum Found<'a> {
     Account,
     Stream {
         name: StreamName,
@@ -38,6 +38,18 @@ pub(super) enum Found<'a> {
 }
 
 impl<'a> Target<'a> {
+    /// The stream to name in a call-rate error.
+    pub fn stream_name(self) -> Option<&'a StreamName> {
+        match self {
+            Target::Stream(selector) => selector.stream_name(),
+            Target::StreamName(name) => Some(name),
+            Target::StreamArn(arn) => Some(&arn.name),
+            Target::Consumer(selector) => selector.stream_name(),
+            Target::ConsumerArn(arn) => Some(&arn.stream.name),
+            Target::Account | Target::StreamUid(_) | Target::Resource(_) => None,
+        }
+    }
+
     /// Looks for it in `map`, without asking anybody.
     ///
     /// # Errors

@@ -1,14 +1,14 @@
 //! DescribeLimits.
 
 use crate::gateway::Gateway;
-use anabranch_api::{AccountLimits, RequestContext};
+use anabranch_api::{AccountLimits, ApiError, RequestContext};
 
-pub(crate) fn describe_limits(gateway: &Gateway, context: &RequestContext) -> AccountLimits {
+pub(crate) async fn describe_limits(gateway: &Gateway, context: &RequestContext) -> Result<AccountLimits, ApiError> {
     let map = &gateway.view.load().map;
-    AccountLimits {
+    Ok(AccountLimits {
         open_shards: map.open_shard_count(context.account),
         shard_limit: gateway.options.shards_max,
         on_demand_streams: map.on_demand_count(context.account),
         on_demand_stream_limit: gateway.options.on_demand_streams_max,
-    }
+    })
 }

@@ -1,0 +1,216 @@
+//! The table of Kinesis operations, and the [`Operation`] enum derived from it.
+//!
+//! The service traits, the gateway's delegation, authorization and call rates, and the AWS dispatch are all derived
+//! from the table. To add an operation, add a row, a request type, a handler in the gateway and a codec in each API
+//! frontend. The compiler reports a missing request type, handler or AWS codec.
+
+use std::num::NonZeroU32;
+
+/// Invokes the macro `$derive` with the table of operations.
+///
+/// A row has this form:
+///
+/// ```text
+/// Name [Read or Write, on Target(request.field), rate calls_per_second]
+///     subject::method(request) -> Output;
+/// ```
+///
+/// - `Name` is the name of the operation, of its IAM action and of its request type.
+/// - `on` is the resource that policies are evaluated for. It is omitted where only a token identifies the resource.
+/// - `rate` is AWS's default quota per account. It is omitted where the API reference states none.
+/// - `subject` is the module of the request type in this crate, and of the handler in the gateway.
+/// - `request` is omitted if the operation has no parameters.
+#[macro_export]
+macro_rules! kinesis_operations {
+    ($derive:ident) => {
+        $derive! {
+            /// Adds tags to a stream.
+            AddTagsToStream [Write, on Stream(request.stream), rate 5]
+                tags::add_tags_to_stream(request) -> ();
+            /// Creates a stream, which is ACTIVE when the call returns.
+            CreateStream [Write, on StreamName(request.name), rate 5]
+                streams::create_stream(request) -> ();
+            /// Shortens a stream's retention period. The change is committed when the call returns.
+            DecreaseStreamRetentionPeriod [Write, on Stream(request.stream), rate 5]
+                streams::decrease_stream_retention_period(request) -> ();
+            /// Deletes the policy of a stream or consumer.
+            DeleteResourcePolicy [Write, on Resource(request.resource)]
+                policies::delete_resource_policy(request) -> ();
+            /// Deletes a stream, which is gone when the call returns.
+            DeleteStream [Write, on Stream(request.stream), rate 5]
+                streams::delete_stream(request) -> ();
+            /// Deregisters a consumer and ends its subscriptions.
+            DeregisterStreamConsumer [Write, on Consumer(request.consumer), rate 5]
+                consumers::deregister_stream_consumer(request) -> ();
+            /// Returns the account's settings.
+            DescribeAccountSettings [Read, on Account, rate 5]
+                account::describe_account_settings() -> AccountSettings;
+            /// Returns the account's quotas and their usage.
+            DescribeLimits [Read, on Account, rate 1]
+                account::describe_limits() -> AccountLimits;
+            /// Returns a stream and one page of its shards.
+            DescribeStream [Read, on Stream(request.stream), rate 10]
+                streams::describe_stream(request) -> StreamDescription;
+            /// Returns a consumer.
+            DescribeStreamConsumer [Read, on Consumer(request.consumer), rate 20]
+                consumers::describe_stream_consumer(request) -> Consumer;
+            /// Returns a stream without its shards.
+            DescribeStreamSummary [Read, on Stream(request.stream), rate 20]
+                streams::describe_stream_summary(request) -> StreamDescriptionSummary;
+            /// Disables shard-level metrics of a stream.
+            DisableEnhancedMonitoring [Write, on Stream(request.stream), rate 5]
+                monitoring::disable_enhanced_monitoring(request) -> EnhancedMonitoringOutput;
+            /// Enables shard-level metrics of a stream.
+            EnableEnhancedMonitoring [Write, on Stream(request.stream), rate 5]
+                monitoring::enable_enhanced_monitoring(request) -> EnhancedMonitoringOutput;
+            /// Reads records at a shard iterator.
+            GetRecords [Read]
+                records::get_records(request) -> GetRecordsOutput;
+            /// Returns a resource's policy as JSON, or `{}` if it has none.
+            GetResourcePolicy [Read, on Resource(request.resource)]
+                policies::get_resource_policy(request) -> String;
+            /// Returns an iterator for a position in a shard.
+            GetShardIterator [Read, on Stream(request.stream)]
+                records::get_shard_iterator(request) -> ShardIterator;
+            /// Extends a stream's retention period. The change is committed when the call returns.
+            IncreaseStreamRetentionPeriod [Write, on Stream(request.stream), rate 5]
+                streams::increase_stream_retention_period(request) -> ();
+            /// Returns one page of a stream's shards.
+            ListShards [Read]
+                streams::list_shards(request) -> ListShardsOutput;
+            /// Returns one page of a stream's consumers.
+            ListStreamConsumers [Read, on StreamArn(request.stream), rate 5]
+                consumers::list_stream_consumers(request) -> ListStreamConsumersOutput;
+            /// Returns one page of the account's streams.
+            ListStreams [Read, on Account, rate 5]
+                streams::list_streams(request) -> ListStreamsOutput;
+            /// Returns the tags of a stream or consumer.
+            ListTagsForResource [Read, on Resource(request.resource)]
+                tags::list_tags_for_resource(request) -> Tags;
+            /// Returns one page of a stream's tags.
+            ListTagsForStream [Read, on Stream(request.stream), rate 5]
+                tags::list_tags_for_stream(request) -> ListTagsForStreamOutput;
+            /// Starts to merge two adjacent shards.
+            MergeShards [Write, on Stream(request.stream), rate 5]
+                streams::merge_shards(request) -> ();
+            /// Writes one record.
+            PutRecord [Write, on Stream(request.stream)]
+                records::put_record(request) -> PutRecordOutput;
+            /// Writes up to 500 records. Each succeeds or fails independently.
+            PutRecords [Write, on Stream(request.stream)]
+                records::put_records(request) -> PutRecordsOutput;
+            /// Attaches a policy to a stream or consumer.
+            PutResourcePolicy [Write, on Resource(request.resource)]
+                policies::put_resource_policy(request) -> ();
+            /// Registers a consumer, which is ACTIVE when the call returns.
+            RegisterStreamConsumer [Write, on StreamArn(request.stream), rate 5]
+                consumers::register_stream_consumer(request) -> Consumer;
+            /// Removes tags from a stream.
+            RemoveTagsFromStream [Write, on Stream(request.stream), rate 5]
+                tags::remove_tags_from_stream(request) -> ();
+            /// Starts to split a shard in two.
+            SplitShard [Write, on Stream(request.stream), rate 5]
+                streams::split_shard(request) -> ();
+            /// Starts to encrypt a stream's new records.
+            StartStreamEncryption [Write, on Stream(request.stream)]
+                encryption::start_stream_encryption(request) -> ();
+            /// Stops encrypting a stream's new records.
+            StopStreamEncryption [Write, on Stream(request.stream)]
+                encryption::stop_stream_encryption(request) -> ();
+            /// Subscribes a consumer to a shard. `next_event` returns the events.
+            SubscribeToShard [Read, on ConsumerArn(request.consumer)]
+                consumers::subscribe_to_shard(request) -> Self::Subscription;
+            /// Adds tags to a stream or consumer.
+            TagResource [Write, on Resource(request.resource)]
+                tags::tag_resource(request) -> ();
+            /// Removes tags from a stream or consumer.
+            UntagResource [Write, on Resource(request.resource)]
+                tags::untag_resource(request) -> ();
+            /// Changes the account's settings and returns the result.
+            UpdateAccountSettings [Write, on Account, rate 5]
+                account::update_account_settings(request) -> AccountSettings;
+            /// Changes a stream's maximum record size. It applies when the call returns.
+            UpdateMaxRecordSize [Write, on Stream(request.stream), rate 5]
+                streams::update_max_record_size(request) -> ();
+            /// Starts to scale a stream to a number of shards.
+            UpdateShardCount [Write, on Stream(request.stream)]
+                streams::update_shard_count(request) -> UpdateShardCountOutput;
+            /// Changes a stream's capacity mode.
+            UpdateStreamMode [Write, on Stream(request.stream), rate 5]
+                streams::update_stream_mode(request) -> ();
+            /// Changes the warm throughput of an on-demand stream.
+            UpdateStreamWarmThroughput [Write, on Stream(request.stream), rate 5]
+                streams::update_stream_warm_throughput(request) -> UpdateStreamWarmThroughputOutput;
+        }
+    };
+}
+
+enum Access {
+    Read,
+    Write,
+}
+
+macro_rules! operation_enum {
+    (@rate) => { None };
+    (@rate $rate:literal) => { NonZeroU32::new($rate) };
+    ($(
+        $(#[$doc:meta])*
+        $name:ident [$access:ident $(, on $target:ident $(($resource:expr))? $(, rate $rate:literal)?)?]
+            $subject:ident::$method:ident($($request:ident)?) -> $output:ty;
+    )*) => {
+        /// A Kinesis operation.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+        pub enum Operation {
+            $($(#[$doc])* $name,)*
+        }
+
+        impl Operation {
+            /// Every operation, indexed by its discriminant.
+            pub const ALL: &'static [Operation] = &[$(Operation::$name,)*];
+
+            /// Looks up an operation by its case-sensitive protocol name.
+            pub fn from_name(name: &str) -> Option<Operation> {
+                match name {
+                    $(stringify!($name) => Some(Operation::$name),)*
+                    _ => None,
+                }
+            }
+
+            /// The protocol name, as in `X-Amz-Target` and in IAM actions.
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Operation::$name => stringify!($name),)*
+                }
+            }
+
+            /// Whether the operation changes nothing, so that its response can be dropped and the request retried.
+            pub const fn is_read(self) -> bool {
+                match self {
+                    $(Operation::$name => matches!(Access::$access, Access::Read),)*
+                }
+            }
+
+            /// AWS's default quota of calls per second and account, if the operation has one.
+            pub const fn default_calls_per_second(self) -> Option<NonZeroU32> {
+                match self {
+                    $(Operation::$name => operation_enum!(@rate $($($rate)?)?),)*
+                }
+            }
+        }
+    };
+}
+
+kinesis_operations!(operation_enum);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_operation_is_found_by_its_exact_name() {
+        for operation in Operation::ALL {
+            assert_eq!(Operation::from_name(operation.name()), Some(*operation));
+        }
+        assert_eq!(Operation::from_name("putRecord"), None);
+    }
+}
