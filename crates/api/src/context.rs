@@ -11,20 +11,20 @@ pub struct Principal {
     /// The access key id, never the secret; of a client with a certificate, the name in it.
     pub access_key: Arc<str>,
     /// How that was proved.
-    pub proof: Proof,
+    pub auth_method: AuthMethod,
     /// Where the request comes from.
     pub origin: Origin,
 }
 
 /// How a client has shown who it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Proof {
+pub enum AuthMethod {
     /// By a signature with the access key.
     Signature,
     /// By a certificate of an authority that the server trusts.
     Certificate,
     /// It has not, and did not have to: any credentials pass, or none.
-    Nothing,
+    Anonymous,
 }
 
 /// The connection that a request came on.
@@ -33,13 +33,13 @@ pub struct Origin {
     /// Its other end, where that is known: a client's, or that of a proxy before it.
     pub address: Option<IpAddr>,
     /// Whether it is encrypted.
-    pub by_tls: bool,
+    pub is_tls: bool,
 }
 
 impl Principal {
     /// Who signs with `access_key`, from nowhere in particular.
     pub fn of_access_key(access_key: impl Into<Arc<str>>) -> Self {
-        Principal { access_key: access_key.into(), proof: Proof::Signature, origin: Origin::default() }
+        Principal { access_key: access_key.into(), auth_method: AuthMethod::Signature, origin: Origin::default() }
     }
 }
 
@@ -62,6 +62,6 @@ impl RequestContext {
     /// The account that is meant by `written`, the one of an ARN in the request. Who did not have to prove who they are
     /// mean this context's: producers and consumers of AWS write the account of whatever credentials they find.
     pub fn account_of(&self, written: AccountId) -> AccountId {
-        if self.principal.proof == Proof::Nothing { self.account } else { written }
+        if self.principal.auth_method == AuthMethod::Anonymous { self.account } else { written }
     }
 }

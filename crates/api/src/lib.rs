@@ -23,7 +23,7 @@ mod tags;
 
 pub use account::*;
 pub use consumers::*;
-pub use context::{Origin, Principal, Proof, RequestContext};
+pub use context::{AuthMethod, Origin, Principal, RequestContext};
 pub use encryption::*;
 pub use error::{ApiError, ErrorCode};
 pub use monitoring::*;

@@ -63,9 +63,9 @@ pub fn shard_closed(shard: ShardId, stream: &StreamName, account: AccountId) -> 
 }
 
 /// No stream keeps its records so short.
-pub fn retention_too_short(hours: i64, least: u64) -> ApiError {
+pub fn retention_too_short(hours: i64, min: u64) -> ApiError {
     let message = format!(
-        "Minimum allowed retention period is {least} hours. Requested retention period ({hours} hours) is too short."
+        "Minimum allowed retention period is {min} hours. Requested retention period ({hours} hours) is too short."
     );
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
@@ -80,23 +80,23 @@ pub fn shards_not_adjacent(parent: ShardId, adjacent: ShardId, stream: &StreamNa
 }
 
 /// No stream keeps its records so long.
-pub fn retention_too_long(hours: u64, most: u64) -> ApiError {
+pub fn retention_too_long(hours: u64, max: u64) -> ApiError {
     let message = format!(
-        "Maximum allowed retention period is {most} hours. Requested retention period ({hours} hours) is too long."
+        "Maximum allowed retention period is {max} hours. Requested retention period ({hours} hours) is too long."
     );
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// Both halves of a split would not have a hash key. `asked` as the caller wrote it.
+/// Both halves of a split would not have a hash key. `requested` as the caller wrote it.
 pub fn split_hash_key(
-    asked: &str,
+    requested: &str,
     shard: ShardId,
     stream: &StreamName,
     account: AccountId,
     range: (HashKey, HashKey),
 ) -> ApiError {
     let message = format!(
-        "NewStartingHashKey {asked} used in SplitShard() on shard {shard} in stream {stream} under account {account} is \
+        "NewStartingHashKey {requested} used in SplitShard() on shard {shard} in stream {stream} under account {account} is \
          not both greater than one plus the shard's StartingHashKey {} and less than the shard's EndingHashKey {}.",
         range.0, range.1
     );
@@ -134,8 +134,8 @@ pub fn retention_above_existing(hours: i64, stream: &StreamName, existing: u64) 
 }
 
 /// No stream takes records so small or so large. No text of the service was recorded.
-pub fn record_size_out_of_bounds(asked: u32, least: u64, most: u64) -> ApiError {
-    let message = format!("MaxRecordSizeInKiB {asked} is not between {least} and {most}.");
+pub fn record_size_out_of_bounds(requested: u32, min: u64, max: u64) -> ApiError {
+    let message = format!("MaxRecordSizeInKiB {requested} is not between {min} and {max}.");
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
@@ -145,11 +145,11 @@ pub fn not_yet(reason: impl fmt::Display) -> ApiError {
 }
 
 /// More shards than the account may have.
-pub fn shard_limit(account: AccountId, region: &Region, current: u64, limit: u64, asked: u64) -> ApiError {
+pub fn shard_limit(account: AccountId, region: &Region, current: u64, limit: u64, requested: u64) -> ApiError {
     let message = format!(
         "This request would exceed the shard limit for the account {account} in {region}. Current shard count for \
          the account: {current}. Limit: {limit}. Number of additional shards that would have resulted from this \
-         request: {asked}. Refer to the AWS Service Limits page \
+         request: {requested}. Refer to the AWS Service Limits page \
          (http://docs.aws.amazon.com/general/latest/gr/aws_service_limits.html) for current limits and how to \
          request higher limits."
     );
@@ -524,11 +524,11 @@ pub fn starting_number_of_other_shard(encoded: ShardId, used: ShardId) -> ApiErr
 }
 
 /// An AT_TIMESTAMP iterator's time has not come yet.
-pub fn timestamp_in_future(asked: Timestamp, now: Timestamp) -> ApiError {
+pub fn timestamp_in_future(requested: Timestamp, now: Timestamp) -> ApiError {
     let message = format!(
         "The timestampInMillis parameter cannot be greater than the currentTimestampInMillis. timestampInMillis: {}, \
          currentTimestampInMillis: {}",
-        asked.as_millis(),
+        requested.as_millis(),
         now.as_millis()
     );
     ApiError::new(ErrorCode::InvalidArgument, message)
@@ -582,13 +582,13 @@ mod tests {
     #[test]
     fn who_waits_as_long_as_told_does_not_come_too_early() {
         let stream = StreamName::new("orders").expect("valid");
-        let told = |nanos| {
+        let message = |nanos| {
             let wait = Duration::from_nanos(nanos);
             rate_exceeded(ShardId(0), &stream, AccountId::DEFAULT, "write bytes", wait).message.into_owned()
         };
-        assert!(told(1).ends_with(" retry after 1 ms."));
-        assert!(told(2_000_000).ends_with(" retry after 2 ms."));
-        assert!(told(2_000_001).ends_with(" retry after 3 ms."));
+        assert!(message(1).ends_with(" retry after 1 ms."));
+        assert!(message(2_000_000).ends_with(" retry after 2 ms."));
+        assert!(message(2_000_001).ends_with(" retry after 3 ms."));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use anabranch_types::{AccountId, RequestId, Timestamp};
 use std::time::Duration;
 
 /// How long a commitment lasts at least. Source: AWS, announcement of On-demand Advantage: 24 hours.
-pub const COMMITMENT_LASTS_MIN: Duration = Duration::from_secs(24 * 3_600);
+pub const COMMITMENT_DURATION_MIN: Duration = Duration::from_secs(24 * 3_600);
 
 /// An account that has settled something at least once.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,13 +15,13 @@ pub struct Account {
     /// Its last commitment to pay for a minimum of throughput, which may be over.
     pub commitment: Option<Commitment>,
     /// The last calls that changed it, oldest first; at most
-    /// [`SETTING_CALLS_REMEMBERED`](crate::limits::SETTING_CALLS_REMEMBERED). Repeated, they change nothing (I12).
+    /// [`RECENT_SETTING_CALLS_MAX`](crate::limits::RECENT_SETTING_CALLS_MAX). Repeated, they change nothing (I12).
     pub(crate) calls: Vec<RequestId>,
 }
 
 fields!(Account { id, commitment, calls });
 
-/// A commitment to pay for a minimum of throughput. `ends >= started + COMMITMENT_LASTS_MIN`.
+/// A commitment to pay for a minimum of throughput. `ends >= started + COMMITMENT_DURATION_MIN`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Commitment {
     /// Since when.
@@ -35,7 +35,7 @@ fields!(Commitment { started, ends });
 impl Commitment {
     /// When it may end, at the earliest.
     pub fn earliest_end(&self) -> Timestamp {
-        self.started.plus(COMMITMENT_LASTS_MIN)
+        self.started.plus(COMMITMENT_DURATION_MIN)
     }
 
     /// Whether it is in force at `now`.

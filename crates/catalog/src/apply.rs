@@ -9,7 +9,7 @@ use bytes::Bytes;
 /// A command's rule. It decides from the catalog alone, then changes it through `edit`; a
 /// refusal changes nothing.
 pub(crate) trait Apply: Command {
-    fn apply(self, edit: &mut Edit<'_>) -> Result<Self::Done, Self::Refused>;
+    fn apply(self, edit: &mut Edit<'_>) -> Result<Self::Output, Self::Error>;
 }
 
 /// [`Catalog::run`] for one type of command.

@@ -1,54 +1,15 @@
 //! The state of the metadata group, and what can be asked of it.
 
+use crate::cluster::token_key::TokenKeys;
 use crate::cluster::{Cluster, Counters};
-use crate::encryption::EncryptionSetting;
-use crate::rows::{Floor, RowKey, encode_value};
+use crate::rows::{CreatedFloor, RowKey, encode_value};
 use crate::shard_map::ShardMap;
+use crate::stream::encryption::EncryptionSetting;
 use crate::stream::{StreamMap, StreamStatus};
-use crate::token_key::TokenKeys;
 use anabranch_types::{AccountId, ClusterId, GroupId, Incarnation, NodeId, ReplicaId, StreamName};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// The feature level of this build: it applies every command of this level and below.
-///
-/// Level 1: one node. Level 2: nodes join and leave, replicas have states. Level 3: groups are made
-/// as nodes join. Level 4: a stream uses no more groups than it has a use for. Level 5: shards are
-/// split and merged. Level 6: the retention and the largest record of streams are changed, and streams
-/// have consumers and tags. Level 7: the rest of the control plane. Level 8: the last active node stays active,
-/// shards keep off groups that are lost, replicas are moved, and calls are counted whatever a wrong clock says.
-pub const FEATURE_LEVEL: u16 = PLACEMENT_LEVEL;
-
-/// The level from which nodes may join and replicas may change.
-pub(crate) const MEMBERSHIP_LEVEL: u16 = 2;
-
-/// The level from which groups may be made, and shards go to groups of full strength.
-pub(crate) const GROUPS_LEVEL: u16 = 3;
-
-/// The level from which a stream uses no more groups than it has a use for.
-pub(crate) const FEW_GROUPS_LEVEL: u16 = 4;
-
-/// The level from which shards may be split and merged.
-pub(crate) const RESHARD_LEVEL: u16 = 5;
-
-/// The level from which the retention and the largest record of streams may be changed.
-pub(crate) const SETTINGS_LEVEL: u16 = 6;
-/// The level from which streams may have consumers.
-pub(crate) const CONSUMERS_LEVEL: u16 = 6;
-/// The level from which streams have tags.
-pub(crate) const TAGS_LEVEL: u16 = 6;
-
-/// The level from which streams have modes, policies, encryption and metrics of their shards, and accounts
-/// have settings.
-pub(crate) const CONTROL_PLANE_LEVEL: u16 = 7;
-
-/// The level from which the last active node stays active, shards keep off groups that have lost their
-/// majority for good, and groups remember which replica is moved.
-pub(crate) const PLACEMENT_LEVEL: u16 = 8;
-/// The level from which a call that a wrong clock has dated ahead does not use up the days until then, and calls about
-/// the retention and the largest record of streams are remembered also where they change nothing.
-pub(crate) const CALLS_LEVEL: u16 = 8;
 
 /// Nodes, groups, streams and shards: everything the cluster agrees on that is not a record.
 ///
@@ -60,14 +21,14 @@ pub struct Catalog {
     pub(crate) counters: Counters,
     pub(crate) token_keys: Option<TokenKeys>,
     /// The create seconds that deleted streams used up, by name.
-    pub(crate) floors: BTreeMap<(AccountId, StreamName), Floor>,
+    pub(crate) floors: BTreeMap<(AccountId, StreamName), CreatedFloor>,
     pub(crate) map: Arc<ShardMap>,
-    pub(crate) tallies: Tallies,
+    pub(crate) shard_counts: ShardCounts,
 }
 
 /// Sums over the shard map, kept with it and never stored.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Tallies {
+pub(crate) struct ShardCounts {
     /// Open shards of each data group, as they will be when the rounds under way are committed;
     /// every data group has an entry.
     pub open_by_group: BTreeMap<GroupId, u32>,
@@ -122,7 +83,7 @@ impl Catalog {
     /// Open shards of an account's streams, those being created or deleted included, and those that
     /// reshards under way will add. AWS counts them against the account's quota.
     pub fn open_shard_count(&self, account: AccountId) -> u32 {
-        self.tallies.open_by_account.get(&account).copied().unwrap_or(0)
+        self.shard_counts.open_by_account.get(&account).copied().unwrap_or(0)
     }
 
     /// The node of a directory; none when it is not a member (D14).
@@ -160,7 +121,7 @@ impl Catalog {
         let floors = self
             .floors
             .iter()
-            .map(|((account, name), row)| (RowKey::Floor(*account, name.clone()).encode(), encode_value(row)));
+            .map(|((account, name), row)| (RowKey::CreatedFloor(*account, name.clone()).encode(), encode_value(row)));
         let streams =
             self.map.streams().map(|row| (RowKey::Stream(row.stream.uid).encode(), encode_value(&row.stream)));
         let shards = self.map.streams().flat_map(|stream| {
@@ -181,7 +142,7 @@ impl Catalog {
         });
         let calls = self.map.streams().filter_map(|stream| {
             let (uid, calls) = (stream.stream.uid, &stream.consumer_rows().calls);
-            (!calls.answered.is_empty()).then(|| (RowKey::ConsumerCalls(uid).encode(), encode_value(calls)))
+            (!calls.recent.is_empty()).then(|| (RowKey::ConsumerCalls(uid).encode(), encode_value(calls)))
         });
         let tags = self.map.streams().filter_map(|stream| {
             let uid = stream.stream.uid;
@@ -234,17 +195,17 @@ impl Catalog {
     }
 }
 
-impl Tallies {
+impl ShardCounts {
     /// The sums of a map, counted anew.
     pub fn of(map: &ShardMap) -> Self {
-        let mut tallies = Tallies::default();
+        let mut shard_counts = ShardCounts::default();
         for group in map.groups().filter(|group| group.id != GroupId::METADATA) {
-            tallies.open_by_group.insert(group.id, 0);
+            shard_counts.open_by_group.insert(group.id, 0);
         }
         for stream in map.streams() {
-            tallies.add(stream);
+            shard_counts.add(stream);
         }
-        tallies
+        shard_counts
     }
 
     /// Counts a stream's open shards.

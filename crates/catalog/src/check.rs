@@ -52,7 +52,7 @@ impl Catalog {
     ///
     /// # Errors
     /// [`Violation`] for a counter that no history brings so far.
-    pub(crate) fn check_room(&self) -> Result<(), Violation> {
+    pub(crate) fn check_counter_headroom(&self) -> Result<(), Violation> {
         let counters = &self.counters;
         let wide = [
             counters.map_version.0,

@@ -1,5 +1,9 @@
 //! The cluster's identity and the ids it will hand out next.
 
+pub(crate) mod group;
+pub(crate) mod node;
+pub(crate) mod token_key;
+
 use crate::codec::fields;
 use anabranch_types::{ClusterId, GroupId, MapVersion, NodeId, ReplicaId, StreamUid, Timestamp};
 

@@ -104,6 +104,30 @@ pub trait Field: Sized {
     fn read(input: &mut Reader<'_>) -> Result<Self, DecodeError>;
 }
 
+/// A kind of row value with its own version.
+pub(crate) trait RowValue: Field {
+    const WHAT: &'static str;
+    /// The newest version this build writes and reads; its layout is that of [`Field`].
+    const VERSION: u8;
+
+    /// The lowest version that can say this value. A value has one row, whichever build wrote
+    /// it, so that nodes of neighbouring feature levels have equal rows (I9, D15).
+    fn version(&self) -> u8 {
+        Self::VERSION
+    }
+
+    /// Writes the layout of [`RowValue::version`].
+    fn write_row(&self, out: &mut Vec<u8>) {
+        self.write(out);
+    }
+
+    /// Reads the layout of `version`, from 1 to [`RowValue::VERSION`].
+    fn read_row(version: u8, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        debug_assert_eq!(version, Self::VERSION);
+        Self::read(input)
+    }
+}
+
 /// Implements [`Field`] for a struct: its fields in the order given.
 macro_rules! fields {
     ($type:ident { $($field:ident),+ $(,)? }) => {

@@ -58,9 +58,9 @@ pub trait Command: Field {
     /// Tells the commands apart.
     const KIND: CommandKind;
     /// What a carried out command answers.
-    type Done: Field;
+    type Output: Field;
     /// Why a command was refused; the catalog is unchanged.
-    type Refused: Field;
+    type Error: Field;
 
     /// The command as a log entry's bytes.
     fn encode(&self) -> Bytes {
@@ -74,15 +74,15 @@ pub trait Command: Field {
     /// # Errors
     /// [`DecodeError`] when the bytes are the outcome of another command, of another version,
     /// or damaged.
-    fn decode_outcome(outcome: &[u8]) -> Result<Result<Self::Done, Self::Refused>, DecodeError> {
+    fn decode_outcome(outcome: &[u8]) -> Result<Result<Self::Output, Self::Error>, DecodeError> {
         let mut input = Reader::new(outcome);
         input.version("catalog outcome", COMMAND_VERSION)?;
         if u8::read(&mut input)? != Self::KIND as u8 {
             return Err(DecodeError::Invalid { what: "outcome of this command" });
         }
         let outcome = match u8::read(&mut input)? {
-            0 => Ok(Self::Done::read(&mut input)?),
-            1 => Err(Self::Refused::read(&mut input)?),
+            0 => Ok(Self::Output::read(&mut input)?),
+            1 => Err(Self::Error::read(&mut input)?),
             _ => return Err(DecodeError::Invalid { what: "outcome" }),
         };
         input.end()?;
@@ -137,16 +137,16 @@ pub(crate) fn decode<C: Command>(fields: &[u8]) -> Result<C, UnknownCommand> {
 }
 
 /// The bytes that [`Command::decode_outcome`] reads.
-pub(crate) fn encode_outcome<C: Command>(outcome: &Result<C::Done, C::Refused>) -> Bytes {
+pub(crate) fn encode_outcome<C: Command>(outcome: &Result<C::Output, C::Error>) -> Bytes {
     let mut out = vec![COMMAND_VERSION, C::KIND as u8];
     match outcome {
         Ok(done) => {
             out.push(0);
             done.write(&mut out);
         }
-        Err(refused) => {
+        Err(error) => {
             out.push(1);
-            refused.write(&mut out);
+            error.write(&mut out);
         }
     }
     out.into()

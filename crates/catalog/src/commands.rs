@@ -1,6 +1,6 @@
 //! The table of commands. Each command has a file with its fields, its errors and its effect.
 //!
-//! `membership` has the checks that commands share, and `refusals` the error variants that those checks produce.
+//! `membership` has the checks that commands share, and `variants` the error variants that those checks produce.
 
 mod abort_reshard;
 mod activate_stream;
@@ -8,6 +8,7 @@ mod add_replica;
 mod begin_delete_stream;
 mod begin_reshard;
 mod bootstrap;
+mod checks;
 mod commit_reshard;
 mod continue_scaling;
 mod create_group;
@@ -15,15 +16,13 @@ mod create_on_demand_stream;
 mod create_stream;
 mod deregister_consumer;
 mod describe_node;
+mod errors;
 mod finish_delete_stream;
 mod finish_retention;
 mod finish_scaling;
 mod forget_replica;
-mod membership;
 mod move_replica;
 mod promote_replica;
-mod recorded;
-mod refusals;
 mod register_consumer;
 mod register_node;
 mod register_tagged_consumer;
@@ -73,7 +72,6 @@ pub use finish_scaling::*;
 pub use forget_replica::*;
 pub use move_replica::*;
 pub use promote_replica::*;
-pub use recorded::*;
 pub use register_consumer::*;
 pub use register_node::*;
 pub use register_tagged_consumer::*;
@@ -92,7 +90,7 @@ pub use set_policy::*;
 pub use set_retention::*;
 pub use set_shard_metrics::*;
 pub use start_stream_encryption::*;
-pub use steps::StepsRefused;
+pub use steps::StepsError;
 pub use stop_stream_encryption::*;
 pub use tag_consumer::*;
 pub use tag_stream::*;
@@ -104,7 +102,7 @@ pub use update_shard_count::*;
 pub use update_stream_mode::*;
 pub use update_warm_throughput::*;
 
-use crate::catalog::{
+use crate::feature_level::{
     CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, GROUPS_LEVEL, MEMBERSHIP_LEVEL, PLACEMENT_LEVEL, RESHARD_LEVEL,
     SETTINGS_LEVEL, TAGS_LEVEL,
 };
@@ -210,12 +208,12 @@ commands! {
 
 impl CommandKind {
     /// Whether the command waits while the disk is full.
-    pub fn waits_for_room(self) -> bool {
+    pub fn waits_for_disk_space(self) -> bool {
         self.priority() == Priority::Low
     }
 
     /// Whether the command may use the reserve of a full log.
-    pub fn enters_full_log(self) -> bool {
+    pub fn uses_log_reserve(self) -> bool {
         self.priority() == Priority::High
     }
 

@@ -3,15 +3,16 @@
 use crate::account::Account;
 use crate::catalog::Catalog;
 use crate::cluster::Cluster;
-use crate::commands::Recorded;
-use crate::encryption::EncryptionSetting;
-use crate::group::{Group, Replica, ReplicaState};
-use crate::node::Node;
-use crate::rows::{Floor, RowKey, RowMutation, RowValue, encode_value};
-use crate::shard::Shard;
+use crate::cluster::group::{Group, Replica, ReplicaState};
+use crate::cluster::node::Node;
+use crate::cluster::token_key::TokenKeys;
+use crate::codec::RowValue;
+use crate::recorded::Recorded;
+use crate::rows::{CreatedFloor, RowKey, RowMutation, encode_value};
 use crate::shard_map::ShardMap;
+use crate::stream::encryption::EncryptionSetting;
+use crate::stream::shard::Shard;
 use crate::stream::{Stream, StreamMap, StreamStatus};
-use crate::token_key::TokenKeys;
 use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, ReplicaId, StreamName, StreamUid};
 use std::sync::Arc;
 
@@ -92,7 +93,7 @@ impl<'a> Edit<'a> {
     pub fn put_group(&mut self, group: Group) {
         self.put(RowKey::Group(group.id), &group);
         if group.id != GroupId::METADATA {
-            self.catalog.tallies.open_by_group.entry(group.id).or_insert(0);
+            self.catalog.shard_counts.open_by_group.entry(group.id).or_insert(0);
         }
         Arc::make_mut(&mut self.map().groups).insert(group.id, group);
     }
@@ -157,8 +158,8 @@ impl<'a> Edit<'a> {
         Recorded { version: if self.map_changed { self.next_version() } else { self.catalog.map.version } }
     }
 
-    pub fn put_floor(&mut self, account: AccountId, name: StreamName, floor: Floor) {
-        self.put(RowKey::Floor(account, name.clone()), &floor);
+    pub fn put_floor(&mut self, account: AccountId, name: StreamName, floor: CreatedFloor) {
+        self.put(RowKey::CreatedFloor(account, name.clone()), &floor);
         self.catalog.floors.insert((account, name), floor);
     }
 
@@ -170,7 +171,7 @@ impl<'a> Edit<'a> {
         }
         let stream = StreamMap::new(stream, shards);
         let (uid, name) = (stream.stream.uid, (stream.stream.account, stream.stream.name.clone()));
-        self.catalog.tallies.add(&stream);
+        self.catalog.shard_counts.add(&stream);
         let map = self.map();
         Arc::make_mut(&mut map.names).insert(name, uid);
         Arc::make_mut(&mut map.streams).insert(uid, Arc::new(stream));
@@ -212,8 +213,8 @@ impl<'a> Edit<'a> {
             self.put(RowKey::Monitoring(uid), monitoring);
         }
         self.replace_policies(before, &after);
-        self.catalog.tallies.remove(before);
-        self.catalog.tallies.add(&after);
+        self.catalog.shard_counts.remove(before);
+        self.catalog.shard_counts.add(&after);
         Arc::make_mut(&mut self.map().streams).insert(uid, Arc::new(after));
     }
 
@@ -282,7 +283,7 @@ impl<'a> Edit<'a> {
         for consumer in gone.consumers() {
             self.delete(RowKey::Consumer(uid, consumer.name.clone()));
         }
-        if !gone.consumer_rows().calls.answered.is_empty() {
+        if !gone.consumer_rows().calls.recent.is_empty() {
             self.delete(RowKey::ConsumerCalls(uid));
         }
         if gone.tagging().is_some() {
@@ -303,7 +304,7 @@ impl<'a> Edit<'a> {
         for key in gone.data_keys() {
             self.delete(RowKey::DataKey(uid, key.id));
         }
-        self.catalog.tallies.remove(gone);
+        self.catalog.shard_counts.remove(gone);
         let map = self.map();
         Arc::make_mut(&mut map.names).remove(&(gone.stream.account, gone.stream.name.clone()));
         Arc::make_mut(&mut map.streams).remove(&uid);

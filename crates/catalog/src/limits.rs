@@ -18,7 +18,7 @@ pub const PREVIOUS_TOKEN_KEY_VALID: Duration = Duration::from_secs(600);
 /// How long after a rotation tokens are still sealed with the previous key, so that every gateway
 /// knows the new key before it meets a token of it. Tokens sealed at its end (300 s) still open
 /// within [`PREVIOUS_TOKEN_KEY_VALID`].
-pub const TOKEN_KEY_SPREAD: Duration = Duration::from_secs(60);
+pub const TOKEN_KEY_PROPAGATION: Duration = Duration::from_secs(60);
 /// Seconds since the Unix epoch that a sequence number can hold (36 bits: the year 4147).
 pub const CREATED_SECONDS_MAX: u64 = (1 << 36) - 1;
 /// Open shards that UpdateShardCount can ask for, unless a setting says otherwise. Source: AWS API reference,
@@ -36,13 +36,13 @@ pub const SCALINGS_PER_DAY: usize = anabranch_types::limits::SCALINGS_PER_DAY as
 pub const MODE_CHANGES_PER_DAY: usize = anabranch_types::limits::MODE_CHANGES_PER_DAY as usize;
 /// Calls that began a reshard of a stream and are known again. Source: AWS takes five a second of
 /// an account, a gateway repeats a call for seconds.
-pub const RESHARDS_REMEMBERED: usize = 64;
+pub const RECENT_RESHARD_CALLS_MAX: usize = 64;
 /// Calls about the retention of a stream, and as many about its largest record, that are known again. Source: AWS takes
 /// five a second of an account, each waits until the stream is active, and a gateway repeats a call for seconds.
-pub const SETTING_CALLS_REMEMBERED: usize = 16;
+pub const RECENT_SETTING_CALLS_MAX: usize = 16;
 /// Calls that changed a stream's consumers or their tags and are known again. Source: AWS takes five a
 /// second of an account, a gateway repeats a call for seconds.
-pub const CONSUMER_CALLS_REMEMBERED: usize = 64;
+pub const RECENT_CONSUMER_CALLS_MAX: usize = 64;
 /// Shards of a stream, open and closed. Source: the design point of 100,000 shards per cluster.
 pub const STREAM_SHARDS_KEPT_MAX: u32 = 100_000;
 /// Open shards of a stream while UpdateShardCount is carried out: those that there were and those
@@ -50,16 +50,16 @@ pub const STREAM_SHARDS_KEPT_MAX: u32 = 100_000;
 pub const SCALING_SHARDS_MAX: u32 = 2 * STREAM_SHARDS_MAX;
 /// Bytes of one resource policy. Source: recorded answers of PutResourcePolicy.
 pub const POLICY_BYTES_MAX: usize = 20_000;
-/// Calls that changed the policy of a resource and are known again. Source: as [`RESHARDS_REMEMBERED`].
-pub const POLICY_CALLS_REMEMBERED: usize = 64;
+/// Calls that changed the policy of a resource and are known again. Source: as [`RECENT_RESHARD_CALLS_MAX`].
+pub const RECENT_POLICY_CALLS_MAX: usize = 64;
 /// Changes of a stream's encryption within [`CALLS_WINDOW`]. Source: AWS API reference,
 /// StartStreamEncryption and StopStreamEncryption.
 pub const ENCRYPTION_SWITCHES_PER_DAY: usize = 25;
 /// Calls that started or stopped the encryption of a stream and are known again. Source: as
-/// [`RESHARDS_REMEMBERED`].
-pub const ENCRYPTION_CALLS_REMEMBERED: usize = 64;
+/// [`RECENT_RESHARD_CALLS_MAX`].
+pub const RECENT_ENCRYPTION_CALLS_MAX: usize = 64;
 /// Data keys of a stream in its life. Source: one a month for eighty years, or every change of forty days
 /// with as many as there may be.
 pub const DATA_KEYS_MAX: u32 = 1_000;
-/// Calls that changed the tags of a stream and are known again. Source: as [`RESHARDS_REMEMBERED`].
-pub const TAGGINGS_REMEMBERED: usize = 64;
+/// Calls that changed the tags of a stream and are known again. Source: as [`RECENT_RESHARD_CALLS_MAX`].
+pub const RECENT_TAG_CALLS_MAX: usize = 64;

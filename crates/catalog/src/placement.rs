@@ -16,7 +16,7 @@ mod ring;
 mod shards;
 mod survey;
 
-pub use leaders::{Flaw, LeaderMove, leader_moves};
+pub use leaders::{LeaderMove, ReplicaFault, leader_moves};
 pub(crate) use shards::{place_children, place_stream};
 
 use crate::shard_map::ShardMap;
@@ -58,7 +58,7 @@ pub enum Step {
 pub(crate) const JOINING_PER_NODE_MAX: usize = 2;
 /// A replica that joins waits for so long for its node, which may be restarting and have most of a large copy. Its
 /// group gets no other replica meanwhile. Source: the time until CockroachDB takes a store that is silent for dead.
-pub(crate) const JOINING_SILENT_MAX: Duration = Duration::from_secs(300);
+pub(crate) const JOINING_DOWN_MAX: Duration = Duration::from_secs(300);
 
 /// The steps that may be proposed now, in this order: the metadata group's, one at most for
 /// each data group, the removal of nodes, a new group when all else is done. Equal maps give equal

@@ -1,6 +1,6 @@
 //! Bounded lists of recent requests, with which commands recognize a retry (I12).
 
-use crate::limits::SETTING_CALLS_REMEMBERED;
+use crate::limits::RECENT_SETTING_CALLS_MAX;
 use anabranch_types::RequestId;
 
 /// Appends `item`, and drops the oldest items so that at most `capacity` remain.
@@ -9,9 +9,9 @@ pub(crate) fn push_bounded<T>(items: &mut Vec<T>, item: T, capacity: usize) {
     items.drain(..items.len().saturating_sub(capacity));
 }
 
-/// Returns `calls` with `call` appended, bounded by [`SETTING_CALLS_REMEMBERED`].
-pub(crate) fn remembered(calls: &[RequestId], call: RequestId) -> Vec<RequestId> {
+/// Returns `calls` with `call` appended, bounded by [`RECENT_SETTING_CALLS_MAX`].
+pub(crate) fn with_recent_call(calls: &[RequestId], call: RequestId) -> Vec<RequestId> {
     let mut calls = calls.to_vec();
-    push_bounded(&mut calls, call, SETTING_CALLS_REMEMBERED);
+    push_bounded(&mut calls, call, RECENT_SETTING_CALLS_MAX);
     calls
 }

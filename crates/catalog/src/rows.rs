@@ -4,18 +4,20 @@
 //! Keys are one byte for the kind, then the identity in an order that sorts as the catalog
 //! does. Values are one byte for the version of the kind's layout, then the fields.
 
+pub(crate) mod load;
+
 use crate::account::Account;
-use crate::capacity::Capacity;
+use crate::cluster::token_key::TokenKeys;
 use crate::cluster::{Cluster, Counters};
-use crate::codec::{DecodeError, Field, Reader, fields};
-use crate::consumer::ConsumerCalls;
-use crate::encryption::{EncryptionSetting, StreamKey};
-use crate::monitoring::Monitoring;
-use crate::policy::PolicyRow;
-use crate::reshard::{ReshardHistory, Round};
-use crate::shard::Shard;
-use crate::tagging::Tagging;
-use crate::token_key::TokenKeys;
+use crate::codec::{DecodeError, Field, Reader, RowValue, fields};
+use crate::stream::capacity::Capacity;
+use crate::stream::consumer::ConsumerCalls;
+use crate::stream::encryption::{EncryptionSetting, StreamKey};
+use crate::stream::monitoring::Monitoring;
+use crate::stream::policy::PolicyRow;
+use crate::stream::reshard::{ReshardHistory, Round};
+use crate::stream::shard::Shard;
+use crate::stream::tagging::Tagging;
 use anabranch_types::{
     AccountId, ConsumerName, DataKeyId, GroupId, MapVersion, NodeId, ShardId, StreamName, StreamUid,
 };
@@ -47,7 +49,7 @@ pub(crate) enum RowKey {
     TokenKeys,
     Node(NodeId),
     Group(GroupId),
-    Floor(AccountId, StreamName),
+    CreatedFloor(AccountId, StreamName),
     Stream(StreamUid),
     Shard(StreamUid, ShardId),
     ReshardHistory(StreamUid),
@@ -72,7 +74,7 @@ impl RowKey {
             RowKey::TokenKeys => vec![3],
             RowKey::Node(node) => key_of(4, node),
             RowKey::Group(group) => key_of(5, group),
-            RowKey::Floor(account, name) => [key_of(6, account), name.as_str().into()].concat(),
+            RowKey::CreatedFloor(account, name) => [key_of(6, account), name.as_str().into()].concat(),
             RowKey::Stream(uid) => key_of(7, uid),
             RowKey::Shard(uid, shard) => followed_by(key_of(8, uid), shard),
             RowKey::ReshardHistory(uid) => key_of(9, uid),
@@ -102,7 +104,7 @@ impl RowKey {
             6 => {
                 let account = AccountId::read(&mut input)?;
                 let name = std::str::from_utf8(input.rest()).ok().and_then(|name| StreamName::new(name).ok());
-                RowKey::Floor(account, name.ok_or(DecodeError::Invalid { what: "stream name" })?)
+                RowKey::CreatedFloor(account, name.ok_or(DecodeError::Invalid { what: "stream name" })?)
             }
             7 => RowKey::Stream(StreamUid::read(&mut input)?),
             8 => RowKey::Shard(StreamUid::read(&mut input)?, ShardId::read(&mut input)?),
@@ -145,35 +147,11 @@ fn followed_by(mut key: Vec<u8>, identity: &impl Field) -> Vec<u8> {
 /// The create second that shards of a new stream must exceed: the highest of the deleted
 /// streams of the same name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Floor {
+pub(crate) struct CreatedFloor {
     pub created_s: u64,
 }
 
-fields!(Floor { created_s });
-
-/// A kind of row value with its own version.
-pub(crate) trait RowValue: Field {
-    const WHAT: &'static str;
-    /// The newest version this build writes and reads; its layout is that of [`Field`].
-    const VERSION: u8;
-
-    /// The lowest version that can say this value. A value has one row, whichever build wrote
-    /// it, so that nodes of neighbouring feature levels have equal rows (I9, D15).
-    fn version(&self) -> u8 {
-        Self::VERSION
-    }
-
-    /// Writes the layout of [`RowValue::version`].
-    fn write_row(&self, out: &mut Vec<u8>) {
-        self.write(out);
-    }
-
-    /// Reads the layout of `version`, from 1 to [`RowValue::VERSION`].
-    fn read_row(version: u8, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        debug_assert_eq!(version, Self::VERSION);
-        Self::read(input)
-    }
-}
+fields!(CreatedFloor { created_s });
 
 /// Kinds that have version 1 only.
 macro_rules! row_values {
@@ -189,7 +167,7 @@ row_values! {
     Cluster = "cluster row";
     Counters = "counters row";
     TokenKeys = "token keys row";
-    Floor = "floor row";
+    CreatedFloor = "floor row";
     Shard = "shard row";
     ReshardHistory = "reshard history row";
     Round = "reshard round row";

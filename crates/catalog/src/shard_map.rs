@@ -5,10 +5,10 @@
 //! one stream it changes.
 
 use crate::account::Account;
-use crate::group::Group;
-use crate::node::Node;
-use crate::shard::Shard;
+use crate::cluster::group::Group;
+use crate::cluster::node::Node;
 use crate::stream::StreamMap;
+use crate::stream::shard::Shard;
 use anabranch_types::{AccountId, GroupId, HashKey, MapVersion, NodeId, StreamMode, StreamName, StreamUid};
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -1,16 +1,29 @@
 //! A stream and its shards, as gateways see them in a snapshot.
 
-use crate::capacity::Capacity;
-use crate::codec::{DecodeError, Field, Reader, fields, variants};
-use crate::consumer::{Consumer, Consumers};
-use crate::encryption::{Encryption, Sealing, StreamKey};
-use crate::monitoring::Monitoring;
-use crate::policy::{self, Policies, ResourcePolicy};
-use crate::reshard::{ReshardHistory, Round, Scaling};
-use crate::retention::RetentionChanges;
-use crate::rows::RowValue;
-use crate::shard::Shard;
-use crate::tagging::Tagging;
+pub(crate) mod capacity;
+pub(crate) mod consumer;
+pub(crate) mod daily_quota;
+pub(crate) mod encryption;
+pub(crate) mod listing;
+pub(crate) mod monitoring;
+pub(crate) mod policy;
+pub(crate) mod reshard;
+pub(crate) mod retention;
+pub(crate) mod scaling;
+pub(crate) mod scaling_rules;
+pub(crate) mod shard;
+pub(crate) mod tagging;
+
+use crate::codec::{DecodeError, Field, Reader, RowValue, fields, variants};
+use crate::stream::capacity::Capacity;
+use crate::stream::consumer::{Consumer, Consumers};
+use crate::stream::encryption::{ActiveKey, Encryption, StreamKey};
+use crate::stream::monitoring::Monitoring;
+use crate::stream::policy::{Policies, ResourcePolicy};
+use crate::stream::reshard::{ReshardHistory, Round, Scaling};
+use crate::stream::retention::RetentionChanges;
+use crate::stream::shard::Shard;
+use crate::stream::tagging::Tagging;
 use anabranch_types::{
     AccountId, ConsumerName, DataKeyId, GroupId, HashKey, MapVersion, RequestId, ShardId, ShardMetrics, StreamMode,
     StreamName, StreamUid, Tags, Timestamp,
@@ -72,7 +85,7 @@ pub struct Stream {
     /// What is recorded of changes of its retention.
     pub retention_changes: RetentionChanges,
     /// The last calls about `max_record_bytes`, oldest first; at most
-    /// [`SETTING_CALLS_REMEMBERED`](crate::limits::SETTING_CALLS_REMEMBERED).
+    /// [`RECENT_SETTING_CALLS_MAX`](crate::limits::RECENT_SETTING_CALLS_MAX).
     pub record_size_calls: Vec<RequestId>,
 }
 
@@ -95,12 +108,12 @@ fields!(Stream {
 impl Stream {
     /// The longest that one of its groups may keep its records: a longer retention that is pending
     /// is in force where it is known.
-    pub fn kept_for(&self) -> Duration {
+    pub fn max_retention(&self) -> Duration {
         self.retention_changes.pending.map_or(self.retention, |pending| pending.max(self.retention))
     }
 
     /// How long a group that learns of the stream now is to keep its records.
-    pub fn retention_wanted(&self) -> Duration {
+    pub fn target_retention(&self) -> Duration {
         self.retention_changes.pending.unwrap_or(self.retention)
     }
 }
@@ -303,8 +316,8 @@ impl StreamMap {
     }
 
     /// Open shards that it has at least, when the service decides that.
-    pub fn shards_least(&self) -> Option<u32> {
-        self.capacity.as_ref().filter(|capacity| capacity.mode == StreamMode::OnDemand).map(|own| own.shards_least())
+    pub fn min_shards(&self) -> Option<u32> {
+        self.capacity.as_ref().filter(|capacity| capacity.mode == StreamMode::OnDemand).map(|own| own.min_shards())
     }
 
     pub(crate) fn with_monitoring(&self, monitoring: Option<Monitoring>) -> Self {
@@ -331,14 +344,14 @@ impl StreamMap {
     }
 
     /// How its new records are sealed; none when they are written as they are.
-    pub fn sealing(&self) -> Option<&Sealing> {
-        self.encryption.setting.sealing.as_ref()
+    pub fn active_key(&self) -> Option<&ActiveKey> {
+        self.encryption.setting.active_key.as_ref()
     }
 
     /// Whether the call was one of the last that changed how its new records are sealed: repeated, it is answered
     /// as it was (I12).
-    pub fn has_answered_encryption(&self, request: RequestId) -> bool {
-        self.encryption.setting.answered.contains(&request)
+    pub fn is_recent_encryption_call(&self, request: RequestId) -> bool {
+        self.encryption.setting.recent.contains(&request)
     }
 
     /// Every data key it ever had, by id.

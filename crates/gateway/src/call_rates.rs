@@ -19,7 +19,7 @@ pub struct CallsPerSecond {
 /// Calls of this operation are taken as they come.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("calls of {operation:?} are not counted")]
-pub struct NotCounted {
+pub struct NoCallRate {
     /// The name asked for.
     pub operation: String,
 }
@@ -35,10 +35,10 @@ impl CallsPerSecond {
     /// Changes the rate of one operation, by the name that the protocol has for it.
     ///
     /// # Errors
-    /// [`NotCounted`].
-    pub fn set(&mut self, operation: &str, per_second: NonZeroU32) -> Result<(), NotCounted> {
+    /// [`NoCallRate`].
+    pub fn set(&mut self, operation: &str, per_second: NonZeroU32) -> Result<(), NoCallRate> {
         let rate = Operation::from_name(operation).and_then(|operation| self.rates[operation as usize].as_mut());
-        *rate.ok_or_else(|| NotCounted { operation: operation.to_owned() })? = per_second;
+        *rate.ok_or_else(|| NoCallRate { operation: operation.to_owned() })? = per_second;
         Ok(())
     }
 
@@ -55,9 +55,9 @@ pub(crate) struct CallRates {
 
 impl CallRates {
     /// Full buckets at `now`, time since node start; or none, which takes every call.
-    pub fn new(is_counted: bool, per_second: &CallsPerSecond, now: Duration) -> Self {
+    pub fn new(is_enabled: bool, per_second: &CallsPerSecond, now: Duration) -> Self {
         let bucket = |rate: NonZeroU32| Mutex::new(TokenBucket::new(NonZeroU64::from(rate), now));
-        CallRates { buckets: per_second.rates.iter().map(|rate| rate.filter(|_| is_counted).map(bucket)).collect() }
+        CallRates { buckets: per_second.rates.iter().map(|rate| rate.filter(|_| is_enabled).map(bucket)).collect() }
     }
 
     /// Takes one call at `now`.
@@ -82,10 +82,10 @@ mod tests {
         for _ in 0..5 {
             assert_eq!(rates.admit(Operation::CreateStream, Duration::ZERO), Ok(()));
         }
-        let refused = rates.admit(Operation::CreateStream, Duration::ZERO).expect_err("the sixth at once");
+        let rejection = rates.admit(Operation::CreateStream, Duration::ZERO).expect_err("the sixth at once");
         assert_eq!(rates.admit(Operation::DeleteStream, Duration::ZERO), Ok(()));
-        assert_eq!(rates.admit(Operation::CreateStream, refused.retry_after), Ok(()));
-        assert!(rates.admit(Operation::CreateStream, refused.retry_after).is_err());
+        assert_eq!(rates.admit(Operation::CreateStream, rejection.retry_after), Ok(()));
+        assert!(rates.admit(Operation::CreateStream, rejection.retry_after).is_err());
     }
 
     #[test]
@@ -93,7 +93,7 @@ mod tests {
         let mut per_second = CallsPerSecond::default();
         per_second.set("DescribeLimits", NonZeroU32::MIN.saturating_add(1)).expect("counted");
         let operation = "PutRecord".to_owned();
-        assert_eq!(per_second.set("PutRecord", NonZeroU32::MIN), Err(NotCounted { operation }));
+        assert_eq!(per_second.set("PutRecord", NonZeroU32::MIN), Err(NoCallRate { operation }));
         let rates = CallRates::new(true, &per_second, Duration::ZERO);
         let taken = (0..5).filter(|_| rates.admit(Operation::DescribeLimits, Duration::ZERO).is_ok()).count();
         assert_eq!(taken, 2);

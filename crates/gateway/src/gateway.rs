@@ -4,7 +4,7 @@ use crate::call_rates::{CallRates, CallsPerSecond};
 use crate::encryption::DataKeys;
 use crate::monitoring::ShardMeters;
 use crate::records::backlog::Backlogs;
-use crate::records::refusals::Refusals;
+use crate::records::failure_log::FailureLog;
 use crate::refresh::Refresh;
 use crate::resolve::{node_failed, read_failed};
 use anabranch_api::{ApiError, ErrorCode, Operation, RequestContext, messages};
@@ -19,16 +19,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long what is done waits to be seen in this node's view. The view follows within milliseconds.
-const VIEW_PATIENCE: Duration = Duration::from_secs(2);
+const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a gateway decides by itself.
 #[derive(Debug, Clone)]
 pub struct GatewayOptions {
     /// How long a put whose outcome is unknown is asked again, before its records are answered
     /// with InternalFailure (D7).
-    pub put_patience: Duration,
+    pub put_timeout: Duration,
     /// How long a read looks for the group's leader.
-    pub read_patience: Duration,
+    pub read_timeout: Duration,
     /// Bytes of records that puts to one group may hold while it does not answer (D16).
     pub group_bytes_max: usize,
     /// Consumers that a stream may have.
@@ -42,11 +42,11 @@ pub struct GatewayOptions {
     /// How far a call of UpdateShardCount may go, and how often a day.
     pub scaling: ScalingRules,
     /// Whether calls that make, change and describe streams are counted by the second, as AWS does.
-    pub counts_calls: bool,
+    pub limits_call_rates: bool,
     /// How many of them are taken then.
     pub calls_per_second: CallsPerSecond,
     /// How long a subscription lasts.
-    pub subscription_lasts: Duration,
+    pub subscription_duration: Duration,
     /// How long a subscription without records keeps quiet. Source: what clients see of AWS; SDKs give up
     /// after 10 s.
     pub subscription_idle: Duration,
@@ -58,29 +58,29 @@ pub struct GatewayOptions {
     pub memory: MemoryBudget,
     /// What records are charged to that are sealed for storage, and nothing else: puts wait for it while they hold
     /// what their requests take of another budget. The largest call has to fit.
-    pub sealing_memory: MemoryBudget,
+    pub encryption_memory: MemoryBudget,
 }
 
 impl Default for GatewayOptions {
     fn default() -> Self {
-        let patience = Duration::from_secs(5);
+        let timeout = Duration::from_secs(5);
         GatewayOptions {
-            put_patience: patience,
-            read_patience: patience,
+            put_timeout: timeout,
+            read_timeout: timeout,
             group_bytes_max: usize::MAX,
             consumers_max: limits::CONSUMERS_PER_STREAM_MAX,
             shards_max: limits::SHARDS_PER_ACCOUNT_MAX,
             on_demand_streams_max: limits::ON_DEMAND_STREAMS_PER_ACCOUNT_MAX,
             mode_changes_per_day: limits::MODE_CHANGES_PER_DAY,
             scaling: ScalingRules::AWS,
-            counts_calls: false,
+            limits_call_rates: false,
             calls_per_second: CallsPerSecond::default(),
-            subscription_lasts: limits::SUBSCRIPTION_LASTS,
+            subscription_duration: limits::SUBSCRIPTION_LASTS,
             subscription_idle: Duration::from_secs(5),
             event_bytes_max: 512 * 1024,
             kms: Arc::new(NoKeys),
             memory: MemoryBudget::unbounded(),
-            sealing_memory: MemoryBudget::unbounded(),
+            encryption_memory: MemoryBudget::unbounded(),
         }
     }
 }
@@ -92,7 +92,7 @@ pub struct Gateway {
     pub(crate) metadata: Arc<dyn MetadataNode>,
     refresh: Refresh,
     pub(crate) backlogs: Backlogs,
-    pub(crate) refusals: Refusals,
+    pub(crate) failures: FailureLog,
     pub(crate) meters: ShardMeters,
     rates: CallRates,
     pub(crate) data_keys: DataKeys,
@@ -110,10 +110,10 @@ impl Gateway {
         options: GatewayOptions,
     ) -> Self {
         let backlogs = Backlogs::new(options.group_bytes_max);
-        let (refresh, meters, refusals) = (Refresh::default(), ShardMeters::default(), Refusals::default());
-        let rates = CallRates::new(options.counts_calls, &options.calls_per_second, env.clock.monotonic());
+        let (refresh, meters, failures) = (Refresh::default(), ShardMeters::default(), FailureLog::default());
+        let rates = CallRates::new(options.limits_call_rates, &options.calls_per_second, env.clock.monotonic());
         let data_keys = DataKeys::default();
-        Gateway { view, router, metadata, refresh, backlogs, refusals, meters, rates, data_keys, env, options }
+        Gateway { view, router, metadata, refresh, backlogs, failures, meters, rates, data_keys, env, options }
     }
 
     /// What renders the metrics of single shards that this gateway counts, as Prometheus text; it may outlive
@@ -148,7 +148,7 @@ impl Gateway {
     ///
     /// # Errors
     /// `ServiceUnavailable` or `InternalFailure` if the metadata group returns no outcome.
-    pub(crate) async fn propose<C: Command>(&self, command: &C) -> Result<Result<C::Done, C::Refused>, ApiError> {
+    pub(crate) async fn propose<C: Command>(&self, command: &C) -> Result<Result<C::Output, C::Error>, ApiError> {
         anabranch_cluster::propose(&*self.metadata, command).await.map_err(|error| node_failed(&error))
     }
 
@@ -181,10 +181,10 @@ impl Gateway {
     }
 
     /// Waits for a moment until this node's view shows what was done: the caller looks for it next.
-    pub(crate) async fn show(&self, version: MapVersion) {
+    pub(crate) async fn wait_for_version(&self, version: MapVersion) {
         let seen = pin!(self.view.wait(|view| view.map.version() >= version));
-        let patience = pin!(self.env.sleep(VIEW_PATIENCE));
-        if let Either::Right(_) = select(seen, patience).await {
+        let timeout = pin!(self.env.sleep(VIEW_TIMEOUT));
+        if let Either::Right(_) = select(seen, timeout).await {
             tracing::warn!("this node's view of the catalog lags behind the leader's");
         }
     }
@@ -200,9 +200,9 @@ impl Gateway {
         if self.has_level(&self.view.load(), command) { Ok(()) } else { Err(messages::cluster_below_level()) }
     }
 
-    /// The earlier of the request's deadline and `patience` from now, as time since node start.
-    pub(crate) fn deadline(&self, context: &RequestContext, patience: Duration) -> Duration {
-        context.deadline.min(self.env.clock.monotonic() + patience)
+    /// The earlier of the request's deadline and `timeout` from now, as time since node start.
+    pub(crate) fn deadline(&self, context: &RequestContext, timeout: Duration) -> Duration {
+        context.deadline.min(self.env.clock.monotonic() + timeout)
     }
 }
 

@@ -24,7 +24,7 @@ mod tokens;
 #[cfg(test)]
 mod tests;
 
-pub use authorization::{Everybody, Guard, Identities, Identity};
-pub use call_rates::{CallsPerSecond, NotCounted};
+pub use authorization::{AllowAll, AuthorizedGateway, Identities, Identity};
+pub use call_rates::{CallsPerSecond, NoCallRate};
 pub use consumers::Subscription;
 pub use gateway::{Gateway, GatewayOptions};

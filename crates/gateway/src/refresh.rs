@@ -20,16 +20,16 @@ impl Refresh {
     /// [`NodeError`] when the metadata service does not answer.
     pub async fn refresh(&self, metadata: &dyn MetadataNode, clock: &dyn Clock) -> Result<(), NodeError> {
         let called = clock.monotonic();
-        let mut asked = self.0.lock().await;
-        if let Some((begun, answer)) = &*asked
+        let mut last = self.0.lock().await;
+        if let Some((begun, result)) = &*last
             && *begun > called
         {
             // A leader that is not there is waited for once, not by each caller after the other.
-            return answer.clone();
+            return result.clone();
         }
         let begun = clock.monotonic();
-        let answer = metadata.version().await.map(drop);
-        *asked = Some((begun, answer.clone()));
-        answer
+        let result = metadata.version().await.map(drop);
+        *last = Some((begun, result.clone()));
+        result
     }
 }

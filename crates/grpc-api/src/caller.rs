@@ -3,7 +3,7 @@
 //! The same credentials as the AWS door's; the body is not signed, because it may be a stream.
 
 use crate::options::GrpcOptions;
-use anabranch_api::{ApiError, Origin, Principal, Proof};
+use anabranch_api::{ApiError, AuthMethod, Origin, Principal};
 use anabranch_http::Verifier;
 use anabranch_types::{Region, Timestamp};
 use http::header::AUTHORIZATION;
@@ -48,16 +48,19 @@ impl Callers {
         origin: Origin,
         now: Timestamp,
     ) -> Result<Caller, ApiError> {
-        let caller = |access_key, proof, region| Caller { principal: Principal { access_key, proof, origin }, region };
+        let caller = |access_key, auth_method, region| Caller {
+            principal: Principal { access_key, auth_method, origin },
+            region,
+        };
         let is_signed = parts.headers.contains_key(AUTHORIZATION) || parts.uri.query().is_some();
         match client {
-            Some(client) if !is_signed => Ok(caller(Arc::clone(client), Proof::Certificate, self.region.clone())),
+            Some(client) if !is_signed => Ok(caller(Arc::clone(client), AuthMethod::Certificate, self.region.clone())),
             None if !is_signed && self.verifier.accepts_anyone() => {
-                Ok(caller(Arc::from("anonymous"), Proof::Nothing, self.region.clone()))
+                Ok(caller(Arc::from("anonymous"), AuthMethod::Anonymous, self.region.clone()))
             }
             Some(_) | None => {
                 let signer = self.verifier.verify_unsigned_payload(parts, now)?;
-                Ok(caller(signer.access_key.into(), self.verifier.proof(), signer.region))
+                Ok(caller(signer.access_key.into(), self.verifier.auth_method(), signer.region))
             }
         }
     }

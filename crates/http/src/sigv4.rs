@@ -18,7 +18,7 @@ pub use credentials::{Credentials, SecretKey, Verification};
 pub use sign::{Post, RequestSigner, SignedHeaders};
 
 use crate::dates::format_basic;
-use anabranch_api::{ApiError, Proof};
+use anabranch_api::{ApiError, AuthMethod};
 use anabranch_types::{Region, Timestamp};
 use authorization::{Authorization, Place};
 use aws_lc_rs::digest::{SHA256, digest};
@@ -112,10 +112,10 @@ impl Verifier {
     }
 
     /// What it proves that somebody has signed.
-    pub fn proof(&self) -> Proof {
+    pub fn auth_method(&self) -> AuthMethod {
         match self.verification {
-            Verification::FormOnly => Proof::Nothing,
-            Verification::Full(_) => Proof::Signature,
+            Verification::FormOnly => AuthMethod::Anonymous,
+            Verification::Full(_) => AuthMethod::Signature,
         }
     }
 

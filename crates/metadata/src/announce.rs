@@ -1,6 +1,6 @@
 //! Tells the catalog, at each start of a node, where it listens and what its build understands.
 
-use anabranch_catalog::{DescribeNode, UpdateNode, UpdateNodeRefused, Zone};
+use anabranch_catalog::{DescribeNode, UpdateNode, UpdateNodeError, Zone};
 use anabranch_cluster::{MetadataNode, NodeError, propose};
 use anabranch_runtime::Env;
 use std::time::Duration;
@@ -11,15 +11,15 @@ const RETRY_EVERY: Duration = Duration::from_secs(1);
 /// The node is no member of its cluster, or not the one that the cluster knows: it must stop.
 #[derive(Debug, thiserror::Error)]
 #[error("the cluster does not take this node: {}. {}", .0, advice(.0))]
-pub struct NotAMember(UpdateNodeRefused);
+pub struct NotAMember(UpdateNodeError);
 
 /// What to do. No directory is given up that the cluster knows.
-fn advice(rejection: &UpdateNodeRefused) -> &'static str {
+fn advice(rejection: &UpdateNodeError) -> &'static str {
     match rejection {
-        UpdateNodeRefused::FeatureLevel { .. } => "Keep its directory, and start it with the newer program",
-        UpdateNodeRefused::NotBootstrapped
-        | UpdateNodeRefused::Unknown { .. }
-        | UpdateNodeRefused::Incarnation { .. } => "Give it an empty directory to join as a new one",
+        UpdateNodeError::FeatureLevel { .. } => "Keep its directory, and start it with the newer program",
+        UpdateNodeError::NotBootstrapped | UpdateNodeError::Unknown { .. } | UpdateNodeError::Incarnation { .. } => {
+            "Give it an empty directory to join as a new one"
+        }
     }
 }
 
@@ -55,7 +55,7 @@ async fn update_catalog(
     metadata: &dyn MetadataNode,
     update: &UpdateNode,
     zone: &Zone,
-) -> Result<Result<(), UpdateNodeRefused>, NodeError> {
+) -> Result<Result<(), UpdateNodeError>, NodeError> {
     if let Err(rejection) = propose(metadata, update).await? {
         return Ok(Err(rejection));
     }
@@ -78,12 +78,12 @@ mod tests {
     #[test]
     fn a_node_whose_program_is_too_old_is_told_to_keep_its_directory() {
         let result = |rejection| NotAMember(rejection).to_string();
-        let too_old = result(UpdateNodeRefused::FeatureLevel { cluster: 8, node: 7 });
+        let too_old = result(UpdateNodeError::FeatureLevel { cluster: 8, node: 7 });
         assert!(
             too_old.ends_with("understands 7. Keep its directory, and start it with the newer program"),
             "{too_old}"
         );
-        let unknown = result(UpdateNodeRefused::Unknown { node: NodeId(4) });
+        let unknown = result(UpdateNodeError::Unknown { node: NodeId(4) });
         assert!(
             unknown.ends_with("node 4 is not a member. Give it an empty directory to join as a new one"),
             "{unknown}"

@@ -4,7 +4,7 @@ use crate::controllers::token_keys::new_secret;
 use crate::error::MetadataError;
 use crate::metadata::Metadata;
 use crate::propose::propose;
-use anabranch_catalog::{Bootstrap, BootstrapRefused, NodeAddresses};
+use anabranch_catalog::{Bootstrap, BootstrapError, NodeAddresses};
 use anabranch_types::{ClusterId, Incarnation, NodeId};
 
 /// The node that makes the cluster.
@@ -51,7 +51,7 @@ impl Metadata {
                 tracing::info!(%cluster, groups = done.groups.len(), "cluster bootstrapped");
                 Ok(())
             }
-            Err(BootstrapRefused::AlreadyBootstrapped { cluster: existing }) if existing == cluster => Ok(()),
+            Err(BootstrapError::AlreadyBootstrapped { cluster: existing }) if existing == cluster => Ok(()),
             Err(rejection) => Err(MetadataError::Bootstrap(rejection.to_string())),
         }
     }

@@ -6,7 +6,7 @@
 use crate::metadata::MetadataService;
 use crate::propose::{check_leader, decoded, propose};
 use anabranch_catalog::{
-    ActivateStream, CreateOnDemandStream, CreateStream, CreateStreamRefused, Shard, Stream, StreamMap, StreamStatus,
+    ActivateStream, CreateOnDemandStream, CreateStream, CreateStreamError, Shard, Stream, StreamMap, StreamStatus,
 };
 use anabranch_cluster::{CreateStreamReply, MetadataNode, NewShards, NodeError};
 use anabranch_types::{AccountId, GroupId, RequestId, StreamName, StreamUid};
@@ -47,18 +47,18 @@ pub(crate) async fn create_stream(
     let command = CreateStream { account, name: name.clone(), shard_count, now, shard_limit, request };
     let uid = match propose(&metadata.group, &command).await? {
         Ok(created) => created.uid,
-        Err(CreateStreamRefused::Exists { .. }) => {
+        Err(CreateStreamError::Exists { .. }) => {
             // Made by this call, and being deleted by now: it was created all the same (I12).
             let is_own = [known, created_by()].contains(&Some(request));
             return Ok(if is_own { CreateStreamReply::Created } else { CreateStreamReply::Exists });
         }
-        Err(CreateStreamRefused::ShardLimit { current, limit, .. }) => {
+        Err(CreateStreamError::ShardLimit { current, limit, .. }) => {
             return Ok(CreateStreamReply::ShardLimit { current: current.into(), limit: limit.into() });
         }
-        Err(CreateStreamRefused::StreamShardLimit { limit, .. }) => {
+        Err(CreateStreamError::StreamShardLimit { limit, .. }) => {
             return Ok(CreateStreamReply::ShardLimit { current: 0, limit: limit.into() });
         }
-        Err(rejection @ (CreateStreamRefused::NotBootstrapped | CreateStreamRefused::Time { .. })) => {
+        Err(rejection @ (CreateStreamError::NotBootstrapped | CreateStreamError::Time { .. })) => {
             return Err(NodeError::Unavailable { reason: rejection.to_string() });
         }
     };
@@ -120,7 +120,7 @@ pub(crate) async fn create_in_groups(
             stream: stream.uid,
             account,
             name,
-            retention: stream.retention_wanted(),
+            retention: stream.target_retention(),
             shards,
             retention_change: stream.retention_changes.last,
         });

@@ -3,7 +3,7 @@
 
 use crate::metadata::MetadataService;
 use crate::propose::propose;
-use anabranch_catalog::{BeginDeleteStream, BeginDeleteStreamRefused, FinishDeleteStream, StreamMap};
+use anabranch_catalog::{BeginDeleteStream, BeginDeleteStreamError, FinishDeleteStream, StreamMap};
 use anabranch_cluster::NodeError;
 use anabranch_types::{AccountId, GroupId, StreamName, StreamUid};
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub(crate) async fn delete_stream(
             finish_delete(service, deleting.uid, &groups).await?;
             Ok(true)
         }
-        Err(BeginDeleteStreamRefused::NotFound) => Ok(false),
+        Err(BeginDeleteStreamError::NotFound) => Ok(false),
     }
 }
 

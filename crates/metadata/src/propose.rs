@@ -15,11 +15,11 @@ use bytes::Bytes;
 pub(crate) async fn propose<C: Command>(
     group: &Group<CatalogMachine>,
     command: &C,
-) -> Result<Result<C::Done, C::Refused>, NodeError> {
+) -> Result<Result<C::Output, C::Error>, NodeError> {
     decoded::<C>(&propose_encoded(group, C::KIND, command.encode()).await?)
 }
 
-pub(crate) fn decoded<C: Command>(outcome: &Bytes) -> Result<Result<C::Done, C::Refused>, NodeError> {
+pub(crate) fn decoded<C: Command>(outcome: &Bytes) -> Result<Result<C::Output, C::Error>, NodeError> {
     C::decode_outcome(outcome).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
 }
 
@@ -33,7 +33,7 @@ pub(crate) async fn propose_encoded(
     command: Bytes,
 ) -> Result<Bytes, NodeError> {
     let proposed =
-        if kind.enters_full_log() { group.propose_freeing(command).await } else { group.propose(command).await };
+        if kind.uses_log_reserve() { group.propose_freeing(command).await } else { group.propose(command).await };
     Ok(proposed.map_err(|error| not_applied(group, error))?.outcome)
 }
 
@@ -53,7 +53,7 @@ fn not_applied(group: &Group<CatalogMachine>, error: ProposeError) -> NodeError 
 /// [`NodeError::Unavailable`] until the last such node is upgraded, or until writes are taken again.
 pub(crate) fn check_gate(command: &Bytes, cluster_level: u16, writable: &Writable) -> Result<CommandKind, NodeError> {
     let kind = kind_of(command).map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
-    if kind.waits_for_room() {
+    if kind.waits_for_disk_space() {
         writable.check()?;
     }
     let needed = kind.level();
@@ -81,7 +81,8 @@ pub(crate) fn not_leader(group: &Group<CatalogMachine>, leader: Option<ReplicaId
 mod tests {
     use super::*;
     use anabranch_catalog::{
-        BeginDeleteStream, CreateGroup, FEATURE_LEVEL, RetentionMove, SetRetention, UntagStream, UpdateMaxRecordSize,
+        BeginDeleteStream, CreateGroup, FEATURE_LEVEL, RetentionDirection, SetRetention, UntagStream,
+        UpdateMaxRecordSize,
     };
     use anabranch_types::{AccountId, NodeId, RequestId, StreamName, StreamUid, limits};
     use std::collections::BTreeSet;
@@ -118,7 +119,7 @@ mod tests {
         let writable = Writable::new();
         writable.reject("the disk is full".to_owned());
         let (uid, request) = (StreamUid(1), RequestId(1));
-        let (retention, direction) = (limits::RETENTION_DEFAULT, RetentionMove::Decrease);
+        let (retention, direction) = (limits::RETENTION_DEFAULT, RetentionDirection::Decrease);
         let shorter = SetRetention { uid, retention, direction, request }.encode();
         let larger = UpdateMaxRecordSize { uid, max_record_bytes: limits::RECORD_BYTES_MAX, request }.encode();
         assert!(check_gate(&shorter, FEATURE_LEVEL, &writable).is_ok());

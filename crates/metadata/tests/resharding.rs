@@ -10,7 +10,8 @@ mod world;
 
 use anabranch_catalog::{
     BeginDeleteStream, CommitReshard, ContinueScaling, CreateOnDemandStream, CreateStream, Ending, FinishDeleteStream,
-    ReshardStep, RetentionMove, SealParents, SetRetention, StreamMap, StreamStatus, UpdateShardCount, scaling_steps,
+    ReshardStep, RetentionDirection, SealParents, SetRetention, StreamMap, StreamStatus, UpdateShardCount,
+    scaling_steps,
 };
 use anabranch_cluster::{CreateStreamReply, MetadataNode};
 use anabranch_types::{AccountId, GroupId, RequestId, StreamUid};
@@ -56,11 +57,11 @@ async fn a_retention_becomes_shorter_and_a_stream_is_deleted_while_the_log_is_fu
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     let uid = world.create("orders", 1).await;
-    let (retention, direction) = (48 * HOUR, RetentionMove::Increase);
+    let (retention, direction) = (48 * HOUR, RetentionDirection::Increase);
     world.apply(SetRetention { uid, retention, direction, request: RequestId(1) }).await;
     world.until(uid, |map| is_active(map) && map.stream.retention == retention).await;
     world.fill_log().await;
-    let (retention, direction) = (24 * HOUR, RetentionMove::Decrease);
+    let (retention, direction) = (24 * HOUR, RetentionDirection::Decrease);
     world.apply(SetRetention { uid, retention, direction, request: RequestId(2) }).await;
     world.until(uid, |map| is_active(map) && map.stream.retention == retention).await;
     assert!(world.service.delete_stream(AccountId::DEFAULT, named("orders")).await.unwrap());
@@ -187,7 +188,7 @@ async fn a_retention_and_a_deletion_reach_the_groups_of_children_that_were_given
         world.stream(uid).round().unwrap().children.iter().map(|child| child.group).collect();
     assert!(!children.is_subset(&used), "five shards use two groups");
     world.until(uid, is_active).await;
-    let (retention, direction) = (Duration::from_secs(48 * 3600), RetentionMove::Increase);
+    let (retention, direction) = (Duration::from_secs(48 * 3600), RetentionDirection::Increase);
     world.apply(SetRetention { uid, retention, direction, request: RequestId(1) }).await;
     world.until(uid, |map| map.stream.retention == retention).await;
     let told = world.retained();
@@ -210,7 +211,7 @@ async fn a_retention_does_not_wait_for_a_group_that_holds_no_shard_of_its_stream
     let mut others = view.map.groups().map(|group| group.id).filter(|id| *id != GroupId::METADATA);
     let silent = others.find(|id| !map.groups().contains(id)).expect("one shard uses one group");
     world.silence_group(silent);
-    let (retention, direction) = (48 * HOUR, RetentionMove::Increase);
+    let (retention, direction) = (48 * HOUR, RetentionDirection::Increase);
     world.apply(SetRetention { uid, retention, direction, request: RequestId(1) }).await;
     world.until(uid, |map| is_active(map) && map.stream.retention == retention).await;
     assert!(world.retained().contains(&silent), "it may hold what the catalog has forgotten");

@@ -12,7 +12,7 @@ pub(crate) struct ArnPattern([Glob; PARTS]);
 
 impl ArnPattern {
     /// Reads a pattern of six parts, or `*`; none for anything else.
-    pub fn read(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         if text == "*" {
             return Some(ArnPattern(std::array::from_fn(|_| Glob::any())));
         }
@@ -20,9 +20,9 @@ impl ArnPattern {
         parts.try_into().ok().map(ArnPattern)
     }
 
-    pub fn fits(&self, arn: &str) -> bool {
+    pub fn matches(&self, arn: &str) -> bool {
         let mut parts = arn.splitn(PARTS, ':');
-        self.0.iter().all(|pattern| parts.next().is_some_and(|part| pattern.fits(part)))
+        self.0.iter().all(|pattern| parts.next().is_some_and(|part| pattern.matches(part)))
     }
 }
 
@@ -44,7 +44,7 @@ pub(crate) enum ResourcePattern {
 impl ResourcePattern {
     /// Reads `*`, a pattern of six parts, or one whose last part is `*` and stands for those after it. None for
     /// anything else, also for a wildcard that would have to reach over a colon.
-    pub fn read(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         if text == "*" {
             return Some(ResourcePattern::Everything);
         }
@@ -53,16 +53,16 @@ impl ResourcePattern {
         if parts[0] != "arn" || !is_whole {
             return None;
         }
-        let part = |place: usize| Glob::new(parts.get(place).copied().unwrap_or("*"));
+        let part = |index: usize| Glob::new(parts.get(index).copied().unwrap_or("*"));
         Some(ResourcePattern::Named { service: part(2), account: part(4), resource: part(5) })
     }
 
-    pub fn fits(&self, asked: &Resource<'_>) -> bool {
-        match (self, asked) {
+    pub fn matches(&self, requested: &Resource<'_>) -> bool {
+        match (self, requested) {
             (ResourcePattern::Everything, _) => true,
             (ResourcePattern::Named { .. }, Resource::Everything) => false,
             (ResourcePattern::Named { service, account, resource }, Resource::Named { account: owner, path }) => {
-                service.fits("kinesis") && account.fits(&owner.to_string()) && resource.fits(path)
+                service.matches("kinesis") && account.matches(&owner.to_string()) && resource.matches(path)
             }
         }
     }
@@ -73,9 +73,9 @@ mod tests {
     use super::*;
     use anabranch_types::AccountId;
 
-    fn fits(pattern: &str, path: &str) -> bool {
-        let asked = Resource::Named { account: AccountId::parse("000000000042").expect("twelve digits"), path };
-        ResourcePattern::read(pattern).unwrap_or_else(|| panic!("{pattern} is a pattern")).fits(&asked)
+    fn matches(pattern: &str, path: &str) -> bool {
+        let requested = Resource::Named { account: AccountId::parse("000000000042").expect("twelve digits"), path };
+        ResourcePattern::parse(pattern).unwrap_or_else(|| panic!("{pattern} is a pattern")).matches(&requested)
     }
 
     #[test]
@@ -89,7 +89,7 @@ mod tests {
             "arn:aws:kinesis:*",
             "arn:aws:*",
         ] {
-            assert!(fits(pattern, "stream/orders"), "{pattern}");
+            assert!(matches(pattern, "stream/orders"), "{pattern}");
         }
         for pattern in [
             "arn:aws:kinesis:us-east-1:000000000043:stream/orders",
@@ -97,17 +97,17 @@ mod tests {
             "arn:aws:s3:::orders",
             "arn:aws:s3:*",
         ] {
-            assert!(!fits(pattern, "stream/orders"), "{pattern}");
+            assert!(!matches(pattern, "stream/orders"), "{pattern}");
         }
     }
 
     #[test]
     fn a_consumer_is_meant_by_its_stream_and_its_name() {
         let consumer = "stream/orders/consumer/audit:1742000000";
-        assert!(fits("arn:aws:kinesis:*:*:stream/orders/consumer/audit:*", consumer));
-        assert!(fits("arn:aws:kinesis:*:*:stream/orders*", consumer));
-        assert!(!fits("arn:aws:kinesis:*:*:stream/orders", consumer));
-        assert!(!fits("arn:aws:kinesis:*:*:stream/orders/consumer/audit:1742000001", consumer));
+        assert!(matches("arn:aws:kinesis:*:*:stream/orders/consumer/audit:*", consumer));
+        assert!(matches("arn:aws:kinesis:*:*:stream/orders*", consumer));
+        assert!(!matches("arn:aws:kinesis:*:*:stream/orders", consumer));
+        assert!(!matches("arn:aws:kinesis:*:*:stream/orders/consumer/audit:1742000001", consumer));
     }
 
     #[test]
@@ -115,23 +115,23 @@ mod tests {
         for text in
             ["", "orders", "arn:aws:*:stream/orders", "arn:aws:kinesis:*:stream/*", "stream:aws:kinesis:a:b:c", "arn:*"]
         {
-            assert_eq!(ResourcePattern::read(text), None, "{text}");
+            assert_eq!(ResourcePattern::parse(text), None, "{text}");
         }
     }
 
     #[test]
     fn only_everything_means_calls_that_are_about_no_stream() {
-        let fits = |pattern| ResourcePattern::read(pattern).expect("a pattern").fits(&Resource::Everything);
-        assert!(fits("*") && !fits("arn:aws:kinesis:*:*:*"));
+        let matches = |pattern| ResourcePattern::parse(pattern).expect("a pattern").matches(&Resource::Everything);
+        assert!(matches("*") && !matches("arn:aws:kinesis:*:*:*"));
     }
 
     #[test]
     fn parts_of_an_arn_are_compared_one_by_one() {
         let user = "arn:aws:iam::000000000042:user/team/a:b";
-        let fits = |pattern| ArnPattern::read(pattern).expect("a pattern").fits(user);
-        assert!(fits("*") && fits(user) && fits("arn:aws:iam::*:user/team/*") && fits("arn:*:iam:*:*:*"));
-        assert!(!fits("arn:aws:iam:*:*:role/*") && !fits("arn:aws:iam::00000000004:user/*"));
-        assert_eq!(ArnPattern::read("arn:aws:iam::user/a"), None);
-        assert!(!ArnPattern::read("*").expect("a pattern").fits("no arn"));
+        let matches = |pattern| ArnPattern::parse(pattern).expect("a pattern").matches(user);
+        assert!(matches("*") && matches(user) && matches("arn:aws:iam::*:user/team/*") && matches("arn:*:iam:*:*:*"));
+        assert!(!matches("arn:aws:iam:*:*:role/*") && !matches("arn:aws:iam::00000000004:user/*"));
+        assert_eq!(ArnPattern::parse("arn:aws:iam::user/a"), None);
+        assert!(!ArnPattern::parse("*").expect("a pattern").matches("no arn"));
     }
 }

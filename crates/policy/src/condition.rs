@@ -1,8 +1,8 @@
 //! One key of a statement's `Condition`, and when it holds.
 
 use crate::arn::ArnPattern;
+use crate::error::InvalidPolicy;
 use crate::glob::Glob;
-use crate::invalid::InvalidPolicy;
 use crate::key::Key;
 use crate::network::Network;
 use crate::operator::{Comparison, Operator, Order};
@@ -15,21 +15,21 @@ use std::net::IpAddr;
 pub(crate) struct Condition {
     key: Key,
     operator: Operator,
-    listed: Vec<Listed>,
+    operand: Vec<Operand>,
 }
 
 /// A value of a policy, read as its operator wants it.
 #[derive(Debug, Clone, PartialEq)]
-enum Listed {
+enum Operand {
     Text(String),
-    TextInAnyCase(String),
+    TextIgnoreCase(String),
     Pattern(Glob),
     Number(Order, f64),
     Time(Order, i64),
-    Truth(bool),
+    Bool(bool),
     Network(Network),
     Arn(ArnPattern),
-    Absence(bool),
+    Null(bool),
 }
 
 impl Condition {
@@ -38,58 +38,58 @@ impl Condition {
     /// # Errors
     /// [`InvalidPolicy`] for what there is none of, what is not known here, and what the operator cannot compare.
     pub fn new(name: &str, key: &str, values: Vec<String>) -> Result<Self, InvalidPolicy> {
-        let operator = Operator::read(name).ok_or_else(|| InvalidPolicy::Operator(name.to_owned()))?;
-        let key = Key::read(key).ok_or_else(|| InvalidPolicy::Key(key.to_owned()))?;
-        let read = |value: String| {
+        let operator = Operator::parse(name).ok_or_else(|| InvalidPolicy::Operator(name.to_owned()))?;
+        let key = Key::parse(key).ok_or_else(|| InvalidPolicy::Key(key.to_owned()))?;
+        let parse = |value: String| {
             if value.contains("${") {
                 return Err(InvalidPolicy::Variable(value));
             }
-            let listed = Listed::read(operator.comparison, &value);
-            listed.ok_or_else(|| InvalidPolicy::Value { operator: name.to_owned(), value })
+            let operand = Operand::parse(operator.comparison, &value);
+            operand.ok_or_else(|| InvalidPolicy::Value { operator: name.to_owned(), value })
         };
-        let listed = values.into_iter().map(read).collect::<Result<_, _>>()?;
-        Ok(Condition { key, operator, listed })
+        let operand = values.into_iter().map(parse).collect::<Result<_, _>>()?;
+        Ok(Condition { key, operator, operand })
     }
 
     pub fn holds(&self, request: &Request<'_>) -> bool {
         let value = self.key.value(request);
-        if self.operator.comparison == Comparison::Absence {
-            return self.listed.contains(&Listed::Absence(value.is_none()));
+        if self.operator.comparison == Comparison::Null {
+            return self.operand.contains(&Operand::Null(value.is_none()));
         }
         match value {
-            Some(value) => self.listed.iter().any(|listed| listed.fits(&value)) != self.operator.is_negated,
+            Some(value) => self.operand.iter().any(|operand| operand.matches(&value)) != self.operator.is_negated,
             None => self.operator.if_exists || self.operator.is_negated,
         }
     }
 }
 
-impl Listed {
-    fn read(comparison: Comparison, text: &str) -> Option<Self> {
+impl Operand {
+    fn parse(comparison: Comparison, text: &str) -> Option<Self> {
         Some(match comparison {
-            Comparison::Text => Listed::Text(text.to_owned()),
-            Comparison::TextInAnyCase => Listed::TextInAnyCase(text.to_owned()),
-            Comparison::Pattern => Listed::Pattern(Glob::new(text)),
-            Comparison::Number(order) => Listed::Number(order, number(text)?),
-            Comparison::Time(order) => Listed::Time(order, time::read(text)?),
-            Comparison::Truth => Listed::Truth(truth(text)?),
-            Comparison::Network => Listed::Network(Network::read(text)?),
-            Comparison::Arn => Listed::Arn(ArnPattern::read(text)?),
-            Comparison::Absence => Listed::Absence(truth(text)?),
+            Comparison::Text => Operand::Text(text.to_owned()),
+            Comparison::TextIgnoreCase => Operand::TextIgnoreCase(text.to_owned()),
+            Comparison::Pattern => Operand::Pattern(Glob::new(text)),
+            Comparison::Number(order) => Operand::Number(order, number(text)?),
+            Comparison::Time(order) => Operand::Time(order, time::parse(text)?),
+            Comparison::Bool => Operand::Bool(boolean(text)?),
+            Comparison::Network => Operand::Network(Network::parse(text)?),
+            Comparison::Arn => Operand::Arn(ArnPattern::parse(text)?),
+            Comparison::Null => Operand::Null(boolean(text)?),
         })
     }
 
     /// A value of another kind fits nothing.
-    fn fits(&self, value: &str) -> bool {
+    fn matches(&self, value: &str) -> bool {
         match self {
-            Listed::Text(text) => text == value,
-            Listed::TextInAnyCase(text) => text.to_lowercase() == value.to_lowercase(),
-            Listed::Pattern(pattern) => pattern.fits(value),
-            Listed::Number(order, listed) => number(value).is_some_and(|value| order.holds(value, *listed)),
-            Listed::Time(order, listed) => time::read(value).is_some_and(|value| order.holds(value, *listed)),
-            Listed::Truth(listed) => truth(value) == Some(*listed),
-            Listed::Network(network) => value.parse::<IpAddr>().is_ok_and(|address| network.contains(address)),
-            Listed::Arn(pattern) => pattern.fits(value),
-            Listed::Absence(_) => false,
+            Operand::Text(text) => text == value,
+            Operand::TextIgnoreCase(text) => text.to_lowercase() == value.to_lowercase(),
+            Operand::Pattern(pattern) => pattern.matches(value),
+            Operand::Number(order, operand) => number(value).is_some_and(|value| order.holds(value, *operand)),
+            Operand::Time(order, operand) => time::parse(value).is_some_and(|value| order.holds(value, *operand)),
+            Operand::Bool(operand) => boolean(value) == Some(*operand),
+            Operand::Network(network) => value.parse::<IpAddr>().is_ok_and(|address| network.contains(address)),
+            Operand::Arn(pattern) => pattern.matches(value),
+            Operand::Null(_) => false,
         }
     }
 }
@@ -98,6 +98,6 @@ fn number(text: &str) -> Option<f64> {
     text.parse().ok().filter(|number: &f64| number.is_finite())
 }
 
-fn truth(text: &str) -> Option<bool> {
+fn boolean(text: &str) -> Option<bool> {
     [("true", true), ("false", false)].into_iter().find(|(name, _)| name.eq_ignore_ascii_case(text)).map(|(_, is)| is)
 }

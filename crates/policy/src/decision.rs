@@ -6,7 +6,7 @@ use std::borrow::Borrow;
 
 /// Why a call is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refusal {
+pub enum Denial {
     /// An identity policy denies it.
     DeniedByIdentity,
     /// The policy of the resource denies it.
@@ -22,24 +22,24 @@ pub enum Refusal {
 /// allow it. Source: IAM user guide, policy evaluation within a single account.
 ///
 /// # Errors
-/// [`Refusal`]: a `Deny` wins over everything, and an identity's is told first; what nobody speaks of is refused.
+/// [`Denial`]: a `Deny` wins over everything, and an identity's is told first; what nobody speaks of is refused.
 pub fn decide<P: Borrow<Policy>>(
     identity: Option<&[P]>,
     resource: Option<&Policy>,
     request: &Request<'_>,
-) -> Result<(), Refusal> {
+) -> Result<(), Denial> {
     let mut is_allowed = identity.is_none();
     for policy in identity.unwrap_or_default() {
-        match policy.borrow().judge(request) {
-            Verdict::Denied => return Err(Refusal::DeniedByIdentity),
+        match policy.borrow().evaluate(request) {
+            Verdict::Denied => return Err(Denial::DeniedByIdentity),
             Verdict::Allowed => is_allowed = true,
-            Verdict::Silent => {}
+            Verdict::NotApplicable => {}
         }
     }
-    match resource.map(|policy| policy.judge(request)) {
-        Some(Verdict::Denied) => return Err(Refusal::DeniedByResource),
+    match resource.map(|policy| policy.evaluate(request)) {
+        Some(Verdict::Denied) => return Err(Denial::DeniedByResource),
         Some(Verdict::Allowed) => is_allowed = true,
-        Some(Verdict::Silent) | None => {}
+        Some(Verdict::NotApplicable) | None => {}
     }
-    if is_allowed { Ok(()) } else { Err(Refusal::NotAllowed) }
+    if is_allowed { Ok(()) } else { Err(Denial::NotAllowed) }
 }

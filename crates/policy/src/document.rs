@@ -4,7 +4,7 @@
 //! PutResourcePolicy; identity policies, which the service itself never reads, are read in the same order.
 
 use crate::condition::Condition;
-use crate::invalid::InvalidPolicy;
+use crate::error::InvalidPolicy;
 use crate::json::{Node, Position};
 
 /// Which kind of policy a text is to be.
@@ -23,7 +23,7 @@ pub(crate) enum Effect {
 }
 
 /// A statement whose fields are there and have the right kinds of values.
-pub(crate) struct Written {
+pub(crate) struct RawStatement {
     pub at: Position,
     pub sid: Option<String>,
     pub effect: Effect,
@@ -64,7 +64,7 @@ impl Kind {
 }
 
 /// The statements of a policy.
-pub(crate) fn read(text: &str, kind: Kind) -> Result<Vec<Written>, InvalidPolicy> {
+pub(crate) fn parse(text: &str, kind: Kind) -> Result<Vec<RawStatement>, InvalidPolicy> {
     let fields = Fields(Node::document(text).and_then(Node::members).ok_or(InvalidPolicy::Json)?);
     match fields.get("Version").map(Node::text) {
         // Source: IAM user guide, Version: without it, the older one is meant.
@@ -81,19 +81,22 @@ pub(crate) fn read(text: &str, kind: Kind) -> Result<Vec<Written>, InvalidPolicy
         if several.is_empty() {
             return Err(InvalidPolicy::NoStatements);
         }
-        return several.into_iter().map(|statement| read_statement(statement, statement.read_from(), kind)).collect();
+        return several
+            .into_iter()
+            .map(|statement| read_statement(statement, statement.position_before(), kind))
+            .collect();
     }
-    Ok(vec![read_statement(statements, statements.read_to(), kind)?])
+    Ok(vec![read_statement(statements, statements.position_after(), kind)?])
 }
 
-fn read_statement(statement: Node<'_>, at: Position, kind: Kind) -> Result<Written, InvalidPolicy> {
+fn read_statement(statement: Node<'_>, at: Position, kind: Kind) -> Result<RawStatement, InvalidPolicy> {
     let fields = Fields(statement.members().ok_or(InvalidPolicy::Statement)?);
     for (name, value) in &fields.0 {
         if kind.prohibits(name) {
             return Err(InvalidPolicy::Prohibited(name.clone()));
         }
         if !STATEMENT_FIELDS.contains(&name.as_str()) {
-            return Err(InvalidPolicy::Syntax(value.read_to()));
+            return Err(InvalidPolicy::Syntax(value.position_after()));
         }
     }
     let sid = fields.get("Sid").map(text).transpose()?;
@@ -119,27 +122,27 @@ fn read_statement(statement: Node<'_>, at: Position, kind: Kind) -> Result<Writt
         return Err(InvalidPolicy::NoResources);
     }
     let conditions = fields.get("Condition").map(conditions).transpose()?.unwrap_or_default();
-    Ok(Written { at, sid, effect, principals, actions, resources, conditions })
+    Ok(RawStatement { at, sid, effect, principals, actions, resources, conditions })
 }
 
 fn principals(value: Node<'_>) -> Result<Vec<(String, Vec<String>)>, InvalidPolicy> {
     if value.text().is_some_and(|everybody| everybody == "*") {
         return Ok(vec![("*".to_owned(), Vec::new())]);
     }
-    let kinds = value.members().ok_or_else(|| InvalidPolicy::Syntax(value.read_to()))?;
+    let kinds = value.members().ok_or_else(|| InvalidPolicy::Syntax(value.position_after()))?;
     kinds.into_iter().map(|(kind, names)| Ok((kind, texts(names)?))).collect()
 }
 
 fn conditions(value: Node<'_>) -> Result<Vec<Condition>, InvalidPolicy> {
     let mut conditions = Vec::new();
-    for (operator, keys) in value.members().ok_or_else(|| InvalidPolicy::Syntax(value.read_to()))? {
-        for (key, listed) in keys.members().ok_or_else(|| InvalidPolicy::Syntax(keys.read_to()))? {
-            let listed_values = listed.items().unwrap_or_else(|| vec![listed]);
-            if listed_values.is_empty() {
-                return Err(InvalidPolicy::Syntax(listed.read_to()));
+    for (operator, keys) in value.members().ok_or_else(|| InvalidPolicy::Syntax(value.position_after()))? {
+        for (key, operand) in keys.members().ok_or_else(|| InvalidPolicy::Syntax(keys.position_after()))? {
+            let operands = operand.items().unwrap_or_else(|| vec![operand]);
+            if operands.is_empty() {
+                return Err(InvalidPolicy::Syntax(operand.position_after()));
             }
-            let read = |value: Node<'_>| value.scalar().ok_or_else(|| InvalidPolicy::Syntax(value.read_to()));
-            let values = listed_values.into_iter().map(read).collect::<Result<_, _>>()?;
+            let parse = |value: Node<'_>| value.scalar().ok_or_else(|| InvalidPolicy::Syntax(value.position_after()));
+            let values = operands.into_iter().map(parse).collect::<Result<_, _>>()?;
             conditions.push(Condition::new(&operator, &key, values)?);
         }
     }
@@ -147,7 +150,7 @@ fn conditions(value: Node<'_>) -> Result<Vec<Condition>, InvalidPolicy> {
 }
 
 fn text(value: Node<'_>) -> Result<String, InvalidPolicy> {
-    value.text().ok_or_else(|| InvalidPolicy::Syntax(value.read_to()))
+    value.text().ok_or_else(|| InvalidPolicy::Syntax(value.position_after()))
 }
 
 /// One text or several.

@@ -14,19 +14,19 @@ impl Glob {
         Glob::new("*")
     }
 
-    pub fn fits(&self, text: &str) -> bool {
-        fits(&self.0, text, |wanted, found| wanted == found)
+    pub fn matches(&self, text: &str) -> bool {
+        matches(&self.0, text, |wanted, found| wanted == found)
     }
 
     /// The same, with `A` for `a`.
-    pub fn fits_in_any_case(&self, text: &str) -> bool {
-        fits(&self.0, text, |wanted, found| wanted.eq_ignore_ascii_case(&found))
+    pub fn matches_ignore_case(&self, text: &str) -> bool {
+        matches(&self.0, text, |wanted, found| wanted.eq_ignore_ascii_case(&found))
     }
 }
 
 /// Takes at most as many steps as the pattern's length times the text's: what follows the last `*` is tried
 /// at one place after the other, and what was before it never again.
-fn fits(pattern: &str, text: &str, same: impl Fn(char, char) -> bool) -> bool {
+fn matches(pattern: &str, text: &str, same: impl Fn(char, char) -> bool) -> bool {
     let (mut pattern, mut text) = (pattern.chars(), text.chars());
     let mut after_star = None;
     loop {
@@ -41,12 +41,12 @@ fn fits(pattern: &str, text: &str, same: impl Fn(char, char) -> bool) -> bool {
             (Some(wanted), Some(found)) if wanted == '?' || same(wanted, found) => continue,
             (Some(_) | None, _) => {}
         }
-        let Some((rest, mut place)) = after_star else { return false };
-        if place.next().is_none() {
+        let Some((rest, mut index)) = after_star else { return false };
+        if index.next().is_none() {
             return false;
         }
-        (pattern, text) = (rest.clone(), place.clone());
-        after_star = Some((rest, place));
+        (pattern, text) = (rest.clone(), index.clone());
+        after_star = Some((rest, index));
     }
 }
 
@@ -69,14 +69,14 @@ mod tests {
             ("?", "é"),
             ("**?", "x"),
         ] {
-            assert!(Glob::new(pattern).fits(text), "{pattern} {text}");
+            assert!(Glob::new(pattern).matches(text), "{pattern} {text}");
         }
         for (pattern, text) in
             [("", "a"), ("a", ""), ("a*", "ba"), ("*a", "ab"), ("?", ""), ("a*b*c", "a--c"), ("orders", "Orders")]
         {
-            assert!(!Glob::new(pattern).fits(text), "{pattern} {text}");
+            assert!(!Glob::new(pattern).matches(text), "{pattern} {text}");
         }
-        assert!(Glob::new("kinesis:put*").fits_in_any_case("kinesis:PutRecords"));
+        assert!(Glob::new("kinesis:put*").matches_ignore_case("kinesis:PutRecords"));
     }
 
     /// The definition, which may take exponential time.
@@ -95,7 +95,7 @@ mod tests {
         #[test]
         fn patterns_fit_as_they_are_defined(pattern in "[ab*?]{0,8}", text in "[abé]{0,8}") {
             let wanted = defined(&pattern.chars().collect::<Vec<_>>(), &text.chars().collect::<Vec<_>>());
-            prop_assert_eq!(Glob::new(&pattern).fits(&text), wanted);
+            prop_assert_eq!(Glob::new(&pattern).matches(&text), wanted);
         }
     }
 }

@@ -19,56 +19,56 @@ pub struct Position {
 pub(crate) struct Node<'a> {
     document: &'a str,
     /// The value's part of `document`, without space around it.
-    written: &'a str,
+    raw: &'a str,
 }
 
 impl<'a> Node<'a> {
     /// The value that `document` is; none when it is no JSON.
     pub fn document(document: &'a str) -> Option<Self> {
         let value: &RawValue = serde_json::from_str(document).ok()?;
-        Some(Node { document, written: value.get() })
+        Some(Node { document, raw: value.get() })
     }
 
     fn child(self, value: &'a RawValue) -> Self {
-        Node { written: value.get(), ..self }
+        Node { raw: value.get(), ..self }
     }
 
     /// The members of an object in their order; none when this is no object, or when two members have one
     /// name, of which readers take this one or that.
     pub fn members(self) -> Option<Vec<(String, Node<'a>)>> {
-        let Members(members) = serde_json::from_str(self.written).ok()?;
+        let Members(members) = serde_json::from_str(self.raw).ok()?;
         Some(members.into_iter().map(|(name, value)| (name, self.child(value))).collect())
     }
 
     /// The values of a list; none when this is no list.
     pub fn items(self) -> Option<Vec<Node<'a>>> {
-        let items: Vec<&'a RawValue> = serde_json::from_str(self.written).ok()?;
+        let items: Vec<&'a RawValue> = serde_json::from_str(self.raw).ok()?;
         Some(items.into_iter().map(|value| self.child(value)).collect())
     }
 
     pub fn text(self) -> Option<String> {
-        serde_json::from_str(self.written).ok()
+        serde_json::from_str(self.raw).ok()
     }
 
     /// A text, or a number or truth value as it was written.
     pub fn scalar(self) -> Option<String> {
-        let is_plain = !matches!(self.written.as_bytes().first(), Some(b'"' | b'[' | b'{' | b'n') | None);
-        if is_plain { Some(self.written.to_owned()) } else { self.text() }
+        let is_plain = !matches!(self.raw.as_bytes().first(), Some(b'"' | b'[' | b'{' | b'n') | None);
+        if is_plain { Some(self.raw.to_owned()) } else { self.text() }
     }
 
     fn start(self) -> usize {
-        self.written.as_ptr().addr() - self.document.as_ptr().addr()
+        self.raw.as_ptr().addr() - self.document.as_ptr().addr()
     }
 
     /// Where a reader is that has just read this value; at the first of its values, where it has some.
     /// Source: recorded answers of the service.
-    pub fn read_to(self) -> Position {
-        let is_nested = self.written.starts_with(['{', '[']);
-        self.at(self.start() + if is_nested { 1 } else { self.written.len() })
+    pub fn position_after(self) -> Position {
+        let is_nested = self.raw.starts_with(['{', '[']);
+        self.at(self.start() + if is_nested { 1 } else { self.raw.len() })
     }
 
-    /// Where a reader is before this value, behind what came before it. Source: as [`Node::read_to`].
-    pub fn read_from(self) -> Position {
+    /// Where a reader is before this value, behind what came before it. Source: as [`Node::position_after`].
+    pub fn position_before(self) -> Position {
         let before = &self.document[..self.start()];
         let before = before.trim_end();
         self.at(before.strip_suffix(',').map_or(before, str::trim_end).len())
@@ -120,8 +120,8 @@ mod tests {
         let places = |at: fn(Node<'_>) -> Position| {
             items.iter().map(|item| at(*item)).map(|Position { line, column }| (line, column)).collect::<Vec<_>>()
         };
-        assert_eq!(places(|item| item.read_from()), [(2, 9), (2, 13), (2, 27)]);
-        assert_eq!(places(|item| item.read_to()), [(2, 13), (2, 16), (3, 3)]);
+        assert_eq!(places(|item| item.position_before()), [(2, 9), (2, 13), (2, 27)]);
+        assert_eq!(places(|item| item.position_after()), [(2, 13), (2, 16), (3, 3)]);
         let inner = items[1].members().expect("an object");
         assert_eq!((inner[0].0.as_str(), inner[0].1.scalar().as_deref()), ("b", Some("7.50")));
         assert_eq!(items[0].scalar().as_deref(), Some("é"));

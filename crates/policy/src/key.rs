@@ -65,7 +65,7 @@ const ABSENT: [&str; 15] = [
 
 impl Key {
     /// Reads a key, in whatever case; none when its value would have to be known here and is not.
-    pub fn read(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let name = text.to_ascii_lowercase();
         if let Some((_, key)) = NAMED.into_iter().find(|(named, _)| *named == name) {
             return Some(key);
@@ -85,7 +85,7 @@ impl Key {
             Key::PrincipalType => "User".into(),
             Key::Username => request.user.into(),
             Key::SourceIp => request.source.address?.to_string().into(),
-            Key::SecureTransport => truth(request.source.by_tls),
+            Key::SecureTransport => boolean(request.source.is_tls),
             Key::CurrentTime => time::print(request.now).into(),
             Key::EpochTime => request.now.as_secs().to_string().into(),
             Key::RequestedRegion => request.region.as_str().into(),
@@ -94,12 +94,12 @@ impl Key {
                 Resource::Named { account, .. } => account.to_string().into(),
             },
             Key::ResourceTag(tag) => request.tag(tag)?.into(),
-            Key::ByService => truth(false),
+            Key::ByService => boolean(false),
             Key::Absent => return None,
         })
     }
 }
 
-fn truth(holds: bool) -> Cow<'static, str> {
+fn boolean(holds: bool) -> Cow<'static, str> {
     if holds { "true".into() } else { "false".into() }
 }

@@ -11,8 +11,8 @@ mod arn;
 mod condition;
 mod decision;
 mod document;
+mod error;
 mod glob;
-mod invalid;
 mod json;
 mod key;
 mod network;
@@ -26,8 +26,8 @@ mod time;
 #[cfg(test)]
 mod tests;
 
-pub use decision::{Refusal, decide};
-pub use invalid::{BrokenRule, InvalidPolicy};
+pub use decision::{Denial, decide};
+pub use error::{BrokenRule, InvalidPolicy};
 pub use json::Position;
 pub use policy::Policy;
 pub use request::{Request, Resource, Source, user_arn};

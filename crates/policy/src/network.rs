@@ -12,7 +12,7 @@ pub(crate) struct Network {
 
 impl Network {
     /// Reads `203.0.113.0/24`, `2001:db8::/32`, or an address for itself alone; none for anything else.
-    pub fn read(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let (address, prefix) = text.split_once('/').map_or((text, None), |(address, prefix)| (address, Some(prefix)));
         let address: IpAddr = address.parse().ok()?;
         let bits = if address.is_ipv4() { 32 } else { 128 };
@@ -38,7 +38,7 @@ mod tests {
     #[test]
     fn a_network_has_the_addresses_that_begin_as_it_does() {
         let contains = |network: &str, address: &str| {
-            Network::read(network).expect("a network").contains(address.parse().expect("an address"))
+            Network::parse(network).expect("a network").contains(address.parse().expect("an address"))
         };
         for (network, address) in [
             ("203.0.113.0/24", "203.0.113.255"),
@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn what_is_no_network_is_refused() {
         for text in ["", "10.0.0.0/33", "10.0.0/8", "::/129", "10.0.0.0/", "10.0.0.0/-1", "localhost"] {
-            assert_eq!(Network::read(text), None, "{text}");
+            assert_eq!(Network::parse(text), None, "{text}");
         }
     }
 }

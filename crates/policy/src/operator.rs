@@ -7,15 +7,15 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Comparison {
     Text,
-    TextInAnyCase,
+    TextIgnoreCase,
     Pattern,
     Number(Order),
     Time(Order),
-    Truth,
+    Bool,
     Network,
     Arn,
     /// Whether there is no value at all.
-    Absence,
+    Null,
 }
 
 /// How the value of a request has to stand to a listed one.
@@ -30,13 +30,13 @@ pub(crate) enum Order {
 
 impl Order {
     /// Neither holds for what cannot be compared.
-    pub fn holds<T: PartialOrd>(self, value: T, listed: T) -> bool {
+    pub fn holds<T: PartialOrd>(self, value: T, operand: T) -> bool {
         match self {
-            Order::Same => value == listed,
-            Order::Below => value < listed,
-            Order::AtMost => value <= listed,
-            Order::Above => value > listed,
-            Order::AtLeast => value >= listed,
+            Order::Same => value == operand,
+            Order::Below => value < operand,
+            Order::AtMost => value <= operand,
+            Order::Above => value > operand,
+            Order::AtLeast => value >= operand,
         }
     }
 }
@@ -54,8 +54,8 @@ pub(crate) struct Operator {
 const OPERATORS: [(&str, Comparison, bool); 26] = [
     ("StringEquals", Comparison::Text, false),
     ("StringNotEquals", Comparison::Text, true),
-    ("StringEqualsIgnoreCase", Comparison::TextInAnyCase, false),
-    ("StringNotEqualsIgnoreCase", Comparison::TextInAnyCase, true),
+    ("StringEqualsIgnoreCase", Comparison::TextIgnoreCase, false),
+    ("StringNotEqualsIgnoreCase", Comparison::TextIgnoreCase, true),
     ("StringLike", Comparison::Pattern, false),
     ("StringNotLike", Comparison::Pattern, true),
     ("NumericEquals", Comparison::Number(Order::Same), false),
@@ -70,25 +70,25 @@ const OPERATORS: [(&str, Comparison, bool); 26] = [
     ("DateLessThanEquals", Comparison::Time(Order::AtMost), false),
     ("DateGreaterThan", Comparison::Time(Order::Above), false),
     ("DateGreaterThanEquals", Comparison::Time(Order::AtLeast), false),
-    ("Bool", Comparison::Truth, false),
+    ("Bool", Comparison::Bool, false),
     ("IpAddress", Comparison::Network, false),
     ("NotIpAddress", Comparison::Network, true),
     ("ArnEquals", Comparison::Arn, false),
     ("ArnLike", Comparison::Arn, false),
     ("ArnNotEquals", Comparison::Arn, true),
     ("ArnNotLike", Comparison::Arn, true),
-    ("Null", Comparison::Absence, false),
+    ("Null", Comparison::Null, false),
 ];
 
 impl Operator {
     /// Reads a name, with `IfExists` behind it or not; none when there is no such operator.
-    pub fn read(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let name = text.strip_suffix("IfExists").unwrap_or(text);
         let if_exists = name.len() < text.len();
         let found = OPERATORS.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(name));
         let (_, comparison, is_negated) = found?;
         // Whether there is a value is the question itself.
-        let makes_sense = !(if_exists && comparison == Comparison::Absence);
+        let makes_sense = !(if_exists && comparison == Comparison::Null);
         makes_sense.then_some(Operator { comparison, is_negated, if_exists })
     }
 }

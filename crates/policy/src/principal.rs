@@ -18,7 +18,7 @@ pub(crate) enum Principal {
 impl Principal {
     /// Reads an account's number or the ARN of an account, a user or a role; none for anything else, also for
     /// patterns. Source: IAM user guide, Principal.
-    pub fn read(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         if let Some(account) = AccountId::parse(text) {
             return Some(Principal::Account(account));
         }
@@ -38,7 +38,7 @@ impl Principal {
     /// Whether the statement is about the caller. To allow something to an account leaves it to the account
     /// whom to allow it, by identity policies; to deny it takes it from all of its users. Source: IAM user guide,
     /// Principal, on account principals.
-    pub fn is_meant(&self, effect: Effect, request: &Request<'_>) -> bool {
+    pub fn applies_to_caller(&self, effect: Effect, request: &Request<'_>) -> bool {
         match self {
             Principal::Account(account) => effect == Effect::Deny && *account == request.account,
             Principal::User(account, name) => *account == request.account && name == request.user,
@@ -55,12 +55,12 @@ mod tests {
     fn accounts_users_and_roles_are_read_and_nothing_else() {
         let account = AccountId::parse("000000000042").expect("twelve digits");
         for text in ["000000000042", "arn:aws:iam::000000000042:root"] {
-            assert_eq!(Principal::read(text), Some(Principal::Account(account)), "{text}");
+            assert_eq!(Principal::parse(text), Some(Principal::Account(account)), "{text}");
         }
         let user = Principal::User(account, "team/alice".to_owned());
-        assert_eq!(Principal::read("arn:aws:iam::000000000042:user/team/alice"), Some(user));
+        assert_eq!(Principal::parse("arn:aws:iam::000000000042:user/team/alice"), Some(user));
         for text in ["arn:aws:iam::000000000042:role/reader", "arn:aws:sts::000000000042:assumed-role/reader/me"] {
-            assert_eq!(Principal::read(text), Some(Principal::Role), "{text}");
+            assert_eq!(Principal::parse(text), Some(Principal::Role), "{text}");
         }
         for text in [
             "",
@@ -75,7 +75,7 @@ mod tests {
             "arn:aws:iam:eu-west-1:000000000042:root",
             "arn:aws:s3:::bucket",
         ] {
-            assert_eq!(Principal::read(text), None, "{text}");
+            assert_eq!(Principal::parse(text), None, "{text}");
         }
     }
 }

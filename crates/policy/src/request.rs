@@ -45,7 +45,7 @@ pub struct Source {
     /// The other end of the connection.
     pub address: Option<IpAddr>,
     /// Whether the connection is encrypted.
-    pub by_tls: bool,
+    pub is_tls: bool,
 }
 
 /// The ARN of a user.

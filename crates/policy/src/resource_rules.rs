@@ -3,8 +3,8 @@
 //! Source: recorded answers of the service, which give texts and order; developer guide of Amazon Kinesis Data
 //! Streams, "Controlling access", for the actions that can be shared.
 
-use crate::document::Written;
-use crate::invalid::{BrokenRule, InvalidPolicy};
+use crate::document::RawStatement;
+use crate::error::{BrokenRule, InvalidPolicy};
 use std::collections::BTreeSet;
 
 /// Bytes of the longest resource policy.
@@ -25,7 +25,7 @@ pub const STREAM_ACTIONS: &[&str] = &[
 pub const CONSUMER_ACTIONS: &[&str] = &["kinesis:DescribeStreamConsumer", "kinesis:SubscribeToShard"];
 
 /// Whether `statements` may hang on the resource `arn`, whose policy speaks of `actions`.
-pub(crate) fn check(statements: &[Written], arn: &str, actions: &[&str]) -> Result<(), InvalidPolicy> {
+pub(crate) fn check(statements: &[RawStatement], arn: &str, actions: &[&str]) -> Result<(), InvalidPolicy> {
     for statement in statements {
         let at = statement.at;
         check_statement(statement, arn, actions).map_err(|rule| InvalidPolicy::Rule { at, rule })?;
@@ -40,7 +40,7 @@ pub(crate) fn check(statements: &[Written], arn: &str, actions: &[&str]) -> Resu
     Ok(())
 }
 
-fn check_statement(statement: &Written, arn: &str, shared: &[&str]) -> Result<(), BrokenRule> {
+fn check_statement(statement: &RawStatement, arn: &str, shared: &[&str]) -> Result<(), BrokenRule> {
     if let Some(sid) = &statement.sid
         && !sid.bytes().all(|byte| byte.is_ascii_alphanumeric())
     {
@@ -66,7 +66,7 @@ fn check_statement(statement: &Written, arn: &str, shared: &[&str]) -> Result<()
     }
     for (kind, names) in &statement.principals {
         if kind == "*" || (kind == "AWS" && names.iter().any(|name| name == "*")) {
-            return Err(BrokenRule::Everybody);
+            return Err(BrokenRule::WildcardPrincipal);
         }
         if kind != "AWS" {
             return Err(BrokenRule::PrincipalKind(kind.clone()));

@@ -37,7 +37,7 @@ impl Default for Call {
             user: "alice".to_owned(),
             path: Some("stream/orders"),
             region: Region::parse("eu-west-1").expect("a region"),
-            source: Source { address: Some([203, 0, 113, 7].into()), by_tls: true },
+            source: Source { address: Some([203, 0, 113, 7].into()), is_tls: true },
             tags: Tags::from([tag]),
         }
     }
@@ -59,10 +59,11 @@ impl Call {
     }
 
     /// What becomes of the call when its caller has these policies, and its resource that one.
-    fn decide(&self, identity: Option<&[&str]>, resource: Option<&str>) -> Result<(), Refusal> {
-        let read = |text: &&str| Policy::of_identity(text).unwrap_or_else(|error| panic!("{text}: {error}"));
+    fn decide(&self, identity: Option<&[&str]>, resource: Option<&str>) -> Result<(), Denial> {
+        let read = |text: &&str| Policy::parse_identity(text).unwrap_or_else(|error| panic!("{text}: {error}"));
         let identity: Option<Vec<Policy>> = identity.map(|texts| texts.iter().map(read).collect());
-        let resource = resource.map(|text| Policy::of_resource(text).unwrap_or_else(|error| panic!("{text}: {error}")));
+        let resource =
+            resource.map(|text| Policy::parse_resource(text).unwrap_or_else(|error| panic!("{text}: {error}")));
         decide(identity.as_deref(), resource.as_ref(), &self.request())
     }
 }

@@ -16,7 +16,7 @@ pub(crate) fn print(instant: Timestamp) -> String {
 
 /// Seconds since 1970 of `2026-12-18`, `2026-12-18T01:07Z`, `2026-12-18T01:07:00.5+01:00` or `1797556020`; none for
 /// anything else. Fractions of a second are not counted.
-pub(crate) fn read(text: &str) -> Option<i64> {
+pub(crate) fn parse(text: &str) -> Option<i64> {
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().ok();
     }
@@ -44,8 +44,8 @@ fn read_time(text: &str) -> Option<i64> {
         Some(whole) => whole,
         None => numbers(time, ':', [2, 2]).map(|[hour, minute]| [hour, minute, 0])?,
     };
-    let fits = hour < 24 && minute < 60 && second < 60 && fraction.bytes().all(|byte| byte.is_ascii_digit());
-    fits.then_some(hour * 3600 + minute * 60 + second - ahead)
+    let matches = hour < 24 && minute < 60 && second < 60 && fraction.bytes().all(|byte| byte.is_ascii_digit());
+    matches.then_some(hour * 3600 + minute * 60 + second - ahead)
 }
 
 /// Numbers of so many digits each, between separators.
@@ -109,10 +109,10 @@ mod tests {
             "2026-12-17T23:07-02:00",
             "1797556020",
         ] {
-            assert_eq!(read(text), Some(at), "{text}");
+            assert_eq!(parse(text), Some(at), "{text}");
         }
-        assert_eq!(read("2024-02-29"), Some(1_709_164_800));
-        assert_eq!((read("1970-01-01"), read("1969-12-31")), (Some(0), Some(-SECONDS_PER_DAY)));
+        assert_eq!(parse("2024-02-29"), Some(1_709_164_800));
+        assert_eq!((parse("1970-01-01"), parse("1969-12-31")), (Some(0), Some(-SECONDS_PER_DAY)));
     }
 
     #[test]
@@ -130,14 +130,14 @@ mod tests {
             "99999999999999999999",
             "2026-12-18T01:07+é",
         ] {
-            assert_eq!(read(text), None, "{text}");
+            assert_eq!(parse(text), None, "{text}");
         }
     }
 
     proptest! {
         #[test]
         fn an_instant_reads_back_as_it_prints(seconds in 0u64..200_000_000_000) {
-            prop_assert_eq!(read(&print(Timestamp::from_millis(seconds * 1000 + 999))), Some(seconds as i64));
+            prop_assert_eq!(parse(&print(Timestamp::from_millis(seconds * 1000 + 999))), Some(seconds as i64));
         }
     }
 }

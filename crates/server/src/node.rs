@@ -254,11 +254,11 @@ fn gateway(
         on_demand_streams_max: config.quotas.on_demand_streams,
         mode_changes_per_day: config.quotas.stream_mode_changes_per_day,
         scaling: config.quotas.scaling(),
-        counts_calls: config.call_limits == CallLimits::Aws,
+        limits_call_rates: config.call_limits == CallLimits::Aws,
         calls_per_second: config.calls_per_second.clone(),
         kms,
         memory: memory.requests.clone(),
-        sealing_memory: memory.encryption.clone(),
+        encryption_memory: memory.encryption.clone(),
         ..GatewayOptions::default()
     };
     Gateway::new(view, roles.router.clone(), metadata, env.clone(), options)

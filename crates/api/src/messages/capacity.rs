@@ -12,14 +12,14 @@ pub fn shards_on_demand(stream: &StreamName, account: AccountId) -> ApiError {
 
 /// UpdateShardCount asks for more than `times` the open shards. Recorded for double.
 pub fn scaled_up_too_far(current: u32, target: u32, times: u32) -> ApiError {
-    let most = if times == 2 { "double".to_owned() } else { format!("{times} times") };
-    scaled_too_far(&format!("up over {most}"), current, target)
+    let max = if times == 2 { "double".to_owned() } else { format!("{times} times") };
+    scaled_too_far(&format!("up over {max}"), current, target)
 }
 
 /// UpdateShardCount asks for less than one in `times` of the open shards. Recorded for half.
 pub fn scaled_down_too_far(current: u32, target: u32, times: u32) -> ApiError {
-    let least = if times == 2 { "half".to_owned() } else { format!("1/{times} of") };
-    scaled_too_far(&format!("down below {least}"), current, target)
+    let min = if times == 2 { "half".to_owned() } else { format!("1/{times} of") };
+    scaled_too_far(&format!("down below {min}"), current, target)
 }
 
 fn scaled_too_far(bound: &str, current: u32, target: u32) -> ApiError {
@@ -53,6 +53,6 @@ pub fn warm_throughput_of_provisioned() -> ApiError {
 }
 
 /// More than a stream is kept warm for.
-pub fn warm_throughput_too_high(most: u32) -> ApiError {
-    ApiError::new(ErrorCode::InvalidArgument, format!("WarmThroughputMiBps can be at most {most}."))
+pub fn warm_throughput_too_high(max: u32) -> ApiError {
+    ApiError::new(ErrorCode::InvalidArgument, format!("WarmThroughputMiBps can be at most {max}."))
 }

@@ -3,14 +3,14 @@
 use super::{Violation, ensure};
 use crate::account::Commitment;
 use crate::catalog::Catalog;
-use crate::limits::SETTING_CALLS_REMEMBERED;
+use crate::limits::RECENT_SETTING_CALLS_MAX;
 
 pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
     let lasts = |commitment: Commitment| commitment.ends.is_none_or(|ends| ends >= commitment.earliest_end());
     catalog.map.accounts().try_for_each(|account| {
         ensure(account.commitment.is_none_or(lasts), "a commitment lasts for a while", || format!("{account:?}"))?;
         let remembered = account.calls.len();
-        ensure(remembered <= SETTING_CALLS_REMEMBERED, "what is remembered of accounts is bounded", || {
+        ensure(remembered <= RECENT_SETTING_CALLS_MAX, "what is remembered of accounts is bounded", || {
             format!("{account:?}")
         })
     })

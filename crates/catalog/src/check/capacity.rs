@@ -1,7 +1,7 @@
 //! What is recorded of streams that are on demand, or were.
 
 use super::{Violation, ensure};
-use crate::limits::{MODE_CHANGES_PER_DAY, SETTING_CALLS_REMEMBERED};
+use crate::limits::{MODE_CHANGES_PER_DAY, RECENT_SETTING_CALLS_MAX};
 use crate::stream::StreamMap;
 use anabranch_types::StreamMode;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
@@ -11,7 +11,7 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     let detail = || format!("stream {}: {capacity:?}", stream.stream.uid);
     let is_bounded = capacity.changed.len() <= MODE_CHANGES_PER_DAY
         && capacity.changed.is_sorted()
-        && capacity.calls.len() <= SETTING_CALLS_REMEMBERED;
+        && capacity.calls.len() <= RECENT_SETTING_CALLS_MAX;
     ensure(is_bounded, "what is remembered of changes of a mode is bounded and in order", detail)?;
     let warm_max = if capacity.mode == StreamMode::OnDemand { ON_DEMAND_SHARDS_MAX } else { 0 };
     ensure(capacity.warm_mibps <= warm_max, "only on-demand streams are kept warm, and within their limit", detail)

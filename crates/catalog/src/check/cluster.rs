@@ -2,8 +2,8 @@
 
 use super::{Violation, ensure};
 use crate::catalog::Catalog;
-use crate::group::ReplicaState;
-use crate::token_key::TokenKeys;
+use crate::cluster::group::ReplicaState;
+use crate::cluster::token_key::TokenKeys;
 use anabranch_types::GroupId;
 use std::collections::BTreeSet;
 
@@ -25,12 +25,12 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
 }
 
 fn token_keys(keys: &TokenKeys) -> Result<(), Violation> {
-    ensure(keys.current.id > 0, "token keys count from 1", || format!("key of {}", keys.current.made))?;
+    ensure(keys.current.id > 0, "token keys count from 1", || format!("key of {}", keys.current.created))?;
     let Some(previous) = &keys.previous else { return Ok(()) };
-    ensure(previous.id > 0, "token keys count from 1", || format!("key of {}", previous.made))?;
-    let follows = previous.id.checked_add(1) == Some(keys.current.id) && previous.made <= keys.current.made;
+    ensure(previous.id > 0, "token keys count from 1", || format!("key of {}", previous.created))?;
+    let follows = previous.id.checked_add(1) == Some(keys.current.id) && previous.created <= keys.current.created;
     ensure(follows, "the current token key follows the previous one", || {
-        format!("key {} of {} after key {} of {}", keys.current.id, keys.current.made, previous.id, previous.made)
+        format!("key {} of {} after key {} of {}", keys.current.id, keys.current.created, previous.id, previous.created)
     })
 }
 

@@ -1,9 +1,9 @@
 //! Consumers of streams: that each is found by its name, and that what is remembered is bounded.
 
 use super::{Violation, ensure};
-use crate::limits::CONSUMER_CALLS_REMEMBERED;
+use crate::limits::RECENT_CONSUMER_CALLS_MAX;
+use crate::stream::tagging::too_many;
 use crate::stream::{StreamMap, StreamStatus};
-use crate::tagging::too_many;
 
 pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     let (uid, consumers) = (stream.stream.uid, stream.consumer_rows());
@@ -23,8 +23,8 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     )?;
     let tagged = consumers.by_name.values().find_map(|consumer| too_many(&consumer.tags));
     ensure(tagged.is_none(), "a consumer has no more tags than it may have", || format!("stream {uid}: {tagged:?}"))?;
-    let remembered = consumers.calls.answered.len();
-    ensure(remembered <= CONSUMER_CALLS_REMEMBERED, "what is remembered of consumers is bounded", || {
+    let remembered = consumers.calls.recent.len();
+    ensure(remembered <= RECENT_CONSUMER_CALLS_MAX, "what is remembered of consumers is bounded", || {
         format!("stream {uid}: {remembered} calls")
     })
 }

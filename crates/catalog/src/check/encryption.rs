@@ -1,7 +1,7 @@
 //! Encryption of streams: that the key that seals is there, and that what is remembered is bounded.
 
 use super::{Violation, ensure};
-use crate::limits::{DATA_KEYS_MAX, ENCRYPTION_CALLS_REMEMBERED, ENCRYPTION_SWITCHES_PER_DAY};
+use crate::limits::{DATA_KEYS_MAX, ENCRYPTION_SWITCHES_PER_DAY, RECENT_ENCRYPTION_CALLS_MAX};
 use crate::stream::StreamMap;
 
 pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
@@ -11,16 +11,16 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     ensure(counted && keys.len() <= DATA_KEYS_MAX as usize, "data keys count from 1 in their stream", || {
         format!("stream {uid}: {:?}", keys.keys())
     })?;
-    let sealing = setting.sealing.as_ref().map(|sealing| sealing.key);
-    ensure(sealing.is_none_or(|key| keys.contains_key(&key)), "the data key that seals is there", || {
-        format!("stream {uid}: {sealing:?} of {}", keys.len())
+    let active_key = setting.active_key.as_ref().map(|active_key| active_key.key);
+    ensure(active_key.is_none_or(|key| keys.contains_key(&key)), "the data key that seals is there", || {
+        format!("stream {uid}: {active_key:?} of {}", keys.len())
     })?;
-    let (switched, answered) = (setting.switched.len(), setting.answered.len());
+    let (switched, recent) = (setting.switched.len(), setting.recent.len());
     ensure(
         switched <= ENCRYPTION_SWITCHES_PER_DAY
-            && answered <= ENCRYPTION_CALLS_REMEMBERED
+            && recent <= RECENT_ENCRYPTION_CALLS_MAX
             && setting.switched.is_sorted(),
         "what is remembered of a stream's encryption is bounded and in order",
-        || format!("stream {uid}: {switched} changes, {answered} calls"),
+        || format!("stream {uid}: {switched} changes, {recent} calls"),
     )
 }

@@ -1,8 +1,8 @@
 //! Parents and children: a closed shard ends where its children begin.
 
 use super::{Violation, ensure};
-use crate::shard::{Closed, Parents, Shard, joined};
 use crate::stream::StreamMap;
+use crate::stream::shard::{Closed, Parents, Shard, joined};
 use anabranch_types::{Counter, HashKeyRange};
 
 pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {

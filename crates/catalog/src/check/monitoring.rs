@@ -1,13 +1,13 @@
 //! Metrics of shards: that what is remembered of them is bounded and ends with what there is.
 
 use super::{Violation, ensure};
-use crate::limits::SETTING_CALLS_REMEMBERED;
+use crate::limits::RECENT_SETTING_CALLS_MAX;
 use crate::stream::StreamMap;
 
 pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     let Some(monitoring) = stream.monitoring() else { return Ok(()) };
-    let latest = monitoring.answered.last().map(|latest| latest.after);
-    let holds = latest == Some(monitoring.metrics) && monitoring.answered.len() <= SETTING_CALLS_REMEMBERED;
+    let latest = monitoring.recent.last().map(|latest| latest.after);
+    let holds = latest == Some(monitoring.metrics) && monitoring.recent.len() <= RECENT_SETTING_CALLS_MAX;
     ensure(holds, "the latest of few remembered calls has the metrics that there are", || {
         format!("stream {}: {monitoring:?}", stream.stream.uid)
     })

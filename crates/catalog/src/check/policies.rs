@@ -1,16 +1,18 @@
 //! Policies: that each hangs on something that is there, and that they are bounded.
 
 use super::{Violation, ensure};
-use crate::limits::{POLICY_BYTES_MAX, POLICY_CALLS_REMEMBERED};
+use crate::limits::{POLICY_BYTES_MAX, RECENT_POLICY_CALLS_MAX};
 use crate::stream::StreamMap;
 
 pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     for (consumer, row) in stream.policy_rows() {
         let uid = stream.stream.uid;
-        let hangs = consumer.is_none_or(|id| stream.consumers().any(|consumer| consumer.id == id));
-        ensure(hangs, "a policy hangs on the stream or a consumer of it", || format!("stream {uid}: {consumer:?}"))?;
-        let (bytes, calls) = (row.policy.as_ref().map_or(0, |policy| policy.text.len()), row.answered.len());
-        let bounded = bytes <= POLICY_BYTES_MAX && calls <= POLICY_CALLS_REMEMBERED;
+        let is_attached = consumer.is_none_or(|id| stream.consumers().any(|consumer| consumer.id == id));
+        ensure(is_attached, "a policy hangs on the stream or a consumer of it", || {
+            format!("stream {uid}: {consumer:?}")
+        })?;
+        let (bytes, calls) = (row.policy.as_ref().map_or(0, |policy| policy.text.len()), row.recent.len());
+        let bounded = bytes <= POLICY_BYTES_MAX && calls <= RECENT_POLICY_CALLS_MAX;
         ensure(bounded, "policies and what is remembered of them are bounded", || {
             format!("stream {uid}: {bytes} bytes, {calls} calls")
         })?;

@@ -3,8 +3,8 @@
 use super::{Violation, ensure, lineage, streams};
 use crate::catalog::Catalog;
 use crate::commands::{Ending, shards_after};
-use crate::limits::{RESHARDS_REMEMBERED, SCALINGS_PER_DAY};
-use crate::reshard::Round;
+use crate::limits::{RECENT_RESHARD_CALLS_MAX, SCALINGS_PER_DAY};
+use crate::stream::reshard::Round;
 use crate::stream::{StreamMap, StreamStatus};
 use anabranch_types::{ShardId, Timestamp};
 use std::collections::BTreeMap;
@@ -13,13 +13,13 @@ pub(super) fn check(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violati
     let uid = stream.stream.uid;
     let pending = stream.stream.retention_changes.pending.is_some();
     let (status, busy) = (stream.stream.status, stream.round().is_some() || stream.scaling().is_some());
-    let told = match status {
+    let status_matches = match status {
         StreamStatus::Creating | StreamStatus::Active => !busy && !pending,
         // Never both: each begins with an active stream only.
         StreamStatus::Updating => busy != pending,
         StreamStatus::Deleting => !(busy && pending),
     };
-    ensure(told, "a stream is updating while it is resharded or its retention changed", || {
+    ensure(status_matches, "a stream is updating while it is resharded or its retention changed", || {
         format!("stream {uid} is {status:?}")
     })?;
     history(stream)?;
@@ -28,11 +28,11 @@ pub(super) fn check(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violati
 
 fn history(stream: &StreamMap) -> Result<(), Violation> {
     let Some(history) = stream.history() else { return Ok(()) };
-    let (answered, scaled) = (history.answered.len(), history.scaled.len());
+    let (recent, scaled) = (history.recent.len(), history.scaled.len());
     ensure(
-        answered <= RESHARDS_REMEMBERED && scaled <= SCALINGS_PER_DAY && history.scaled.is_sorted(),
+        recent <= RECENT_RESHARD_CALLS_MAX && scaled <= SCALINGS_PER_DAY && history.scaled.is_sorted(),
         "what is remembered of reshards is bounded and in order",
-        || format!("stream {}: {answered} calls, scaled at {:?}", stream.stream.uid, history.scaled),
+        || format!("stream {}: {recent} calls, scaled at {:?}", stream.stream.uid, history.scaled),
     )?;
     ensure(history.scaling.is_none_or(|scaling| scaling.target > 0), "a stream is scaled to a shard at least", || {
         format!("stream {}", stream.stream.uid)

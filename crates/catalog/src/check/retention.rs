@@ -1,7 +1,7 @@
 //! Changes of a stream's settings: the retention that it shows is what its groups keep at least.
 
 use super::{Violation, ensure};
-use crate::limits::SETTING_CALLS_REMEMBERED;
+use crate::limits::RECENT_SETTING_CALLS_MAX;
 use crate::stream::StreamMap;
 use anabranch_types::MapVersion;
 use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX, RETENTION_DEFAULT, RETENTION_MAX};
@@ -9,12 +9,12 @@ use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX, RETENTION_
 pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     let (header, uid) = (&stream.stream, stream.stream.uid);
     let changes = &header.retention_changes;
-    let known = changes.last <= header.version && changes.calls.len() <= SETTING_CALLS_REMEMBERED;
+    let known = changes.last <= header.version && changes.calls.len() <= RECENT_SETTING_CALLS_MAX;
     let begun = changes.last > MapVersion(0) || changes.pending.is_none();
     ensure(known && begun, "a change of a retention is as old as its stream's version at most", || {
         format!("stream {uid} at {}: {changes:?}", header.version)
     })?;
-    let few = header.record_size_calls.len() <= SETTING_CALLS_REMEMBERED;
+    let few = header.record_size_calls.len() <= RECENT_SETTING_CALLS_MAX;
     let size = RECORD_BYTES_DEFAULT..=RECORD_BYTES_MAX;
     ensure(
         few && size.contains(&header.max_record_bytes),

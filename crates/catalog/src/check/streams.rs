@@ -1,8 +1,8 @@
 //! Streams, their names, and that their open shards tile the hash key space (I6).
 
 use super::{Violation, ensure};
-use crate::catalog::{Catalog, Tallies};
-use crate::limits::{CREATED_SECONDS_MAX, TAGGINGS_REMEMBERED};
+use crate::catalog::{Catalog, ShardCounts};
+use crate::limits::{CREATED_SECONDS_MAX, RECENT_TAG_CALLS_MAX};
 use crate::stream::StreamMap;
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
 use anabranch_types::{GroupId, HashKey};
@@ -20,9 +20,9 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
     ensure(floor.is_none(), "deleted streams had create seconds that fit a sequence number", || format!("{floor:?}"))?;
     let (names, streams) = (catalog.map.names.len(), catalog.map.streams.len());
     ensure(names == streams, "each name has its own stream", || format!("{names} names, {streams} streams"))?;
-    let counted = Tallies::of(&catalog.map);
-    ensure(counted == catalog.tallies, "the sums are those of the map", || {
-        format!("{counted:?}, kept {:?}", catalog.tallies)
+    let counted = ShardCounts::of(&catalog.map);
+    ensure(counted == catalog.shard_counts, "the sums are those of the map", || {
+        format!("{counted:?}, kept {:?}", catalog.shard_counts)
     })
 }
 
@@ -40,11 +40,11 @@ fn identity(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violation> {
 
 fn tags(stream: &StreamMap) -> Result<(), Violation> {
     let Some(tagging) = stream.tagging() else { return Ok(()) };
-    let (tags, answered) = (tagging.tags.len(), tagging.answered.len());
+    let (tags, recent) = (tagging.tags.len(), tagging.recent.len());
     ensure(
-        tags <= TAGS_PER_STREAM_MAX && answered <= TAGGINGS_REMEMBERED,
+        tags <= TAGS_PER_STREAM_MAX && recent <= RECENT_TAG_CALLS_MAX,
         "the tags of a stream and what is remembered of them are bounded",
-        || format!("stream {}: {tags} tags, {answered} calls", stream.stream.uid),
+        || format!("stream {}: {tags} tags, {recent} calls", stream.stream.uid),
     )
 }
 

@@ -3,11 +3,11 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::reshard::RoundStage;
+use crate::recorded::Recorded;
+use crate::stream::reshard::RoundStage;
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
@@ -24,9 +24,9 @@ pub struct AbortReshard {
 
 fields!(AbortReshard { uid, request });
 
-refusals! {
+command_errors! {
     /// Nothing was given up.
-    AbortReshardRefused {
+    AbortReshardError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -47,21 +47,21 @@ refusals! {
 
 impl Command for AbortReshard {
     const KIND: CommandKind = CommandKind::AbortReshard;
-    type Done = Recorded;
-    type Refused = AbortReshardRefused;
+    type Output = Recorded;
+    type Error = AbortReshardError;
 }
 
 impl Gated for AbortReshard {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, AbortReshardRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, AbortReshardError> {
         let (uid, request, catalog) = (self.uid, self.request, edit.catalog());
         let stream = find_stream(catalog, uid)?;
         let of_scaling = stream.scaling().map(|scaling| scaling.request);
         let by_call = of_scaling.or(stream.round().map(|round| round.request)) == Some(request);
         if !by_call || stream.stream.status != StreamStatus::Updating {
-            return Err(AbortReshardRefused::NotUnderway { request });
+            return Err(AbortReshardError::NotUnderway { request });
         }
         if let Some(round) = stream.round().filter(|round| round.stage == RoundStage::Sealing) {
-            return Err(AbortReshardRefused::Sealing { round: round.id });
+            return Err(AbortReshardError::Sealing { round: round.id });
         }
         let mut history = stream.history().cloned().unwrap_or_default();
         history.scaling = None;

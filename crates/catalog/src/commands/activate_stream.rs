@@ -28,7 +28,7 @@ fields!(StreamActivated { version });
 
 /// The stream takes no traffic.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ActivateStreamRefused {
+pub enum ActivateStreamError {
     /// No stream has this uid (any more).
     #[error("there is no stream {uid}")]
     NotFound {
@@ -43,18 +43,18 @@ pub enum ActivateStreamRefused {
     },
 }
 
-variants!(ActivateStreamRefused { 1 => NotFound { uid }, 2 => Deleting { uid } });
+variants!(ActivateStreamError { 1 => NotFound { uid }, 2 => Deleting { uid } });
 
 impl Command for ActivateStream {
     const KIND: CommandKind = CommandKind::ActivateStream;
-    type Done = StreamActivated;
-    type Refused = ActivateStreamRefused;
+    type Output = StreamActivated;
+    type Error = ActivateStreamError;
 }
 
 impl Apply for ActivateStream {
-    fn apply(self, edit: &mut Edit<'_>) -> Result<StreamActivated, ActivateStreamRefused> {
+    fn apply(self, edit: &mut Edit<'_>) -> Result<StreamActivated, ActivateStreamError> {
         let uid = self.uid;
-        let stream = edit.catalog().map.stream(uid).cloned().ok_or(ActivateStreamRefused::NotFound { uid })?;
+        let stream = edit.catalog().map.stream(uid).cloned().ok_or(ActivateStreamError::NotFound { uid })?;
         match stream.stream.status {
             StreamStatus::Creating => {
                 let version = edit.next_version();
@@ -62,7 +62,7 @@ impl Apply for ActivateStream {
                 Ok(StreamActivated { version })
             }
             StreamStatus::Active | StreamStatus::Updating => Ok(StreamActivated { version: stream.stream.version }),
-            StreamStatus::Deleting => Err(ActivateStreamRefused::Deleting { uid }),
+            StreamStatus::Deleting => Err(ActivateStreamError::Deleting { uid }),
         }
     }
 }

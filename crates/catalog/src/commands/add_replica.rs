@@ -1,12 +1,12 @@
 //! Begins to add a replica to a group.
 
+use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::{Gated, check_active, check_settled, find_group, find_node};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_active, check_settled, find_group, find_node};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::group::ReplicaState;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
 /// Proposed by the placement controller. The new replica is [`ReplicaState::Joining`]: its
@@ -31,9 +31,9 @@ pub struct ReplicaAdded {
 
 fields!(ReplicaAdded { replica });
 
-refusals! {
+command_errors! {
     /// The group stays as it is.
-    AddReplicaRefused {
+    AddReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoGroup,
@@ -57,16 +57,16 @@ refusals! {
 
 impl Command for AddReplica {
     const KIND: CommandKind = CommandKind::AddReplica;
-    type Done = ReplicaAdded;
-    type Refused = AddReplicaRefused;
+    type Output = ReplicaAdded;
+    type Error = AddReplicaError;
 }
 
 impl Gated for AddReplica {
-    fn change(self, edit: &mut Edit<'_>) -> Result<ReplicaAdded, AddReplicaRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<ReplicaAdded, AddReplicaError> {
         let map = edit.catalog().shard_map();
         let (group, node) = (find_group(&map, self.group)?, find_node(&map, self.node)?);
         if let Some(there) = group.replicas.iter().find(|replica| replica.node == node.id) {
-            return Err(AddReplicaRefused::AlreadyThere { node: node.id, replica: there.id, state: there.state });
+            return Err(AddReplicaError::AlreadyThere { node: node.id, replica: there.id, state: there.state });
         }
         check_active(node)?;
         check_settled(group)?;

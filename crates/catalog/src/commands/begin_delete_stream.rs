@@ -36,24 +36,24 @@ fields!(StreamDeleting { uid, groups, version });
 
 /// Nothing was deleted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BeginDeleteStreamRefused {
+pub enum BeginDeleteStreamError {
     /// The account has no stream of this name.
     #[error("there is no stream of this name")]
     NotFound,
 }
 
-variants!(BeginDeleteStreamRefused { 1 => NotFound {} });
+variants!(BeginDeleteStreamError { 1 => NotFound {} });
 
 impl Command for BeginDeleteStream {
     const KIND: CommandKind = CommandKind::BeginDeleteStream;
-    type Done = StreamDeleting;
-    type Refused = BeginDeleteStreamRefused;
+    type Output = StreamDeleting;
+    type Error = BeginDeleteStreamError;
 }
 
 impl Apply for BeginDeleteStream {
-    fn apply(self, edit: &mut Edit<'_>) -> Result<StreamDeleting, BeginDeleteStreamRefused> {
+    fn apply(self, edit: &mut Edit<'_>) -> Result<StreamDeleting, BeginDeleteStreamError> {
         let named = edit.catalog().map.stream_named(self.account, &self.name).cloned();
-        let stream = named.ok_or(BeginDeleteStreamRefused::NotFound)?;
+        let stream = named.ok_or(BeginDeleteStreamError::NotFound)?;
         let (uid, groups) = (stream.stream.uid, stream.groups());
         if stream.stream.status == StreamStatus::Deleting {
             return Ok(StreamDeleting { uid, groups, version: stream.stream.version });

@@ -3,12 +3,12 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::{Gated, check_stream_active, find_stream};
-use crate::commands::refusals::refusals;
-use crate::commands::steps::{self, StepsRefused};
+use crate::commands::checks::{Gated, check_stream_active, find_stream};
+use crate::commands::errors::command_errors;
+use crate::commands::steps::{self, StepsError};
 use crate::edit::Edit;
 use crate::limits::STREAM_SHARDS_MAX;
-use crate::reshard::{ReshardBegun, ReshardStep, Round, RoundStage};
+use crate::stream::reshard::{ReshardBegun, ReshardStep, Round, RoundStage};
 use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{RequestId, ShardId, StreamUid, Timestamp};
 
@@ -30,53 +30,53 @@ pub struct BeginReshard {
 
 fields!(BeginReshard { uid, steps, now, shard_limit, request });
 
-refusals! {
+command_errors! {
     /// Nothing was begun. Of several reasons the first is told, as AWS does.
-    BeginReshardRefused {
+    BeginReshardError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         4 => Status,
         /// The account would have too many shards.
-        #[error("{asked} more shards asked for, the account has {current} of {limit}")]
+        #[error("{requested} more shards asked for, the account has {current} of {limit}")]
         5 => ShardLimit {
             /// Open shards of the account.
             current: u32,
             /// Open shards it may have.
             limit: u32,
             /// Additional shards asked for.
-            asked: u32,
+            requested: u32,
         },
         /// The steps cannot be carried out.
         #[error("{reason}")]
         6 => Steps {
             /// Which, and why.
-            reason: StepsRefused,
+            reason: StepsError,
         },
     }
 }
 
 impl Command for BeginReshard {
     const KIND: CommandKind = CommandKind::BeginReshard;
-    type Done = ReshardBegun;
-    type Refused = BeginReshardRefused;
+    type Output = ReshardBegun;
+    type Error = BeginReshardError;
 }
 
 impl Gated for BeginReshard {
-    fn change(self, edit: &mut Edit<'_>) -> Result<ReshardBegun, BeginReshardRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<ReshardBegun, BeginReshardError> {
         let (uid, catalog) = (self.uid, edit.catalog());
         let stream = find_stream(catalog, uid)?;
         let mut history = stream.history().cloned().unwrap_or_default();
-        if let Some(begun) = history.answered(self.request) {
+        if let Some(begun) = history.previous_outcome(self.request) {
             return Ok(begun);
         }
-        let steps = |reason| BeginReshardRefused::Steps { reason };
+        let steps = |reason| BeginReshardError::Steps { reason };
         steps::check_known(&stream, &self.steps).map_err(steps)?;
         check_stream_active(&stream.stream)?;
         let (current, limit) = (catalog.open_shard_count(stream.stream.account), self.shard_limit);
-        let asked = u32::try_from(steps::added(&self.steps)).unwrap_or(0);
-        if asked > 0 && current.saturating_add(asked) > limit {
-            return Err(BeginReshardRefused::ShardLimit { current, limit, asked });
+        let requested = u32::try_from(steps::added(&self.steps)).unwrap_or(0);
+        if requested > 0 && current.saturating_add(requested) > limit {
+            return Err(BeginReshardError::ShardLimit { current, limit, requested });
         }
         let children = steps::children(catalog, &stream, &self.steps, self.now, STREAM_SHARDS_MAX).map_err(steps)?;
         let round = Round { id: edit.next_version(), request: self.request, stage: RoundStage::Preparing, children };

@@ -3,14 +3,14 @@
 use crate::apply::Apply;
 use crate::catalog::Catalog;
 use crate::cluster::Cluster;
+use crate::cluster::group::{Group, Replica, ReplicaState};
+use crate::cluster::node::{Node, NodeAddresses, NodeState, Zone};
+use crate::cluster::token_key::{TokenKey, TokenKeys, TokenSecret};
 use crate::codec::{DecodeError, Field, Reader, fields, variants};
 use crate::command::Command;
 use crate::commands::CommandKind;
 use crate::edit::Edit;
-use crate::group::{Group, Replica, ReplicaState};
 use crate::limits::BOOTSTRAP_GROUPS_MAX;
-use crate::node::{Node, NodeAddresses, NodeState, Zone};
-use crate::token_key::{TokenKey, TokenKeys, TokenSecret};
 use anabranch_types::{ClusterId, GroupId, Incarnation, NodeId, Timestamp};
 
 /// Proposed by the node that bootstraps, as the metadata group's first command (D14).
@@ -61,7 +61,7 @@ impl Field for Bootstrapped {
 
 /// The cluster was not made.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BootstrapRefused {
+pub enum BootstrapError {
     /// There is a cluster already; it stays as it is.
     #[error("this catalog belongs to cluster {cluster} already")]
     AlreadyBootstrapped {
@@ -69,10 +69,10 @@ pub enum BootstrapRefused {
         cluster: ClusterId,
     },
     /// Too few or too many data groups.
-    #[error("{asked} data groups asked for, 1 to {max} can be made")]
+    #[error("{requested} data groups asked for, 1 to {max} can be made")]
     GroupCount {
         /// How many were asked for.
-        asked: u32,
+        requested: u32,
         /// How many can be made.
         max: u32,
     },
@@ -86,38 +86,38 @@ pub enum BootstrapRefused {
     },
 }
 
-variants!(BootstrapRefused {
+variants!(BootstrapError {
     1 => AlreadyBootstrapped { cluster },
-    2 => GroupCount { asked, max },
+    2 => GroupCount { requested, max },
     3 => Node { node, feature_level },
 });
 
 impl Command for Bootstrap {
     const KIND: CommandKind = CommandKind::Bootstrap;
-    type Done = Bootstrapped;
-    type Refused = BootstrapRefused;
+    type Output = Bootstrapped;
+    type Error = BootstrapError;
 }
 
 impl Bootstrap {
-    fn judge(&self, catalog: &Catalog) -> Result<(), BootstrapRefused> {
+    fn validate(&self, catalog: &Catalog) -> Result<(), BootstrapError> {
         if let Some(cluster) = catalog.cluster() {
-            return Err(BootstrapRefused::AlreadyBootstrapped { cluster: cluster.id });
+            return Err(BootstrapError::AlreadyBootstrapped { cluster: cluster.id });
         }
         if !(1..=BOOTSTRAP_GROUPS_MAX).contains(&self.data_groups) {
-            return Err(BootstrapRefused::GroupCount { asked: self.data_groups, max: BOOTSTRAP_GROUPS_MAX });
+            return Err(BootstrapError::GroupCount { requested: self.data_groups, max: BOOTSTRAP_GROUPS_MAX });
         }
         if !(1..=1 << 63).contains(&self.node.0) || self.feature_level == 0 {
-            return Err(BootstrapRefused::Node { node: self.node, feature_level: self.feature_level });
+            return Err(BootstrapError::Node { node: self.node, feature_level: self.feature_level });
         }
         Ok(())
     }
 }
 
 impl Apply for Bootstrap {
-    fn apply(self, edit: &mut Edit<'_>) -> Result<Bootstrapped, BootstrapRefused> {
-        self.judge(edit.catalog())?;
+    fn apply(self, edit: &mut Edit<'_>) -> Result<Bootstrapped, BootstrapError> {
+        self.validate(edit.catalog())?;
         edit.put_cluster(Cluster { id: self.cluster, bootstrapped: self.now, feature_level: self.feature_level });
-        let current = TokenKey { id: 1, secret: self.token_secret, made: self.now };
+        let current = TokenKey { id: 1, secret: self.token_secret, created: self.now };
         edit.put_token_keys(TokenKeys { current, previous: None });
         edit.reserve_node_id(self.node);
         edit.put_node(Node {

@@ -3,14 +3,14 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, find_stream};
+use crate::commands::errors::command_errors;
 use crate::commands::seal_parents::round_under_way;
 use crate::edit::Edit;
 use crate::limits::CREATED_SECONDS_MAX;
-use crate::reshard::{Round, RoundStage};
-use crate::shard::{Closed, Shard};
+use crate::recorded::Recorded;
+use crate::stream::reshard::{Round, RoundStage};
+use crate::stream::shard::{Closed, Shard};
 use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{MapVersion, SequenceNumber, ShardEpoch, ShardId, StreamUid, Timestamp};
 use std::collections::BTreeMap;
@@ -42,9 +42,9 @@ pub struct CommitReshard {
 
 fields!(CommitReshard { uid, round, endings, now });
 
-refusals! {
+command_errors! {
     /// The parents stay open, as far as the catalog knows.
-    CommitReshardRefused {
+    CommitReshardError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -83,13 +83,13 @@ refusals! {
 
 impl Command for CommitReshard {
     const KIND: CommandKind = CommandKind::CommitReshard;
-    type Done = Recorded;
-    type Refused = CommitReshardRefused;
+    type Output = Recorded;
+    type Error = CommitReshardError;
 }
 
 impl CommitReshard {
     /// The endings by parent: of each one, and of no other shard.
-    fn endings(&self, stream: &StreamMap, round: &Round) -> Result<BTreeMap<ShardId, Ending>, CommitReshardRefused> {
+    fn endings(&self, stream: &StreamMap, round: &Round) -> Result<BTreeMap<ShardId, Ending>, CommitReshardError> {
         let parents = round.parents();
         let mut endings = BTreeMap::new();
         for ending in &self.endings {
@@ -97,11 +97,11 @@ impl CommitReshard {
             let of_parent = parents.contains(&shard);
             let same = stream.shard(shard).is_some_and(|parent| parent.epoch() == ending.epoch);
             if !of_parent || !same || endings.insert(shard, *ending).is_some() {
-                return Err(CommitReshardRefused::NotAParent { shard });
+                return Err(CommitReshardError::NotAParent { shard });
             }
         }
         match parents.into_iter().find(|parent| !endings.contains_key(parent)) {
-            Some(shard) => Err(CommitReshardRefused::Missing { shard }),
+            Some(shard) => Err(CommitReshardError::Missing { shard }),
             None => Ok(endings),
         }
     }
@@ -115,18 +115,18 @@ impl CommitReshard {
 }
 
 impl Gated for CommitReshard {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, CommitReshardRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, CommitReshardError> {
         let (uid, catalog) = (self.uid, edit.catalog());
         let stream = find_stream(catalog, uid)?;
         let round = round_under_way(&stream, self.round);
-        let round = round.ok_or(CommitReshardRefused::NotUnderway { round: self.round })?;
+        let round = round.ok_or(CommitReshardError::NotUnderway { round: self.round })?;
         if round.stage == RoundStage::Preparing {
-            return Err(CommitReshardRefused::Preparing { round: round.id });
+            return Err(CommitReshardError::Preparing { round: round.id });
         }
         let endings = self.endings(&stream, round)?;
         let at = self.moment(&stream);
         if at.as_secs() > CREATED_SECONDS_MAX {
-            return Err(CommitReshardRefused::Time { at });
+            return Err(CommitReshardError::Time { at });
         }
         let after = stream.with_shards(shards_after(&stream, round, &endings, at)).with_round(None);
         let status = if stream.scaling().is_some() { StreamStatus::Updating } else { StreamStatus::Active };

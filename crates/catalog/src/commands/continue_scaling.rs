@@ -4,13 +4,13 @@ use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
 use crate::commands::begin_reshard::begin_round;
-use crate::commands::membership::{Gated, find_stream};
-use crate::commands::refusals::refusals;
-use crate::commands::steps::{self, StepsRefused};
+use crate::commands::checks::{Gated, find_stream};
+use crate::commands::errors::command_errors;
+use crate::commands::steps::{self, StepsError};
 use crate::commands::update_shard_count::scaling_under_way;
 use crate::edit::Edit;
 use crate::limits::SCALING_SHARDS_MAX;
-use crate::reshard::{ReshardStep, Round, RoundStage};
+use crate::stream::reshard::{ReshardStep, Round, RoundStage};
 use anabranch_types::{MapVersion, RequestId, StreamUid, Timestamp};
 
 /// Proposed by the reshard controller with the steps of [`crate::scaling_steps`], or those of them
@@ -38,9 +38,9 @@ pub struct RoundBegun {
 
 fields!(RoundBegun { round });
 
-refusals! {
+command_errors! {
     /// No round was begun.
-    ContinueScalingRefused {
+    ContinueScalingError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -60,27 +60,27 @@ refusals! {
         #[error("{reason}")]
         6 => Steps {
             /// Which, and why.
-            reason: StepsRefused,
+            reason: StepsError,
         },
     }
 }
 
 impl Command for ContinueScaling {
     const KIND: CommandKind = CommandKind::ContinueScaling;
-    type Done = RoundBegun;
-    type Refused = ContinueScalingRefused;
+    type Output = RoundBegun;
+    type Error = ContinueScalingError;
 }
 
 impl Gated for ContinueScaling {
-    fn change(self, edit: &mut Edit<'_>) -> Result<RoundBegun, ContinueScalingRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<RoundBegun, ContinueScalingError> {
         let (uid, request, catalog) = (self.uid, self.request, edit.catalog());
         let stream = find_stream(catalog, uid)?;
-        scaling_under_way(&stream, request).ok_or(ContinueScalingRefused::NotUnderway { request })?;
+        scaling_under_way(&stream, request).ok_or(ContinueScalingError::NotUnderway { request })?;
         if let Some(round) = stream.round() {
-            return Err(ContinueScalingRefused::Round { round: round.id });
+            return Err(ContinueScalingError::Round { round: round.id });
         }
         let children = steps::children(catalog, &stream, &self.steps, self.now, SCALING_SHARDS_MAX)
-            .map_err(|reason| ContinueScalingRefused::Steps { reason })?;
+            .map_err(|reason| ContinueScalingError::Steps { reason })?;
         let round = edit.next_version();
         let begun = Round { id: round, request, stage: RoundStage::Preparing, children };
         edit.replace_stream(&stream, begin_round(&stream, begun));

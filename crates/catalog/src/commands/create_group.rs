@@ -1,12 +1,12 @@
 //! Makes a data group.
 
+use crate::cluster::group::{Group, Replica, ReplicaState};
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::{Gated, check_active, find_node};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_active, find_node};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::group::{Group, Replica, ReplicaState};
 use anabranch_types::{GroupId, NodeId};
 
 /// Proposed by the placement controller when nodes have joined. The group begins with one member,
@@ -31,9 +31,9 @@ pub struct GroupCreated {
 
 fields!(GroupCreated { group });
 
-refusals! {
+command_errors! {
     /// There is no new group.
-    CreateGroupRefused {
+    CreateGroupError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoNode,
@@ -52,18 +52,18 @@ refusals! {
 
 impl Command for CreateGroup {
     const KIND: CommandKind = CommandKind::CreateGroup;
-    type Done = GroupCreated;
-    type Refused = CreateGroupRefused;
+    type Output = GroupCreated;
+    type Error = CreateGroupError;
 }
 
 impl Gated for CreateGroup {
-    fn change(self, edit: &mut Edit<'_>) -> Result<GroupCreated, CreateGroupRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<GroupCreated, CreateGroupError> {
         let map = edit.catalog().shard_map();
         check_active(find_node(&map, self.node)?)?;
         let there = map.groups().filter(|group| group.id != GroupId::METADATA).count();
         let there = u32::try_from(there).expect("group ids are 32 bits wide");
         if there != self.known {
-            return Err(CreateGroupRefused::Count { known: self.known, there });
+            return Err(CreateGroupError::Count { known: self.known, there });
         }
         let replica = Replica { id: edit.take_replica_id(), node: self.node, state: ReplicaState::Member };
         let group = edit.take_group_id();

@@ -1,14 +1,14 @@
 //! Records a new stream that is on demand from its beginning.
 
 use crate::apply::Apply;
-use crate::capacity::Capacity;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::create_stream::{CreateStream, CreateStreamRefused, StreamCreated};
-use crate::commands::membership::Gated;
-use crate::commands::refusals::refusals;
+use crate::commands::checks::Gated;
+use crate::commands::create_stream::{CreateStream, CreateStreamError, StreamCreated};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
+use crate::stream::capacity::Capacity;
 use anabranch_types::StreamMode;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
 
@@ -26,16 +26,16 @@ pub struct CreateOnDemandStream {
 
 fields!(CreateOnDemandStream { stream, warm_mibps, stream_limit });
 
-refusals! {
+command_errors! {
     /// Nothing was created.
-    CreateOnDemandStreamRefused {
+    CreateOnDemandStreamError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         /// No stream of any mode can be created so.
         #[error("{reason}")]
         3 => Stream {
             /// Why not.
-            reason: CreateStreamRefused,
+            reason: CreateStreamError,
         },
         /// The account has as many on-demand streams as it may have.
         #[error("the account has {current} on-demand streams of {limit}")]
@@ -46,35 +46,35 @@ refusals! {
             limit: u32,
         },
         /// No stream is kept so warm.
-        #[error("a stream is kept warm for at most {most} MiB per second")]
+        #[error("a stream is kept warm for at most {max} MiB per second")]
         5 => WarmThroughput {
             /// The most that can be asked for.
-            most: u32,
+            max: u32,
         },
     }
 }
 
 impl Command for CreateOnDemandStream {
     const KIND: CommandKind = CommandKind::CreateOnDemandStream;
-    type Done = StreamCreated;
-    type Refused = CreateOnDemandStreamRefused;
+    type Output = StreamCreated;
+    type Error = CreateOnDemandStreamError;
 }
 
 impl Gated for CreateOnDemandStream {
-    fn change(self, edit: &mut Edit<'_>) -> Result<StreamCreated, CreateOnDemandStreamRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<StreamCreated, CreateOnDemandStreamError> {
         let CreateOnDemandStream { stream, warm_mibps, stream_limit: limit } = self;
         if warm_mibps > ON_DEMAND_SHARDS_MAX {
-            return Err(CreateOnDemandStreamRefused::WarmThroughput { most: ON_DEMAND_SHARDS_MAX });
+            return Err(CreateOnDemandStreamError::WarmThroughput { max: ON_DEMAND_SHARDS_MAX });
         }
         let map = &edit.catalog().map;
         // A name that is taken is told first, and a call that is repeated finds its own stream among them.
         let is_new = map.stream_named(stream.account, &stream.name).is_none();
         let current = map.on_demand_count(stream.account);
         if is_new && current >= limit {
-            return Err(CreateOnDemandStreamRefused::StreamLimit { current, limit });
+            return Err(CreateOnDemandStreamError::StreamLimit { current, limit });
         }
         let request = stream.request;
-        let created = stream.apply(edit).map_err(|reason| CreateOnDemandStreamRefused::Stream { reason })?;
+        let created = stream.apply(edit).map_err(|reason| CreateOnDemandStreamError::Stream { reason })?;
         if is_new {
             let map = edit.catalog().map.stream(created.uid).cloned().expect("just created");
             let mut capacity = Capacity { mode: StreamMode::OnDemand, warm_mibps, ..Capacity::default() };

@@ -8,8 +8,8 @@ use crate::commands::CommandKind;
 use crate::edit::Edit;
 use crate::limits::{CREATED_SECONDS_MAX, STREAM_SHARDS_MAX};
 use crate::placement::place_stream;
-use crate::retention::RetentionChanges;
-use crate::shard::{Parents, Shard};
+use crate::stream::retention::RetentionChanges;
+use crate::stream::shard::{Parents, Shard};
 use crate::stream::{Stream, StreamLimits, StreamStatus};
 use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RETENTION_DEFAULT};
 use anabranch_types::{AccountId, HashKeyRange, MapVersion, RequestId, ShardId, StreamName, StreamUid, Timestamp};
@@ -52,7 +52,7 @@ fields!(StreamCreated { uid, version });
 
 /// The stream was not created.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CreateStreamRefused {
+pub enum CreateStreamError {
     /// There is no cluster yet.
     #[error("the cluster is not bootstrapped")]
     NotBootstrapped,
@@ -63,20 +63,20 @@ pub enum CreateStreamRefused {
         status: StreamStatus,
     },
     /// The account would have too many shards.
-    #[error("{asked} shards asked for, the account has {current} of {limit}")]
+    #[error("{requested} shards asked for, the account has {current} of {limit}")]
     ShardLimit {
         /// Open shards of the account.
         current: u32,
         /// Open shards it may have.
         limit: u32,
         /// Shards asked for.
-        asked: u32,
+        requested: u32,
     },
     /// One stream would have too many shards.
-    #[error("{asked} shards asked for, a stream is created with at most {limit}")]
+    #[error("{requested} shards asked for, a stream is created with at most {limit}")]
     StreamShardLimit {
         /// Shards asked for.
-        asked: u32,
+        requested: u32,
         /// Shards of one new stream.
         limit: u32,
     },
@@ -88,47 +88,47 @@ pub enum CreateStreamRefused {
     },
 }
 
-variants!(CreateStreamRefused {
+variants!(CreateStreamError {
     1 => NotBootstrapped {},
     2 => Exists { status },
-    3 => ShardLimit { current, limit, asked },
-    4 => StreamShardLimit { asked, limit },
+    3 => ShardLimit { current, limit, requested },
+    4 => StreamShardLimit { requested, limit },
     5 => Time { created_s },
 });
 
 impl Command for CreateStream {
     const KIND: CommandKind = CommandKind::CreateStream;
-    type Done = StreamCreated;
-    type Refused = CreateStreamRefused;
+    type Output = StreamCreated;
+    type Error = CreateStreamError;
 }
 
 impl CreateStream {
     /// The create second of the new shards, when they may be made.
-    fn judge(&self, catalog: &Catalog) -> Result<u64, CreateStreamRefused> {
+    fn validate(&self, catalog: &Catalog) -> Result<u64, CreateStreamError> {
         if catalog.cluster().is_none() {
-            return Err(CreateStreamRefused::NotBootstrapped);
+            return Err(CreateStreamError::NotBootstrapped);
         }
         if let Some(stream) = catalog.map.stream_named(self.account, &self.name) {
-            return Err(CreateStreamRefused::Exists { status: stream.stream.status });
+            return Err(CreateStreamError::Exists { status: stream.stream.status });
         }
-        let asked = self.shard_count.get();
-        if asked > STREAM_SHARDS_MAX {
-            return Err(CreateStreamRefused::StreamShardLimit { asked, limit: STREAM_SHARDS_MAX });
+        let requested = self.shard_count.get();
+        if requested > STREAM_SHARDS_MAX {
+            return Err(CreateStreamError::StreamShardLimit { requested, limit: STREAM_SHARDS_MAX });
         }
         let (current, limit) = (catalog.open_shard_count(self.account), self.shard_limit);
-        if current.saturating_add(asked) > limit {
-            return Err(CreateStreamRefused::ShardLimit { current, limit, asked });
+        if current.saturating_add(requested) > limit {
+            return Err(CreateStreamError::ShardLimit { current, limit, requested });
         }
         let used = catalog.floors.get(&(self.account, self.name.clone()));
         let created_s = used.map_or(0, |floor| floor.created_s.saturating_add(1)).max(self.now.as_secs());
         if created_s > CREATED_SECONDS_MAX {
-            return Err(CreateStreamRefused::Time { created_s });
+            return Err(CreateStreamError::Time { created_s });
         }
         Ok(created_s)
     }
 
     /// What the same call answered before, if it created the stream.
-    fn answered(&self, catalog: &Catalog) -> Option<StreamCreated> {
+    fn previous_outcome(&self, catalog: &Catalog) -> Option<StreamCreated> {
         let stream = &catalog.map.stream_named(self.account, &self.name)?.stream;
         let same = stream.request == self.request && stream.status != StreamStatus::Deleting;
         same.then_some(StreamCreated { uid: stream.uid, version: stream.version })
@@ -136,11 +136,11 @@ impl CreateStream {
 }
 
 impl Apply for CreateStream {
-    fn apply(self, edit: &mut Edit<'_>) -> Result<StreamCreated, CreateStreamRefused> {
-        if let Some(answer) = self.answered(edit.catalog()) {
-            return Ok(answer);
+    fn apply(self, edit: &mut Edit<'_>) -> Result<StreamCreated, CreateStreamError> {
+        if let Some(outcome) = self.previous_outcome(edit.catalog()) {
+            return Ok(outcome);
         }
-        let created_s = self.judge(edit.catalog())?;
+        let created_s = self.validate(edit.catalog())?;
         let groups = place_stream(edit.catalog(), self.shard_count.get());
         let tiles = HashKeyRange::tiles(self.shard_count);
         let shards: Vec<Shard> = (0..)

@@ -3,10 +3,10 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::{Gated, find_stream};
-use crate::commands::refusals::refusals;
-use crate::consumer::ConsumerChanged;
+use crate::commands::checks::{Gated, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
+use crate::stream::consumer::ConsumerChanged;
 use anabranch_types::{ConsumerName, MapVersion, RequestId, StreamUid};
 
 /// Proposed for a client's DeregisterStreamConsumer. The consumer is gone at once; its subscriptions
@@ -25,9 +25,9 @@ pub struct DeregisterConsumer {
 
 fields!(DeregisterConsumer { uid, name, id, request });
 
-refusals! {
+command_errors! {
     /// Nothing was changed.
-    DeregisterConsumerRefused {
+    DeregisterConsumerError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -37,20 +37,20 @@ refusals! {
 
 impl Command for DeregisterConsumer {
     const KIND: CommandKind = CommandKind::DeregisterConsumer;
-    type Done = ConsumerChanged;
-    type Refused = DeregisterConsumerRefused;
+    type Output = ConsumerChanged;
+    type Error = DeregisterConsumerError;
 }
 
 impl Gated for DeregisterConsumer {
-    fn change(self, edit: &mut Edit<'_>) -> Result<ConsumerChanged, DeregisterConsumerRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<ConsumerChanged, DeregisterConsumerError> {
         let DeregisterConsumer { uid, name, id, request } = self;
         let stream = find_stream(edit.catalog(), uid)?;
         let mut consumers = stream.consumer_rows().clone();
-        if let Some(changed) = consumers.answered(request) {
+        if let Some(changed) = consumers.previous_outcome(request) {
             return Ok(changed);
         }
         let named = consumers.by_name.get(&name).filter(|consumer| consumer.id == id);
-        let created = named.ok_or(DeregisterConsumerRefused::NoConsumer { id })?.created;
+        let created = named.ok_or(DeregisterConsumerError::NoConsumer { id })?.created;
         let changed = ConsumerChanged { version: edit.next_version(), created };
         consumers.by_name.remove(&name);
         consumers.remember(request, changed);

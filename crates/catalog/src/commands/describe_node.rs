@@ -1,13 +1,13 @@
 //! Records where a member stands.
 
+use crate::cluster::node::{Node, Zone};
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, check_directory, find_node};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_incarnation, find_node};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::node::{Node, Zone};
+use crate::recorded::Recorded;
 use anabranch_types::{Incarnation, NodeId};
 
 /// Asked for by a member at each start, after `RegisterNode` or `UpdateNode`, whose layouts are
@@ -24,9 +24,9 @@ pub struct DescribeNode {
 
 fields!(DescribeNode { node, incarnation, zone });
 
-refusals! {
+command_errors! {
     /// The member stays as it was recorded.
-    DescribeNodeRefused {
+    DescribeNodeError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoNode,
@@ -36,15 +36,15 @@ refusals! {
 
 impl Command for DescribeNode {
     const KIND: CommandKind = CommandKind::DescribeNode;
-    type Done = Recorded;
-    type Refused = DescribeNodeRefused;
+    type Output = Recorded;
+    type Error = DescribeNodeError;
 }
 
 impl Gated for DescribeNode {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, DescribeNodeRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, DescribeNodeError> {
         let map = edit.catalog().shard_map();
         let current = find_node(&map, self.node)?;
-        check_directory(current, self.incarnation)?;
+        check_incarnation(current, self.incarnation)?;
         if current.zone != self.zone {
             edit.put_node(Node { zone: self.zone, ..current.clone() });
         }

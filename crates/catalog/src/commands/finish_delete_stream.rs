@@ -5,7 +5,7 @@ use crate::codec::{fields, variants};
 use crate::command::Command;
 use crate::commands::CommandKind;
 use crate::edit::Edit;
-use crate::rows::Floor;
+use crate::rows::CreatedFloor;
 use crate::stream::StreamStatus;
 use anabranch_types::{MapVersion, StreamUid};
 
@@ -31,7 +31,7 @@ fields!(StreamDeleted { version });
 
 /// The stream stays.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum FinishDeleteStreamRefused {
+pub enum FinishDeleteStreamError {
     /// Its deletion has not begun.
     #[error("stream {uid} is {status:?}, not being deleted")]
     NotDeleting {
@@ -48,29 +48,29 @@ pub enum FinishDeleteStreamRefused {
     },
 }
 
-variants!(FinishDeleteStreamRefused { 1 => NotDeleting { uid, status }, 2 => NeverExisted { uid } });
+variants!(FinishDeleteStreamError { 1 => NotDeleting { uid, status }, 2 => NeverExisted { uid } });
 
 impl Command for FinishDeleteStream {
     const KIND: CommandKind = CommandKind::FinishDeleteStream;
-    type Done = StreamDeleted;
-    type Refused = FinishDeleteStreamRefused;
+    type Output = StreamDeleted;
+    type Error = FinishDeleteStreamError;
 }
 
 impl Apply for FinishDeleteStream {
-    fn apply(self, edit: &mut Edit<'_>) -> Result<StreamDeleted, FinishDeleteStreamRefused> {
+    fn apply(self, edit: &mut Edit<'_>) -> Result<StreamDeleted, FinishDeleteStreamError> {
         let (uid, catalog) = (self.uid, edit.catalog());
         if uid.0 == 0 || uid >= catalog.counters.next_stream {
-            return Err(FinishDeleteStreamRefused::NeverExisted { uid });
+            return Err(FinishDeleteStreamError::NeverExisted { uid });
         }
         let Some(stream) = catalog.map.stream(uid).cloned() else {
             return Ok(StreamDeleted { version: catalog.map.version() });
         };
         let status = stream.stream.status;
         if status != StreamStatus::Deleting {
-            return Err(FinishDeleteStreamRefused::NotDeleting { uid, status });
+            return Err(FinishDeleteStreamError::NotDeleting { uid, status });
         }
         let used = stream.shards().iter().map(|shard| shard.created_s).max();
-        let floor = Floor { created_s: used.expect("a stream has shards") };
+        let floor = CreatedFloor { created_s: used.expect("a stream has shards") };
         let version = edit.next_version();
         edit.put_floor(stream.stream.account, stream.stream.name.clone(), floor);
         edit.remove_stream(&stream);

@@ -3,11 +3,11 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::retention::RetentionChanges;
+use crate::recorded::Recorded;
+use crate::stream::retention::RetentionChanges;
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::{MapVersion, StreamUid};
 
@@ -23,9 +23,9 @@ pub struct FinishRetention {
 
 fields!(FinishRetention { uid, change });
 
-refusals! {
+command_errors! {
     /// The stream stays as it is.
-    FinishRetentionRefused {
+    FinishRetentionError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -40,17 +40,17 @@ refusals! {
 
 impl Command for FinishRetention {
     const KIND: CommandKind = CommandKind::FinishRetention;
-    type Done = Recorded;
-    type Refused = FinishRetentionRefused;
+    type Output = Recorded;
+    type Error = FinishRetentionError;
 }
 
 impl Gated for FinishRetention {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, FinishRetentionRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, FinishRetentionError> {
         let (uid, change, catalog) = (self.uid, self.change, edit.catalog());
         let map = find_stream(catalog, uid)?;
         let stream = &map.stream;
         if change == MapVersion(0) || change > stream.retention_changes.last {
-            return Err(FinishRetentionRefused::NotUnderway { change });
+            return Err(FinishRetentionError::NotUnderway { change });
         }
         let pending = stream.retention_changes.pending.filter(|_| change == stream.retention_changes.last);
         // An earlier change is over; so is this one when nothing is pending.

@@ -3,11 +3,11 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, find_stream};
+use crate::commands::errors::command_errors;
 use crate::commands::update_shard_count::scaling_under_way;
 use crate::edit::Edit;
+use crate::recorded::Recorded;
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
@@ -23,9 +23,9 @@ pub struct FinishScaling {
 
 fields!(FinishScaling { uid, request });
 
-refusals! {
+command_errors! {
     /// The stream is not there, or was before.
-    FinishScalingRefused {
+    FinishScalingError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -54,22 +54,22 @@ refusals! {
 
 impl Command for FinishScaling {
     const KIND: CommandKind = CommandKind::FinishScaling;
-    type Done = Recorded;
-    type Refused = FinishScalingRefused;
+    type Output = Recorded;
+    type Error = FinishScalingError;
 }
 
 impl Gated for FinishScaling {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, FinishScalingRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, FinishScalingError> {
         let (uid, request, catalog) = (self.uid, self.request, edit.catalog());
         let stream = find_stream(catalog, uid)?;
         let scaling = scaling_under_way(&stream, request);
-        let scaling = scaling.ok_or(FinishScalingRefused::NotUnderway { request })?;
+        let scaling = scaling.ok_or(FinishScalingError::NotUnderway { request })?;
         if let Some(round) = stream.round() {
-            return Err(FinishScalingRefused::Round { round: round.id });
+            return Err(FinishScalingError::Round { round: round.id });
         }
         let (open, target) = (stream.open_count(), scaling.target);
         if open != target {
-            return Err(FinishScalingRefused::NotThere { open, target });
+            return Err(FinishScalingError::NotThere { open, target });
         }
         let mut history = stream.history().cloned().unwrap_or_default();
         history.scaling = None;

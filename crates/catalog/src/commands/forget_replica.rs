@@ -1,13 +1,13 @@
 //! Forgets a replica whose data is deleted.
 
+use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, find_group};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, find_group};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::group::ReplicaState;
+use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
 /// Reported by the replica's node once nothing of the replica is left on it. May be repeated.
@@ -21,9 +21,9 @@ pub struct ForgetReplica {
 
 fields!(ForgetReplica { group, replica });
 
-refusals! {
+command_errors! {
     /// The replica stays what it is.
-    ForgetReplicaRefused {
+    ForgetReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoGroup,
@@ -42,22 +42,22 @@ refusals! {
 
 impl Command for ForgetReplica {
     const KIND: CommandKind = CommandKind::ForgetReplica;
-    type Done = Recorded;
-    type Refused = ForgetReplicaRefused;
+    type Output = Recorded;
+    type Error = ForgetReplicaError;
 }
 
 impl Gated for ForgetReplica {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, ForgetReplicaRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, ForgetReplicaError> {
         let (map, replica) = (edit.catalog().shard_map(), self.replica);
         let group = find_group(&map, self.group)?;
         match group.replica(replica).map(|replica| replica.state) {
             // Ids never return, so one below the next was forgotten.
             None if replica < edit.catalog().counters.next_replica => {}
-            None => return Err(ForgetReplicaRefused::NoReplica { group: group.id, replica }),
+            None => return Err(ForgetReplicaError::NoReplica { group: group.id, replica }),
             Some(ReplicaState::Retired) => edit.forget_replicas(group, |kept| kept.id != replica),
             Some(
                 state @ (ReplicaState::Observer | ReplicaState::Joining | ReplicaState::Member | ReplicaState::Leaving),
-            ) => return Err(ForgetReplicaRefused::State { replica, state }),
+            ) => return Err(ForgetReplicaError::State { replica, state }),
         }
         Ok(edit.recorded())
     }

@@ -1,13 +1,13 @@
 //! Begins to move a replica of a data group to another node.
 
+use crate::cluster::group::{Group, Replacement, Replica, ReplicaState};
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
 use crate::commands::ReplicaAdded;
-use crate::commands::membership::{Gated, NoReplica, check_active, check_settled, find_group, find_node};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, NoReplica, check_active, check_settled, find_group, find_node};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::group::{Group, Replacement, Replica, ReplicaState};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
 /// Proposed for an operator. The new replica joins as by `AddReplica`; the group remembers which one it
@@ -25,9 +25,9 @@ pub struct MoveReplica {
 
 fields!(MoveReplica { group, replica, node });
 
-refusals! {
+command_errors! {
     /// The group stays as it is.
-    MoveReplicaRefused {
+    MoveReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoGroup,
@@ -57,30 +57,30 @@ refusals! {
 
 impl Command for MoveReplica {
     const KIND: CommandKind = CommandKind::MoveReplica;
-    type Done = ReplicaAdded;
-    type Refused = MoveReplicaRefused;
+    type Output = ReplicaAdded;
+    type Error = MoveReplicaError;
 }
 
 impl Gated for MoveReplica {
-    fn change(self, edit: &mut Edit<'_>) -> Result<ReplicaAdded, MoveReplicaRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<ReplicaAdded, MoveReplicaError> {
         let map = edit.catalog().shard_map();
         let (group, old) = (find_group(&map, self.group)?, self.replica);
         let state = group.replica(old).ok_or(NoReplica { group: group.id, replica: old })?.state;
         if state != ReplicaState::Member {
-            return Err(MoveReplicaRefused::State { replica: old, state });
+            return Err(MoveReplicaError::State { replica: old, state });
         }
         let node = find_node(&map, self.node)?;
         if let Some(there) = group.replicas.iter().find(|replica| replica.node == node.id).map(|there| there.id) {
             if group.replacement == Some(Replacement { old, new: there }) {
                 return Ok(ReplicaAdded { replica: there });
             }
-            return Err(MoveReplicaRefused::AlreadyThere { node: node.id, there });
+            return Err(MoveReplicaError::AlreadyThere { node: node.id, there });
         }
         check_active(node)?;
         check_settled(group)?;
         let members = u32::try_from(group.members().count()).expect("at most one on each node");
         if members.is_multiple_of(2) {
-            return Err(MoveReplicaRefused::Even { members });
+            return Err(MoveReplicaError::Even { members });
         }
         let new = edit.take_replica_id();
         let joining = Replica { id: new, node: node.id, state: ReplicaState::Joining };

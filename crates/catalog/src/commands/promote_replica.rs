@@ -1,13 +1,13 @@
 //! Begins to give an observer of the metadata group a vote.
 
+use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, check_active, check_settled, walk};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_active, check_settled, transition_replica};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::group::ReplicaState;
+use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
 /// Proposed by the placement controller. The observer is [`ReplicaState::Joining`] until the
@@ -22,9 +22,9 @@ pub struct PromoteReplica {
 
 fields!(PromoteReplica { group, replica });
 
-refusals! {
+command_errors! {
     /// The replica stays what it is.
-    PromoteReplicaRefused {
+    PromoteReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoGroup,
@@ -39,18 +39,18 @@ refusals! {
 
 impl Command for PromoteReplica {
     const KIND: CommandKind = CommandKind::PromoteReplica;
-    type Done = Recorded;
-    type Refused = PromoteReplicaRefused;
+    type Output = Recorded;
+    type Error = PromoteReplicaError;
 }
 
 impl Gated for PromoteReplica {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, PromoteReplicaRefused> {
-        walk(edit, self.group, self.replica, |found| {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, PromoteReplicaError> {
+        transition_replica(edit, self.group, self.replica, |found| {
             match found.replica.state {
                 ReplicaState::Observer => {}
                 state @ (ReplicaState::Joining | ReplicaState::Member) => return Ok(state),
                 state @ (ReplicaState::Leaving | ReplicaState::Retired) => {
-                    return Err(PromoteReplicaRefused::State { replica: self.replica, state });
+                    return Err(PromoteReplicaError::State { replica: self.replica, state });
                 }
             }
             check_active(found.node)?;

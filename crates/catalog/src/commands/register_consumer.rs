@@ -3,12 +3,12 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::{Gated, check_stream_serving, find_stream};
-use crate::commands::refusals::refusals;
-use crate::consumer::{Consumer, ConsumerChanged};
+use crate::commands::checks::{Gated, check_stream_serving, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
 use crate::stream::StreamMap;
-use crate::tagging::too_many;
+use crate::stream::consumer::{Consumer, ConsumerChanged};
+use crate::stream::tagging::too_many;
 use anabranch_types::{ConsumerName, RequestId, StreamUid, Tags, Timestamp};
 
 /// Proposed for a client's RegisterStreamConsumer. The consumer is there, and ACTIVE, at once.
@@ -31,9 +31,9 @@ pub struct RegisterConsumer {
 
 fields!(RegisterConsumer { uid, name, now, consumer_limit, request });
 
-refusals! {
+command_errors! {
     /// Nothing was registered. Source of the rules: AWS API reference, RegisterStreamConsumer.
-    RegisterConsumerRefused {
+    RegisterConsumerError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -53,10 +53,10 @@ refusals! {
             limit: u32,
         },
         /// More than a consumer can have; only a command that has tags is refused so.
-        #[error("the consumer would have {asked} tags of {limit}")]
+        #[error("the consumer would have {requested} tags of {limit}")]
         7 => TagLimit {
             /// Tags that it would have.
-            asked: u32,
+            requested: u32,
             /// Tags that it may have.
             limit: u32,
         },
@@ -65,30 +65,30 @@ refusals! {
 
 impl Command for RegisterConsumer {
     const KIND: CommandKind = CommandKind::RegisterConsumer;
-    type Done = ConsumerChanged;
-    type Refused = RegisterConsumerRefused;
+    type Output = ConsumerChanged;
+    type Error = RegisterConsumerError;
 }
 
 impl RegisterConsumer {
-    fn judge(&self, stream: &StreamMap) -> Result<(), RegisterConsumerRefused> {
+    fn validate(&self, stream: &StreamMap) -> Result<(), RegisterConsumerError> {
         check_stream_serving(&stream.stream)?;
         if let Some(consumer) = stream.consumer(&self.name) {
-            return Err(RegisterConsumerRefused::Exists { created: consumer.created });
+            return Err(RegisterConsumerError::Exists { created: consumer.created });
         }
         let (current, limit) = (stream.consumer_count(), self.consumer_limit);
-        if current >= limit { Err(RegisterConsumerRefused::Limit { current, limit }) } else { Ok(()) }
+        if current >= limit { Err(RegisterConsumerError::Limit { current, limit }) } else { Ok(()) }
     }
 
     /// Registers the consumer with its tags.
-    pub(crate) fn register(self, edit: &mut Edit<'_>, tags: Tags) -> Result<ConsumerChanged, RegisterConsumerRefused> {
+    pub(crate) fn register(self, edit: &mut Edit<'_>, tags: Tags) -> Result<ConsumerChanged, RegisterConsumerError> {
         let uid = self.uid;
         let stream = find_stream(edit.catalog(), uid)?;
-        if let Some(changed) = stream.consumer_rows().answered(self.request) {
+        if let Some(changed) = stream.consumer_rows().previous_outcome(self.request) {
             return Ok(changed);
         }
-        self.judge(&stream)?;
-        if let Some((asked, limit)) = too_many(&tags) {
-            return Err(RegisterConsumerRefused::TagLimit { asked, limit });
+        self.validate(&stream)?;
+        if let Some((requested, limit)) = too_many(&tags) {
+            return Err(RegisterConsumerError::TagLimit { requested, limit });
         }
         let changed = ConsumerChanged { version: edit.next_version(), created: self.now };
         let consumer = Consumer { id: changed.version, name: self.name, created: changed.created, tags };
@@ -101,7 +101,7 @@ impl RegisterConsumer {
 }
 
 impl Gated for RegisterConsumer {
-    fn change(self, edit: &mut Edit<'_>) -> Result<ConsumerChanged, RegisterConsumerRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<ConsumerChanged, RegisterConsumerError> {
         self.register(edit, Tags::new())
     }
 }

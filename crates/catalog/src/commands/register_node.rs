@@ -1,14 +1,14 @@
 //! Makes a directory a member of the cluster.
 
 use crate::apply::Apply;
-use crate::catalog::MEMBERSHIP_LEVEL;
+use crate::cluster::group::{Group, ReplicaState};
+use crate::cluster::node::{Node, NodeAddresses, NodeState, Zone};
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::refusals::refusals;
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::group::{Group, ReplicaState};
-use crate::node::{Node, NodeAddresses, NodeState, Zone};
+use crate::feature_level::MEMBERSHIP_LEVEL;
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, Incarnation, NodeId, Timestamp};
 
@@ -42,9 +42,9 @@ pub struct NodeRegistered {
 
 fields!(NodeRegistered { node });
 
-refusals! {
+command_errors! {
     /// The directory was not made a member.
-    RegisterNodeRefused {
+    RegisterNodeError {
         1 => NotBootstrapped,
         /// The build is too old for what the cluster uses already (D15).
         #[error("the cluster is at feature level {cluster}, the node understands {node}")]
@@ -74,27 +74,27 @@ refusals! {
 
 impl Command for RegisterNode {
     const KIND: CommandKind = CommandKind::RegisterNode;
-    type Done = NodeRegistered;
-    type Refused = RegisterNodeRefused;
+    type Output = NodeRegistered;
+    type Error = RegisterNodeError;
 }
 
 impl Apply for RegisterNode {
-    fn apply(self, edit: &mut Edit<'_>) -> Result<NodeRegistered, RegisterNodeRefused> {
-        let cluster = edit.catalog().cluster().ok_or(RegisterNodeRefused::NotBootstrapped)?.feature_level;
+    fn apply(self, edit: &mut Edit<'_>) -> Result<NodeRegistered, RegisterNodeError> {
+        let cluster = edit.catalog().cluster().ok_or(RegisterNodeError::NotBootstrapped)?.feature_level;
         if let Some(node) = edit.catalog().node_of(self.incarnation) {
             return Ok(NodeRegistered { node });
         }
         if self.feature_level < cluster {
-            return Err(RegisterNodeRefused::FeatureLevel { cluster, node: self.feature_level });
+            return Err(RegisterNodeError::FeatureLevel { cluster, node: self.feature_level });
         }
         if cluster < MEMBERSHIP_LEVEL {
-            return Err(RegisterNodeRefused::ClusterLevel { cluster, needed: MEMBERSHIP_LEVEL });
+            return Err(RegisterNodeError::ClusterLevel { cluster, needed: MEMBERSHIP_LEVEL });
         }
         let map = edit.catalog().shard_map();
         let metadata = map.group(GroupId::METADATA).expect("check(): a cluster has the metadata group");
         let predecessors = self.predecessors(&map);
         if let Some(node) = indispensable(metadata, &predecessors) {
-            return Err(RegisterNodeRefused::AddressTaken { node });
+            return Err(RegisterNodeError::AddressTaken { node });
         }
         for lost in predecessors {
             edit.put_node(Node { state: NodeState::Lost, ..lost });

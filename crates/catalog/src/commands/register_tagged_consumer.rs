@@ -3,10 +3,10 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::Gated;
-use crate::commands::register_consumer::{RegisterConsumer, RegisterConsumerRefused};
-use crate::consumer::ConsumerChanged;
+use crate::commands::checks::Gated;
+use crate::commands::register_consumer::{RegisterConsumer, RegisterConsumerError};
 use crate::edit::Edit;
+use crate::stream::consumer::ConsumerChanged;
 use anabranch_types::Tags;
 
 /// Proposed for a client's RegisterStreamConsumer that has tags; without any it is [`RegisterConsumer`], which
@@ -23,12 +23,12 @@ fields!(RegisterTaggedConsumer { consumer, tags });
 
 impl Command for RegisterTaggedConsumer {
     const KIND: CommandKind = CommandKind::RegisterTaggedConsumer;
-    type Done = ConsumerChanged;
-    type Refused = RegisterConsumerRefused;
+    type Output = ConsumerChanged;
+    type Error = RegisterConsumerError;
 }
 
 impl Gated for RegisterTaggedConsumer {
-    fn change(self, edit: &mut Edit<'_>) -> Result<ConsumerChanged, RegisterConsumerRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<ConsumerChanged, RegisterConsumerError> {
         self.consumer.register(edit, self.tags)
     }
 }

@@ -1,13 +1,13 @@
 //! Forgets a node that holds nothing any more.
 
+use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::Gated;
-use crate::commands::refusals::refusals;
+use crate::commands::checks::Gated;
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::group::ReplicaState;
+use crate::recorded::Recorded;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
 /// Proposed by the placement controller. The node's retired replicas are forgotten with it,
@@ -20,9 +20,9 @@ pub struct RemoveNode {
 
 fields!(RemoveNode { node });
 
-refusals! {
+command_errors! {
     /// The node stays a member.
-    RemoveNodeRefused {
+    RemoveNodeError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         /// No member ever had this id.
@@ -48,25 +48,25 @@ refusals! {
 
 impl Command for RemoveNode {
     const KIND: CommandKind = CommandKind::RemoveNode;
-    type Done = Recorded;
-    type Refused = RemoveNodeRefused;
+    type Output = Recorded;
+    type Error = RemoveNodeError;
 }
 
 impl Gated for RemoveNode {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveNodeRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveNodeError> {
         let (map, node) = (edit.catalog().shard_map(), self.node);
         let state = match map.node(node) {
             Some(current) => current.state,
             // Ids never return, so one below the next was removed.
             None if (NodeId(1)..edit.catalog().counters.next_node).contains(&node) => return Ok(edit.recorded()),
-            None => return Err(RemoveNodeRefused::NoNode { node }),
+            None => return Err(RemoveNodeError::NoNode { node }),
         };
         if state.keeps_replicas() {
-            return Err(RemoveNodeRefused::NodeState { node, state });
+            return Err(RemoveNodeError::NodeState { node, state });
         }
         let held = map.groups().find_map(|group| group.replica_on(node).map(|replica| (group.id, replica.id)));
         if let Some((group, replica)) = held {
-            return Err(RemoveNodeRefused::Holds { node, group, replica });
+            return Err(RemoveNodeError::Holds { node, group, replica });
         }
         for group in map.groups().filter(|group| group.replicas.iter().any(|replica| replica.node == node)) {
             debug_assert!(group.replicas.iter().all(|own| own.node != node || own.state == ReplicaState::Retired));

@@ -3,10 +3,10 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::{Gated, check_not_deleting, find_stream};
-use crate::commands::recorded::Recorded;
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_not_deleting, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
+use crate::recorded::Recorded;
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
 /// Proposed for a client's DeleteResourcePolicy.
@@ -22,9 +22,9 @@ pub struct RemovePolicy {
 
 fields!(RemovePolicy { uid, consumer, request });
 
-refusals! {
+command_errors! {
     /// The policy is as it was.
-    RemovePolicyRefused {
+    RemovePolicyError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -41,22 +41,22 @@ refusals! {
 
 impl Command for RemovePolicy {
     const KIND: CommandKind = CommandKind::RemovePolicy;
-    type Done = Recorded;
-    type Refused = RemovePolicyRefused;
+    type Output = Recorded;
+    type Error = RemovePolicyError;
 }
 
 impl Gated for RemovePolicy {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemovePolicyRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemovePolicyError> {
         let RemovePolicy { uid, consumer, request } = self;
         let stream = find_stream(edit.catalog(), uid)?;
         let mut policies = stream.policy_rows().clone();
-        let row = policies.get_mut(&consumer).ok_or(RemovePolicyRefused::NoPolicy { consumer })?;
-        if row.answered.contains(&request) {
+        let row = policies.get_mut(&consumer).ok_or(RemovePolicyError::NoPolicy { consumer })?;
+        if row.recent.contains(&request) {
             return Ok(edit.recorded());
         }
         check_not_deleting(&stream.stream)?;
         if row.policy.take().is_none() {
-            return Err(RemovePolicyRefused::NoPolicy { consumer });
+            return Err(RemovePolicyError::NoPolicy { consumer });
         }
         row.remember(request);
         edit.replace_stream(&stream, stream.with_policies(policies));

@@ -1,13 +1,13 @@
 //! Begins to take a replica out of its group.
 
+use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, check_settled, walk};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_settled, transition_replica};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::group::ReplicaState;
+use crate::recorded::Recorded;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
 /// Proposed by the placement controller, or to give up a replica that cannot join. The replica
@@ -26,9 +26,9 @@ pub struct RemoveReplica {
 
 fields!(RemoveReplica { group, replica });
 
-refusals! {
+command_errors! {
     /// The replica stays what it is.
-    RemoveReplicaRefused {
+    RemoveReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoGroup,
@@ -56,23 +56,23 @@ refusals! {
 
 impl Command for RemoveReplica {
     const KIND: CommandKind = CommandKind::RemoveReplica;
-    type Done = Recorded;
-    type Refused = RemoveReplicaRefused;
+    type Output = Recorded;
+    type Error = RemoveReplicaError;
 }
 
 impl Gated for RemoveReplica {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveReplicaRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveReplicaError> {
         let (group, replica) = (self.group, self.replica);
-        walk(edit, group, replica, |found| {
+        transition_replica(edit, group, replica, |found| {
             match found.replica.state {
                 state @ (ReplicaState::Leaving | ReplicaState::Retired) => return Ok(state),
                 ReplicaState::Observer | ReplicaState::Joining | ReplicaState::Member => {}
             }
             if found.group.members().all(|member| member.id == replica) {
-                return Err(RemoveReplicaRefused::LastMember { group, replica });
+                return Err(RemoveReplicaError::LastMember { group, replica });
             }
             if group == GroupId::METADATA && found.node.state.keeps_replicas() {
-                return Err(RemoveReplicaRefused::Observing { node: found.node.id, replica });
+                return Err(RemoveReplicaError::Observing { node: found.node.id, replica });
             }
             // One that is joining is itself the one that changes.
             if found.replica.state != ReplicaState::Joining {

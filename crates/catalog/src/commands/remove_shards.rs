@@ -3,12 +3,12 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::shard::Shard;
+use crate::recorded::Recorded;
 use crate::stream::StreamMap;
+use crate::stream::shard::Shard;
 use anabranch_types::{ShardId, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 
@@ -27,9 +27,9 @@ pub struct RemoveShards {
 
 fields!(RemoveShards { uid, shards, now });
 
-refusals! {
+command_errors! {
     /// All shards stay.
-    RemoveShardsRefused {
+    RemoveShardsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -58,8 +58,8 @@ refusals! {
 
 impl Command for RemoveShards {
     const KIND: CommandKind = CommandKind::RemoveShards;
-    type Done = Recorded;
-    type Refused = RemoveShardsRefused;
+    type Output = Recorded;
+    type Error = RemoveShardsError;
 }
 
 impl StreamMap {
@@ -71,26 +71,26 @@ impl StreamMap {
 
     /// The last moment at which a closed shard may have a record that is read.
     fn kept_until(&self, shard: &Shard) -> Option<Timestamp> {
-        shard.closed.map(|closed| closed.at.plus(self.stream.kept_for()))
+        shard.closed.map(|closed| closed.at.plus(self.stream.max_retention()))
     }
 }
 
 impl RemoveShards {
     /// Those that are there.
-    fn judge(&self, stream: &StreamMap) -> Result<BTreeSet<ShardId>, RemoveShardsRefused> {
+    fn validate(&self, stream: &StreamMap) -> Result<BTreeSet<ShardId>, RemoveShardsError> {
         let mut gone = BTreeSet::new();
         for shard in self.shards.iter().copied() {
             let preparing = stream
                 .round()
                 .is_some_and(|round| round.children.binary_search_by_key(&shard, |child| child.id).is_ok());
             match stream.shard(shard) {
-                None if shard >= stream.stream.next_shard => return Err(RemoveShardsRefused::NoShard { shard }),
-                None if preparing => return Err(RemoveShardsRefused::NotClosed { shard }),
+                None if shard >= stream.stream.next_shard => return Err(RemoveShardsError::NoShard { shard }),
+                None if preparing => return Err(RemoveShardsError::NotClosed { shard }),
                 None => {}
                 Some(found) => {
-                    let until = stream.kept_until(found).ok_or(RemoveShardsRefused::NotClosed { shard })?;
+                    let until = stream.kept_until(found).ok_or(RemoveShardsError::NotClosed { shard })?;
                     if self.now <= until {
-                        return Err(RemoveShardsRefused::Kept { shard, until });
+                        return Err(RemoveShardsError::Kept { shard, until });
                     }
                     gone.insert(shard);
                 }
@@ -101,10 +101,10 @@ impl RemoveShards {
 }
 
 impl Gated for RemoveShards {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveShardsRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveShardsError> {
         let (uid, catalog) = (self.uid, edit.catalog());
         let stream = find_stream(catalog, uid)?;
-        let gone = self.judge(&stream)?;
+        let gone = self.validate(&stream)?;
         if gone.is_empty() {
             return Ok(edit.recorded());
         }

@@ -1,13 +1,13 @@
 //! Records that a replica votes.
 
+use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, walk};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, transition_replica};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::group::ReplicaState;
+use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
 /// Reported by the group's leader once the voters that the group agreed on include the
@@ -22,9 +22,9 @@ pub struct ReplicaJoined {
 
 fields!(ReplicaJoined { group, replica });
 
-refusals! {
+command_errors! {
     /// The replica stays what it is.
-    ReplicaJoinedRefused {
+    ReplicaJoinedError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoGroup,
@@ -36,16 +36,16 @@ refusals! {
 
 impl Command for ReplicaJoined {
     const KIND: CommandKind = CommandKind::ReplicaJoined;
-    type Done = Recorded;
-    type Refused = ReplicaJoinedRefused;
+    type Output = Recorded;
+    type Error = ReplicaJoinedError;
 }
 
 impl Gated for ReplicaJoined {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, ReplicaJoinedRefused> {
-        walk(edit, self.group, self.replica, |found| match found.replica.state {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, ReplicaJoinedError> {
+        transition_replica(edit, self.group, self.replica, |found| match found.replica.state {
             ReplicaState::Joining | ReplicaState::Member => Ok(ReplicaState::Member),
             state @ (ReplicaState::Observer | ReplicaState::Leaving | ReplicaState::Retired) => {
-                Err(ReplicaJoinedRefused::State { replica: self.replica, state })
+                Err(ReplicaJoinedError::State { replica: self.replica, state })
             }
         })
     }

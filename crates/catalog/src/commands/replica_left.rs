@@ -1,13 +1,13 @@
 //! Records that a replica is out of its group.
 
+use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, walk};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, transition_replica};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::group::ReplicaState;
+use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
 /// Reported by the group's leader once what the group agreed on, voters and learners, no
@@ -23,9 +23,9 @@ pub struct ReplicaLeft {
 
 fields!(ReplicaLeft { group, replica });
 
-refusals! {
+command_errors! {
     /// The replica stays what it is.
-    ReplicaLeftRefused {
+    ReplicaLeftError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoGroup,
@@ -37,16 +37,16 @@ refusals! {
 
 impl Command for ReplicaLeft {
     const KIND: CommandKind = CommandKind::ReplicaLeft;
-    type Done = Recorded;
-    type Refused = ReplicaLeftRefused;
+    type Output = Recorded;
+    type Error = ReplicaLeftError;
 }
 
 impl Gated for ReplicaLeft {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, ReplicaLeftRefused> {
-        walk(edit, self.group, self.replica, |found| match found.replica.state {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, ReplicaLeftError> {
+        transition_replica(edit, self.group, self.replica, |found| match found.replica.state {
             ReplicaState::Leaving | ReplicaState::Retired => Ok(ReplicaState::Retired),
             state @ (ReplicaState::Observer | ReplicaState::Joining | ReplicaState::Member) => {
-                Err(ReplicaLeftRefused::State { replica: self.replica, state })
+                Err(ReplicaLeftError::State { replica: self.replica, state })
             }
         })
     }

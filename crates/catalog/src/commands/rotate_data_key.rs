@@ -3,12 +3,12 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::encryption::Sealing;
 use crate::limits::DATA_KEYS_MAX;
+use crate::recorded::Recorded;
+use crate::stream::encryption::ActiveKey;
 use anabranch_types::{DataKeyId, StreamUid, Timestamp, WrappedKey};
 
 /// Proposed by a gateway that meets a data key which has served its time. Of several that do, the first
@@ -27,15 +27,15 @@ pub struct RotateDataKey {
 
 fields!(RotateDataKey { uid, replaced, wrapped, now });
 
-refusals! {
+command_errors! {
     /// The stream's keys are what they were.
-    RotateDataKeyRefused {
+    RotateDataKeyError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         /// The key does not seal (any more).
         #[error("data key {key} is not the one that seals")]
-        4 => NotSealing {
+        4 => NotActiveKey {
             /// The key that was to be replaced.
             key: DataKeyId,
         },
@@ -50,22 +50,22 @@ refusals! {
 
 impl Command for RotateDataKey {
     const KIND: CommandKind = CommandKind::RotateDataKey;
-    type Done = Recorded;
-    type Refused = RotateDataKeyRefused;
+    type Output = Recorded;
+    type Error = RotateDataKeyError;
 }
 
 impl Gated for RotateDataKey {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RotateDataKeyRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RotateDataKeyError> {
         let (uid, key) = (self.uid, self.replaced);
         let stream = find_stream(edit.catalog(), uid)?;
         let mut encryption = stream.encryption().clone();
-        let sealing = encryption.setting.sealing.clone().filter(|sealing| sealing.key == key);
-        let Some(Sealing { master, .. }) = sealing else { return Err(RotateDataKeyRefused::NotSealing { key }) };
+        let active_key = encryption.setting.active_key.clone().filter(|active_key| active_key.key == key);
+        let Some(ActiveKey { master, .. }) = active_key else { return Err(RotateDataKeyError::NotActiveKey { key }) };
         if encryption.keys.len() >= DATA_KEYS_MAX as usize {
-            return Err(RotateDataKeyRefused::KeyLimit { limit: DATA_KEYS_MAX });
+            return Err(RotateDataKeyError::KeyLimit { limit: DATA_KEYS_MAX });
         }
         let key = encryption.add(self.wrapped, self.now);
-        encryption.setting.sealing = Some(Sealing { key, master });
+        encryption.setting.active_key = Some(ActiveKey { key, master });
         edit.replace_stream(&stream, stream.with_encryption(encryption));
         Ok(edit.recorded())
     }

@@ -1,11 +1,11 @@
 //! Brings a new token key into use (D17).
 
 use crate::apply::Apply;
+use crate::cluster::token_key::{TokenKey, TokenKeys, TokenSecret};
 use crate::codec::{fields, variants};
 use crate::command::Command;
 use crate::commands::CommandKind;
 use crate::edit::Edit;
-use crate::token_key::{TokenKey, TokenKeys, TokenSecret};
 use anabranch_types::Timestamp;
 
 /// The current key becomes the previous one and opens tokens for ten minutes more. The same
@@ -31,7 +31,7 @@ fields!(TokenKeyRotated { id });
 
 /// The keys stay as they are.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum RotateTokenKeyRefused {
+pub enum RotateTokenKeyError {
     /// There is no cluster yet.
     #[error("the cluster is not bootstrapped")]
     NotBootstrapped,
@@ -43,28 +43,28 @@ pub enum RotateTokenKeyRefused {
     },
 }
 
-variants!(RotateTokenKeyRefused { 1 => NotBootstrapped {}, 2 => TooSoon { until } });
+variants!(RotateTokenKeyError { 1 => NotBootstrapped {}, 2 => TooSoon { until } });
 
 impl Command for RotateTokenKey {
     const KIND: CommandKind = CommandKind::RotateTokenKey;
-    type Done = TokenKeyRotated;
-    type Refused = RotateTokenKeyRefused;
+    type Output = TokenKeyRotated;
+    type Error = RotateTokenKeyError;
 }
 
 impl Apply for RotateTokenKey {
-    fn apply(self, edit: &mut Edit<'_>) -> Result<TokenKeyRotated, RotateTokenKeyRefused> {
-        let keys = edit.catalog().token_keys().ok_or(RotateTokenKeyRefused::NotBootstrapped)?;
+    fn apply(self, edit: &mut Edit<'_>) -> Result<TokenKeyRotated, RotateTokenKeyError> {
+        let keys = edit.catalog().token_keys().ok_or(RotateTokenKeyError::NotBootstrapped)?;
         if keys.current.secret == self.secret {
             return Ok(TokenKeyRotated { id: keys.current.id });
         }
         if let Some(until) = keys.previous_valid_until().filter(|until| self.now < *until) {
-            return Err(RotateTokenKeyRefused::TooSoon { until });
+            return Err(RotateTokenKeyError::TooSoon { until });
         }
         let previous = keys.current.clone();
         let id = previous.id + 1;
         // A clock behind the last rotation's must not shorten the previous key's ten minutes.
-        let made = self.now.max(previous.made);
-        let current = TokenKey { id, secret: self.secret, made };
+        let created = self.now.max(previous.created);
+        let current = TokenKey { id, secret: self.secret, created };
         edit.put_token_keys(TokenKeys { current, previous: Some(previous) });
         Ok(TokenKeyRotated { id })
     }

@@ -3,11 +3,11 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::Gated;
-use crate::commands::update_shard_count::{UpdateShardCount, UpdateShardCountRefused};
+use crate::commands::checks::Gated;
+use crate::commands::update_shard_count::{UpdateShardCount, UpdateShardCountError};
 use crate::edit::Edit;
-use crate::reshard::ReshardBegun;
-use crate::scaling_rules::ScalingRules;
+use crate::stream::reshard::ReshardBegun;
+use crate::stream::scaling_rules::ScalingRules;
 
 /// Proposed for a client's UpdateShardCount where the rules are others than AWS's; with those it is
 /// [`UpdateShardCount`], which older nodes know.
@@ -23,12 +23,12 @@ fields!(ScaleStream { call, rules });
 
 impl Command for ScaleStream {
     const KIND: CommandKind = CommandKind::ScaleStream;
-    type Done = ReshardBegun;
-    type Refused = UpdateShardCountRefused;
+    type Output = ReshardBegun;
+    type Error = UpdateShardCountError;
 }
 
 impl Gated for ScaleStream {
-    fn change(self, edit: &mut Edit<'_>) -> Result<ReshardBegun, UpdateShardCountRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<ReshardBegun, UpdateShardCountError> {
         self.call.begin(edit, self.rules)
     }
 }

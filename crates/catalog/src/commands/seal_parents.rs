@@ -3,11 +3,11 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::reshard::{Round, RoundStage};
+use crate::recorded::Recorded;
+use crate::stream::reshard::{Round, RoundStage};
 use crate::stream::{StreamMap, StreamStatus};
 use anabranch_types::{MapVersion, StreamUid};
 use std::sync::Arc;
@@ -24,9 +24,9 @@ pub struct SealParents {
 
 fields!(SealParents { uid, round });
 
-refusals! {
+command_errors! {
     /// No parent may be sealed.
-    SealParentsRefused {
+    SealParentsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -41,16 +41,16 @@ refusals! {
 
 impl Command for SealParents {
     const KIND: CommandKind = CommandKind::SealParents;
-    type Done = Recorded;
-    type Refused = SealParentsRefused;
+    type Output = Recorded;
+    type Error = SealParentsError;
 }
 
 impl Gated for SealParents {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SealParentsRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SealParentsError> {
         let (uid, catalog) = (self.uid, edit.catalog());
         let stream = find_stream(catalog, uid)?;
         let round = round_under_way(&stream, self.round);
-        let round = round.ok_or(SealParentsRefused::NotUnderway { round: self.round })?;
+        let round = round.ok_or(SealParentsError::NotUnderway { round: self.round })?;
         if round.stage == RoundStage::Sealing {
             return Ok(Recorded { version: stream.stream.version });
         }

@@ -1,15 +1,15 @@
 //! Decides what is to become of a node.
 
-use crate::catalog::PLACEMENT_LEVEL;
+use crate::cluster::group::ReplicaState;
+use crate::cluster::node::{Node, NodeState};
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, check_directory, find_node};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_incarnation, find_node};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::group::ReplicaState;
-use crate::node::{Node, NodeState};
+use crate::feature_level::PLACEMENT_LEVEL;
+use crate::recorded::Recorded;
 use anabranch_types::{GroupId, Incarnation, NodeId};
 
 /// Proposed for an operator. May be repeated.
@@ -30,9 +30,9 @@ pub struct SetNodeState {
 
 fields!(SetNodeState { node, incarnation, state });
 
-refusals! {
+command_errors! {
     /// The node stays what it is.
-    SetNodeStateRefused {
+    SetNodeStateError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoNode,
@@ -60,29 +60,29 @@ refusals! {
 
 impl Command for SetNodeState {
     const KIND: CommandKind = CommandKind::SetNodeState;
-    type Done = Recorded;
-    type Refused = SetNodeStateRefused;
+    type Output = Recorded;
+    type Error = SetNodeStateError;
 }
 
 impl Gated for SetNodeState {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SetNodeStateRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SetNodeStateError> {
         let (map, node) = (edit.catalog().shard_map(), self.node);
         let current = find_node(&map, node)?;
-        check_directory(current, self.incarnation)?;
+        check_incarnation(current, self.incarnation)?;
         if current.state == self.state {
             return Ok(edit.recorded());
         }
         if current.state == NodeState::Lost {
-            return Err(SetNodeStateRefused::Lost { node });
+            return Err(SetNodeStateError::Lost { node });
         }
         let mut active = map.nodes().filter(|other| other.state == NodeState::Active);
         let is_last = active.all(|other| other.id == node) && current.state == NodeState::Active;
         if is_last && self.state != NodeState::Lost && edit.catalog().feature_level() >= PLACEMENT_LEVEL {
-            return Err(SetNodeStateRefused::LastActive { node });
+            return Err(SetNodeStateError::LastActive { node });
         }
         let observing = map.group(GroupId::METADATA).and_then(|group| group.replica_on(node));
         if self.state.keeps_replicas() && observing.is_none_or(|own| own.state == ReplicaState::Leaving) {
-            return Err(SetNodeStateRefused::TooLate { node });
+            return Err(SetNodeStateError::TooLate { node });
         }
         edit.put_node(Node { state: self.state, ..current.clone() });
         Ok(edit.recorded())

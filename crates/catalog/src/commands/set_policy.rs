@@ -3,12 +3,12 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::{Gated, check_not_deleting, find_stream};
-use crate::commands::recorded::Recorded;
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_not_deleting, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
 use crate::limits::POLICY_BYTES_MAX;
-use crate::policy::ResourcePolicy;
+use crate::recorded::Recorded;
+use crate::stream::policy::ResourcePolicy;
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
 /// Proposed for a client's PutResourcePolicy, in place of the policy that there is. The text was judged before.
@@ -26,9 +26,9 @@ pub struct SetPolicy {
 
 fields!(SetPolicy { uid, consumer, text, request });
 
-refusals! {
+command_errors! {
     /// The policy is as it was.
-    SetPolicyRefused {
+    SetPolicyError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -48,26 +48,26 @@ refusals! {
 
 impl Command for SetPolicy {
     const KIND: CommandKind = CommandKind::SetPolicy;
-    type Done = Recorded;
-    type Refused = SetPolicyRefused;
+    type Output = Recorded;
+    type Error = SetPolicyError;
 }
 
 impl Gated for SetPolicy {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SetPolicyRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SetPolicyError> {
         let SetPolicy { uid, consumer, text, request } = self;
         let stream = find_stream(edit.catalog(), uid)?;
         let mut policies = stream.policy_rows().clone();
         let row = policies.entry(consumer).or_default();
-        if row.answered.contains(&request) {
+        if row.recent.contains(&request) {
             return Ok(edit.recorded());
         }
         check_not_deleting(&stream.stream)?;
         if let Some(id) = consumer.filter(|id| stream.consumers().all(|consumer| consumer.id != *id)) {
-            return Err(SetPolicyRefused::NoConsumer { id });
+            return Err(SetPolicyError::NoConsumer { id });
         }
         if text.len() > POLICY_BYTES_MAX {
             let number = |bytes: usize| u32::try_from(bytes).expect("a text of the log has 16 bits of length");
-            return Err(SetPolicyRefused::Size { bytes: number(text.len()), limit: number(POLICY_BYTES_MAX) });
+            return Err(SetPolicyError::Size { bytes: number(text.len()), limit: number(POLICY_BYTES_MAX) });
         }
         row.policy = Some(ResourcePolicy { id: edit.next_version(), text });
         row.remember(request);

@@ -1,15 +1,15 @@
 //! Begins to change how long a stream keeps its records.
 
-use crate::catalog::CALLS_LEVEL;
 use crate::codec::{fields, variants};
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, check_stream_active, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_stream_active, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::recent::remembered;
-use crate::retention::RetentionChanges;
+use crate::feature_level::CALLS_LEVEL;
+use crate::recent::with_recent_call;
+use crate::recorded::Recorded;
+use crate::stream::retention::RetentionChanges;
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX};
 use anabranch_types::{RequestId, StreamUid};
@@ -17,14 +17,14 @@ use std::time::Duration;
 
 /// Which of the two operations asks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RetentionMove {
+pub enum RetentionDirection {
     /// IncreaseStreamRetentionPeriod.
     Increase,
     /// DecreaseStreamRetentionPeriod.
     Decrease,
 }
 
-variants!(RetentionMove { 1 => Increase {}, 2 => Decrease {} });
+variants!(RetentionDirection { 1 => Increase {}, 2 => Decrease {} });
 
 /// Proposed for a client's IncreaseStreamRetentionPeriod or DecreaseStreamRetentionPeriod. The
 /// stream is `Updating`; the retention controller tells its groups, then proposes
@@ -39,28 +39,28 @@ pub struct SetRetention {
     /// How long records are to be kept.
     pub retention: Duration,
     /// In which direction it may change.
-    pub direction: RetentionMove,
+    pub direction: RetentionDirection,
     /// The client's call; repeated, it finds the change that it made (I12).
     pub request: RequestId,
 }
 
 fields!(SetRetention { uid, retention, direction, request });
 
-refusals! {
+command_errors! {
     /// Nothing changes. Source of the rules: AWS API reference, IncreaseStreamRetentionPeriod and
     /// DecreaseStreamRetentionPeriod.
-    SetRetentionRefused {
+    SetRetentionError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         4 => Status,
         /// No stream keeps its records so short or so long.
-        #[error("streams keep records for {least:?} to {most:?}")]
+        #[error("streams keep records for {min:?} to {max:?}")]
         5 => Bounds {
             /// The shortest retention.
-            least: Duration,
+            min: Duration,
             /// The longest retention.
-            most: Duration,
+            max: Duration,
         },
         /// An increase to less than what the stream has.
         #[error("the stream keeps records for {current:?}, longer than asked for")]
@@ -79,38 +79,42 @@ refusals! {
 
 impl Command for SetRetention {
     const KIND: CommandKind = CommandKind::SetRetention;
-    type Done = Recorded;
-    type Refused = SetRetentionRefused;
+    type Output = Recorded;
+    type Error = SetRetentionError;
 }
 
 impl SetRetention {
-    fn judge(&self, stream: &Stream) -> Result<(), SetRetentionRefused> {
+    fn validate(&self, stream: &Stream) -> Result<(), SetRetentionError> {
         if !(RETENTION_DEFAULT..=RETENTION_MAX).contains(&self.retention) {
-            return Err(SetRetentionRefused::Bounds { least: RETENTION_DEFAULT, most: RETENTION_MAX });
+            return Err(SetRetentionError::Bounds { min: RETENTION_DEFAULT, max: RETENTION_MAX });
         }
         check_stream_active(stream)?;
         let current = stream.retention;
         match self.direction {
-            RetentionMove::Increase if self.retention < current => Err(SetRetentionRefused::BelowCurrent { current }),
-            RetentionMove::Decrease if self.retention > current => Err(SetRetentionRefused::AboveCurrent { current }),
-            RetentionMove::Increase | RetentionMove::Decrease => Ok(()),
+            RetentionDirection::Increase if self.retention < current => {
+                Err(SetRetentionError::BelowCurrent { current })
+            }
+            RetentionDirection::Decrease if self.retention > current => {
+                Err(SetRetentionError::AboveCurrent { current })
+            }
+            RetentionDirection::Increase | RetentionDirection::Decrease => Ok(()),
         }
     }
 }
 
 impl Gated for SetRetention {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SetRetentionRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SetRetentionError> {
         let (uid, catalog) = (self.uid, edit.catalog());
         let map = find_stream(catalog, uid)?;
         let stream = &map.stream;
         if stream.retention_changes.calls.contains(&self.request) {
             return Ok(edit.recorded());
         }
-        self.judge(stream)?;
+        self.validate(stream)?;
         if self.retention == stream.retention {
             // The call may come again after another one.
             if catalog.feature_level() >= CALLS_LEVEL {
-                let calls = remembered(&stream.retention_changes.calls, self.request);
+                let calls = with_recent_call(&stream.retention_changes.calls, self.request);
                 let retention_changes = RetentionChanges { calls, ..stream.retention_changes.clone() };
                 edit.replace_stream(&map, map.with_stream(Stream { retention_changes, ..stream.clone() }));
             }

@@ -3,22 +3,22 @@
 use crate::codec::{fields, variants};
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::{Gated, check_stream_active, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_stream_active, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::monitoring::Remeasured;
+use crate::stream::monitoring::MetricsCall;
 use anabranch_types::{MapVersion, RequestId, ShardMetrics, StreamUid};
 
 /// Which of the two operations asks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MetricsMove {
+pub enum MetricsChange {
     /// EnableEnhancedMonitoring.
     Enable,
     /// DisableEnhancedMonitoring.
     Disable,
 }
 
-variants!(MetricsMove { 1 => Enable {}, 2 => Disable {} });
+variants!(MetricsChange { 1 => Enable {}, 2 => Disable {} });
 
 /// Proposed for a client's EnableEnhancedMonitoring or DisableEnhancedMonitoring. Gateways go by it as
 /// soon as they see it.
@@ -29,7 +29,7 @@ pub struct SetShardMetrics {
     /// Those that are measured from now on beside others, or not any more.
     pub metrics: ShardMetrics,
     /// Which of both.
-    pub direction: MetricsMove,
+    pub direction: MetricsChange,
     /// The client's call; repeated, it finds the change that it made (I12).
     pub request: RequestId,
 }
@@ -49,9 +49,9 @@ pub struct ShardMetricsSet {
 
 fields!(ShardMetricsSet { version, before, after });
 
-refusals! {
+command_errors! {
     /// Nothing changes. Source of the rules: AWS API model, the errors of EnableEnhancedMonitoring.
-    SetShardMetricsRefused {
+    SetShardMetricsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -61,26 +61,26 @@ refusals! {
 
 impl Command for SetShardMetrics {
     const KIND: CommandKind = CommandKind::SetShardMetrics;
-    type Done = ShardMetricsSet;
-    type Refused = SetShardMetricsRefused;
+    type Output = ShardMetricsSet;
+    type Error = SetShardMetricsError;
 }
 
 impl Gated for SetShardMetrics {
-    fn change(self, edit: &mut Edit<'_>) -> Result<ShardMetricsSet, SetShardMetricsRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<ShardMetricsSet, SetShardMetricsError> {
         let uid = self.uid;
         let stream = find_stream(edit.catalog(), uid)?;
         let monitoring = stream.monitoring().cloned().unwrap_or_default();
-        if let Some(Remeasured { before, after, .. }) = monitoring.answered(self.request) {
+        if let Some(MetricsCall { before, after, .. }) = monitoring.previous_outcome(self.request) {
             return Ok(ShardMetricsSet { version: edit.recorded().version, before, after });
         }
         check_stream_active(&stream.stream)?;
         let before = monitoring.metrics;
         let after = match self.direction {
-            MetricsMove::Enable => before | self.metrics,
-            MetricsMove::Disable => before - self.metrics,
+            MetricsChange::Enable => before | self.metrics,
+            MetricsChange::Disable => before - self.metrics,
         };
         // Remembered also when it changes nothing: repeated, it must not undo what came in between.
-        let monitoring = monitoring.with(Remeasured { request: self.request, before, after });
+        let monitoring = monitoring.with(MetricsCall { request: self.request, before, after });
         edit.replace_stream(&stream, stream.with_monitoring(Some(monitoring)));
         Ok(ShardMetricsSet { version: edit.recorded().version, before, after })
     }

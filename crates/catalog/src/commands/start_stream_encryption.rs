@@ -3,12 +3,12 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, check_stream_active, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_stream_active, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::encryption::Sealing;
 use crate::limits::DATA_KEYS_MAX;
+use crate::recorded::Recorded;
+use crate::stream::encryption::ActiveKey;
 use anabranch_types::{KmsKeyId, RequestId, StreamUid, Timestamp, WrappedKey};
 
 /// Proposed for a client's StartStreamEncryption. Gateways go by it as soon as they see it; records that
@@ -29,10 +29,10 @@ pub struct StartStreamEncryption {
 
 fields!(StartStreamEncryption { uid, master, wrapped, now, request });
 
-refusals! {
+command_errors! {
     /// New records are written as before. Source of the rules, but for the last: AWS API reference,
     /// StartStreamEncryption.
-    StartStreamEncryptionRefused {
+    StartStreamEncryptionError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -54,27 +54,27 @@ refusals! {
 
 impl Command for StartStreamEncryption {
     const KIND: CommandKind = CommandKind::StartStreamEncryption;
-    type Done = Recorded;
-    type Refused = StartStreamEncryptionRefused;
+    type Output = Recorded;
+    type Error = StartStreamEncryptionError;
 }
 
 impl Gated for StartStreamEncryption {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, StartStreamEncryptionRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, StartStreamEncryptionError> {
         let (uid, level) = (self.uid, edit.catalog().feature_level());
         let stream = find_stream(edit.catalog(), uid)?;
         let mut encryption = stream.encryption().clone();
-        if encryption.setting.answered.contains(&self.request) {
+        if encryption.setting.recent.contains(&self.request) {
             return Ok(edit.recorded());
         }
         check_stream_active(&stream.stream)?;
-        if let Some(until) = encryption.setting.closed_until(self.now, level) {
-            return Err(StartStreamEncryptionRefused::TooOften { until });
+        if let Some(until) = encryption.setting.blocked_until(self.now, level) {
+            return Err(StartStreamEncryptionError::TooOften { until });
         }
         if encryption.keys.len() >= DATA_KEYS_MAX as usize {
-            return Err(StartStreamEncryptionRefused::KeyLimit { limit: DATA_KEYS_MAX });
+            return Err(StartStreamEncryptionError::KeyLimit { limit: DATA_KEYS_MAX });
         }
         let key = encryption.add(self.wrapped, self.now);
-        encryption.setting.switch(Some(Sealing { key, master: self.master }), self.now, level);
+        encryption.setting.switch(Some(ActiveKey { key, master: self.master }), self.now, level);
         encryption.setting.remember(self.request);
         edit.replace_stream(&stream, stream.with_encryption(encryption));
         Ok(edit.recorded())

@@ -6,15 +6,15 @@ use crate::catalog::Catalog;
 use crate::codec::variants;
 use crate::limits::{CREATED_SECONDS_MAX, STREAM_SHARDS_KEPT_MAX};
 use crate::placement::place_children;
-use crate::reshard::ReshardStep;
-use crate::shard::{Parents, Shard, joined};
 use crate::stream::StreamMap;
+use crate::stream::reshard::ReshardStep;
+use crate::stream::shard::{Parents, Shard, joined};
 use anabranch_types::{HashKey, HashKeyRange, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
 /// No round can be made of the steps.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum StepsRefused {
+pub enum StepsError {
     /// There is nothing to do.
     #[error("a round has at least one step")]
     NoSteps,
@@ -57,18 +57,18 @@ pub enum StepsRefused {
         adjacent: ShardId,
     },
     /// The stream would have too many open shards.
-    #[error("the stream would have {asked} open shards of {limit}")]
+    #[error("the stream would have {requested} open shards of {limit}")]
     StreamShardLimit {
         /// Open shards that it would have.
-        asked: u32,
+        requested: u32,
         /// Open shards that it may have.
         limit: u32,
     },
     /// The stream would have too many shards, closed ones included, until some have expired.
-    #[error("the stream would have {asked} shards of {limit}, closed ones included")]
+    #[error("the stream would have {requested} shards of {limit}, closed ones included")]
     KeptShardLimit {
         /// Shards that it would have.
-        asked: u32,
+        requested: u32,
         /// Shards that it may have.
         limit: u32,
     },
@@ -86,15 +86,15 @@ pub enum StepsRefused {
     },
 }
 
-variants!(StepsRefused {
+variants!(StepsError {
     1 => NoSteps {},
     2 => NoShard { shard },
     3 => Closed { shard },
     4 => Repeated { shard },
     5 => HashKey { shard, start, end, at },
     6 => NotAdjacent { parent, adjacent },
-    7 => StreamShardLimit { asked, limit },
-    8 => KeptShardLimit { asked, limit },
+    7 => StreamShardLimit { requested, limit },
+    8 => KeptShardLimit { requested, limit },
     9 => ShardIds { next },
     10 => Time { created_s },
 });
@@ -118,9 +118,9 @@ pub(crate) fn added(steps: &[ReshardStep]) -> i64 {
 }
 
 /// Whether the stream has the shards, open or closed.
-pub(crate) fn check_known(stream: &StreamMap, steps: &[ReshardStep]) -> Result<(), StepsRefused> {
+pub(crate) fn check_known(stream: &StreamMap, steps: &[ReshardStep]) -> Result<(), StepsError> {
     let unknown = steps.iter().flat_map(named).find(|shard| stream.shard(*shard).is_none());
-    unknown.map_or(Ok(()), |shard| Err(StepsRefused::NoShard { shard }))
+    unknown.map_or(Ok(()), |shard| Err(StepsError::NoShard { shard }))
 }
 
 /// The children of a round that begins `now`, with their ids, groups and create seconds. The stream
@@ -131,7 +131,7 @@ pub(crate) fn children(
     steps: &[ReshardStep],
     now: Timestamp,
     open_max: u32,
-) -> Result<Vec<Shard>, StepsRefused> {
+) -> Result<Vec<Shard>, StepsError> {
     check_known(stream, steps)?;
     let parents = distinct_parents(stream, steps)?;
     let mut ranges = Vec::new();
@@ -144,7 +144,7 @@ pub(crate) fn children(
     let latest = parents.iter().filter_map(|id| stream.shard(*id)).map(|parent| parent.created_s).max();
     let created_s = latest.map_or(0, |latest| latest + 1).max(now.as_secs());
     if created_s > CREATED_SECONDS_MAX {
-        return Err(StepsRefused::Time { created_s });
+        return Err(StepsError::Time { created_s });
     }
     let groups = place_children(catalog, stream, &parents, count);
     let children = (stream.stream.next_shard.0..).map(ShardId).zip(ranges.into_iter().zip(groups));
@@ -161,35 +161,35 @@ pub(crate) fn children(
 }
 
 /// The shards of the steps, all open and each in one step.
-fn distinct_parents(stream: &StreamMap, steps: &[ReshardStep]) -> Result<BTreeSet<ShardId>, StepsRefused> {
+fn distinct_parents(stream: &StreamMap, steps: &[ReshardStep]) -> Result<BTreeSet<ShardId>, StepsError> {
     let mut parents = BTreeSet::new();
     for step in steps {
         if let ReshardStep::Merge { parent, adjacent } = *step
             && parent == adjacent
         {
-            return Err(StepsRefused::NotAdjacent { parent, adjacent });
+            return Err(StepsError::NotAdjacent { parent, adjacent });
         }
         for shard in named(step) {
             if stream.shard(shard).is_none_or(|found| !found.is_open()) {
-                return Err(StepsRefused::Closed { shard });
+                return Err(StepsError::Closed { shard });
             }
             if !parents.insert(shard) {
-                return Err(StepsRefused::Repeated { shard });
+                return Err(StepsError::Repeated { shard });
             }
         }
     }
-    if parents.is_empty() { Err(StepsRefused::NoSteps) } else { Ok(parents) }
+    if parents.is_empty() { Err(StepsError::NoSteps) } else { Ok(parents) }
 }
 
 /// The ranges of a step's children, the lower first.
-fn ranges_of(stream: &StreamMap, step: &ReshardStep) -> Result<Vec<(HashKeyRange, Parents)>, StepsRefused> {
-    let range = |shard| stream.shard(shard).map(|found| found.range).ok_or(StepsRefused::NoShard { shard });
+fn ranges_of(stream: &StreamMap, step: &ReshardStep) -> Result<Vec<(HashKeyRange, Parents)>, StepsError> {
+    let range = |shard| stream.shard(shard).map(|found| found.range).ok_or(StepsError::NoShard { shard });
     match *step {
         ReshardStep::Split { parent, at } => {
             let whole = range(parent)?;
             let (start, end) = (whole.start(), whole.end());
             if at.0 <= start.0.saturating_add(1) || at >= end {
-                return Err(StepsRefused::HashKey { shard: parent, start, end, at });
+                return Err(StepsError::HashKey { shard: parent, start, end, at });
             }
             let halves = [(start, HashKey(at.0 - 1)), (at, end)];
             let parents = Parents::Split { parent };
@@ -198,7 +198,7 @@ fn ranges_of(stream: &StreamMap, step: &ReshardStep) -> Result<Vec<(HashKeyRange
         }
         ReshardStep::Merge { parent, adjacent } => {
             let merged = joined(range(parent)?, range(adjacent)?);
-            let merged = merged.ok_or(StepsRefused::NotAdjacent { parent, adjacent })?;
+            let merged = merged.ok_or(StepsError::NotAdjacent { parent, adjacent })?;
             Ok(vec![(merged, Parents::Merge { parent, adjacent })])
         }
     }
@@ -209,17 +209,17 @@ fn check_limits(
     parents: &BTreeSet<ShardId>,
     children: u32,
     open_max: u32,
-) -> Result<(), StepsRefused> {
+) -> Result<(), StepsError> {
     let number = |count: usize| u32::try_from(count).expect("shard ids have 31 bits");
     let open = stream.open_count() - number(parents.len()) + children;
     if open > open_max && open > stream.open_count() {
-        return Err(StepsRefused::StreamShardLimit { asked: open, limit: open_max });
+        return Err(StepsError::StreamShardLimit { requested: open, limit: open_max });
     }
     let (kept, limit) = (number(stream.shards().len()) + children, STREAM_SHARDS_KEPT_MAX);
     if kept > limit {
-        return Err(StepsRefused::KeptShardLimit { asked: kept, limit });
+        return Err(StepsError::KeptShardLimit { requested: kept, limit });
     }
     let next = stream.stream.next_shard;
     // The counter itself is an id.
-    if next.0 >= (1 << 31) - children { Err(StepsRefused::ShardIds { next }) } else { Ok(()) }
+    if next.0 >= (1 << 31) - children { Err(StepsError::ShardIds { next }) } else { Ok(()) }
 }

@@ -3,10 +3,10 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, check_stream_active, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_stream_active, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
+use crate::recorded::Recorded;
 use anabranch_types::{RequestId, StreamUid, Timestamp};
 
 /// Proposed for a client's StopStreamEncryption. The data keys stay: what they have sealed is read on. A
@@ -23,9 +23,9 @@ pub struct StopStreamEncryption {
 
 fields!(StopStreamEncryption { uid, now, request });
 
-refusals! {
+command_errors! {
     /// New records are written as before. Source of the rules: AWS API reference, StopStreamEncryption.
-    StopStreamEncryptionRefused {
+    StopStreamEncryptionError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -41,23 +41,23 @@ refusals! {
 
 impl Command for StopStreamEncryption {
     const KIND: CommandKind = CommandKind::StopStreamEncryption;
-    type Done = Recorded;
-    type Refused = StopStreamEncryptionRefused;
+    type Output = Recorded;
+    type Error = StopStreamEncryptionError;
 }
 
 impl Gated for StopStreamEncryption {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, StopStreamEncryptionRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, StopStreamEncryptionError> {
         let (uid, level) = (self.uid, edit.catalog().feature_level());
         let stream = find_stream(edit.catalog(), uid)?;
         let mut encryption = stream.encryption().clone();
         let setting = &mut encryption.setting;
-        if setting.answered.contains(&self.request) {
+        if setting.recent.contains(&self.request) {
             return Ok(edit.recorded());
         }
         check_stream_active(&stream.stream)?;
-        if setting.sealing.is_some() {
-            if let Some(until) = setting.closed_until(self.now, level) {
-                return Err(StopStreamEncryptionRefused::TooOften { until });
+        if setting.active_key.is_some() {
+            if let Some(until) = setting.blocked_until(self.now, level) {
+                return Err(StopStreamEncryptionError::TooOften { until });
             }
             setting.switch(None, self.now, level);
         }

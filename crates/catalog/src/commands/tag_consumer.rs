@@ -3,12 +3,12 @@
 use crate::codec::{fields, variants};
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::{Gated, check_not_deleting, find_stream};
-use crate::commands::recorded::Recorded;
-use crate::commands::refusals::refusals;
-use crate::consumer::ConsumerChanged;
+use crate::commands::checks::{Gated, check_not_deleting, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::tagging::too_many;
+use crate::recorded::Recorded;
+use crate::stream::consumer::ConsumerChanged;
+use crate::stream::tagging::too_many;
 use anabranch_types::{ConsumerName, MapVersion, RequestId, StreamUid, TagKey, Tags};
 use std::collections::BTreeSet;
 
@@ -46,19 +46,19 @@ pub struct TagConsumer {
 
 fields!(TagConsumer { uid, name, id, change, request });
 
-refusals! {
+command_errors! {
     /// The consumer has the tags that it had.
-    TagConsumerRefused {
+    TagConsumerError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         4 => Deleting,
         5 => NoConsumer,
         /// More than a consumer can have.
-        #[error("the consumer would have {asked} tags of {limit}")]
+        #[error("the consumer would have {requested} tags of {limit}")]
         6 => TagLimit {
             /// Tags that it would have.
-            asked: u32,
+            requested: u32,
             /// Tags that it may have.
             limit: u32,
         },
@@ -67,27 +67,27 @@ refusals! {
 
 impl Command for TagConsumer {
     const KIND: CommandKind = CommandKind::TagConsumer;
-    type Done = Recorded;
-    type Refused = TagConsumerRefused;
+    type Output = Recorded;
+    type Error = TagConsumerError;
 }
 
 impl Gated for TagConsumer {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TagConsumerRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TagConsumerError> {
         let TagConsumer { uid, name, id, change, request } = self;
         let stream = find_stream(edit.catalog(), uid)?;
         let mut consumers = stream.consumer_rows().clone();
-        if consumers.answered(request).is_some() {
+        if consumers.previous_outcome(request).is_some() {
             return Ok(edit.recorded());
         }
         check_not_deleting(&stream.stream)?;
         let named = consumers.by_name.get_mut(&name).filter(|consumer| consumer.id == id);
-        let consumer = named.ok_or(TagConsumerRefused::NoConsumer { id })?;
+        let consumer = named.ok_or(TagConsumerError::NoConsumer { id })?;
         match change {
             TagChange::Add { tags } => consumer.tags.extend(tags),
             TagChange::Remove { keys } => consumer.tags.retain(|key, _| !keys.contains(key)),
         }
-        if let Some((asked, limit)) = too_many(&consumer.tags) {
-            return Err(TagConsumerRefused::TagLimit { asked, limit });
+        if let Some((requested, limit)) = too_many(&consumer.tags) {
+            return Err(TagConsumerError::TagLimit { requested, limit });
         }
         let changed = ConsumerChanged { version: edit.next_version(), created: consumer.created };
         consumers.remember(request, changed);

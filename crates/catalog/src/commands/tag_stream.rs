@@ -3,11 +3,11 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::{Gated, check_not_deleting, find_stream};
-use crate::commands::recorded::Recorded;
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_not_deleting, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::tagging::too_many;
+use crate::recorded::Recorded;
+use crate::stream::tagging::too_many;
 use anabranch_types::{RequestId, StreamUid, Tags};
 
 /// Proposed for a client's AddTagsToStream or TagResource, and for the tags of its CreateStream once
@@ -24,19 +24,19 @@ pub struct TagStream {
 
 fields!(TagStream { uid, tags, request });
 
-refusals! {
+command_errors! {
     /// The stream has the tags that it had.
-    TagStreamRefused {
+    TagStreamError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         /// Source: AWS API model, ResourceInUseException of AddTagsToStream.
         4 => Deleting,
         /// More than a stream can have. Source: AWS API reference, AddTagsToStream.
-        #[error("the stream would have {asked} tags of {limit}")]
+        #[error("the stream would have {requested} tags of {limit}")]
         5 => TagLimit {
             /// Tags that it would have.
-            asked: u32,
+            requested: u32,
             /// Tags that it may have.
             limit: u32,
         },
@@ -45,22 +45,22 @@ refusals! {
 
 impl Command for TagStream {
     const KIND: CommandKind = CommandKind::TagStream;
-    type Done = Recorded;
-    type Refused = TagStreamRefused;
+    type Output = Recorded;
+    type Error = TagStreamError;
 }
 
 impl Gated for TagStream {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TagStreamRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TagStreamError> {
         let uid = self.uid;
         let stream = find_stream(edit.catalog(), uid)?;
         let mut tagging = stream.tagging().cloned().unwrap_or_default();
-        if tagging.answered.contains(&self.request) {
+        if tagging.recent.contains(&self.request) {
             return Ok(edit.recorded());
         }
         check_not_deleting(&stream.stream)?;
         tagging.tags.extend(self.tags);
-        if let Some((asked, limit)) = too_many(&tagging.tags) {
-            return Err(TagStreamRefused::TagLimit { asked, limit });
+        if let Some((requested, limit)) = too_many(&tagging.tags) {
+            return Err(TagStreamError::TagLimit { requested, limit });
         }
         tagging.remember(self.request);
         edit.replace_stream(&stream, stream.with_tagging(Some(tagging)));

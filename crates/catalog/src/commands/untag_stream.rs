@@ -3,10 +3,10 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::{Gated, check_not_deleting, find_stream};
-use crate::commands::recorded::Recorded;
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_not_deleting, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
+use crate::recorded::Recorded;
 use anabranch_types::{RequestId, StreamUid, TagKey};
 use std::collections::BTreeSet;
 
@@ -24,9 +24,9 @@ pub struct UntagStream {
 
 fields!(UntagStream { uid, keys, request });
 
-refusals! {
+command_errors! {
     /// The stream has the tags that it had.
-    UntagStreamRefused {
+    UntagStreamError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -37,16 +37,16 @@ refusals! {
 
 impl Command for UntagStream {
     const KIND: CommandKind = CommandKind::UntagStream;
-    type Done = Recorded;
-    type Refused = UntagStreamRefused;
+    type Output = Recorded;
+    type Error = UntagStreamError;
 }
 
 impl Gated for UntagStream {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UntagStreamRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UntagStreamError> {
         let uid = self.uid;
         let stream = find_stream(edit.catalog(), uid)?;
         let mut tagging = stream.tagging().cloned().unwrap_or_default();
-        if tagging.answered.contains(&self.request) {
+        if tagging.recent.contains(&self.request) {
             return Ok(edit.recorded());
         }
         check_not_deleting(&stream.stream)?;

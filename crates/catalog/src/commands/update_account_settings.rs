@@ -4,23 +4,23 @@ use crate::account::{Account, Commitment};
 use crate::codec::{fields, variants};
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::Gated;
-use crate::commands::refusals::refusals;
+use crate::commands::checks::Gated;
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::recent::remembered;
+use crate::recent::with_recent_call;
+use crate::recorded::Recorded;
 use anabranch_types::{AccountId, RequestId, Timestamp};
 
 /// What becomes of a commitment to pay for a minimum of throughput.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CommitmentMove {
+pub enum CommitmentChange {
     /// It begins, or goes on.
     Begin,
     /// It ends as soon as it may.
     End,
 }
 
-variants!(CommitmentMove { 1 => Begin {}, 2 => End {} });
+variants!(CommitmentChange { 1 => Begin {}, 2 => End {} });
 
 /// Proposed for a client's UpdateAccountSettings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub struct UpdateAccountSettings {
     /// The account.
     pub account: AccountId,
     /// What becomes of its commitment.
-    pub commitment: CommitmentMove,
+    pub commitment: CommitmentChange,
     /// The proposer's time.
     pub now: Timestamp,
     /// The client's call; repeated, it changes nothing again (I12).
@@ -37,9 +37,9 @@ pub struct UpdateAccountSettings {
 
 fields!(UpdateAccountSettings { account, commitment, now, request });
 
-refusals! {
+command_errors! {
     /// Nothing changes.
-    UpdateAccountSettingsRefused {
+    UpdateAccountSettingsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
     }
@@ -47,12 +47,12 @@ refusals! {
 
 impl Command for UpdateAccountSettings {
     const KIND: CommandKind = CommandKind::UpdateAccountSettings;
-    type Done = Recorded;
-    type Refused = UpdateAccountSettingsRefused;
+    type Output = Recorded;
+    type Error = UpdateAccountSettingsError;
 }
 
 impl Gated for UpdateAccountSettings {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateAccountSettingsRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateAccountSettingsError> {
         let account = edit.catalog().map.account(self.account).cloned();
         let account = account.unwrap_or_else(|| Account::new(self.account));
         if account.calls.contains(&self.request) {
@@ -60,15 +60,15 @@ impl Gated for UpdateAccountSettings {
         }
         let running = account.commitment.filter(|commitment| commitment.is_in_force(self.now));
         let commitment = match (running, self.commitment) {
-            (Some(running), CommitmentMove::Begin) => Some(Commitment { ends: None, ..running }),
-            (None, CommitmentMove::Begin) => Some(Commitment { started: self.now, ends: None }),
-            (Some(running), CommitmentMove::End) => {
+            (Some(running), CommitmentChange::Begin) => Some(Commitment { ends: None, ..running }),
+            (None, CommitmentChange::Begin) => Some(Commitment { started: self.now, ends: None }),
+            (Some(running), CommitmentChange::End) => {
                 let soonest = running.earliest_end().max(self.now);
                 Some(Commitment { ends: Some(running.ends.unwrap_or(soonest)), ..running })
             }
-            (None, CommitmentMove::End) => account.commitment,
+            (None, CommitmentChange::End) => account.commitment,
         };
-        edit.put_account(Account { commitment, calls: remembered(&account.calls, self.request), ..account });
+        edit.put_account(Account { commitment, calls: with_recent_call(&account.calls, self.request), ..account });
         Ok(edit.recorded())
     }
 }

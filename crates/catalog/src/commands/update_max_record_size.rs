@@ -1,14 +1,14 @@
 //! Changes the largest record that a stream takes.
 
-use crate::catalog::CALLS_LEVEL;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, check_stream_active, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_stream_active, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::recent::remembered;
+use crate::feature_level::CALLS_LEVEL;
+use crate::recent::with_recent_call;
+use crate::recorded::Recorded;
 use crate::stream::Stream;
 use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX};
 use anabranch_types::{RequestId, StreamUid};
@@ -27,48 +27,48 @@ pub struct UpdateMaxRecordSize {
 
 fields!(UpdateMaxRecordSize { uid, max_record_bytes, request });
 
-refusals! {
+command_errors! {
     /// Nothing changes. Source of the rules: AWS API reference, UpdateMaxRecordSize.
-    UpdateMaxRecordSizeRefused {
+    UpdateMaxRecordSizeError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         4 => Status,
         /// No stream has so small or so large a limit.
-        #[error("a stream's largest record has {least} to {most} bytes")]
+        #[error("a stream's largest record has {min} to {max} bytes")]
         5 => Bounds {
             /// The smallest limit.
-            least: u64,
+            min: u64,
             /// The largest limit.
-            most: u64,
+            max: u64,
         },
     }
 }
 
 impl Command for UpdateMaxRecordSize {
     const KIND: CommandKind = CommandKind::UpdateMaxRecordSize;
-    type Done = Recorded;
-    type Refused = UpdateMaxRecordSizeRefused;
+    type Output = Recorded;
+    type Error = UpdateMaxRecordSizeError;
 }
 
 impl Gated for UpdateMaxRecordSize {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateMaxRecordSizeRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateMaxRecordSizeError> {
         let (uid, max_record_bytes, catalog) = (self.uid, self.max_record_bytes, edit.catalog());
         let map = find_stream(catalog, uid)?;
         let stream = &map.stream;
         if stream.record_size_calls.contains(&self.request) {
             return Ok(edit.recorded());
         }
-        let (least, most) = (RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX);
-        if !(least..=most).contains(&max_record_bytes) {
-            return Err(UpdateMaxRecordSizeRefused::Bounds { least, most });
+        let (min, max) = (RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX);
+        if !(min..=max).contains(&max_record_bytes) {
+            return Err(UpdateMaxRecordSizeError::Bounds { min, max });
         }
         check_stream_active(stream)?;
         if max_record_bytes == stream.max_record_bytes && catalog.feature_level() < CALLS_LEVEL {
             return Ok(edit.recorded());
         }
         // Also where nothing changes: the call may come again after another one.
-        let record_size_calls = remembered(&stream.record_size_calls, self.request);
+        let record_size_calls = with_recent_call(&stream.record_size_calls, self.request);
         let after = Stream { max_record_bytes, record_size_calls, ..stream.clone() };
         edit.replace_stream(&map, map.with_stream(after));
         Ok(edit.recorded())

@@ -1,13 +1,13 @@
 //! Records where a member listens now and what its build understands.
 
 use crate::apply::Apply;
+use crate::cluster::node::{Node, NodeAddresses, NodeState};
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::check_directory;
-use crate::commands::refusals::refusals;
+use crate::commands::checks::check_incarnation;
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::node::{Node, NodeAddresses, NodeState};
 use crate::shard_map::ShardMap;
 use anabranch_types::{Incarnation, NodeId};
 
@@ -40,9 +40,9 @@ pub struct NodeUpdated {
 
 fields!(NodeUpdated { feature_level });
 
-refusals! {
+command_errors! {
     /// The member stays as it was recorded.
-    UpdateNodeRefused {
+    UpdateNodeError {
         1 => NotBootstrapped,
         /// No member has this id.
         #[error("node {node} is not a member")]
@@ -65,18 +65,18 @@ refusals! {
 
 impl Command for UpdateNode {
     const KIND: CommandKind = CommandKind::UpdateNode;
-    type Done = NodeUpdated;
-    type Refused = UpdateNodeRefused;
+    type Output = NodeUpdated;
+    type Error = UpdateNodeError;
 }
 
 impl Apply for UpdateNode {
-    fn apply(self, edit: &mut Edit<'_>) -> Result<NodeUpdated, UpdateNodeRefused> {
+    fn apply(self, edit: &mut Edit<'_>) -> Result<NodeUpdated, UpdateNodeError> {
         let map = edit.catalog().shard_map();
-        let cluster = edit.catalog().cluster().ok_or(UpdateNodeRefused::NotBootstrapped)?.feature_level;
-        let current = map.node(self.node).ok_or(UpdateNodeRefused::Unknown { node: self.node })?;
-        check_directory(current, self.incarnation)?;
+        let cluster = edit.catalog().cluster().ok_or(UpdateNodeError::NotBootstrapped)?.feature_level;
+        let current = map.node(self.node).ok_or(UpdateNodeError::Unknown { node: self.node })?;
+        check_incarnation(current, self.incarnation)?;
         if self.feature_level < cluster {
-            return Err(UpdateNodeRefused::FeatureLevel { cluster, node: self.feature_level });
+            return Err(UpdateNodeError::FeatureLevel { cluster, node: self.feature_level });
         }
         let state = self.state_of(current, &map);
         let changed = Node { addresses: self.addresses, feature_level: self.feature_level, state, ..current.clone() };

@@ -1,15 +1,15 @@
 //! Begins to bring a stream to another number of shards, of equal ranges.
 
-use crate::call_times::closed_until;
 use crate::catalog::Catalog;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::membership::{Gated, check_stream_active, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_stream_active, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
-use crate::reshard::{ReshardBegun, ReshardHistory, Scaling};
-use crate::scaling_rules::ScalingRules;
+use crate::stream::daily_quota::blocked_until;
+use crate::stream::reshard::{ReshardBegun, ReshardHistory, Scaling};
+use crate::stream::scaling_rules::ScalingRules;
 use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{RequestId, StreamUid, Timestamp};
 use std::num::NonZeroU32;
@@ -33,9 +33,9 @@ pub struct UpdateShardCount {
 
 fields!(UpdateShardCount { uid, target, now, shard_limit, request });
 
-refusals! {
+command_errors! {
     /// Nothing was begun. Source of the rules: AWS API reference, UpdateShardCount.
-    UpdateShardCountRefused {
+    UpdateShardCountError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -71,14 +71,14 @@ refusals! {
             limit: u32,
         },
         /// The account would have too many shards.
-        #[error("{asked} more shards asked for, the account has {current} of {limit}")]
+        #[error("{requested} more shards asked for, the account has {current} of {limit}")]
         9 => ShardLimit {
             /// Open shards of the account.
             current: u32,
             /// Open shards it may have.
             limit: u32,
             /// Additional shards asked for.
-            asked: u32,
+            requested: u32,
         },
         /// The stream was scaled as often as it may be in a day.
         #[error("the stream may be scaled again at {until}")]
@@ -91,57 +91,53 @@ refusals! {
 
 impl Command for UpdateShardCount {
     const KIND: CommandKind = CommandKind::UpdateShardCount;
-    type Done = ReshardBegun;
-    type Refused = UpdateShardCountRefused;
+    type Output = ReshardBegun;
+    type Error = UpdateShardCountError;
 }
 
 impl UpdateShardCount {
-    fn judge(
+    fn validate(
         &self,
         catalog: &Catalog,
         stream: &StreamMap,
         history: &ReshardHistory,
         rules: ScalingRules,
-    ) -> Result<(), UpdateShardCountRefused> {
+    ) -> Result<(), UpdateShardCountError> {
         check_stream_active(&stream.stream)?;
         let (current, target) = (stream.open_count(), self.target.get());
         if target == current {
-            return Err(UpdateShardCountRefused::Same { current });
+            return Err(UpdateShardCountError::Same { current });
         }
         if target > rules.highest_target() {
-            return Err(UpdateShardCountRefused::TargetLimit { target, limit: rules.highest_target() });
+            return Err(UpdateShardCountError::TargetLimit { target, limit: rules.highest_target() });
         }
         if !rules.may_grow(current, target) {
-            return Err(UpdateShardCountRefused::Growth { current, target });
+            return Err(UpdateShardCountError::Growth { current, target });
         }
         if !rules.may_shrink(current, target) {
-            return Err(UpdateShardCountRefused::Shrinking { current, target });
+            return Err(UpdateShardCountError::Shrinking { current, target });
         }
         let (of_account, limit) = (catalog.open_shard_count(stream.stream.account), self.shard_limit);
-        let asked = target.saturating_sub(current);
-        if asked > 0 && of_account.saturating_add(asked) > limit {
-            return Err(UpdateShardCountRefused::ShardLimit { current: of_account, limit, asked });
+        let requested = target.saturating_sub(current);
+        if requested > 0 && of_account.saturating_add(requested) > limit {
+            return Err(UpdateShardCountError::ShardLimit { current: of_account, limit, requested });
         }
         let per_day = usize::try_from(rules.calls_per_day).expect("usize has 32 bits at least");
-        match closed_until(&history.scaled, per_day, self.now, catalog.feature_level()) {
-            Some(until) => Err(UpdateShardCountRefused::TooOften { until }),
+        match blocked_until(&history.scaled, per_day, self.now, catalog.feature_level()) {
+            Some(until) => Err(UpdateShardCountError::TooOften { until }),
             None => Ok(()),
         }
     }
 
     /// Carries it out where `rules` allow it.
-    pub(super) fn begin(
-        self,
-        edit: &mut Edit<'_>,
-        rules: ScalingRules,
-    ) -> Result<ReshardBegun, UpdateShardCountRefused> {
+    pub(super) fn begin(self, edit: &mut Edit<'_>, rules: ScalingRules) -> Result<ReshardBegun, UpdateShardCountError> {
         let (uid, catalog) = (self.uid, edit.catalog());
         let stream = find_stream(catalog, uid)?;
         let mut history = stream.history().cloned().unwrap_or_default();
-        if let Some(begun) = history.answered(self.request) {
+        if let Some(begun) = history.previous_outcome(self.request) {
             return Ok(begun);
         }
-        self.judge(catalog, &stream, &history, rules)?;
+        self.validate(catalog, &stream, &history, rules)?;
         let (before, after) = (stream.open_count(), self.target.get());
         let begun = ReshardBegun { version: edit.next_version(), before, after };
         history.scaling = Some(Scaling { request: self.request, target: after });
@@ -154,7 +150,7 @@ impl UpdateShardCount {
 }
 
 impl Gated for UpdateShardCount {
-    fn change(self, edit: &mut Edit<'_>) -> Result<ReshardBegun, UpdateShardCountRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<ReshardBegun, UpdateShardCountError> {
         self.begin(edit, ScalingRules::AWS)
     }
 }

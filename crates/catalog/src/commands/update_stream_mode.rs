@@ -1,13 +1,13 @@
 //! Changes who decides how many shards a stream has.
 
-use crate::call_times::closed_until;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, check_stream_active, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_stream_active, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
+use crate::recorded::Recorded;
+use crate::stream::daily_quota::blocked_until;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
 use anabranch_types::{RequestId, StreamMode, StreamUid, Timestamp};
 
@@ -35,9 +35,9 @@ pub struct UpdateStreamMode {
 
 fields!(UpdateStreamMode { uid, mode, warm_mibps, now, stream_limit, changes_per_day, request });
 
-refusals! {
+command_errors! {
     /// Nothing changes. Source of the rules: AWS API reference, UpdateStreamMode.
-    UpdateStreamModeRefused {
+    UpdateStreamModeError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -51,10 +51,10 @@ refusals! {
             limit: u32,
         },
         /// No stream is kept so warm.
-        #[error("a stream is kept warm for at most {most} MiB per second")]
+        #[error("a stream is kept warm for at most {max} MiB per second")]
         6 => WarmThroughput {
             /// The most that can be asked for.
-            most: u32,
+            max: u32,
         },
         /// The mode was changed as often as it may be in a day.
         #[error("the mode of the stream may be changed again at {until}")]
@@ -67,12 +67,12 @@ refusals! {
 
 impl Command for UpdateStreamMode {
     const KIND: CommandKind = CommandKind::UpdateStreamMode;
-    type Done = Recorded;
-    type Refused = UpdateStreamModeRefused;
+    type Output = Recorded;
+    type Error = UpdateStreamModeError;
 }
 
 impl Gated for UpdateStreamMode {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateStreamModeRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateStreamModeError> {
         let (uid, mode, catalog) = (self.uid, self.mode, edit.catalog());
         let map = find_stream(catalog, uid)?;
         let mut capacity = map.capacity().cloned().unwrap_or_default();
@@ -81,17 +81,17 @@ impl Gated for UpdateStreamMode {
         }
         check_stream_active(&map.stream)?;
         if self.warm_mibps.is_some_and(|warm| warm > ON_DEMAND_SHARDS_MAX) {
-            return Err(UpdateStreamModeRefused::WarmThroughput { most: ON_DEMAND_SHARDS_MAX });
+            return Err(UpdateStreamModeError::WarmThroughput { max: ON_DEMAND_SHARDS_MAX });
         }
         if mode != capacity.mode {
             let (current, limit) = (catalog.map.on_demand_count(map.stream.account), self.stream_limit);
             if mode == StreamMode::OnDemand && current >= limit {
-                return Err(UpdateStreamModeRefused::StreamLimit { current, limit });
+                return Err(UpdateStreamModeError::StreamLimit { current, limit });
             }
             let level = catalog.feature_level();
             let per_day = usize::try_from(self.changes_per_day).expect("usize has 32 bits at least");
-            if let Some(until) = closed_until(&capacity.changed, per_day, self.now, level) {
-                return Err(UpdateStreamModeRefused::TooOften { until });
+            if let Some(until) = blocked_until(&capacity.changed, per_day, self.now, level) {
+                return Err(UpdateStreamModeError::TooOften { until });
             }
             capacity.mode = mode;
             capacity.remember_change(self.now, level);

@@ -3,10 +3,10 @@
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
-use crate::commands::Recorded;
-use crate::commands::membership::{Gated, check_stream_serving, find_stream};
-use crate::commands::refusals::refusals;
+use crate::commands::checks::{Gated, check_stream_serving, find_stream};
+use crate::commands::errors::command_errors;
 use crate::edit::Edit;
+use crate::recorded::Recorded;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
 use anabranch_types::{RequestId, StreamMode, StreamUid};
 
@@ -23,9 +23,9 @@ pub struct UpdateWarmThroughput {
 
 fields!(UpdateWarmThroughput { uid, warm_mibps, request });
 
-refusals! {
+command_errors! {
     /// Nothing changes. Source of the rules: AWS API reference, UpdateStreamWarmThroughput.
-    UpdateWarmThroughputRefused {
+    UpdateWarmThroughputError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
@@ -37,22 +37,22 @@ refusals! {
             mode: StreamMode,
         },
         /// No stream is kept so warm.
-        #[error("a stream is kept warm for at most {most} MiB per second")]
+        #[error("a stream is kept warm for at most {max} MiB per second")]
         6 => WarmThroughput {
             /// The most that can be asked for.
-            most: u32,
+            max: u32,
         },
     }
 }
 
 impl Command for UpdateWarmThroughput {
     const KIND: CommandKind = CommandKind::UpdateWarmThroughput;
-    type Done = Recorded;
-    type Refused = UpdateWarmThroughputRefused;
+    type Output = Recorded;
+    type Error = UpdateWarmThroughputError;
 }
 
 impl Gated for UpdateWarmThroughput {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateWarmThroughputRefused> {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateWarmThroughputError> {
         let (uid, warm_mibps, catalog) = (self.uid, self.warm_mibps, edit.catalog());
         let map = find_stream(catalog, uid)?;
         let mut capacity = map.capacity().cloned().unwrap_or_default();
@@ -63,10 +63,10 @@ impl Gated for UpdateWarmThroughput {
         // The controllers may be splitting its shards: that is no reason to wait.
         check_stream_serving(&map.stream)?;
         if mode != StreamMode::OnDemand {
-            return Err(UpdateWarmThroughputRefused::Mode { mode });
+            return Err(UpdateWarmThroughputError::Mode { mode });
         }
         if warm_mibps > ON_DEMAND_SHARDS_MAX {
-            return Err(UpdateWarmThroughputRefused::WarmThroughput { most: ON_DEMAND_SHARDS_MAX });
+            return Err(UpdateWarmThroughputError::WarmThroughput { max: ON_DEMAND_SHARDS_MAX });
         }
         capacity.warm_mibps = warm_mibps;
         // Also where nothing changes: the call may come again after another one.

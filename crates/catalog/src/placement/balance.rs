@@ -7,8 +7,8 @@
 //! for its third moves nothing twice.
 
 use super::Step;
-use super::survey::{Place, Spread, Survey};
-use crate::group::Group;
+use super::survey::{FailureDomain, Spread, Survey};
+use crate::cluster::group::Group;
 use anabranch_types::NodeId;
 
 impl<'a> Survey<'a> {
@@ -46,12 +46,13 @@ impl<'a> Survey<'a> {
         let kept = self.kept(group);
         let spread = self.spread(&kept);
         let most = spread.values().copied().max()?;
-        let better = |node: &NodeId| crowd(&spread, self.place(*node)) + 2 <= most;
+        let better = |node: &NodeId| replicas_in_domain(&spread, self.failure_domain(*node)) + 2 <= most;
         let candidates: Vec<NodeId> = self.free_for(group).into_iter().filter(better).collect();
         if candidates.is_empty() {
             return None;
         }
-        let crowded = kept.iter().filter(|member| crowd(&spread, self.place(member.node)) == most);
+        let crowded =
+            kept.iter().filter(|member| replicas_in_domain(&spread, self.failure_domain(member.node)) == most);
         let from = crowded.max_by_key(|member| (self.load(member.node), member.id))?;
         Some((from.node, candidates))
     }
@@ -95,11 +96,11 @@ impl<'a> Survey<'a> {
     fn spreads_as_well(&self, group: &Group, from: NodeId, to: NodeId) -> bool {
         let members: Vec<_> = group.members().collect();
         let spread = self.spread(&members);
-        let (old, new) = (self.place(from), self.place(to));
-        old == new || crowd(&spread, new) < crowd(&spread, old)
+        let (old, new) = (self.failure_domain(from), self.failure_domain(to));
+        old == new || replicas_in_domain(&spread, new) < replicas_in_domain(&spread, old)
     }
 }
 
-fn crowd(spread: &Spread<'_>, place: Place<'_>) -> usize {
-    spread.get(&place).copied().unwrap_or(0)
+fn replicas_in_domain(spread: &Spread<'_>, failure_domain: FailureDomain<'_>) -> usize {
+    spread.get(&failure_domain).copied().unwrap_or(0)
 }

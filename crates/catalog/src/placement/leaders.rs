@@ -4,8 +4,8 @@
 //! It does not say how: the group's leader hands over to the replica named here, and refuses
 //! when that one is behind. Who must not lead on then asks the next one.
 
-use crate::group::{Group, Replica};
-use crate::node::NodeState;
+use crate::cluster::group::{Group, Replica};
+use crate::cluster::node::NodeState;
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,38 +22,38 @@ pub struct LeaderMove {
     /// The member that should lead it.
     pub to: ReplicaId,
     /// Members that should lead it rather than that it stays where it is, when `to` is behind.
-    pub or_else: Vec<ReplicaId>,
+    pub fallbacks: Vec<ReplicaId>,
 }
 
 /// Why a replica should not lead, from bad to worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Flaw {
+pub enum ReplicaFault {
     /// Its node took no writes a moment ago, and takes some now.
-    TookNoWrites,
+    RecentlyRejectedWrites,
     /// Its node takes no writes.
-    TakesNoWrites,
+    RejectsWrites,
     /// Some of its state is damaged. It leads rather than nobody: most is whole.
-    Damaged,
+    Corrupt,
 }
 
 /// The handovers that may begin now, at most one for each group, each to a member on an active
 /// node that is not `down`: one that does not answer, or should not lead.
 ///
 /// `leaders` are the nodes that lead now; a group without a known leader is left alone. All
-/// leaders leave such nodes, if they can, and replicas that are not members. Those that have one of the `flaws` hand
+/// leaders leave such nodes, if they can, and replicas that are not members. Those that have one of the `faults` hand
 /// over to members with none or a lesser one, and get leadership only where there is no such member. Among the rest no
 /// node leads two groups more than one to which it could hand a group, directly or by way of others.
 pub fn leader_moves(
     map: &ShardMap,
     leaders: &BTreeMap<GroupId, NodeId>,
     down: &BTreeSet<NodeId>,
-    flaws: &BTreeMap<ReplicaId, Flaw>,
+    faults: &BTreeMap<ReplicaId, ReplicaFault>,
 ) -> Vec<LeaderMove> {
-    let mut office = Office::new(map, leaders, down, flaws);
-    let mut moves = office.evacuate();
+    let mut assignment = LeaderAssignment::new(map, leaders, down, faults);
+    let mut moves = assignment.evacuate();
     let evacuated = moves.len();
     while moves.len() < evacuated + BALANCE_MOVES_MAX {
-        let path = office.next_path();
+        let path = assignment.next_path();
         if path.is_empty() {
             break;
         }
@@ -63,38 +63,38 @@ pub fn leader_moves(
 }
 
 /// Who leads what, with the moves so far.
-struct Office<'a> {
+struct LeaderAssignment<'a> {
     map: &'a ShardMap,
-    flaws: &'a BTreeMap<ReplicaId, Flaw>,
+    faults: &'a BTreeMap<ReplicaId, ReplicaFault>,
     /// Nodes that may lead, and how many groups each leads.
     counts: BTreeMap<NodeId, usize>,
     /// The nodes that lead, of groups that have not been moved.
     leaders: BTreeMap<GroupId, NodeId>,
 }
 
-impl<'a> Office<'a> {
+impl<'a> LeaderAssignment<'a> {
     fn new(
         map: &'a ShardMap,
         leaders: &BTreeMap<GroupId, NodeId>,
         down: &BTreeSet<NodeId>,
-        flaws: &'a BTreeMap<ReplicaId, Flaw>,
+        faults: &'a BTreeMap<ReplicaId, ReplicaFault>,
     ) -> Self {
         let may_lead = map.nodes().filter(|node| node.state == NodeState::Active && !down.contains(&node.id));
         let mut counts: BTreeMap<NodeId, usize> = may_lead.map(|node| (node.id, 0)).collect();
         for node in leaders.values() {
             counts.entry(*node).and_modify(|count| *count += 1);
         }
-        Office { map, flaws, counts, leaders: leaders.clone() }
+        LeaderAssignment { map, faults, counts, leaders: leaders.clone() }
     }
 
     /// Of the members on nodes that may lead, those that have no flaw, or else the least.
-    fn heirs(&self, group: &'a Group) -> Vec<&'a Replica> {
-        let flaw_of = |replica: ReplicaId| self.flaws.get(&replica).copied();
-        let mut heirs: Vec<&Replica> =
+    fn successors(&self, group: &'a Group) -> Vec<&'a Replica> {
+        let fault_of = |replica: ReplicaId| self.faults.get(&replica).copied();
+        let mut successors: Vec<&Replica> =
             group.members().filter(|member| self.counts.contains_key(&member.node)).collect();
-        let least = heirs.iter().map(|member| flaw_of(member.id)).min().flatten();
-        heirs.retain(|member| flaw_of(member.id) == least);
-        heirs
+        let least = successors.iter().map(|member| fault_of(member.id)).min().flatten();
+        successors.retain(|member| fault_of(member.id) == least);
+        successors
     }
 
     /// Moves leaders that must not stay where they are.
@@ -102,24 +102,24 @@ impl<'a> Office<'a> {
         let mut moves = Vec::new();
         for (id, from) in self.leaders.clone() {
             let Some(group) = self.map.group(id) else { continue };
-            let mut heirs = self.heirs(group);
-            if heirs.iter().any(|member| member.node == from) {
+            let mut successors = self.successors(group);
+            if successors.iter().any(|member| member.node == from) {
                 continue;
             }
-            heirs.sort_by_key(|member| (self.counts[&member.node], member.node));
-            if let Some((heir, others)) = heirs.split_first() {
-                let or_else = others.iter().map(|member| member.id).collect();
-                moves.push(LeaderMove { or_else, ..self.hand_over(id, from, heir) });
+            successors.sort_by_key(|member| (self.counts[&member.node], member.node));
+            if let Some((successor, others)) = successors.split_first() {
+                let fallbacks = others.iter().map(|member| member.id).collect();
+                moves.push(LeaderMove { fallbacks, ..self.hand_over(id, from, successor) });
             }
         }
         moves
     }
 
-    fn hand_over(&mut self, group: GroupId, from: NodeId, heir: &Replica) -> LeaderMove {
+    fn hand_over(&mut self, group: GroupId, from: NodeId, successor: &Replica) -> LeaderMove {
         self.counts.entry(from).and_modify(|count| *count -= 1);
-        self.counts.entry(heir.node).and_modify(|count| *count += 1);
+        self.counts.entry(successor.node).and_modify(|count| *count += 1);
         self.leaders.remove(&group);
-        LeaderMove { group, to: heir.id, or_else: Vec::new() }
+        LeaderMove { group, to: successor.id, fallbacks: Vec::new() }
     }
 
     /// The handovers that take one group from a node that leads many to one that leads at least
@@ -130,7 +130,7 @@ impl<'a> Office<'a> {
         for from in nodes.into_iter().rev() {
             let path = self.path_from(from);
             if !path.is_empty() {
-                return path.into_iter().map(|(group, at, heir)| self.hand_over(group, at, heir)).collect();
+                return path.into_iter().map(|(group, at, successor)| self.hand_over(group, at, successor)).collect();
             }
         }
         Vec::new()
@@ -146,15 +146,15 @@ impl<'a> Office<'a> {
         let mut queue = VecDeque::from([from]);
         while let Some(at) = queue.pop_front() {
             for group in led.get(&at).into_iter().flatten() {
-                for heir in self.heirs(group) {
-                    if heir.node == from || reached_by.contains_key(&heir.node) {
+                for successor in self.successors(group) {
+                    if successor.node == from || reached_by.contains_key(&successor.node) {
                         continue;
                     }
-                    reached_by.insert(heir.node, (group.id, at, heir));
-                    if self.counts[&heir.node] + 2 <= self.counts[&from] {
-                        return way_back(&reached_by, from, heir.node);
+                    reached_by.insert(successor.node, (group.id, at, successor));
+                    if self.counts[&successor.node] + 2 <= self.counts[&from] {
+                        return trace_path(&reached_by, from, successor.node);
                     }
-                    queue.push_back(heir.node);
+                    queue.push_back(successor.node);
                 }
             }
         }
@@ -163,7 +163,7 @@ impl<'a> Office<'a> {
 }
 
 /// The steps by which `to` was reached.
-fn way_back<'a>(
+fn trace_path<'a>(
     reached_by: &BTreeMap<NodeId, (GroupId, NodeId, &'a Replica)>,
     from: NodeId,
     to: NodeId,

@@ -6,9 +6,9 @@
 //! it the node learns what to delete.
 
 use super::Step;
-use super::replicas::Count;
+use super::replicas::MemberCounts;
 use super::survey::Survey;
-use crate::group::{Group, Replica, ReplicaState};
+use crate::cluster::group::{Group, Replica, ReplicaState};
 use anabranch_types::{GroupId, NodeId};
 
 impl<'a> Survey<'a> {
@@ -17,14 +17,15 @@ impl<'a> Survey<'a> {
         let id = group.id;
         if let Some(changing) = group.changing() {
             let is_lost = changing.state == ReplicaState::Joining && !self.keeps(changing.node);
-            let gives_up = is_lost && self.can_decide(group, None);
+            let gives_up = is_lost && self.has_quorum(group, None);
             return gives_up.then_some(Step::RemoveReplica { group: id, replica: changing.id });
         }
-        if !self.can_decide(group, None) {
+        if !self.has_quorum(group, None) {
             return None;
         }
         let (kept, departing, free) = (self.kept(group), self.departing(group), self.promotable(group));
-        let count = Count { most: self.voters_wanted, kept: kept.len(), departing: departing.len(), free: free.len() };
+        let count =
+            MemberCounts { most: self.voters_wanted, kept: kept.len(), departing: departing.len(), free: free.len() };
         if kept.len() < count.wanted() {
             let node = self.best(id, &self.spread(&kept), &free)?;
             let replica = group.replica_on(node)?.id;
@@ -32,8 +33,8 @@ impl<'a> Survey<'a> {
         }
         let observers = group.replicas.iter().filter(|replica| replica.state == ReplicaState::Observer);
         let observers = observers.filter(|observer| !self.keeps(observer.node));
-        let dispensable = self.dispensable(group, &count).into_iter();
-        let mut leaving = dispensable.chain(observers).filter(|replica| self.is_last_of(replica.node));
+        let removable_members = self.removable_members(group, &count).into_iter();
+        let mut leaving = removable_members.chain(observers).filter(|replica| self.can_drop_catalog(replica.node));
         let gone = leaving.find(|replica| self.can_lose(group, replica.id))?;
         Some(Step::RemoveReplica { group: id, replica: gone.id })
     }
@@ -48,19 +49,19 @@ impl<'a> Survey<'a> {
     }
 
     /// Whether the node needs the catalog no more: it is gone, or has nothing left to delete.
-    fn is_last_of(&self, node: NodeId) -> bool {
+    fn can_drop_catalog(&self, node: NodeId) -> bool {
         // Nobody hears of a node without a replica of the catalog, nor does it hear what to delete.
         let catalog = self.map.group(GroupId::METADATA);
-        let answers = self.is_well(node) && catalog.is_some_and(|group| group.replica_on(node).is_some());
+        let responds = self.is_healthy(node) && catalog.is_some_and(|group| group.replica_on(node).is_some());
         let data = self.map.groups().filter(|group| group.id != GroupId::METADATA);
         let mut here = data.flat_map(|group| &group.replicas).filter(|replica| replica.node == node);
-        self.is_lost(node) || here.all(|replica| replica.state == ReplicaState::Retired && !answers)
+        self.is_lost(node) || here.all(|replica| replica.state == ReplicaState::Retired && !responds)
     }
 
     /// Nodes that are to go and that no group counts on.
     pub fn removable_nodes(&self) -> impl Iterator<Item = NodeId> {
         let going = self.map.nodes().filter(|node| !node.state.keeps_replicas());
         let is_free = |node: NodeId| self.map.groups().all(|group| group.replica_on(node).is_none());
-        going.map(|node| node.id).filter(move |node| is_free(*node) && self.is_last_of(*node))
+        going.map(|node| node.id).filter(move |node| is_free(*node) && self.can_drop_catalog(*node))
     }
 }

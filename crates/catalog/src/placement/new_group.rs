@@ -13,7 +13,7 @@ impl Survey<'_> {
         let wanted = nodes.saturating_mul(usize::try_from(groups_per_node).unwrap_or(usize::MAX));
         if nodes < self.replicas_wanted
             || known >= wanted
-            || self.map.groups().any(|group| group.changing().is_some() && self.can_decide(group, None))
+            || self.map.groups().any(|group| group.changing().is_some() && self.has_quorum(group, None))
         {
             return None;
         }

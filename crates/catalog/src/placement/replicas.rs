@@ -10,12 +10,12 @@
 
 use super::survey::Survey;
 use super::{Step, odd_at_most};
-use crate::group::{Group, Replica, ReplicaState};
-use crate::node::NodeState;
+use crate::cluster::group::{Group, Replica, ReplicaState};
+use crate::cluster::node::NodeState;
 use anabranch_types::NodeId;
 
 /// How many members a group should have on nodes that stay.
-pub(super) struct Count {
+pub(super) struct MemberCounts {
     /// As many as there are nodes enough for, at most.
     pub most: usize,
     /// Members on nodes that stay.
@@ -26,7 +26,7 @@ pub(super) struct Count {
     pub free: usize,
 }
 
-impl Count {
+impl MemberCounts {
     pub fn wanted(&self) -> usize {
         let possible = self.most.min(self.kept + self.free);
         odd_at_most(possible).max(possible.min(self.kept + self.departing))
@@ -40,32 +40,32 @@ impl<'a> Survey<'a> {
         let id = group.id;
         if let Some(changing) = group.changing() {
             return self
-                .is_hopeless(group, changing)
+                .should_abandon(group, changing)
                 .then_some(Step::RemoveReplica { group: id, replica: changing.id });
         }
-        if !self.can_decide(group, None) {
+        if !self.has_quorum(group, None) {
             return None;
         }
         let (kept, departing, free) = (self.kept(group), self.departing(group), self.free_for(group));
         let count =
-            Count { most: self.replicas_wanted, kept: kept.len(), departing: departing.len(), free: free.len() };
+            MemberCounts { most: self.replicas_wanted, kept: kept.len(), departing: departing.len(), free: free.len() };
         if kept.len() < count.wanted() {
             let ready: Vec<NodeId> = free.into_iter().filter(|node| !self.is_busy(*node)).collect();
             let node = self.best(id, &self.spread(&kept), &ready)?;
             self.will_receive(id, node);
             return Some(Step::AddReplica { group: id, node });
         }
-        let departed = self.dispensable(group, &count).into_iter().find(|member| self.can_lose(group, member.id));
+        let departed = self.removable_members(group, &count).into_iter().find(|member| self.can_lose(group, member.id));
         let surplus = departed.or_else(|| self.surplus(group))?;
         Some(Step::RemoveReplica { group: id, replica: surplus.id })
     }
 
     /// The departing members that may go: healthy ones once as many others stay as there will be
     /// nodes for, the active ones that are down or have yet to delete an old replica included.
-    pub fn dispensable(&self, group: &'a Group, count: &Count) -> Vec<&'a Replica> {
+    pub fn removable_members(&self, group: &'a Group, count: &MemberCounts) -> Vec<&'a Replica> {
         let active = self.map.nodes().filter(|node| node.state == NodeState::Active);
         let free = active.filter(|node| group.members().all(|member| member.node != node.id)).count();
-        let has_enough = count.kept > 0 && count.kept >= Count { free, ..*count }.wanted();
+        let has_enough = count.kept > 0 && count.kept >= MemberCounts { free, ..*count }.wanted();
         let mut departing = self.departing(group);
         departing.retain(|member| has_enough || self.is_lost(member.node));
         departing
@@ -73,10 +73,10 @@ impl<'a> Survey<'a> {
 
     /// Whether a replica that is joining should be given up: its node is to go or has not
     /// answered for long, and the members can do without it.
-    fn is_hopeless(&self, group: &Group, changing: &Replica) -> bool {
+    fn should_abandon(&self, group: &Group, changing: &Replica) -> bool {
         let is_joining = changing.state == ReplicaState::Joining;
         let is_stuck = !self.keeps(changing.node) || self.is_long_down(changing.node);
-        is_joining && is_stuck && self.can_decide(group, None)
+        is_joining && is_stuck && self.has_quorum(group, None)
     }
 
     /// Nodes that could take a replica of the group; one that has not deleted its last cannot.
@@ -92,16 +92,16 @@ impl<'a> Survey<'a> {
         group.changing().is_none()
             && self.departing(group).is_empty()
             && kept.len() == self.replicas_wanted
-            && kept.iter().all(|member| self.is_well(member.node))
+            && kept.iter().all(|member| self.is_healthy(member.node))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Count;
+    use super::MemberCounts;
 
     fn wanted(kept: usize, departing: usize, free: usize) -> usize {
-        Count { most: 3, kept, departing, free }.wanted()
+        MemberCounts { most: 3, kept, departing, free }.wanted()
     }
 
     #[test]

@@ -26,9 +26,9 @@ impl Ring {
     }
 
     /// The place of each node in the group's order.
-    pub fn places(&self, group: GroupId) -> BTreeMap<NodeId, usize> {
+    pub fn ranks(&self, group: GroupId) -> BTreeMap<NodeId, usize> {
         let order = self.ring.calc_candidates(&group.0.to_be_bytes());
-        order.enumerate().map(|(place, node)| (NodeId(u64::from_be_bytes(node.key)), place)).collect()
+        order.enumerate().map(|(rank, node)| (NodeId(u64::from_be_bytes(node.key)), rank)).collect()
     }
 }
 
@@ -37,9 +37,9 @@ mod tests {
     use super::*;
 
     fn order(ring: &Ring, group: u32) -> Vec<NodeId> {
-        let mut places: Vec<_> = ring.places(GroupId(group)).into_iter().collect();
-        places.sort_by_key(|(_, place)| *place);
-        places.into_iter().map(|(node, _)| node).collect()
+        let mut ranks: Vec<_> = ring.ranks(GroupId(group)).into_iter().collect();
+        ranks.sort_by_key(|(_, rank)| *rank);
+        ranks.into_iter().map(|(node, _)| node).collect()
     }
 
     #[test]

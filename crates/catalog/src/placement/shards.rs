@@ -1,10 +1,11 @@
 //! Which group a new shard goes to. The choice is stored and never made again (D11).
 
-use crate::catalog::{Catalog, FEW_GROUPS_LEVEL, GROUPS_LEVEL, PLACEMENT_LEVEL};
-use crate::group::{Group, Replica};
-use crate::node::NodeState;
-use crate::shard::Shard;
+use crate::catalog::Catalog;
+use crate::cluster::group::{Group, Replica};
+use crate::cluster::node::NodeState;
+use crate::feature_level::{FEW_GROUPS_LEVEL, GROUPS_LEVEL, PLACEMENT_LEVEL};
 use crate::stream::StreamMap;
+use crate::stream::shard::Shard;
 use anabranch_types::{GroupId, NodeId, ShardId};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -59,7 +60,7 @@ pub(crate) fn place_children(
 
 /// The groups that may get shards, with their open ones: the strongest.
 fn candidates(catalog: &Catalog) -> BTreeMap<GroupId, u32> {
-    let all = &catalog.tallies.open_by_group;
+    let all = &catalog.shard_counts.open_by_group;
     if catalog.feature_level() < GROUPS_LEVEL {
         return all.clone();
     }

@@ -2,9 +2,9 @@
 //! that is under way is done, and which groups can decide.
 
 use super::ring::Ring;
-use super::{JOINING_PER_NODE_MAX, JOINING_SILENT_MAX, PlacementOptions, odd_at_most};
-use crate::group::{Group, Replica, ReplicaState};
-use crate::node::{Node, NodeState};
+use super::{JOINING_DOWN_MAX, JOINING_PER_NODE_MAX, PlacementOptions, odd_at_most};
+use crate::cluster::group::{Group, Replica, ReplicaState};
+use crate::cluster::node::{Node, NodeState};
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use std::collections::BTreeMap;
@@ -20,13 +20,13 @@ pub(super) struct Load {
 
 /// What fails together; a node of no zone is one of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Place<'a> {
+pub(super) enum FailureDomain<'a> {
     Zone(&'a str),
     Node(NodeId),
 }
 
 /// How many of a group's replicas each place has.
-pub(super) type Spread<'a> = BTreeMap<Place<'a>, usize>;
+pub(super) type Spread<'a> = BTreeMap<FailureDomain<'a>, usize>;
 
 pub(super) struct Survey<'a> {
     pub map: &'a ShardMap,
@@ -69,7 +69,7 @@ impl<'a> Survey<'a> {
             for replica in &group.replicas {
                 match replica.state {
                     // A group that cannot decide sends nothing, and must not stop others.
-                    ReplicaState::Joining if survey.can_decide(group, None) => {
+                    ReplicaState::Joining if survey.has_quorum(group, None) => {
                         survey.will_receive(group.id, replica.node);
                     }
                     ReplicaState::Joining => survey.will_hold(group.id, replica.node),
@@ -123,7 +123,7 @@ impl<'a> Survey<'a> {
 
     /// Whether the node has been down for as long as what joins there waits for it.
     pub fn is_long_down(&self, node: NodeId) -> bool {
-        self.down.get(&node).is_some_and(|silent| *silent >= JOINING_SILENT_MAX)
+        self.down.get(&node).is_some_and(|silent| *silent >= JOINING_DOWN_MAX)
     }
 
     /// Nodes that may get something new.
@@ -142,20 +142,20 @@ impl<'a> Survey<'a> {
     }
 
     /// Whether the node can take part in a decision.
-    pub fn is_well(&self, node: NodeId) -> bool {
+    pub fn is_healthy(&self, node: NodeId) -> bool {
         !self.is_lost(node) && !self.is_down(node)
     }
 
     /// Whether a majority of the members is well, `without` left out of them.
-    pub fn can_decide(&self, group: &Group, without: Option<ReplicaId>) -> bool {
+    pub fn has_quorum(&self, group: &Group, without: Option<ReplicaId>) -> bool {
         let members = || group.members().filter(|member| Some(member.id) != without);
-        let well = members().filter(|member| self.is_well(member.node)).count();
-        well > members().count() / 2
+        let healthy = members().filter(|member| self.is_healthy(member.node)).count();
+        healthy > members().count() / 2
     }
 
     /// Whether the group can give up a replica: it can decide now, and can do so afterwards.
     pub fn can_lose(&self, group: &Group, replica: ReplicaId) -> bool {
-        self.can_decide(group, None) && self.can_decide(group, Some(replica))
+        self.has_quorum(group, None) && self.has_quorum(group, Some(replica))
     }
 
     /// Members that stay where they are.
@@ -166,21 +166,21 @@ impl<'a> Survey<'a> {
     /// Members whose node is to go, those of lost nodes first.
     pub fn departing(&self, group: &'a Group) -> Vec<&'a Replica> {
         let mut departing: Vec<_> = group.members().filter(|member| !self.keeps(member.node)).collect();
-        departing.sort_by_key(|member| (self.is_well(member.node), member.id));
+        departing.sort_by_key(|member| (self.is_healthy(member.node), member.id));
         departing
     }
 
-    pub fn place(&self, node: NodeId) -> Place<'a> {
+    pub fn failure_domain(&self, node: NodeId) -> FailureDomain<'a> {
         match self.map.node(node) {
-            Some(node) if !node.zone.is_empty() => Place::Zone(node.zone.as_str()),
-            _ => Place::Node(node),
+            Some(node) if !node.zone.is_empty() => FailureDomain::Zone(node.zone.as_str()),
+            _ => FailureDomain::Node(node),
         }
     }
 
     pub fn spread(&self, replicas: &[&Replica]) -> Spread<'a> {
         let mut spread = Spread::new();
         for replica in replicas {
-            *spread.entry(self.place(replica.node)).or_default() += 1;
+            *spread.entry(self.failure_domain(replica.node)).or_default() += 1;
         }
         spread
     }
@@ -188,9 +188,9 @@ impl<'a> Survey<'a> {
     /// Of `nodes` the one whose place has the fewest replicas of the group, then the least
     /// loaded, then the first in the ring's order.
     pub fn best(&self, group: GroupId, spread: &Spread<'_>, nodes: &[NodeId]) -> Option<NodeId> {
-        let places = self.ring.places(group);
-        let crowd = |node: NodeId| spread.get(&self.place(node)).copied().unwrap_or(0);
-        nodes.iter().copied().min_by_key(|node| (crowd(*node), self.load(*node), places.get(node).copied()))
+        let ranks = self.ring.ranks(group);
+        let replicas_in_domain = |node: NodeId| spread.get(&self.failure_domain(node)).copied().unwrap_or(0);
+        nodes.iter().copied().min_by_key(|node| (replicas_in_domain(*node), self.load(*node), ranks.get(node).copied()))
     }
 
     /// The member that the group gives up next, or will give up; none when it has no more than
@@ -212,9 +212,9 @@ impl<'a> Survey<'a> {
             return None;
         }
         let spread = self.spread(&all);
-        let crowd = |replica: &Replica| spread[&self.place(replica.node)];
+        let replicas_in_domain = |replica: &Replica| spread[&self.failure_domain(replica.node)];
         let is_meant = |member: &&Replica| moved.is_none_or(|moved| moved.old == member.id);
         let may_go = kept.into_iter().filter(is_meant).filter(|member| self.can_lose(group, member.id));
-        may_go.max_by_key(|member| (crowd(member), self.load(member.node), member.id))
+        may_go.max_by_key(|member| (replicas_in_domain(member), self.load(member.node), member.id))
     }
 }

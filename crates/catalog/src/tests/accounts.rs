@@ -5,7 +5,7 @@ use std::time::Duration;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-fn update(commitment: CommitmentMove, now: Timestamp, request: u128) -> UpdateAccountSettings {
+fn update(commitment: CommitmentChange, now: Timestamp, request: u128) -> UpdateAccountSettings {
     UpdateAccountSettings { account: ACCOUNT, commitment, now, request: RequestId(request) }
 }
 
@@ -21,45 +21,45 @@ fn is_committed(world: &World, now: Timestamp) -> bool {
 fn a_commitment_lasts_for_a_day_at_least() {
     let mut world = World::bootstrapped();
     assert!(!is_committed(&world, START));
-    world.apply(update(CommitmentMove::Begin, START, 1)).expect("bootstrapped");
+    world.apply(update(CommitmentChange::Begin, START, 1)).expect("bootstrapped");
     assert!(is_committed(&world, START));
     let soon = START.plus(HOUR);
-    world.apply(update(CommitmentMove::End, soon, 2)).expect("bootstrapped");
+    world.apply(update(CommitmentChange::End, soon, 2)).expect("bootstrapped");
     let ends = START.plus(24 * HOUR);
     assert_eq!(commitment(&world), Some(Commitment { started: START, ends: Some(ends) }));
     assert!(is_committed(&world, ends.minus(Duration::from_millis(1))) && !is_committed(&world, ends));
 
     let later = START.plus(30 * HOUR);
-    world.apply(update(CommitmentMove::Begin, later, 3)).expect("bootstrapped");
+    world.apply(update(CommitmentChange::Begin, later, 3)).expect("bootstrapped");
     assert_eq!(commitment(&world), Some(Commitment { started: later, ends: None }), "a new one");
     let much_later = START.plus(300 * HOUR);
-    world.apply(update(CommitmentMove::End, much_later, 4)).expect("bootstrapped");
+    world.apply(update(CommitmentChange::End, much_later, 4)).expect("bootstrapped");
     assert_eq!(commitment(&world), Some(Commitment { started: later, ends: Some(much_later) }), "at once");
 }
 
 #[test]
 fn a_commitment_that_is_to_end_may_go_on_and_another_end_does_not_put_it_off() {
     let mut world = World::bootstrapped();
-    world.apply(update(CommitmentMove::End, START, 1)).expect("there is none");
+    world.apply(update(CommitmentChange::End, START, 1)).expect("there is none");
     assert_eq!(commitment(&world), None);
-    world.apply(update(CommitmentMove::Begin, START, 2)).expect("bootstrapped");
+    world.apply(update(CommitmentChange::Begin, START, 2)).expect("bootstrapped");
     for hours in [1, 2] {
-        world.apply(update(CommitmentMove::End, START.plus(hours * HOUR), 2 + u128::from(hours))).expect("running");
+        world.apply(update(CommitmentChange::End, START.plus(hours * HOUR), 2 + u128::from(hours))).expect("running");
         assert_eq!(commitment(&world).and_then(|running| running.ends), Some(START.plus(24 * HOUR)));
     }
-    world.apply(update(CommitmentMove::Begin, START.plus(3 * HOUR), 9)).expect("running");
+    world.apply(update(CommitmentChange::Begin, START.plus(3 * HOUR), 9)).expect("running");
     assert_eq!(commitment(&world), Some(Commitment { started: START, ends: None }));
-    world.apply(update(CommitmentMove::End, START.plus(4 * HOUR), 3)).expect("known");
+    world.apply(update(CommitmentChange::End, START.plus(4 * HOUR), 3)).expect("known");
     assert!(world.mutations.is_empty(), "a repeated call does not undo what came in between");
 }
 
 #[test]
 fn settings_are_found_again_and_need_a_cluster_of_their_level() {
     let mut world = World::default();
-    let command = update(CommitmentMove::Begin, START, 1);
-    assert_eq!(world.apply(command), Err(UpdateAccountSettingsRefused::NotBootstrapped));
+    let command = update(CommitmentChange::Begin, START, 1);
+    assert_eq!(world.apply(command), Err(UpdateAccountSettingsError::NotBootstrapped));
     world.apply(Bootstrap { feature_level: 6, ..bootstrap(1) }).expect("the first bootstrap");
-    let refused = UpdateAccountSettingsRefused::FeatureLevel { cluster: 6, needed: 7 };
+    let refused = UpdateAccountSettingsError::FeatureLevel { cluster: 6, needed: 7 };
     assert_eq!(world.apply(command), Err(refused));
 
     let mut world = World::bootstrapped();

@@ -33,33 +33,33 @@ fn bootstrap_makes_the_metadata_group_and_the_data_groups_on_the_first_node() {
 fn a_second_bootstrap_is_refused_and_names_the_cluster() {
     let mut world = World::bootstrapped();
     let again = Bootstrap { cluster: ClusterId(8), ..bootstrap(1) };
-    assert_eq!(world.apply(again), Err(BootstrapRefused::AlreadyBootstrapped { cluster: ClusterId(7) }));
+    assert_eq!(world.apply(again), Err(BootstrapError::AlreadyBootstrapped { cluster: ClusterId(7) }));
 }
 
 #[test]
 fn bootstraps_without_groups_or_with_impossible_nodes_are_refused() {
     let mut world = World::default();
     let max = crate::limits::BOOTSTRAP_GROUPS_MAX;
-    for asked in [0, max + 1, u32::MAX] {
-        assert_eq!(world.apply(bootstrap(asked)), Err(BootstrapRefused::GroupCount { asked, max }));
+    for requested in [0, max + 1, u32::MAX] {
+        assert_eq!(world.apply(bootstrap(requested)), Err(BootstrapError::GroupCount { requested, max }));
     }
     for (node, feature_level) in [(0, 1), (u64::MAX, 1), (1, 0)] {
         let command = Bootstrap { node: NodeId(node), feature_level, ..bootstrap(1) };
-        assert_eq!(world.apply(command), Err(BootstrapRefused::Node { node: NodeId(node), feature_level }));
+        assert_eq!(world.apply(command), Err(BootstrapError::Node { node: NodeId(node), feature_level }));
     }
 }
 
 #[test]
 fn nothing_but_a_bootstrap_is_carried_out_before_the_bootstrap() {
     let mut world = World::default();
-    assert_eq!(world.apply(create("s", 1, START)), Err(CreateStreamRefused::NotBootstrapped));
-    assert_eq!(world.apply(register(1, 1)), Err(RegisterNodeRefused::NotBootstrapped));
-    assert_eq!(world.apply(update(1, 1, 1)), Err(UpdateNodeRefused::NotBootstrapped));
+    assert_eq!(world.apply(create("s", 1, START)), Err(CreateStreamError::NotBootstrapped));
+    assert_eq!(world.apply(register(1, 1)), Err(RegisterNodeError::NotBootstrapped));
+    assert_eq!(world.apply(update(1, 1, 1)), Err(UpdateNodeError::NotBootstrapped));
     let rotate = RotateTokenKey { secret: TokenSecret::new([2; 32]), now: START };
-    assert_eq!(world.apply(rotate), Err(RotateTokenKeyRefused::NotBootstrapped));
+    assert_eq!(world.apply(rotate), Err(RotateTokenKeyError::NotBootstrapped));
     let uid = StreamUid(1);
-    assert_eq!(world.apply(ActivateStream { uid }), Err(ActivateStreamRefused::NotFound { uid }));
-    assert_eq!(world.apply(FinishDeleteStream { uid }), Err(FinishDeleteStreamRefused::NeverExisted { uid }));
+    assert_eq!(world.apply(ActivateStream { uid }), Err(ActivateStreamError::NotFound { uid }));
+    assert_eq!(world.apply(FinishDeleteStream { uid }), Err(FinishDeleteStreamError::NeverExisted { uid }));
     assert_eq!(world.catalog, Catalog::default());
 }
 
@@ -94,9 +94,9 @@ fn a_member_moves_to_another_address_but_not_to_another_directory() {
     let registered = Incarnation(11);
     assert_eq!(
         world.apply(update(1, 12, FEATURE_LEVEL)),
-        Err(UpdateNodeRefused::Incarnation { node: NodeId(1), registered })
+        Err(UpdateNodeError::Incarnation { node: NodeId(1), registered })
     );
-    assert_eq!(world.apply(update(2, 12, FEATURE_LEVEL)), Err(UpdateNodeRefused::Unknown { node: NodeId(2) }));
+    assert_eq!(world.apply(update(2, 12, FEATURE_LEVEL)), Err(UpdateNodeError::Unknown { node: NodeId(2) }));
 }
 
 #[test]
@@ -118,8 +118,8 @@ fn the_feature_level_rises_with_the_last_upgraded_node_and_never_falls() {
     assert_eq!(world.catalog.cluster().map(|cluster| cluster.feature_level), Some(next));
 
     let (cluster, node) = (next, now);
-    assert_eq!(world.apply(update(1, 11, now)), Err(UpdateNodeRefused::FeatureLevel { cluster, node }));
-    assert_eq!(world.apply(register(33, now)), Err(RegisterNodeRefused::FeatureLevel { cluster, node }));
+    assert_eq!(world.apply(update(1, 11, now)), Err(UpdateNodeError::FeatureLevel { cluster, node }));
+    assert_eq!(world.apply(register(33, now)), Err(RegisterNodeError::FeatureLevel { cluster, node }));
 }
 
 #[test]

@@ -2,10 +2,11 @@
 //! taken for it.
 
 use crate::cluster::Counters;
+use crate::codec::RowValue;
 use crate::command::{decode, encode_outcome, open};
-use crate::consumer::{AnsweredCall, ConsumerCalls};
-use crate::reshard::{Answered, ReshardHistory};
-use crate::rows::{Floor, RowKey, RowValue, decode_value, encode_value};
+use crate::rows::{CreatedFloor, RowKey, decode_value, encode_value};
+use crate::stream::consumer::{ConsumerCall, ConsumerCalls};
+use crate::stream::reshard::{ReshardCall, ReshardHistory};
 use crate::*;
 use anabranch_types::*;
 use proptest::prelude::*;
@@ -91,36 +92,36 @@ fn round() -> impl Strategy<Value = Round> {
 }
 
 fn history() -> impl Strategy<Value = ReshardHistory> {
-    let answered = proptest::collection::vec((any::<u128>(), any::<u64>(), any::<[u32; 2]>()), 0..4);
+    let recent = proptest::collection::vec((any::<u128>(), any::<u64>(), any::<[u32; 2]>()), 0..4);
     let scaling = proptest::option::of((any::<u128>(), any::<u32>()));
-    (answered, proptest::collection::vec(time(), 0..4), scaling, time()).prop_map(
-        |(answered, scaled, scaling, removed_until)| {
-            let answered = answered.into_iter().map(|(request, version, [before, after])| Answered {
+    (recent, proptest::collection::vec(time(), 0..4), scaling, time()).prop_map(
+        |(recent, scaled, scaling, removed_until)| {
+            let recent = recent.into_iter().map(|(request, version, [before, after])| ReshardCall {
                 request: RequestId(request),
                 begun: ReshardBegun { version: MapVersion(version), before, after },
             });
             let scaling = scaling.map(|(request, target)| Scaling { request: RequestId(request), target });
-            ReshardHistory { answered: answered.collect(), scaled, scaling, removed_until }
+            ReshardHistory { recent: recent.collect(), scaled, scaling, removed_until }
         },
     )
 }
 
-fn steps_refused() -> impl Strategy<Value = StepsRefused> {
+fn steps_refused() -> impl Strategy<Value = StepsError> {
     let refused = (0u8..10, shard_id(), shard_id(), any::<[u128; 3]>(), any::<[u32; 2]>(), any::<u64>());
-    refused.prop_map(|(which, shard, adjacent, keys, [asked, limit], created_s)| match which {
-        0 => StepsRefused::NoSteps,
-        1 => StepsRefused::NoShard { shard },
-        2 => StepsRefused::Closed { shard },
-        3 => StepsRefused::Repeated { shard },
+    refused.prop_map(|(which, shard, adjacent, keys, [requested, limit], created_s)| match which {
+        0 => StepsError::NoSteps,
+        1 => StepsError::NoShard { shard },
+        2 => StepsError::Closed { shard },
+        3 => StepsError::Repeated { shard },
         4 => {
             let [start, end, at] = keys.map(HashKey);
-            StepsRefused::HashKey { shard, start, end, at }
+            StepsError::HashKey { shard, start, end, at }
         }
-        5 => StepsRefused::NotAdjacent { parent: shard, adjacent },
-        6 => StepsRefused::StreamShardLimit { asked, limit },
-        7 => StepsRefused::KeptShardLimit { asked, limit },
-        8 => StepsRefused::ShardIds { next: shard },
-        _ => StepsRefused::Time { created_s },
+        5 => StepsError::NotAdjacent { parent: shard, adjacent },
+        6 => StepsError::StreamShardLimit { requested, limit },
+        7 => StepsError::KeptShardLimit { requested, limit },
+        8 => StepsError::ShardIds { next: shard },
+        _ => StepsError::Time { created_s },
     })
 }
 
@@ -177,7 +178,7 @@ fn stream() -> impl Strategy<Value = Stream> {
 }
 
 fn token_key() -> impl Strategy<Value = TokenKey> {
-    (any::<u32>(), secret(), time()).prop_map(|(id, secret, made)| TokenKey { id, secret, made })
+    (any::<u32>(), secret(), time()).prop_map(|(id, secret, made)| TokenKey { id, secret, created: made })
 }
 
 fn zone() -> impl Strategy<Value = Zone> {
@@ -267,11 +268,11 @@ fn command_reads_back<C: Command + PartialEq + Debug>(command: &C) {
     only_the_whole(&bytes, read);
 }
 
-fn outcome_reads_back<C>(outcome: &Result<C::Done, C::Refused>)
+fn outcome_reads_back<C>(outcome: &Result<C::Output, C::Error>)
 where
     C: Command,
-    C::Done: PartialEq + Debug,
-    C::Refused: PartialEq + Debug,
+    C::Output: PartialEq + Debug,
+    C::Error: PartialEq + Debug,
 {
     let bytes = encode_outcome::<C>(outcome);
     assert_eq!(C::decode_outcome(&bytes).as_ref(), Ok(outcome));
@@ -290,7 +291,7 @@ proptest! {
         row_reads_back(&node);
         row_reads_back(&group);
         row_reads_back(&TokenKeys { current, previous });
-        row_reads_back(&Floor { created_s: numbers[0] });
+        row_reads_back(&CreatedFloor { created_s: numbers[0] });
         let bootstrapped = Timestamp::from_millis(numbers[1]);
         row_reads_back(&Cluster { id: ClusterId(id), bootstrapped, feature_level: level });
         row_reads_back(&Counters {
@@ -316,7 +317,7 @@ proptest! {
             only_the_whole(&bytes, RowKey::decode);
         }
         // A floor's name runs to the end of the key, so a shorter key is another name.
-        let key = RowKey::Floor(account, name);
+        let key = RowKey::CreatedFloor(account, name);
         let bytes = key.encode();
         prop_assert_eq!(RowKey::decode(&bytes), Ok(key));
         for length in 0..=13 {
@@ -359,48 +360,48 @@ proptest! {
     fn every_outcome_reads_back(groups in proptest::collection::vec(settled_group(), 0..4), numbers in any::<[u32; 3]>(),
                                 levels in any::<[u16; 2]>(), id in any::<u64>(), wide in any::<u128>(),
                                 status in status(), until in time()) {
-        let ([asked, limit, current], [cluster, node_level]) = (numbers, levels);
+        let ([requested, limit, current], [cluster, node_level]) = (numbers, levels);
         let (node, uid, version) = (NodeId(id), StreamUid(id), MapVersion(id));
         outcome_reads_back::<Bootstrap>(&Ok(Bootstrapped { groups: groups.clone() }));
-        for refused in [BootstrapRefused::AlreadyBootstrapped { cluster: ClusterId(wide) },
-                        BootstrapRefused::GroupCount { asked, max: limit },
-                        BootstrapRefused::Node { node, feature_level: node_level }] {
+        for refused in [BootstrapError::AlreadyBootstrapped { cluster: ClusterId(wide) },
+                        BootstrapError::GroupCount { requested, max: limit },
+                        BootstrapError::Node { node, feature_level: node_level }] {
             outcome_reads_back::<Bootstrap>(&Err(refused));
         }
         outcome_reads_back::<RegisterNode>(&Ok(NodeRegistered { node }));
-        for refused in [RegisterNodeRefused::NotBootstrapped,
-                        RegisterNodeRefused::ClusterLevel { cluster, needed: node_level },
-                        RegisterNodeRefused::AddressTaken { node },
-                        RegisterNodeRefused::FeatureLevel { cluster, node: node_level }] {
+        for refused in [RegisterNodeError::NotBootstrapped,
+                        RegisterNodeError::ClusterLevel { cluster, needed: node_level },
+                        RegisterNodeError::AddressTaken { node },
+                        RegisterNodeError::FeatureLevel { cluster, node: node_level }] {
             outcome_reads_back::<RegisterNode>(&Err(refused));
         }
         outcome_reads_back::<UpdateNode>(&Ok(NodeUpdated { feature_level: cluster }));
-        for refused in [UpdateNodeRefused::NotBootstrapped, UpdateNodeRefused::Unknown { node },
-                        UpdateNodeRefused::Incarnation { node, registered: Incarnation(wide) },
-                        UpdateNodeRefused::FeatureLevel { cluster, node: node_level }] {
+        for refused in [UpdateNodeError::NotBootstrapped, UpdateNodeError::Unknown { node },
+                        UpdateNodeError::Incarnation { node, registered: Incarnation(wide) },
+                        UpdateNodeError::FeatureLevel { cluster, node: node_level }] {
             outcome_reads_back::<UpdateNode>(&Err(refused));
         }
         outcome_reads_back::<CreateStream>(&Ok(StreamCreated { uid, version }));
-        for refused in [CreateStreamRefused::NotBootstrapped, CreateStreamRefused::Exists { status },
-                        CreateStreamRefused::ShardLimit { current, limit, asked },
-                        CreateStreamRefused::StreamShardLimit { asked, limit },
-                        CreateStreamRefused::Time { created_s: id }] {
+        for refused in [CreateStreamError::NotBootstrapped, CreateStreamError::Exists { status },
+                        CreateStreamError::ShardLimit { current, limit, requested },
+                        CreateStreamError::StreamShardLimit { requested, limit },
+                        CreateStreamError::Time { created_s: id }] {
             outcome_reads_back::<CreateStream>(&Err(refused));
         }
         outcome_reads_back::<ActivateStream>(&Ok(StreamActivated { version }));
-        for refused in [ActivateStreamRefused::NotFound { uid }, ActivateStreamRefused::Deleting { uid }] {
+        for refused in [ActivateStreamError::NotFound { uid }, ActivateStreamError::Deleting { uid }] {
             outcome_reads_back::<ActivateStream>(&Err(refused));
         }
         let groups = groups.iter().map(|group| group.id).collect();
         outcome_reads_back::<BeginDeleteStream>(&Ok(StreamDeleting { uid, groups, version }));
-        outcome_reads_back::<BeginDeleteStream>(&Err(BeginDeleteStreamRefused::NotFound));
+        outcome_reads_back::<BeginDeleteStream>(&Err(BeginDeleteStreamError::NotFound));
         outcome_reads_back::<FinishDeleteStream>(&Ok(StreamDeleted { version }));
-        for refused in [FinishDeleteStreamRefused::NotDeleting { uid, status },
-                        FinishDeleteStreamRefused::NeverExisted { uid }] {
+        for refused in [FinishDeleteStreamError::NotDeleting { uid, status },
+                        FinishDeleteStreamError::NeverExisted { uid }] {
             outcome_reads_back::<FinishDeleteStream>(&Err(refused));
         }
-        outcome_reads_back::<RotateTokenKey>(&Ok(TokenKeyRotated { id: asked }));
-        for refused in [RotateTokenKeyRefused::NotBootstrapped, RotateTokenKeyRefused::TooSoon { until }] {
+        outcome_reads_back::<RotateTokenKey>(&Ok(TokenKeyRotated { id: requested }));
+        for refused in [RotateTokenKeyError::NotBootstrapped, RotateTokenKeyError::TooSoon { until }] {
             outcome_reads_back::<RotateTokenKey>(&Err(refused));
         }
     }
@@ -430,78 +431,78 @@ proptest! {
         let (node, replica, registered) = (NodeId(node), ReplicaId(replica), Incarnation(wide));
         let (recorded, [cluster, needed]) = (Recorded { version: MapVersion(version) }, levels);
         outcome_reads_back::<AddReplica>(&Ok(ReplicaAdded { replica }));
-        for refused in [AddReplicaRefused::NotBootstrapped, AddReplicaRefused::FeatureLevel { cluster, needed },
-                        AddReplicaRefused::NoGroup { group }, AddReplicaRefused::NoNode { node },
-                        AddReplicaRefused::NodeState { node, state: node_state },
-                        AddReplicaRefused::AlreadyThere { node, replica, state },
-                        AddReplicaRefused::Changing { replica }] {
+        for refused in [AddReplicaError::NotBootstrapped, AddReplicaError::FeatureLevel { cluster, needed },
+                        AddReplicaError::NoGroup { group }, AddReplicaError::NoNode { node },
+                        AddReplicaError::NodeState { node, state: node_state },
+                        AddReplicaError::AlreadyThere { node, replica, state },
+                        AddReplicaError::Changing { replica }] {
             outcome_reads_back::<AddReplica>(&Err(refused));
         }
         outcome_reads_back::<MoveReplica>(&Ok(ReplicaAdded { replica }));
-        for refused in [MoveReplicaRefused::NotBootstrapped, MoveReplicaRefused::FeatureLevel { cluster, needed },
-                        MoveReplicaRefused::NoGroup { group }, MoveReplicaRefused::NoReplica { group, replica },
-                        MoveReplicaRefused::State { replica, state }, MoveReplicaRefused::NoNode { node },
-                        MoveReplicaRefused::NodeState { node, state: node_state },
-                        MoveReplicaRefused::AlreadyThere { node, there: replica },
-                        MoveReplicaRefused::Changing { replica }, MoveReplicaRefused::Even { members: id }] {
+        for refused in [MoveReplicaError::NotBootstrapped, MoveReplicaError::FeatureLevel { cluster, needed },
+                        MoveReplicaError::NoGroup { group }, MoveReplicaError::NoReplica { group, replica },
+                        MoveReplicaError::State { replica, state }, MoveReplicaError::NoNode { node },
+                        MoveReplicaError::NodeState { node, state: node_state },
+                        MoveReplicaError::AlreadyThere { node, there: replica },
+                        MoveReplicaError::Changing { replica }, MoveReplicaError::Even { members: id }] {
             outcome_reads_back::<MoveReplica>(&Err(refused));
         }
         outcome_reads_back::<PromoteReplica>(&Ok(recorded));
-        for refused in [PromoteReplicaRefused::NotBootstrapped, PromoteReplicaRefused::FeatureLevel { cluster, needed },
-                        PromoteReplicaRefused::NoGroup { group }, PromoteReplicaRefused::NoReplica { group, replica },
-                        PromoteReplicaRefused::State { replica, state },
-                        PromoteReplicaRefused::NodeState { node, state: node_state },
-                        PromoteReplicaRefused::Changing { replica }] {
+        for refused in [PromoteReplicaError::NotBootstrapped, PromoteReplicaError::FeatureLevel { cluster, needed },
+                        PromoteReplicaError::NoGroup { group }, PromoteReplicaError::NoReplica { group, replica },
+                        PromoteReplicaError::State { replica, state },
+                        PromoteReplicaError::NodeState { node, state: node_state },
+                        PromoteReplicaError::Changing { replica }] {
             outcome_reads_back::<PromoteReplica>(&Err(refused));
         }
         outcome_reads_back::<ReplicaJoined>(&Ok(recorded));
-        for refused in [ReplicaJoinedRefused::NotBootstrapped, ReplicaJoinedRefused::FeatureLevel { cluster, needed },
-                        ReplicaJoinedRefused::NoGroup { group }, ReplicaJoinedRefused::NoReplica { group, replica },
-                        ReplicaJoinedRefused::State { replica, state }] {
+        for refused in [ReplicaJoinedError::NotBootstrapped, ReplicaJoinedError::FeatureLevel { cluster, needed },
+                        ReplicaJoinedError::NoGroup { group }, ReplicaJoinedError::NoReplica { group, replica },
+                        ReplicaJoinedError::State { replica, state }] {
             outcome_reads_back::<ReplicaJoined>(&Err(refused));
         }
         outcome_reads_back::<RemoveReplica>(&Ok(recorded));
-        for refused in [RemoveReplicaRefused::NotBootstrapped, RemoveReplicaRefused::FeatureLevel { cluster, needed },
-                        RemoveReplicaRefused::NoGroup { group }, RemoveReplicaRefused::NoReplica { group, replica },
-                        RemoveReplicaRefused::LastMember { group, replica },
-                        RemoveReplicaRefused::Observing { node, replica },
-                        RemoveReplicaRefused::Changing { replica }] {
+        for refused in [RemoveReplicaError::NotBootstrapped, RemoveReplicaError::FeatureLevel { cluster, needed },
+                        RemoveReplicaError::NoGroup { group }, RemoveReplicaError::NoReplica { group, replica },
+                        RemoveReplicaError::LastMember { group, replica },
+                        RemoveReplicaError::Observing { node, replica },
+                        RemoveReplicaError::Changing { replica }] {
             outcome_reads_back::<RemoveReplica>(&Err(refused));
         }
         outcome_reads_back::<ReplicaLeft>(&Ok(recorded));
-        for refused in [ReplicaLeftRefused::NotBootstrapped, ReplicaLeftRefused::FeatureLevel { cluster, needed },
-                        ReplicaLeftRefused::NoGroup { group }, ReplicaLeftRefused::NoReplica { group, replica },
-                        ReplicaLeftRefused::State { replica, state }] {
+        for refused in [ReplicaLeftError::NotBootstrapped, ReplicaLeftError::FeatureLevel { cluster, needed },
+                        ReplicaLeftError::NoGroup { group }, ReplicaLeftError::NoReplica { group, replica },
+                        ReplicaLeftError::State { replica, state }] {
             outcome_reads_back::<ReplicaLeft>(&Err(refused));
         }
         outcome_reads_back::<ForgetReplica>(&Ok(recorded));
-        for refused in [ForgetReplicaRefused::NotBootstrapped, ForgetReplicaRefused::FeatureLevel { cluster, needed },
-                        ForgetReplicaRefused::NoGroup { group }, ForgetReplicaRefused::NoReplica { group, replica },
-                        ForgetReplicaRefused::State { replica, state }] {
+        for refused in [ForgetReplicaError::NotBootstrapped, ForgetReplicaError::FeatureLevel { cluster, needed },
+                        ForgetReplicaError::NoGroup { group }, ForgetReplicaError::NoReplica { group, replica },
+                        ForgetReplicaError::State { replica, state }] {
             outcome_reads_back::<ForgetReplica>(&Err(refused));
         }
         outcome_reads_back::<SetNodeState>(&Ok(recorded));
-        for refused in [SetNodeStateRefused::NotBootstrapped, SetNodeStateRefused::FeatureLevel { cluster, needed },
-                        SetNodeStateRefused::NoNode { node }, SetNodeStateRefused::Incarnation { node, registered },
-                        SetNodeStateRefused::Lost { node }, SetNodeStateRefused::TooLate { node },
-                        SetNodeStateRefused::LastActive { node }] {
+        for refused in [SetNodeStateError::NotBootstrapped, SetNodeStateError::FeatureLevel { cluster, needed },
+                        SetNodeStateError::NoNode { node }, SetNodeStateError::Incarnation { node, registered },
+                        SetNodeStateError::Lost { node }, SetNodeStateError::TooLate { node },
+                        SetNodeStateError::LastActive { node }] {
             outcome_reads_back::<SetNodeState>(&Err(refused));
         }
         outcome_reads_back::<DescribeNode>(&Ok(recorded));
-        for refused in [DescribeNodeRefused::NotBootstrapped, DescribeNodeRefused::FeatureLevel { cluster, needed },
-                        DescribeNodeRefused::NoNode { node }, DescribeNodeRefused::Incarnation { node, registered }] {
+        for refused in [DescribeNodeError::NotBootstrapped, DescribeNodeError::FeatureLevel { cluster, needed },
+                        DescribeNodeError::NoNode { node }, DescribeNodeError::Incarnation { node, registered }] {
             outcome_reads_back::<DescribeNode>(&Err(refused));
         }
         outcome_reads_back::<RemoveNode>(&Ok(recorded));
-        for refused in [RemoveNodeRefused::NotBootstrapped, RemoveNodeRefused::FeatureLevel { cluster, needed },
-                        RemoveNodeRefused::NoNode { node }, RemoveNodeRefused::NodeState { node, state: node_state },
-                        RemoveNodeRefused::Holds { node, group, replica }] {
+        for refused in [RemoveNodeError::NotBootstrapped, RemoveNodeError::FeatureLevel { cluster, needed },
+                        RemoveNodeError::NoNode { node }, RemoveNodeError::NodeState { node, state: node_state },
+                        RemoveNodeError::Holds { node, group, replica }] {
             outcome_reads_back::<RemoveNode>(&Err(refused));
         }
         outcome_reads_back::<CreateGroup>(&Ok(GroupCreated { group }));
-        for refused in [CreateGroupRefused::NotBootstrapped, CreateGroupRefused::FeatureLevel { cluster, needed },
-                        CreateGroupRefused::NoNode { node }, CreateGroupRefused::NodeState { node, state: node_state },
-                        CreateGroupRefused::Count { known: id, there: id }] {
+        for refused in [CreateGroupError::NotBootstrapped, CreateGroupError::FeatureLevel { cluster, needed },
+                        CreateGroupError::NoNode { node }, CreateGroupError::NodeState { node, state: node_state },
+                        CreateGroupError::Count { known: id, there: id }] {
             outcome_reads_back::<CreateGroup>(&Err(refused));
         }
     }
@@ -536,31 +537,31 @@ proptest! {
                                                       numbers in any::<[u32; 3]>(), status in status(), until in time(),
                                                       reason in steps_refused(), wide in any::<u128>()) {
         let ([cluster, needed], uid, request) = (levels, StreamUid(ids[0]), RequestId(wide));
-        let [current, limit, asked] = numbers;
-        let (round, target) = (MapVersion(ids[1]), asked);
-        outcome_reads_back::<BeginReshard>(&Ok(ReshardBegun { version: round, before: current, after: asked }));
-        for refused in [BeginReshardRefused::NotBootstrapped, BeginReshardRefused::FeatureLevel { cluster, needed },
-                        BeginReshardRefused::NoStream { uid }, BeginReshardRefused::Status { status },
-                        BeginReshardRefused::ShardLimit { current, limit, asked },
-                        BeginReshardRefused::Steps { reason: reason.clone() }] {
+        let [current, limit, requested] = numbers;
+        let (round, target) = (MapVersion(ids[1]), requested);
+        outcome_reads_back::<BeginReshard>(&Ok(ReshardBegun { version: round, before: current, after: requested }));
+        for refused in [BeginReshardError::NotBootstrapped, BeginReshardError::FeatureLevel { cluster, needed },
+                        BeginReshardError::NoStream { uid }, BeginReshardError::Status { status },
+                        BeginReshardError::ShardLimit { current, limit, requested },
+                        BeginReshardError::Steps { reason: reason.clone() }] {
             outcome_reads_back::<BeginReshard>(&Err(refused));
         }
-        for refused in [UpdateShardCountRefused::NotBootstrapped,
-                        UpdateShardCountRefused::FeatureLevel { cluster, needed },
-                        UpdateShardCountRefused::NoStream { uid }, UpdateShardCountRefused::Status { status },
-                        UpdateShardCountRefused::Same { current },
-                        UpdateShardCountRefused::Growth { current, target },
-                        UpdateShardCountRefused::Shrinking { current, target },
-                        UpdateShardCountRefused::TargetLimit { target, limit },
-                        UpdateShardCountRefused::ShardLimit { current, limit, asked },
-                        UpdateShardCountRefused::TooOften { until }] {
+        for refused in [UpdateShardCountError::NotBootstrapped,
+                        UpdateShardCountError::FeatureLevel { cluster, needed },
+                        UpdateShardCountError::NoStream { uid }, UpdateShardCountError::Status { status },
+                        UpdateShardCountError::Same { current },
+                        UpdateShardCountError::Growth { current, target },
+                        UpdateShardCountError::Shrinking { current, target },
+                        UpdateShardCountError::TargetLimit { target, limit },
+                        UpdateShardCountError::ShardLimit { current, limit, requested },
+                        UpdateShardCountError::TooOften { until }] {
             outcome_reads_back::<UpdateShardCount>(&Err(refused));
         }
         outcome_reads_back::<ContinueScaling>(&Ok(RoundBegun { round }));
-        for refused in [ContinueScalingRefused::NotBootstrapped,
-                        ContinueScalingRefused::FeatureLevel { cluster, needed },
-                        ContinueScalingRefused::NoStream { uid }, ContinueScalingRefused::NotUnderway { request },
-                        ContinueScalingRefused::Round { round }, ContinueScalingRefused::Steps { reason }] {
+        for refused in [ContinueScalingError::NotBootstrapped,
+                        ContinueScalingError::FeatureLevel { cluster, needed },
+                        ContinueScalingError::NoStream { uid }, ContinueScalingError::NotUnderway { request },
+                        ContinueScalingError::Round { round }, ContinueScalingError::Steps { reason }] {
             outcome_reads_back::<ContinueScaling>(&Err(refused));
         }
     }
@@ -573,33 +574,33 @@ proptest! {
         let ([open, target], round) = (numbers, MapVersion(ids[1]));
         let recorded = Recorded { version: round };
         outcome_reads_back::<SealParents>(&Ok(recorded));
-        for refused in [SealParentsRefused::NotBootstrapped, SealParentsRefused::FeatureLevel { cluster, needed },
-                        SealParentsRefused::NoStream { uid }, SealParentsRefused::NotUnderway { round }] {
+        for refused in [SealParentsError::NotBootstrapped, SealParentsError::FeatureLevel { cluster, needed },
+                        SealParentsError::NoStream { uid }, SealParentsError::NotUnderway { round }] {
             outcome_reads_back::<SealParents>(&Err(refused));
         }
         outcome_reads_back::<CommitReshard>(&Ok(recorded));
-        for refused in [CommitReshardRefused::NotBootstrapped, CommitReshardRefused::FeatureLevel { cluster, needed },
-                        CommitReshardRefused::NoStream { uid }, CommitReshardRefused::NotUnderway { round },
-                        CommitReshardRefused::Preparing { round }, CommitReshardRefused::Missing { shard },
-                        CommitReshardRefused::NotAParent { shard }, CommitReshardRefused::Time { at: until }] {
+        for refused in [CommitReshardError::NotBootstrapped, CommitReshardError::FeatureLevel { cluster, needed },
+                        CommitReshardError::NoStream { uid }, CommitReshardError::NotUnderway { round },
+                        CommitReshardError::Preparing { round }, CommitReshardError::Missing { shard },
+                        CommitReshardError::NotAParent { shard }, CommitReshardError::Time { at: until }] {
             outcome_reads_back::<CommitReshard>(&Err(refused));
         }
         outcome_reads_back::<AbortReshard>(&Ok(recorded));
-        for refused in [AbortReshardRefused::NotBootstrapped, AbortReshardRefused::FeatureLevel { cluster, needed },
-                        AbortReshardRefused::NoStream { uid }, AbortReshardRefused::NotUnderway { request },
-                        AbortReshardRefused::Sealing { round }] {
+        for refused in [AbortReshardError::NotBootstrapped, AbortReshardError::FeatureLevel { cluster, needed },
+                        AbortReshardError::NoStream { uid }, AbortReshardError::NotUnderway { request },
+                        AbortReshardError::Sealing { round }] {
             outcome_reads_back::<AbortReshard>(&Err(refused));
         }
         outcome_reads_back::<FinishScaling>(&Ok(recorded));
-        for refused in [FinishScalingRefused::NotBootstrapped, FinishScalingRefused::FeatureLevel { cluster, needed },
-                        FinishScalingRefused::NoStream { uid }, FinishScalingRefused::NotUnderway { request },
-                        FinishScalingRefused::Round { round }, FinishScalingRefused::NotThere { open, target }] {
+        for refused in [FinishScalingError::NotBootstrapped, FinishScalingError::FeatureLevel { cluster, needed },
+                        FinishScalingError::NoStream { uid }, FinishScalingError::NotUnderway { request },
+                        FinishScalingError::Round { round }, FinishScalingError::NotThere { open, target }] {
             outcome_reads_back::<FinishScaling>(&Err(refused));
         }
         outcome_reads_back::<RemoveShards>(&Ok(recorded));
-        for refused in [RemoveShardsRefused::NotBootstrapped, RemoveShardsRefused::FeatureLevel { cluster, needed },
-                        RemoveShardsRefused::NoStream { uid }, RemoveShardsRefused::NoShard { shard },
-                        RemoveShardsRefused::NotClosed { shard }, RemoveShardsRefused::Kept { shard, until }] {
+        for refused in [RemoveShardsError::NotBootstrapped, RemoveShardsError::FeatureLevel { cluster, needed },
+                        RemoveShardsError::NoStream { uid }, RemoveShardsError::NoShard { shard },
+                        RemoveShardsError::NotClosed { shard }, RemoveShardsError::Kept { shard, until }] {
             outcome_reads_back::<RemoveShards>(&Err(refused));
         }
     }
@@ -611,29 +612,29 @@ proptest! {
         let (uid, change, recorded) = (StreamUid(ids[0]), MapVersion(ids[1]), Recorded { version: MapVersion(ids[2]) });
         let [cluster, needed] = levels;
         let [least, most] = spans.map(Duration::from_millis);
-        let direction = if raises { RetentionMove::Increase } else { RetentionMove::Decrease };
+        let direction = if raises { RetentionDirection::Increase } else { RetentionDirection::Decrease };
         command_reads_back(&SetRetention { uid, retention: least, direction, request: RequestId(wide) });
         command_reads_back(&FinishRetention { uid, change });
         outcome_reads_back::<SetRetention>(&Ok(recorded));
-        for refused in [SetRetentionRefused::NotBootstrapped, SetRetentionRefused::FeatureLevel { cluster, needed },
-                        SetRetentionRefused::NoStream { uid }, SetRetentionRefused::Status { status },
-                        SetRetentionRefused::Bounds { least, most },
-                        SetRetentionRefused::BelowCurrent { current: most },
-                        SetRetentionRefused::AboveCurrent { current: least }] {
+        for refused in [SetRetentionError::NotBootstrapped, SetRetentionError::FeatureLevel { cluster, needed },
+                        SetRetentionError::NoStream { uid }, SetRetentionError::Status { status },
+                        SetRetentionError::Bounds { min: least, max: most },
+                        SetRetentionError::BelowCurrent { current: most },
+                        SetRetentionError::AboveCurrent { current: least }] {
             outcome_reads_back::<SetRetention>(&Err(refused));
         }
         command_reads_back(&UpdateMaxRecordSize { uid, max_record_bytes: ids[2], request: RequestId(wide) });
         outcome_reads_back::<UpdateMaxRecordSize>(&Ok(recorded));
-        for refused in [UpdateMaxRecordSizeRefused::NotBootstrapped,
-                        UpdateMaxRecordSizeRefused::FeatureLevel { cluster, needed },
-                        UpdateMaxRecordSizeRefused::NoStream { uid }, UpdateMaxRecordSizeRefused::Status { status },
-                        UpdateMaxRecordSizeRefused::Bounds { least: ids[0], most: ids[1] }] {
+        for refused in [UpdateMaxRecordSizeError::NotBootstrapped,
+                        UpdateMaxRecordSizeError::FeatureLevel { cluster, needed },
+                        UpdateMaxRecordSizeError::NoStream { uid }, UpdateMaxRecordSizeError::Status { status },
+                        UpdateMaxRecordSizeError::Bounds { min: ids[0], max: ids[1] }] {
             outcome_reads_back::<UpdateMaxRecordSize>(&Err(refused));
         }
         outcome_reads_back::<FinishRetention>(&Ok(recorded));
-        for refused in [FinishRetentionRefused::NotBootstrapped,
-                        FinishRetentionRefused::FeatureLevel { cluster, needed },
-                        FinishRetentionRefused::NoStream { uid }, FinishRetentionRefused::NotUnderway { change }] {
+        for refused in [FinishRetentionError::NotBootstrapped,
+                        FinishRetentionError::FeatureLevel { cluster, needed },
+                        FinishRetentionError::NoStream { uid }, FinishRetentionError::NotUnderway { change }] {
             outcome_reads_back::<FinishRetention>(&Err(refused));
         }
     }
@@ -646,21 +647,21 @@ proptest! {
         let (uid, id, name) = (StreamUid(ids[0]), MapVersion(ids[1]), ConsumerName::new(name.as_str()).expect("valid"));
         let changed = ConsumerChanged { version: MapVersion(ids[2]), created: now };
         row_reads_back(&Consumer { id, name: name.clone(), created: now, tags: Tags::new() });
-        row_reads_back(&ConsumerCalls { answered: vec![AnsweredCall { request, changed }; calls] });
+        row_reads_back(&ConsumerCalls { recent: vec![ConsumerCall { request, changed }; calls] });
         command_reads_back(&RegisterConsumer { uid, name: name.clone(), now, consumer_limit: limit, request });
         command_reads_back(&DeregisterConsumer { uid, name, id, request });
         outcome_reads_back::<RegisterConsumer>(&Ok(changed));
-        for refused in [RegisterConsumerRefused::NotBootstrapped,
-                        RegisterConsumerRefused::FeatureLevel { cluster, needed },
-                        RegisterConsumerRefused::NoStream { uid }, RegisterConsumerRefused::Status { status },
-                        RegisterConsumerRefused::Exists { created: now },
-                        RegisterConsumerRefused::Limit { current, limit }] {
+        for refused in [RegisterConsumerError::NotBootstrapped,
+                        RegisterConsumerError::FeatureLevel { cluster, needed },
+                        RegisterConsumerError::NoStream { uid }, RegisterConsumerError::Status { status },
+                        RegisterConsumerError::Exists { created: now },
+                        RegisterConsumerError::Limit { current, limit }] {
             outcome_reads_back::<RegisterConsumer>(&Err(refused));
         }
         outcome_reads_back::<DeregisterConsumer>(&Ok(changed));
-        for refused in [DeregisterConsumerRefused::NotBootstrapped,
-                        DeregisterConsumerRefused::FeatureLevel { cluster, needed },
-                        DeregisterConsumerRefused::NoStream { uid }, DeregisterConsumerRefused::NoConsumer { id }] {
+        for refused in [DeregisterConsumerError::NotBootstrapped,
+                        DeregisterConsumerError::FeatureLevel { cluster, needed },
+                        DeregisterConsumerError::NoStream { uid }, DeregisterConsumerError::NoConsumer { id }] {
             outcome_reads_back::<DeregisterConsumer>(&Err(refused));
         }
     }

@@ -56,26 +56,26 @@ fn tags_go_with_their_consumer() {
     let (mut world, uid, id) = world();
     let request = RequestId(2);
     world.apply(DeregisterConsumer { uid, name: name(), id, request }).expect("registered");
-    assert_eq!(world.apply(tag(uid, id, 0..1, 3)), Err(TagConsumerRefused::NoConsumer { id }));
+    assert_eq!(world.apply(tag(uid, id, 0..1, 3)), Err(TagConsumerError::NoConsumer { id }));
     let again = world.apply(register(uid, 0..0, 4)).expect("the name is free").version;
     assert_eq!(tags_of(&world, uid), Tags::new());
-    assert_eq!(world.apply(tag(uid, id, 0..1, 5)), Err(TagConsumerRefused::NoConsumer { id }), "its namesake is meant");
+    assert_eq!(world.apply(tag(uid, id, 0..1, 5)), Err(TagConsumerError::NoConsumer { id }), "its namesake is meant");
     world.apply(tag(uid, again, 0..1, 6)).expect("registered");
 
     world.apply(BeginDeleteStream { account: ACCOUNT, name: stream_name("s") }).expect("exists");
-    assert_eq!(world.apply(tag(uid, again, 1..2, 7)), Err(TagConsumerRefused::Deleting { uid }));
+    assert_eq!(world.apply(tag(uid, again, 1..2, 7)), Err(TagConsumerError::Deleting { uid }));
     world.apply(FinishDeleteStream { uid }).expect("deleting");
-    assert_eq!(world.apply(tag(uid, again, 1..2, 7)), Err(TagConsumerRefused::NoStream { uid }));
+    assert_eq!(world.apply(tag(uid, again, 1..2, 7)), Err(TagConsumerError::NoStream { uid }));
 }
 
 #[test]
 fn a_consumer_has_fifty_tags_at_most() {
     let (mut world, uid, id) = world();
-    assert_eq!(world.apply(tag(uid, id, 3..51, 2)), Err(TagConsumerRefused::TagLimit { asked: 51, limit: 50 }));
+    assert_eq!(world.apply(tag(uid, id, 3..51, 2)), Err(TagConsumerError::TagLimit { requested: 51, limit: 50 }));
     assert_eq!(tags_of(&world, uid), tags(0..3), "all or none");
     world.apply(tag(uid, id, 0..50, 2)).expect("a refusal is not remembered");
     world.apply(DeregisterConsumer { uid, name: name(), id, request: RequestId(3) }).expect("registered");
-    let refused = RegisterConsumerRefused::TagLimit { asked: 51, limit: 50 };
+    let refused = RegisterConsumerError::TagLimit { requested: 51, limit: 50 };
     assert_eq!(world.apply(register(uid, 0..51, 4)), Err(refused));
     assert_eq!(world.stream(uid).consumer_count(), 0);
     world.apply(register(uid, 0..50, 5)).expect("as many as there may be");
@@ -116,10 +116,10 @@ fn rows_of_consumers_with_tags_that_cannot_be_are_refused() {
 fn tags_of_consumers_need_a_cluster_of_their_level() {
     let mut world = World::default();
     let (uid, id) = (StreamUid(1), MapVersion(1));
-    assert_eq!(world.apply(register(uid, 0..1, 1)), Err(RegisterConsumerRefused::NotBootstrapped));
-    assert_eq!(world.apply(tag(uid, id, 0..1, 1)), Err(TagConsumerRefused::NotBootstrapped));
+    assert_eq!(world.apply(register(uid, 0..1, 1)), Err(RegisterConsumerError::NotBootstrapped));
+    assert_eq!(world.apply(tag(uid, id, 0..1, 1)), Err(TagConsumerError::NotBootstrapped));
     world.apply(Bootstrap { feature_level: 6, ..bootstrap(1) }).expect("the first bootstrap");
     let (cluster, needed) = (6, 7);
-    assert_eq!(world.apply(register(uid, 0..1, 1)), Err(RegisterConsumerRefused::FeatureLevel { cluster, needed }));
-    assert_eq!(world.apply(tag(uid, id, 0..1, 1)), Err(TagConsumerRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(world.apply(register(uid, 0..1, 1)), Err(RegisterConsumerError::FeatureLevel { cluster, needed }));
+    assert_eq!(world.apply(tag(uid, id, 0..1, 1)), Err(TagConsumerError::FeatureLevel { cluster, needed }));
 }

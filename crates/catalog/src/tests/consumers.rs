@@ -2,7 +2,7 @@
 
 use super::resharding::at;
 use super::world::*;
-use crate::limits::CONSUMER_CALLS_REMEMBERED;
+use crate::limits::RECENT_CONSUMER_CALLS_MAX;
 use crate::rows::RowKey;
 use crate::*;
 use anabranch_types::*;
@@ -49,11 +49,11 @@ fn a_registered_consumer_is_in_the_map_with_its_time() {
 fn a_name_is_taken_until_its_consumer_is_deregistered() {
     let (mut world, uid) = world();
     let first = world.apply(register(uid, "audit", 1, at(5))).expect("a new name");
-    let taken = RegisterConsumerRefused::Exists { created: at(5) };
+    let taken = RegisterConsumerError::Exists { created: at(5) };
     assert_eq!(world.apply(register(uid, "audit", 2, at(6))), Err(taken));
     world.apply(deregister(uid, "audit", first.version, 3)).expect("registered");
     let second = world.apply(register(uid, "audit", 4, at(6))).expect("the name is free");
-    let gone = DeregisterConsumerRefused::NoConsumer { id: first.version };
+    let gone = DeregisterConsumerError::NoConsumer { id: first.version };
     assert_eq!(world.apply(deregister(uid, "audit", first.version, 5)), Err(gone), "it means the first one");
     assert_eq!(world.stream(uid).consumer(&consumer_name("audit")).map(|found| found.id), Some(second.version));
 }
@@ -77,9 +77,9 @@ fn a_stream_has_no_more_consumers_than_it_may_and_a_free_place_is_given_again() 
         let changed = world.apply(register(uid, &format!("c{nth}"), nth.into(), START)).expect("there is room");
         first.get_or_insert(changed);
     }
-    let full = RegisterConsumerRefused::Limit { current: LIMIT, limit: LIMIT };
+    let full = RegisterConsumerError::Limit { current: LIMIT, limit: LIMIT };
     assert_eq!(world.apply(register(uid, "more", 100, START)), Err(full));
-    let exists = RegisterConsumerRefused::Exists { created: START };
+    let exists = RegisterConsumerError::Exists { created: START };
     assert_eq!(world.apply(register(uid, "c3", 101, START)), Err(exists), "a taken name is told first");
     world.apply(deregister(uid, "c0", first.expect("registered").version, 102)).expect("registered");
     assert!(world.apply(register(uid, "more", 103, START)).is_ok());
@@ -89,7 +89,7 @@ fn a_stream_has_no_more_consumers_than_it_may_and_a_free_place_is_given_again() 
 fn only_streams_that_take_reads_register_consumers() {
     let mut world = World::bootstrapped();
     let uid = world.create("s", 1, START);
-    let refused = |status| Err(RegisterConsumerRefused::Status { status });
+    let refused = |status| Err(RegisterConsumerError::Status { status });
     assert_eq!(world.apply(register(uid, "audit", 1, START)), refused(StreamStatus::Creating));
     world.apply(ActivateStream { uid }).expect("created");
     world.begin(uid, 9, &[super::resharding::split(0, HashKey(1 << 127))], START).expect("active");
@@ -109,21 +109,21 @@ fn consumers_go_with_their_stream_and_stay_through_a_reshard() {
     world.delete("s");
     let left = world.stored.keys().filter(|key| key[0] >= 32).count();
     assert_eq!(left, 0, "no row of theirs is left");
-    let gone = RegisterConsumerRefused::NoStream { uid };
+    let gone = RegisterConsumerError::NoStream { uid };
     assert_eq!(world.apply(register(uid, "audit", 1, START)), Err(gone));
-    let gone = DeregisterConsumerRefused::NoStream { uid };
+    let gone = DeregisterConsumerError::NoStream { uid };
     assert_eq!(world.apply(deregister(uid, "audit", MapVersion(1), 2)), Err(gone));
 }
 
 #[test]
 fn consumers_are_refused_below_their_level() {
     let mut world = World::default();
-    assert_eq!(world.apply(register(StreamUid(1), "audit", 1, START)), Err(RegisterConsumerRefused::NotBootstrapped));
+    assert_eq!(world.apply(register(StreamUid(1), "audit", 1, START)), Err(RegisterConsumerError::NotBootstrapped));
     world.apply(Bootstrap { feature_level: 5, ..bootstrap(1) }).expect("the first bootstrap");
     let uid = world.active("s", 1, START);
-    let refused = RegisterConsumerRefused::FeatureLevel { cluster: 5, needed: 6 };
+    let refused = RegisterConsumerError::FeatureLevel { cluster: 5, needed: 6 };
     assert_eq!(world.apply(register(uid, "audit", 1, START)), Err(refused));
-    let refused = DeregisterConsumerRefused::FeatureLevel { cluster: 5, needed: 6 };
+    let refused = DeregisterConsumerError::FeatureLevel { cluster: 5, needed: 6 };
     assert_eq!(world.apply(deregister(uid, "audit", MapVersion(1), 1)), Err(refused));
 }
 
@@ -169,8 +169,8 @@ fn damaged_rows_of_consumers_are_refused() {
     assert!(future.contains("as old as their stream's version"), "{future}");
     let many = load(|rows, uid| {
         let key = RowKey::ConsumerCalls(uid).encode();
-        let mut calls: crate::consumer::ConsumerCalls = crate::rows::decode_value(&rows[&key]).expect("stored");
-        calls.answered = vec![calls.answered[0]; CONSUMER_CALLS_REMEMBERED + 1];
+        let mut calls: crate::stream::consumer::ConsumerCalls = crate::rows::decode_value(&rows[&key]).expect("stored");
+        calls.recent = vec![calls.recent[0]; RECENT_CONSUMER_CALLS_MAX + 1];
         rows.insert(key, crate::rows::encode_value(&calls));
     });
     assert!(many.contains("what is remembered of consumers is bounded"), "{many}");

@@ -2,11 +2,11 @@
 
 use super::resharding::*;
 use super::world::*;
-use crate::capacity::Capacity;
-use crate::encryption::EncryptionSetting;
-use crate::reshard::ReshardHistory;
 use crate::rows::{RowKey, decode_value, encode_value};
-use crate::tagging::Tagging;
+use crate::stream::capacity::Capacity;
+use crate::stream::encryption::EncryptionSetting;
+use crate::stream::reshard::ReshardHistory;
+use crate::stream::tagging::Tagging;
 use crate::*;
 use anabranch_types::*;
 use bytes::Bytes;
@@ -35,7 +35,7 @@ fn broken_rule(rows: Rows) -> &'static str {
     }
 }
 
-fn change<V: crate::rows::RowValue>(rows: &mut Rows, key: &RowKey, edit: impl Fn(&mut V)) {
+fn change<V: crate::codec::RowValue>(rows: &mut Rows, key: &RowKey, edit: impl Fn(&mut V)) {
     let stored = rows.get_mut(&key.encode()).expect("a row of the catalog");
     let mut value: V = decode_value(stored).expect("written by the catalog");
     edit(&mut value);
@@ -111,8 +111,8 @@ fn ids_that_were_never_handed_out_are_refused() {
 #[test]
 fn a_shard_below_its_deleted_predecessor_is_refused() {
     let mut rows = rows();
-    let floor = crate::rows::Floor { created_s: START.as_secs() };
-    rows.insert(RowKey::Floor(ACCOUNT, stream_name("s")).encode(), encode_value(&floor));
+    let floor = crate::rows::CreatedFloor { created_s: START.as_secs() };
+    rows.insert(RowKey::CreatedFloor(ACCOUNT, stream_name("s")).encode(), encode_value(&floor));
     assert_eq!(broken_rule(rows), "create seconds exceed those of deleted streams");
 }
 
@@ -240,7 +240,7 @@ fn more_tags_or_calls_than_a_stream_can_have_are_refused() {
     change(&mut rows, &key, |tagging: &mut Tagging| tagging.tags = tags(0..51));
     assert_eq!(broken_rule(rows), rule);
     let mut rows = tagged();
-    change(&mut rows, &key, |tagging: &mut Tagging| tagging.answered = (0..65).map(RequestId).collect());
+    change(&mut rows, &key, |tagging: &mut Tagging| tagging.recent = (0..65).map(RequestId).collect());
     assert_eq!(broken_rule(rows), rule);
 }
 
@@ -282,7 +282,7 @@ fn rows_of_encryption_that_do_not_fit_together_are_refused() {
     let mut rows = encrypted();
     let setting = RowKey::Encryption(StreamUid(1));
     change(&mut rows, &setting, |setting: &mut EncryptionSetting| {
-        setting.answered = (0..65).map(RequestId).collect();
+        setting.recent = (0..65).map(RequestId).collect();
     });
     assert_eq!(broken_rule(rows), "what is remembered of a stream's encryption is bounded and in order");
 }
@@ -381,7 +381,7 @@ fn a_history_without_bounds_or_order_is_refused() {
         broken_rule(rows)
     };
     let rule = "what is remembered of reshards is bounded and in order";
-    assert_eq!(history(|history| history.answered = vec![history.answered[0]; 65]), rule);
+    assert_eq!(history(|history| history.recent = vec![history.recent[0]; 65]), rule);
     assert_eq!(history(|history| history.scaled = vec![START; 11]), rule);
     assert_eq!(history(|history| history.scaled = vec![START, Timestamp::EPOCH]), rule);
     let nowhere = history(|history| history.scaling = Some(Scaling { request: RequestId(1), target: 0 }));
@@ -471,8 +471,8 @@ fn token_keys_and_floors_that_nothing_made_are_refused() {
     change(&mut token_rows, &RowKey::TokenKeys, |keys: &mut TokenKeys| keys.current.id = 0);
     assert_eq!(broken_rule(token_rows), "token keys count from 1");
     let mut rows = rows();
-    let floor = RowKey::Floor(ACCOUNT, stream_name("gone"));
-    change(&mut rows, &floor, |floor: &mut crate::rows::Floor| floor.created_s = 1 << 36);
+    let floor = RowKey::CreatedFloor(ACCOUNT, stream_name("gone"));
+    change(&mut rows, &floor, |floor: &mut crate::rows::CreatedFloor| floor.created_s = 1 << 36);
     assert_eq!(broken_rule(rows), "deleted streams had create seconds that fit a sequence number");
 }
 
@@ -488,7 +488,7 @@ fn changes_of_a_retention_that_nobody_made_are_refused() {
     let changed = |change: fn(&mut Stream)| {
         let mut world = World::bootstrapped();
         let uid = world.active("s", 1, START);
-        let (retention, direction) = (RETENTION * 2, RetentionMove::Increase);
+        let (retention, direction) = (RETENTION * 2, RetentionDirection::Increase);
         world.apply(SetRetention { uid, retention, direction, request: RequestId(1) }).expect("active");
         let mut rows = world.stored;
         self::change(&mut rows, &RowKey::Stream(uid), change);
@@ -521,13 +521,13 @@ fn a_row_of_a_stream_in_a_higher_version_than_it_needs_is_refused() {
 fn metrics_and_accounts_that_no_command_leaves_are_refused() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
-    let (metrics, direction, request) = (ShardMetrics::ALL, MetricsMove::Enable, RequestId(1));
+    let (metrics, direction, request) = (ShardMetrics::ALL, MetricsChange::Enable, RequestId(1));
     world.apply(SetShardMetrics { uid, metrics, direction, request }).expect("active");
-    let (commitment, now) = (CommitmentMove::Begin, START);
+    let (commitment, now) = (CommitmentChange::Begin, START);
     world.apply(UpdateAccountSettings { account: ACCOUNT, commitment, now, request }).expect("bootstrapped");
 
     let mut others = world.stored.clone();
-    change(&mut others, &RowKey::Monitoring(uid), |row: &mut crate::monitoring::Monitoring| {
+    change(&mut others, &RowKey::Monitoring(uid), |row: &mut crate::stream::monitoring::Monitoring| {
         row.metrics = ShardMetrics::NONE;
     });
     assert_eq!(broken_rule(others), "the latest of few remembered calls has the metrics that there are");

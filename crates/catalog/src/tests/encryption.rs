@@ -1,7 +1,7 @@
 //! How the encryption of streams is switched, and which data keys they have.
 
 use super::world::*;
-use crate::limits::{DATA_KEYS_MAX, ENCRYPTION_CALLS_REMEMBERED, ENCRYPTION_SWITCHES_PER_DAY};
+use crate::limits::{DATA_KEYS_MAX, ENCRYPTION_SWITCHES_PER_DAY, RECENT_ENCRYPTION_CALLS_MAX};
 use crate::rows::RowKey;
 use crate::*;
 use anabranch_types::*;
@@ -34,8 +34,8 @@ fn rotate(uid: StreamUid, replaced: u32, byte: u8) -> RotateDataKey {
 fn keys(world: &World, uid: StreamUid) -> (Option<u32>, Vec<u8>) {
     let map = world.catalog.shard_map();
     let stream = map.stream(uid).expect("a stream of this world");
-    let sealing = stream.sealing().map(|sealing| sealing.key.0);
-    (sealing, stream.data_keys().map(|key| key.wrapped.bytes[0]).collect())
+    let active_key = stream.active_key().map(|active_key| active_key.key.0);
+    (active_key, stream.data_keys().map(|key| key.wrapped.bytes[0]).collect())
 }
 
 #[test]
@@ -55,8 +55,8 @@ fn each_start_brings_a_data_key_and_none_ever_goes() {
     assert_eq!(loaded, world.catalog);
     let map = world.catalog.shard_map();
     let stream = map.stream(uid).expect("there");
-    assert_eq!(stream.sealing().map(|sealing| sealing.master.as_str()), Some("alias/orders"));
-    assert_eq!(stream.data_key(DataKeyId(2)).map(|key| (key.made, key.wrapped.clone())), Some((START, wrapped(3))));
+    assert_eq!(stream.active_key().map(|active_key| active_key.master.as_str()), Some("alias/orders"));
+    assert_eq!(stream.data_key(DataKeyId(2)).map(|key| (key.created, key.wrapped.clone())), Some((START, wrapped(3))));
     assert_eq!(stream.data_key(DataKeyId(4)), None);
 }
 
@@ -73,7 +73,7 @@ fn a_call_that_is_repeated_does_not_undo_what_came_in_between() {
     world.apply(start(uid, 2, START)).expect("known");
     assert!(world.mutations.is_empty(), "{:?}", world.mutations);
     assert_eq!(keys(&world, uid), (None, vec![2]));
-    for request in 100..100 + ENCRYPTION_CALLS_REMEMBERED as u128 {
+    for request in 100..100 + RECENT_ENCRYPTION_CALLS_MAX as u128 {
         world.apply(stop(uid, request, START)).expect("active");
     }
     world.apply(start(uid, 2, START)).expect("forgotten");
@@ -94,11 +94,11 @@ fn encryption_changes_twenty_five_times_a_day() {
     }
     let until = START.plus(DAY);
     let before = until.minus(Duration::from_millis(1));
-    assert_eq!(world.apply(start(uid, 90, before)), Err(StartStreamEncryptionRefused::TooOften { until }));
-    assert_eq!(world.apply(stop(uid, 90, before)), Err(StopStreamEncryptionRefused::TooOften { until }));
+    assert_eq!(world.apply(start(uid, 90, before)), Err(StartStreamEncryptionError::TooOften { until }));
+    assert_eq!(world.apply(stop(uid, 90, before)), Err(StopStreamEncryptionError::TooOften { until }));
     world.apply(stop(uid, 90, until)).expect("the first is a day old");
     let until = at(1).plus(DAY);
-    assert_eq!(world.apply(start(uid, 91, START)), Err(StartStreamEncryptionRefused::TooOften { until }));
+    assert_eq!(world.apply(start(uid, 91, START)), Err(StartStreamEncryptionError::TooOften { until }));
     world.apply(stop(uid, 92, START)).expect("it is not encrypted: nothing changes");
 }
 
@@ -111,7 +111,7 @@ fn a_change_of_encryption_by_a_clock_that_is_a_month_ahead_counts_for_a_day() {
         world.apply(start(uid, call, START)).expect("active");
     }
     let until = START.plus(DAY);
-    assert_eq!(world.apply(start(uid, 90, START)), Err(StartStreamEncryptionRefused::TooOften { until }));
+    assert_eq!(world.apply(start(uid, 90, START)), Err(StartStreamEncryptionError::TooOften { until }));
     world.apply(start(uid, 90, until)).expect("a day after all");
 }
 
@@ -120,14 +120,14 @@ fn the_key_that_seals_is_replaced_once() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     let key = DataKeyId(1);
-    assert_eq!(world.apply(rotate(uid, 1, 7)), Err(RotateDataKeyRefused::NotSealing { key }));
+    assert_eq!(world.apply(rotate(uid, 1, 7)), Err(RotateDataKeyError::NotActiveKey { key }));
     world.apply(start(uid, 1, START)).expect("active");
     world.apply(rotate(uid, 1, 7)).expect("it seals");
-    assert_eq!(world.apply(rotate(uid, 1, 8)), Err(RotateDataKeyRefused::NotSealing { key }));
+    assert_eq!(world.apply(rotate(uid, 1, 8)), Err(RotateDataKeyError::NotActiveKey { key }));
     assert_eq!(keys(&world, uid), (Some(2), vec![1, 7]));
     world.apply(stop(uid, 2, START)).expect("active");
     let key = DataKeyId(2);
-    assert_eq!(world.apply(rotate(uid, 2, 9)), Err(RotateDataKeyRefused::NotSealing { key }));
+    assert_eq!(world.apply(rotate(uid, 2, 9)), Err(RotateDataKeyError::NotActiveKey { key }));
 }
 
 #[test]
@@ -139,8 +139,8 @@ fn a_stream_has_a_thousand_data_keys_at_most() {
         world.apply(rotate(uid, replaced, 0)).expect("it seals");
     }
     let limit = DATA_KEYS_MAX;
-    assert_eq!(world.apply(rotate(uid, limit, 0)), Err(RotateDataKeyRefused::KeyLimit { limit }));
-    assert_eq!(world.apply(start(uid, 2, START)), Err(StartStreamEncryptionRefused::KeyLimit { limit }));
+    assert_eq!(world.apply(rotate(uid, limit, 0)), Err(RotateDataKeyError::KeyLimit { limit }));
+    assert_eq!(world.apply(start(uid, 2, START)), Err(StartStreamEncryptionError::KeyLimit { limit }));
     world.apply(stop(uid, 3, START)).expect("it takes no key");
 }
 
@@ -149,31 +149,31 @@ fn only_an_active_stream_is_switched_and_its_keys_go_with_it() {
     let mut world = World::bootstrapped();
     let uid = world.create("s", 1, START);
     let status = StreamStatus::Creating;
-    assert_eq!(world.apply(start(uid, 1, START)), Err(StartStreamEncryptionRefused::Status { status }));
-    assert_eq!(world.apply(stop(uid, 1, START)), Err(StopStreamEncryptionRefused::Status { status }));
+    assert_eq!(world.apply(start(uid, 1, START)), Err(StartStreamEncryptionError::Status { status }));
+    assert_eq!(world.apply(stop(uid, 1, START)), Err(StopStreamEncryptionError::Status { status }));
     world.apply(ActivateStream { uid }).expect("created");
     world.apply(start(uid, 1, START)).expect("active");
     let rows = [RowKey::Encryption(uid).encode(), RowKey::DataKey(uid, DataKeyId(1)).encode()];
     assert!(rows.iter().all(|row| world.stored.contains_key(row)));
     world.delete("s");
     assert!(!rows.iter().any(|row| world.stored.contains_key(row)));
-    assert_eq!(world.apply(start(uid, 2, START)), Err(StartStreamEncryptionRefused::NoStream { uid }));
-    assert_eq!(world.apply(stop(uid, 2, START)), Err(StopStreamEncryptionRefused::NoStream { uid }));
-    assert_eq!(world.apply(rotate(uid, 1, 0)), Err(RotateDataKeyRefused::NoStream { uid }));
+    assert_eq!(world.apply(start(uid, 2, START)), Err(StartStreamEncryptionError::NoStream { uid }));
+    assert_eq!(world.apply(stop(uid, 2, START)), Err(StopStreamEncryptionError::NoStream { uid }));
+    assert_eq!(world.apply(rotate(uid, 1, 0)), Err(RotateDataKeyError::NoStream { uid }));
 }
 
 #[test]
 fn encryption_needs_a_cluster_of_its_level() {
     let mut world = World::default();
     let uid = StreamUid(1);
-    assert_eq!(world.apply(start(uid, 1, START)), Err(StartStreamEncryptionRefused::NotBootstrapped));
-    assert_eq!(world.apply(stop(uid, 1, START)), Err(StopStreamEncryptionRefused::NotBootstrapped));
-    assert_eq!(world.apply(rotate(uid, 1, 0)), Err(RotateDataKeyRefused::NotBootstrapped));
+    assert_eq!(world.apply(start(uid, 1, START)), Err(StartStreamEncryptionError::NotBootstrapped));
+    assert_eq!(world.apply(stop(uid, 1, START)), Err(StopStreamEncryptionError::NotBootstrapped));
+    assert_eq!(world.apply(rotate(uid, 1, 0)), Err(RotateDataKeyError::NotBootstrapped));
     world.apply(Bootstrap { feature_level: 6, ..bootstrap(1) }).expect("the first bootstrap");
     let uid = world.active("s", 1, START);
     let (cluster, needed) = (6, 7);
     let refused = world.apply(start(uid, 1, START));
-    assert_eq!(refused, Err(StartStreamEncryptionRefused::FeatureLevel { cluster, needed }));
-    assert_eq!(world.apply(stop(uid, 1, START)), Err(StopStreamEncryptionRefused::FeatureLevel { cluster, needed }));
-    assert_eq!(world.apply(rotate(uid, 1, 0)), Err(RotateDataKeyRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(refused, Err(StartStreamEncryptionError::FeatureLevel { cluster, needed }));
+    assert_eq!(world.apply(stop(uid, 1, START)), Err(StopStreamEncryptionError::FeatureLevel { cluster, needed }));
+    assert_eq!(world.apply(rotate(uid, 1, 0)), Err(RotateDataKeyError::FeatureLevel { cluster, needed }));
 }

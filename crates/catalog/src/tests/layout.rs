@@ -177,7 +177,7 @@ fn keys_sort_as_the_catalog_lists_its_rows() {
     }
     let keys: Vec<_> = world.catalog.rows().map(|(key, _)| key).collect();
     assert!(keys.is_sorted());
-    assert!(keys.contains(&RowKey::Floor(ACCOUNT, stream_name("b")).encode()));
+    assert!(keys.contains(&RowKey::CreatedFloor(ACCOUNT, stream_name("b")).encode()));
 }
 
 #[test]
@@ -308,7 +308,7 @@ fn metrics_of_shards_have_the_documented_bytes() {
     let mut world = World::bootstrapped();
     let uid = world.active("ab", 1, START);
     let metrics = ShardMetrics::from_iter([ShardMetric::IncomingBytes, ShardMetric::IteratorAgeMilliseconds]);
-    let command = SetShardMetrics { uid, metrics, direction: MetricsMove::Enable, request: RequestId(0xabc) };
+    let command = SetShardMetrics { uid, metrics, direction: MetricsChange::Enable, request: RequestId(0xabc) };
     let request = "00000000000000000000000000000abc";
     assert_eq!(hex(&command.encode()), ["01", "2f", "0000000000000001", "41", "01", request].concat());
     world.apply(command).expect("active");
@@ -320,7 +320,7 @@ fn metrics_of_shards_have_the_documented_bytes() {
 #[test]
 fn the_settings_of_an_account_have_the_documented_bytes() {
     let mut world = World::bootstrapped();
-    let (commitment, request) = (CommitmentMove::Begin, RequestId(0xabc));
+    let (commitment, request) = (CommitmentChange::Begin, RequestId(0xabc));
     let command = UpdateAccountSettings { account: ACCOUNT, commitment, now: START, request };
     let (account, now, request) = ("30".repeat(12), "00000195974a8c00", "00000000000000000000000000000abc");
     assert_eq!(hex(&command.encode()), ["01", "30", &account, "01", now, request].concat());

@@ -15,12 +15,12 @@ fn leader_moves(map: &ShardMap, leaders: &Leaders, down: &BTreeSet<NodeId>) -> V
 
 fn hand_over(map: &ShardMap, leaders: &mut Leaders, moves: &[LeaderMove]) {
     let mut groups = BTreeSet::new();
-    for LeaderMove { group, to, or_else: _ } in moves {
+    for LeaderMove { group, to, fallbacks: _ } in moves {
         assert!(groups.insert(*group), "one handover for each group: {moves:?}");
-        let heir = map.group(*group).and_then(|group| group.replica(*to)).expect("a replica of the group");
-        assert_eq!(heir.state, ReplicaState::Member);
-        assert_eq!(map.node(heir.node).map(|node| node.state), Some(NodeState::Active));
-        assert_ne!(leaders.insert(*group, heir.node), Some(heir.node), "it leads already");
+        let successor = map.group(*group).and_then(|group| group.replica(*to)).expect("a replica of the group");
+        assert_eq!(successor.state, ReplicaState::Member);
+        assert_eq!(map.node(successor.node).map(|node| node.state), Some(NodeState::Active));
+        assert_ne!(leaders.insert(*group, successor.node), Some(successor.node), "it leads already");
     }
 }
 
@@ -94,10 +94,10 @@ fn a_leader_that_must_go_has_every_other_member_to_ask() {
     let map = world.catalog.shard_map();
     for step in leader_moves(&map, &all_led_by(&map, 1), &BTreeSet::new()) {
         let group = map.group(step.group).expect("a group");
-        let asked: BTreeSet<ReplicaId> = step.or_else.iter().copied().chain([step.to]).collect();
+        let requested: BTreeSet<ReplicaId> = step.fallbacks.iter().copied().chain([step.to]).collect();
         let able: BTreeSet<ReplicaId> =
             group.members().filter(|member| member.node != NodeId(1)).map(|member| member.id).collect();
-        assert_eq!((asked, step.or_else.len()), (able, 1));
+        assert_eq!((requested, step.fallbacks.len()), (able, 1));
     }
 }
 
@@ -106,7 +106,7 @@ fn a_leader_that_may_stay_asks_nobody_else() {
     let world = world(3, 8, |_, _| true);
     let map = world.catalog.shard_map();
     let moves = leader_moves(&map, &all_led_by(&map, 1), &BTreeSet::new());
-    assert!(!moves.is_empty() && moves.iter().all(|step| step.or_else.is_empty()), "{moves:?}");
+    assert!(!moves.is_empty() && moves.iter().all(|step| step.fallbacks.is_empty()), "{moves:?}");
 }
 
 #[test]
@@ -124,8 +124,8 @@ fn a_replica_on_its_way_out_hands_over() {
     world.apply(RemoveReplica { group: GroupId(1), replica: leaving }).expect("not the last");
     let map = world.catalog.shard_map();
     let moves = leader_moves(&map, &all_led_by(&map, 1), &BTreeSet::new());
-    let heir = world.group(1).replica_on(NodeId(2)).map(|own| own.id).expect("a member");
-    assert_eq!(moves, [LeaderMove { group: GroupId(1), to: heir, or_else: Vec::new() }]);
+    let successor = world.group(1).replica_on(NodeId(2)).map(|own| own.id).expect("a member");
+    assert_eq!(moves, [LeaderMove { group: GroupId(1), to: successor, fallbacks: Vec::new() }]);
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn all_leaders_leave_a_node_that_is_called_down_for_its_clock() {
 fn a_damaged_replica_hands_over_and_gets_no_leadership_back() {
     let world = world(2, 4, |_, _| true);
     let map = world.catalog.shard_map();
-    let on_node_1 = |group| world.group(group).replica_on(NodeId(1)).map(|own| (own.id, Flaw::Damaged));
+    let on_node_1 = |group| world.group(group).replica_on(NodeId(1)).map(|own| (own.id, ReplicaFault::Corrupt));
     let (mut leaders, damaged) = (all_led_by(&map, 1), (1..=4).filter_map(on_node_1).collect());
     let moves = crate::leader_moves(&map, &leaders, &BTreeSet::new(), &damaged);
     hand_over(&map, &mut leaders, &moves);
@@ -164,7 +164,7 @@ fn a_damaged_replica_hands_over_and_gets_no_leadership_back() {
 fn a_damaged_replica_leads_rather_than_one_on_a_node_that_must_not() {
     let mut world = world(3, 1, |_, _| true);
     let others = world.group(1).replicas.into_iter().filter(|member| member.node != NodeId(1));
-    let damaged: BTreeMap<ReplicaId, Flaw> = others.map(|member| (member.id, Flaw::Damaged)).collect();
+    let damaged: BTreeMap<ReplicaId, ReplicaFault> = others.map(|member| (member.id, ReplicaFault::Corrupt)).collect();
     let map = world.catalog.shard_map();
     let (leaders, nobody) = (all_led_by(&map, 1), BTreeSet::new());
     assert_eq!(crate::leader_moves(&map, &leaders, &nobody, &damaged), [], "a whole one may lead");
@@ -173,7 +173,10 @@ fn a_damaged_replica_leads_rather_than_one_on_a_node_that_must_not() {
     let map = world.catalog.shard_map();
     let of_a_draining_node = crate::leader_moves(&map, &leaders, &nobody, &damaged);
     for moves in [of_a_wrong_clock, of_a_draining_node] {
-        assert!(matches!(&moves[..], [step] if damaged.contains_key(&step.to) && step.or_else.len() == 1), "{moves:?}");
+        assert!(
+            matches!(&moves[..], [step] if damaged.contains_key(&step.to) && step.fallbacks.len() == 1),
+            "{moves:?}"
+        );
     }
     let after: Leaders = [(GroupId(1), NodeId(2))].into();
     assert_eq!(crate::leader_moves(&map, &after, &nobody, &damaged), [], "and none gives it to the other");
@@ -183,16 +186,16 @@ fn a_damaged_replica_leads_rather_than_one_on_a_node_that_must_not() {
 fn a_damaged_replica_hands_over_to_a_node_that_takes_no_writes_when_there_is_no_better_one() {
     let world = world(3, 1, |_, _| true);
     let (map, nobody) = (world.catalog.shard_map(), BTreeSet::new());
-    let flaw_on = |node| if node == NodeId(1) { Flaw::Damaged } else { Flaw::TakesNoWrites };
-    let mut flaws: BTreeMap<ReplicaId, Flaw> =
+    let flaw_on = |node| if node == NodeId(1) { ReplicaFault::Corrupt } else { ReplicaFault::RejectsWrites };
+    let mut faults: BTreeMap<ReplicaId, ReplicaFault> =
         world.group(1).members().map(|member| (member.id, flaw_on(member.node))).collect();
-    let moves = crate::leader_moves(&map, &all_led_by(&map, 1), &nobody, &flaws);
-    assert!(matches!(&moves[..], [step] if flaws[&step.to] == Flaw::TakesNoWrites), "{moves:?}");
-    assert_eq!(crate::leader_moves(&map, &all_led_by(&map, 2), &nobody, &flaws), [], "the other one is no better");
+    let moves = crate::leader_moves(&map, &all_led_by(&map, 1), &nobody, &faults);
+    assert!(matches!(&moves[..], [step] if faults[&step.to] == ReplicaFault::RejectsWrites), "{moves:?}");
+    assert_eq!(crate::leader_moves(&map, &all_led_by(&map, 2), &nobody, &faults), [], "the other one is no better");
     let better = world.group(1).replica_on(NodeId(3)).map(|own| own.id).expect("a member");
-    flaws.remove(&better);
-    let moves = crate::leader_moves(&map, &all_led_by(&map, 2), &nobody, &flaws);
-    assert_eq!(moves, [LeaderMove { group: GroupId(1), to: better, or_else: Vec::new() }]);
+    faults.remove(&better);
+    let moves = crate::leader_moves(&map, &all_led_by(&map, 2), &nobody, &faults);
+    assert_eq!(moves, [LeaderMove { group: GroupId(1), to: better, fallbacks: Vec::new() }]);
 }
 
 #[test]
@@ -235,8 +238,8 @@ proptest! {
             let members: Vec<_> = map.group(*group).expect("a group").members().map(|member| member.node).collect();
             let able: Vec<_> = members.iter().filter(|node| counts.contains_key(node)).collect();
             prop_assert!(able.is_empty() || counts.contains_key(leader));
-            for heir in able.into_iter().filter(|_| counts.contains_key(leader)) {
-                prop_assert!(counts[heir] + 1 >= counts[leader], "{} of {:?}", leader, counts);
+            for successor in able.into_iter().filter(|_| counts.contains_key(leader)) {
+                prop_assert!(counts[successor] + 1 >= counts[leader], "{} of {:?}", leader, counts);
             }
         }
     }

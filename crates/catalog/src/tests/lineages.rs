@@ -130,7 +130,7 @@ impl Walk {
                 self.apply(FinishScaling { uid, request: scaling.map_or(request, |scaling| scaling.request) });
             }
             Act::Retain { hours, raise } => {
-                let direction = if raise { RetentionMove::Increase } else { RetentionMove::Decrease };
+                let direction = if raise { RetentionDirection::Increase } else { RetentionDirection::Decrease };
                 let retention = Duration::from_secs(hours * 3_600);
                 self.apply(SetRetention { uid, retention, direction, request });
             }

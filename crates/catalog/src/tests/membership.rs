@@ -30,9 +30,9 @@ fn a_replica_walks_in_and_out_and_is_forgotten() {
 fn each_report_may_be_repeated_and_changes_nothing_the_second_time() {
     let mut world = World::of_nodes(2);
     let replica = world.apply(AddReplica { group: GROUP, node: NodeId(2) }).expect("node 2 is free").replica;
-    fn twice<C: Command<Done = Recorded> + Copy>(world: &mut World, command: C)
+    fn twice<C: Command<Output = Recorded> + Copy>(world: &mut World, command: C)
     where
-        C::Refused: std::fmt::Debug,
+        C::Error: std::fmt::Debug,
     {
         let first = world.apply(command).expect("in time");
         assert!(!world.mutations.is_empty());
@@ -52,7 +52,7 @@ fn a_replica_that_is_there_is_named_instead_of_doubled() {
     let mut world = World::of_nodes(2);
     let add = AddReplica { group: GROUP, node: NodeId(2) };
     let replica = world.apply(add).expect("node 2 is free").replica;
-    let there = |state| Err(AddReplicaRefused::AlreadyThere { node: NodeId(2), replica, state });
+    let there = |state| Err(AddReplicaError::AlreadyThere { node: NodeId(2), replica, state });
     assert_eq!(world.apply(add), there(ReplicaState::Joining));
     world.apply(ReplicaJoined { group: GROUP, replica }).expect("it was joining");
     assert_eq!(world.apply(add), there(ReplicaState::Member));
@@ -66,15 +66,15 @@ fn one_replica_of_a_group_changes_at_a_time() {
     let mut world = World::of_nodes(3);
     let replica = world.apply(AddReplica { group: GROUP, node: NodeId(2) }).expect("node 2 is free").replica;
     let second = AddReplica { group: GROUP, node: NodeId(3) };
-    assert_eq!(world.apply(second), Err(AddReplicaRefused::Changing { replica }));
+    assert_eq!(world.apply(second), Err(AddReplicaError::Changing { replica }));
     let other = AddReplica { group: GroupId(2), node: NodeId(3) };
     world.apply(other).expect("another group may change meanwhile");
 
     world.apply(ReplicaJoined { group: GROUP, replica }).expect("it was joining");
     world.apply(RemoveReplica { group: GROUP, replica: FIRST }).expect("another member stays");
     let remove = RemoveReplica { group: GROUP, replica };
-    assert_eq!(world.apply(remove), Err(RemoveReplicaRefused::LastMember { group: GROUP, replica }));
-    assert_eq!(world.apply(second), Err(AddReplicaRefused::Changing { replica: FIRST }));
+    assert_eq!(world.apply(remove), Err(RemoveReplicaError::LastMember { group: GROUP, replica }));
+    assert_eq!(world.apply(second), Err(AddReplicaError::Changing { replica: FIRST }));
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn a_replica_that_cannot_join_is_taken_back() {
     let mut world = World::of_nodes(2);
     let replica = world.apply(AddReplica { group: GROUP, node: NodeId(2) }).expect("node 2 is free").replica;
     world.apply(RemoveReplica { group: GROUP, replica }).expect("it is the one that changes");
-    let late = ReplicaJoinedRefused::State { replica, state: ReplicaState::Leaving };
+    let late = ReplicaJoinedError::State { replica, state: ReplicaState::Leaving };
     assert_eq!(world.apply(ReplicaJoined { group: GROUP, replica }), Err(late));
 }
 
@@ -96,14 +96,14 @@ fn a_group_remembers_for_which_replica_another_one_joins() {
     assert_eq!(world.apply(command), Ok(ReplicaAdded { replica: new }), "a repetition");
     assert!(world.mutations.is_empty());
     let elsewhere = MoveReplica { node: NodeId(3), ..command };
-    assert_eq!(world.apply(elsewhere), Err(MoveReplicaRefused::Changing { replica: new }));
+    assert_eq!(world.apply(elsewhere), Err(MoveReplicaError::Changing { replica: new }));
 
     world.apply(ReplicaJoined { group: GROUP, replica: new }).expect("it was joining");
     assert_eq!(world.group(1).replacement, replacement);
-    assert_eq!(world.apply(elsewhere), Err(MoveReplicaRefused::Even { members: 2 }), "one is still to go");
+    assert_eq!(world.apply(elsewhere), Err(MoveReplicaError::Even { members: 2 }), "one is still to go");
     world.apply(RemoveReplica { group: GROUP, replica: FIRST }).expect("another member stays");
     assert_eq!(world.group(1).replacement, None);
-    let leaving = MoveReplicaRefused::State { replica: FIRST, state: ReplicaState::Leaving };
+    let leaving = MoveReplicaError::State { replica: FIRST, state: ReplicaState::Leaving };
     assert_eq!(world.apply(command), Err(leaving));
 }
 
@@ -114,7 +114,7 @@ fn a_move_ends_with_its_new_replica_or_when_the_group_has_a_use_for_both() {
     let given_up = world.apply(command).expect("node 2 is free").replica;
     world.left(1, given_up);
     assert_eq!((world.group(1).replacement, world.state_on(1, 1)), (None, Some(ReplicaState::Member)));
-    let there = MoveReplicaRefused::AlreadyThere { node: NodeId(2), there: given_up };
+    let there = MoveReplicaError::AlreadyThere { node: NodeId(2), there: given_up };
     assert_eq!(world.apply(command), Err(there), "its node has yet to delete it");
 
     let new = world.apply(MoveReplica { node: NodeId(3), ..command }).expect("node 3 is free").replica;
@@ -127,7 +127,7 @@ fn a_move_ends_with_its_new_replica_or_when_the_group_has_a_use_for_both() {
 #[test]
 fn the_last_member_stays() {
     let mut world = World::of_nodes(2);
-    let last = Err(RemoveReplicaRefused::LastMember { group: GROUP, replica: FIRST });
+    let last = Err(RemoveReplicaError::LastMember { group: GROUP, replica: FIRST });
     assert_eq!(world.apply(RemoveReplica { group: GROUP, replica: FIRST }), last);
     // A replica that does not vote yet is no comfort.
     world.apply(AddReplica { group: GROUP, node: NodeId(2) }).expect("node 2 is free");
@@ -138,11 +138,11 @@ fn the_last_member_stays() {
 fn only_what_the_group_gave_up_is_forgotten() {
     let mut world = World::of_nodes(2);
     let forget = |replica| ForgetReplica { group: GROUP, replica };
-    let member = ForgetReplicaRefused::State { replica: FIRST, state: ReplicaState::Member };
+    let member = ForgetReplicaError::State { replica: FIRST, state: ReplicaState::Member };
     assert_eq!(world.apply(forget(FIRST)), Err(member));
-    let never = ForgetReplicaRefused::NoReplica { group: GROUP, replica: ReplicaId(99) };
+    let never = ForgetReplicaError::NoReplica { group: GROUP, replica: ReplicaId(99) };
     assert_eq!(world.apply(forget(ReplicaId(99))), Err(never));
-    let left = ReplicaLeftRefused::State { replica: FIRST, state: ReplicaState::Member };
+    let left = ReplicaLeftError::State { replica: FIRST, state: ReplicaState::Member };
     assert_eq!(world.apply(ReplicaLeft { group: GROUP, replica: FIRST }), Err(left));
 }
 
@@ -152,7 +152,7 @@ fn a_new_node_observes_the_catalog_until_it_is_given_a_vote() {
     let group = GroupId::METADATA;
     let observer = world.group(0).replica_on(NodeId(2)).copied().expect("each node has one");
     assert_eq!(observer.state, ReplicaState::Observer);
-    let there = AddReplicaRefused::AlreadyThere { node: NodeId(2), replica: observer.id, state: observer.state };
+    let there = AddReplicaError::AlreadyThere { node: NodeId(2), replica: observer.id, state: observer.state };
     assert_eq!(world.apply(AddReplica { group, node: NodeId(2) }), Err(there));
 
     let promote = PromoteReplica { group, replica: observer.id };
@@ -160,7 +160,7 @@ fn a_new_node_observes_the_catalog_until_it_is_given_a_vote() {
     assert_eq!(world.state_on(0, 2), Some(ReplicaState::Joining));
     world.apply(promote).expect("a repetition");
     let other = world.group(0).replica_on(NodeId(3)).copied().expect("each node has one").id;
-    let busy = PromoteReplicaRefused::Changing { replica: observer.id };
+    let busy = PromoteReplicaError::Changing { replica: observer.id };
     assert_eq!(world.apply(PromoteReplica { group, replica: other }), Err(busy));
     world.apply(ReplicaJoined { group, replica: observer.id }).expect("it was joining");
     assert_eq!(world.group(0).members().count(), 2);
@@ -174,7 +174,7 @@ fn a_node_that_stays_keeps_its_replica_of_the_metadata_group() {
     let mut world = World::of_nodes(2);
     let replica = world.group(0).replica_on(NodeId(2)).map(|own| own.id).expect("each node has one");
     let remove = RemoveReplica { group: GroupId::METADATA, replica };
-    assert_eq!(world.apply(remove), Err(RemoveReplicaRefused::Observing { node: NodeId(2), replica }));
+    assert_eq!(world.apply(remove), Err(RemoveReplicaError::Observing { node: NodeId(2), replica }));
     world.set_state(2, NodeState::Decommissioning).expect("it was active");
     world.apply(remove).expect("the node is to go");
 }
@@ -201,27 +201,27 @@ fn membership_waits_for_the_last_node_of_an_older_build() {
     let mut world = World::default();
     world.apply(Bootstrap { feature_level: 1, ..bootstrap(1) }).expect("the first bootstrap");
     let (cluster, needed, replica, node, incarnation) = (1, 2, FIRST, NodeId(1), Incarnation(11));
-    assert_eq!(world.apply(register(12)), Err(RegisterNodeRefused::ClusterLevel { cluster, needed }));
+    assert_eq!(world.apply(register(12)), Err(RegisterNodeError::ClusterLevel { cluster, needed }));
     let known = RegisterNode { incarnation, ..register(11) };
     assert_eq!(world.apply(known), Ok(NodeRegistered { node }), "a member is one at any level");
     let add = world.apply(AddReplica { group: GROUP, node });
-    assert_eq!(add, Err(AddReplicaRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(add, Err(AddReplicaError::FeatureLevel { cluster, needed }));
     let promote = world.apply(PromoteReplica { group: GROUP, replica });
-    assert_eq!(promote, Err(PromoteReplicaRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(promote, Err(PromoteReplicaError::FeatureLevel { cluster, needed }));
     let joined = world.apply(ReplicaJoined { group: GROUP, replica });
-    assert_eq!(joined, Err(ReplicaJoinedRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(joined, Err(ReplicaJoinedError::FeatureLevel { cluster, needed }));
     let remove = world.apply(RemoveReplica { group: GROUP, replica });
-    assert_eq!(remove, Err(RemoveReplicaRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(remove, Err(RemoveReplicaError::FeatureLevel { cluster, needed }));
     let left = world.apply(ReplicaLeft { group: GROUP, replica });
-    assert_eq!(left, Err(ReplicaLeftRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(left, Err(ReplicaLeftError::FeatureLevel { cluster, needed }));
     let forget = world.apply(ForgetReplica { group: GROUP, replica });
-    assert_eq!(forget, Err(ForgetReplicaRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(forget, Err(ForgetReplicaError::FeatureLevel { cluster, needed }));
     let state = world.set_state(1, NodeState::Draining);
-    assert_eq!(state, Err(SetNodeStateRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(state, Err(SetNodeStateError::FeatureLevel { cluster, needed }));
     let describe = world.apply(DescribeNode { node, incarnation, zone: Zone::default() });
-    assert_eq!(describe, Err(DescribeNodeRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(describe, Err(DescribeNodeError::FeatureLevel { cluster, needed }));
     let remove = world.apply(RemoveNode { node });
-    assert_eq!(remove, Err(RemoveNodeRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(remove, Err(RemoveNodeError::FeatureLevel { cluster, needed }));
 }
 
 #[test]
@@ -229,22 +229,22 @@ fn groups_are_made_one_at_a_time_once_every_build_knows_them() {
     let mut world = World::default();
     world.apply(Bootstrap { feature_level: 2, ..bootstrap(1) }).expect("the first bootstrap");
     let (node, incarnation) = (NodeId(1), Incarnation(11));
-    let refused = CreateGroupRefused::FeatureLevel { cluster: 2, needed: 3 };
+    let refused = CreateGroupError::FeatureLevel { cluster: 2, needed: 3 };
     assert_eq!(world.apply(CreateGroup { node, known: 1 }), Err(refused));
     let addresses = world.node(1).addresses;
     let update = UpdateNode { node, incarnation, addresses, feature_level: FEATURE_LEVEL };
     world.apply(update).expect("the last node is upgraded");
     assert_eq!(world.apply(CreateGroup { node, known: 1 }), Ok(GroupCreated { group: GroupId(2) }));
     let again = world.apply(CreateGroup { node, known: 1 });
-    assert_eq!(again, Err(CreateGroupRefused::Count { known: 1, there: 2 }), "a repetition makes no third");
+    assert_eq!(again, Err(CreateGroupError::Count { known: 1, there: 2 }), "a repetition makes no third");
     assert_eq!(world.group(2).members().map(|member| member.node).collect::<Vec<_>>(), [node]);
     world.apply(register(12)).expect("a new node");
     world.set_state(1, NodeState::Draining).expect("another node is active");
-    let state = CreateGroupRefused::NodeState { node, state: NodeState::Draining };
+    let state = CreateGroupError::NodeState { node, state: NodeState::Draining };
     assert_eq!(world.apply(CreateGroup { node, known: 2 }), Err(state));
     assert_eq!(
         world.apply(CreateGroup { node: NodeId(9), known: 2 }),
-        Err(CreateGroupRefused::NoNode { node: NodeId(9) })
+        Err(CreateGroupError::NoNode { node: NodeId(9) })
     );
 }
 
@@ -252,7 +252,7 @@ fn groups_are_made_one_at_a_time_once_every_build_knows_them() {
 fn replicas_are_moved_once_every_build_knows_of_moves() {
     let mut world = World::default();
     world.apply(Bootstrap { feature_level: 7, ..bootstrap(1) }).expect("the first bootstrap");
-    let refused = MoveReplicaRefused::FeatureLevel { cluster: 7, needed: 8 };
+    let refused = MoveReplicaError::FeatureLevel { cluster: 7, needed: 8 };
     assert_eq!(world.apply(MoveReplica { group: GROUP, replica: FIRST, node: NodeId(1) }), Err(refused));
 }
 
@@ -269,23 +269,23 @@ fn a_build_of_a_lower_level_refuses_what_it_does_not_know_by_number() {
 fn membership_names_the_group_and_the_replica_it_does_not_find() {
     let mut world = World::of_nodes(2);
     let (group, replica, node) = (GroupId(9), ReplicaId(99), NodeId(9));
-    assert_eq!(world.apply(AddReplica { group, node }), Err(AddReplicaRefused::NoGroup { group }));
-    assert_eq!(world.apply(AddReplica { group: GROUP, node }), Err(AddReplicaRefused::NoNode { node }));
-    assert_eq!(world.apply(PromoteReplica { group, replica }), Err(PromoteReplicaRefused::NoGroup { group }));
-    assert_eq!(world.apply(ReplicaJoined { group, replica }), Err(ReplicaJoinedRefused::NoGroup { group }));
-    assert_eq!(world.apply(RemoveReplica { group, replica }), Err(RemoveReplicaRefused::NoGroup { group }));
-    assert_eq!(world.apply(ReplicaLeft { group, replica }), Err(ReplicaLeftRefused::NoGroup { group }));
-    assert_eq!(world.apply(ForgetReplica { group, replica }), Err(ForgetReplicaRefused::NoGroup { group }));
+    assert_eq!(world.apply(AddReplica { group, node }), Err(AddReplicaError::NoGroup { group }));
+    assert_eq!(world.apply(AddReplica { group: GROUP, node }), Err(AddReplicaError::NoNode { node }));
+    assert_eq!(world.apply(PromoteReplica { group, replica }), Err(PromoteReplicaError::NoGroup { group }));
+    assert_eq!(world.apply(ReplicaJoined { group, replica }), Err(ReplicaJoinedError::NoGroup { group }));
+    assert_eq!(world.apply(RemoveReplica { group, replica }), Err(RemoveReplicaError::NoGroup { group }));
+    assert_eq!(world.apply(ReplicaLeft { group, replica }), Err(ReplicaLeftError::NoGroup { group }));
+    assert_eq!(world.apply(ForgetReplica { group, replica }), Err(ForgetReplicaError::NoGroup { group }));
     let moved = |group, replica| MoveReplica { group, replica, node: NodeId(9) };
-    assert_eq!(world.apply(moved(group, FIRST)), Err(MoveReplicaRefused::NoGroup { group }));
+    assert_eq!(world.apply(moved(group, FIRST)), Err(MoveReplicaError::NoGroup { group }));
     let group = GROUP;
-    assert_eq!(world.apply(moved(group, replica)), Err(MoveReplicaRefused::NoReplica { group, replica }));
-    assert_eq!(world.apply(moved(group, FIRST)), Err(MoveReplicaRefused::NoNode { node }));
+    assert_eq!(world.apply(moved(group, replica)), Err(MoveReplicaError::NoReplica { group, replica }));
+    assert_eq!(world.apply(moved(group, FIRST)), Err(MoveReplicaError::NoNode { node }));
     let promote = world.apply(PromoteReplica { group, replica });
-    assert_eq!(promote, Err(PromoteReplicaRefused::NoReplica { group, replica }));
+    assert_eq!(promote, Err(PromoteReplicaError::NoReplica { group, replica }));
     let joined = world.apply(ReplicaJoined { group, replica });
-    assert_eq!(joined, Err(ReplicaJoinedRefused::NoReplica { group, replica }));
+    assert_eq!(joined, Err(ReplicaJoinedError::NoReplica { group, replica }));
     let remove = world.apply(RemoveReplica { group, replica });
-    assert_eq!(remove, Err(RemoveReplicaRefused::NoReplica { group, replica }));
-    assert_eq!(world.apply(ReplicaLeft { group, replica }), Err(ReplicaLeftRefused::NoReplica { group, replica }));
+    assert_eq!(remove, Err(RemoveReplicaError::NoReplica { group, replica }));
+    assert_eq!(world.apply(ReplicaLeft { group, replica }), Err(ReplicaLeftError::NoReplica { group, replica }));
 }

@@ -1,5 +1,5 @@
 use super::world::*;
-use crate::limits::SETTING_CALLS_REMEMBERED;
+use crate::limits::RECENT_SETTING_CALLS_MAX;
 use crate::rows::RowKey;
 use crate::*;
 use anabranch_types::*;
@@ -8,11 +8,11 @@ const BYTES: ShardMetrics = ShardMetrics::from_bits(1).expect("the first metric"
 const RECORDS: ShardMetrics = ShardMetrics::from_bits(2).expect("the second one");
 
 fn enable(uid: StreamUid, metrics: ShardMetrics, request: u128) -> SetShardMetrics {
-    SetShardMetrics { uid, metrics, direction: MetricsMove::Enable, request: RequestId(request) }
+    SetShardMetrics { uid, metrics, direction: MetricsChange::Enable, request: RequestId(request) }
 }
 
 fn disable(uid: StreamUid, metrics: ShardMetrics, request: u128) -> SetShardMetrics {
-    SetShardMetrics { direction: MetricsMove::Disable, ..enable(uid, metrics, request) }
+    SetShardMetrics { direction: MetricsChange::Disable, ..enable(uid, metrics, request) }
 }
 
 /// What is measured before and after.
@@ -51,7 +51,7 @@ fn a_call_that_is_repeated_gets_its_answer_and_does_not_undo_what_came_in_betwee
     }
     assert_eq!(change(&mut world, enable(uid, BYTES, 1)), (ShardMetrics::NONE, BYTES));
     assert_eq!(metrics_of(&world, uid), ShardMetrics::NONE);
-    for request in 0..SETTING_CALLS_REMEMBERED as u128 {
+    for request in 0..RECENT_SETTING_CALLS_MAX as u128 {
         change(&mut world, disable(uid, BYTES, 100 + request));
     }
     change(&mut world, enable(uid, BYTES, 1));
@@ -62,15 +62,15 @@ fn a_call_that_is_repeated_gets_its_answer_and_does_not_undo_what_came_in_betwee
 fn only_an_active_streams_metrics_are_changed() {
     let mut world = World::default();
     let uid = StreamUid(1);
-    assert_eq!(world.apply(enable(uid, BYTES, 1)), Err(SetShardMetricsRefused::NotBootstrapped));
+    assert_eq!(world.apply(enable(uid, BYTES, 1)), Err(SetShardMetricsError::NotBootstrapped));
     world.apply(Bootstrap { feature_level: 6, ..bootstrap(1) }).expect("the first bootstrap");
-    let refused = SetShardMetricsRefused::FeatureLevel { cluster: 6, needed: 7 };
+    let refused = SetShardMetricsError::FeatureLevel { cluster: 6, needed: 7 };
     assert_eq!(world.apply(enable(uid, BYTES, 1)), Err(refused));
 
     let mut world = World::bootstrapped();
-    assert_eq!(world.apply(enable(uid, BYTES, 1)), Err(SetShardMetricsRefused::NoStream { uid }));
+    assert_eq!(world.apply(enable(uid, BYTES, 1)), Err(SetShardMetricsError::NoStream { uid }));
     let uid = world.create("s", 1, START);
-    let refused = |status| Err(SetShardMetricsRefused::Status { status });
+    let refused = |status| Err(SetShardMetricsError::Status { status });
     assert_eq!(world.apply(enable(uid, BYTES, 1)), refused(StreamStatus::Creating));
     world.apply(ActivateStream { uid }).expect("created");
     change(&mut world, enable(uid, BYTES, 1));

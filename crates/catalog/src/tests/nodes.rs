@@ -26,11 +26,11 @@ fn a_node_is_drained_and_taken_back() {
         assert!(world.mutations.is_empty());
     }
     let add = world.apply(AddReplica { group: GroupId(1), node: NodeId(2) });
-    let refused = AddReplicaRefused::NodeState { node: NodeId(2), state: NodeState::Draining };
+    let refused = AddReplicaError::NodeState { node: NodeId(2), state: NodeState::Draining };
     assert_eq!(add, Err(refused));
     let replica = world.group(0).replica_on(NodeId(2)).map(|own| own.id).expect("each node has one");
     let promote = world.apply(PromoteReplica { group: GroupId::METADATA, replica });
-    let refused = PromoteReplicaRefused::NodeState { node: NodeId(2), state: NodeState::Draining };
+    let refused = PromoteReplicaError::NodeState { node: NodeId(2), state: NodeState::Draining };
     assert_eq!(promote, Err(refused));
 }
 
@@ -39,12 +39,12 @@ fn a_state_is_meant_for_one_directory() {
     let mut world = World::of_nodes(2);
     let (node, state, registered) = (NodeId(2), NodeState::Lost, Incarnation(12));
     let refused = world.apply(SetNodeState { node, incarnation: Incarnation(11), state });
-    assert_eq!(refused, Err(SetNodeStateRefused::Incarnation { node, registered }));
+    assert_eq!(refused, Err(SetNodeStateError::Incarnation { node, registered }));
     let zone = Zone::new("a").expect("valid");
     let refused = world.apply(DescribeNode { node, incarnation: Incarnation(11), zone });
-    assert_eq!(refused, Err(DescribeNodeRefused::Incarnation { node, registered }));
+    assert_eq!(refused, Err(DescribeNodeError::Incarnation { node, registered }));
     let refused = world.apply(SetNodeState { node: NodeId(3), incarnation: Incarnation(13), state });
-    assert_eq!(refused, Err(SetNodeStateRefused::NoNode { node: NodeId(3) }));
+    assert_eq!(refused, Err(SetNodeStateError::NoNode { node: NodeId(3) }));
 }
 
 #[test]
@@ -67,12 +67,12 @@ fn a_node_is_removed_once_nothing_counts_on_it_and_its_id_never_returns() {
     let mut world = World::of_nodes(2);
     let node = NodeId(2);
     let replica = world.joined(1, 2);
-    let refused = RemoveNodeRefused::NodeState { node, state: NodeState::Active };
+    let refused = RemoveNodeError::NodeState { node, state: NodeState::Active };
     assert_eq!(world.apply(RemoveNode { node }), Err(refused));
 
     world.set_state(2, NodeState::Decommissioning).expect("it was active");
     let observer = world.group(0).replica_on(node).map(|own| own.id).expect("each node has one");
-    let held = |group, replica| Err(RemoveNodeRefused::Holds { node, group, replica });
+    let held = |group, replica| Err(RemoveNodeError::Holds { node, group, replica });
     assert_eq!(world.apply(RemoveNode { node }), held(GroupId::METADATA, observer));
     leave_metadata(&mut world, 2);
     assert_eq!(world.apply(RemoveNode { node }), held(GroupId(1), replica));
@@ -85,7 +85,7 @@ fn a_node_is_removed_once_nothing_counts_on_it_and_its_id_never_returns() {
     assert!(world.mutations.is_empty());
     assert_eq!(world.apply(register(12)), Ok(NodeRegistered { node: NodeId(3) }));
     for never in [0, 9] {
-        let refused = RemoveNodeRefused::NoNode { node: NodeId(never) };
+        let refused = RemoveNodeError::NoNode { node: NodeId(never) };
         assert_eq!(world.apply(RemoveNode { node: NodeId(never) }), Err(refused));
     }
 }
@@ -96,7 +96,7 @@ fn a_node_that_no_longer_sees_the_catalog_is_not_taken_back() {
     world.set_state(2, NodeState::Decommissioning).expect("it was active");
     let replica = world.group(0).replica_on(NodeId(2)).map(|own| own.id).expect("each node has one");
     world.apply(RemoveReplica { group: GroupId::METADATA, replica }).expect("the node is to go");
-    let late = Err(SetNodeStateRefused::TooLate { node: NodeId(2) });
+    let late = Err(SetNodeStateError::TooLate { node: NodeId(2) });
     assert_eq!(world.set_state(2, NodeState::Active), late);
     world.apply(ReplicaLeft { group: GroupId::METADATA, replica }).expect("it was leaving");
     assert_eq!(world.set_state(2, NodeState::Draining), late);
@@ -126,7 +126,7 @@ fn a_new_directory_at_a_members_address_makes_the_member_lost() {
     assert_eq!(world.state_on(0, 4), Some(ReplicaState::Observer));
     world.apply(successor).expect("a repetition");
     assert!(world.mutations.is_empty());
-    assert_eq!(world.set_state(2, NodeState::Active), Err(SetNodeStateRefused::Lost { node: NodeId(2) }));
+    assert_eq!(world.set_state(2, NodeState::Active), Err(SetNodeStateError::Lost { node: NodeId(2) }));
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn a_voter_is_not_lost_to_a_claim_that_needed_its_vote() {
     let mut world = World::of_nodes(3);
     let claim = |world: &World, node| RegisterNode { addresses: world.node(node).addresses, ..register(22) };
     let first = claim(&world, 1);
-    assert_eq!(world.apply(first), Err(RegisterNodeRefused::AddressTaken { node: NodeId(1) }));
+    assert_eq!(world.apply(first), Err(RegisterNodeError::AddressTaken { node: NodeId(1) }));
     for node in [2, 3] {
         let replica = world.group(0).replica_on(NodeId(node)).map(|own| own.id).expect("each node has one");
         let group = GroupId::METADATA;
@@ -153,7 +153,7 @@ fn a_voter_is_not_lost_to_a_claim_that_needed_its_vote() {
         if node == 2 {
             // Two of two must agree.
             let second = claim(&world, 2);
-            assert_eq!(world.apply(second), Err(RegisterNodeRefused::AddressTaken { node: NodeId(2) }));
+            assert_eq!(world.apply(second), Err(RegisterNodeError::AddressTaken { node: NodeId(2) }));
         }
     }
     let second = claim(&world, 2);

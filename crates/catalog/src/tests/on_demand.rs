@@ -2,7 +2,7 @@
 
 use super::resharding::*;
 use super::world::*;
-use crate::limits::SETTING_CALLS_REMEMBERED;
+use crate::limits::RECENT_SETTING_CALLS_MAX;
 use crate::rows::RowKey;
 use crate::*;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
@@ -22,7 +22,7 @@ impl World {
         mode: StreamMode,
         request: u128,
         now: Timestamp,
-    ) -> Result<Recorded, UpdateStreamModeRefused> {
+    ) -> Result<Recorded, UpdateStreamModeError> {
         self.turn_by(2, uid, mode, request, now)
     }
 
@@ -34,18 +34,18 @@ impl World {
         mode: StreamMode,
         request: u128,
         now: Timestamp,
-    ) -> Result<Recorded, UpdateStreamModeRefused> {
+    ) -> Result<Recorded, UpdateStreamModeError> {
         let (warm_mibps, request) = (None, RequestId(request));
         self.apply(UpdateStreamMode { uid, mode, warm_mibps, now, stream_limit: 3, changes_per_day, request })
     }
 
-    fn warm(&mut self, uid: StreamUid, warm: u32, request: u128) -> Result<Recorded, UpdateWarmThroughputRefused> {
+    fn warm(&mut self, uid: StreamUid, warm: u32, request: u128) -> Result<Recorded, UpdateWarmThroughputError> {
         self.apply(UpdateWarmThroughput { uid, warm_mibps: warm, request: RequestId(request) })
     }
 
     fn mode(&self, uid: StreamUid) -> (StreamMode, u32, Option<u32>) {
         let stream = self.stream(uid);
-        (stream.mode(), stream.warm_throughput_mibps(), stream.shards_least())
+        (stream.mode(), stream.warm_throughput_mibps(), stream.min_shards())
     }
 }
 
@@ -71,16 +71,16 @@ fn an_on_demand_stream_that_cannot_be_is_not_created() {
     let mut world = World::bootstrapped();
     let taken = world.create("taken", 1, START);
     let status = StreamStatus::Creating;
-    let exists = CreateOnDemandStreamRefused::Stream { reason: CreateStreamRefused::Exists { status } };
+    let exists = CreateOnDemandStreamError::Stream { reason: CreateStreamError::Exists { status } };
     assert_eq!(world.apply(on_demand("taken", 4, 0, 7)), Err(exists));
     assert_eq!(world.mode(taken).0, StreamMode::Provisioned);
     let most = ON_DEMAND_SHARDS_MAX;
-    let refused = Err(CreateOnDemandStreamRefused::WarmThroughput { most });
+    let refused = Err(CreateOnDemandStreamError::WarmThroughput { max: most });
     assert_eq!(world.apply(on_demand("s", 4, most + 1, 7)), refused);
     for (request, name) in (10..).zip(["a", "b", "c"]) {
         world.apply(on_demand(name, 4, 0, request)).expect("three of them may be");
     }
-    let refused = CreateOnDemandStreamRefused::StreamLimit { current: 3, limit: 3 };
+    let refused = CreateOnDemandStreamError::StreamLimit { current: 3, limit: 3 };
     assert_eq!(world.apply(on_demand("d", 4, 0, 13)), Err(refused));
     assert!(world.apply(on_demand("c", 4, 0, 12)).is_ok(), "a call that is repeated is no new one");
     assert_eq!(world.catalog.shard_map().on_demand_count(ACCOUNT), 3);
@@ -99,13 +99,13 @@ fn a_mode_is_changed_twice_a_day_and_leaves_the_shards_as_they_are() {
     world.turn(uid, StreamMode::OnDemand, 2, at(21)).expect("a call that comes again changes nothing");
     assert_eq!(world.mode(uid).0, StreamMode::Provisioned);
     let until = at(10 + DAY_S);
-    assert_eq!(world.turn(uid, StreamMode::OnDemand, 4, at(30)), Err(UpdateStreamModeRefused::TooOften { until }));
+    assert_eq!(world.turn(uid, StreamMode::OnDemand, 4, at(30)), Err(UpdateStreamModeError::TooOften { until }));
     world.turn(uid, StreamMode::OnDemand, 1, at(30)).expect("the first call again changes nothing");
     assert_eq!(world.mode(uid).0, StreamMode::Provisioned);
     world.turn(uid, StreamMode::OnDemand, 5, until).expect("a day after the first");
     let until = at(20 + DAY_S);
     let again = world.turn(uid, StreamMode::Provisioned, 6, at(11 + DAY_S));
-    assert_eq!(again, Err(UpdateStreamModeRefused::TooOften { until }));
+    assert_eq!(again, Err(UpdateStreamModeError::TooOften { until }));
     assert_eq!(world.stream(uid).shards(), shards);
 }
 
@@ -116,7 +116,7 @@ fn a_change_by_a_clock_that_is_a_month_ahead_counts_for_a_day() {
     world.turn(uid, StreamMode::OnDemand, 1, at(30 * DAY_S)).expect("active");
     world.turn(uid, StreamMode::Provisioned, 2, at(10)).expect("the second change");
     let until = at(10 + DAY_S);
-    assert_eq!(world.turn(uid, StreamMode::OnDemand, 3, at(20)), Err(UpdateStreamModeRefused::TooOften { until }));
+    assert_eq!(world.turn(uid, StreamMode::OnDemand, 3, at(20)), Err(UpdateStreamModeError::TooOften { until }));
     world.turn(uid, StreamMode::OnDemand, 3, until).expect("a day after both");
 }
 
@@ -129,7 +129,7 @@ fn another_quota_counts_the_same_changes() {
         let mode = if nth % 2 == 1 { there } else { back };
         world.turn_by(0, uid, mode, u128::from(nth), at(nth)).expect("as many as come");
     }
-    let too_often = |until| Err(UpdateStreamModeRefused::TooOften { until: at(until) });
+    let too_often = |until| Err(UpdateStreamModeError::TooOften { until: at(until) });
     assert_eq!(world.turn_by(1, uid, back, 6, at(10)), too_often(5 + DAY_S));
     assert_eq!(world.turn_by(2, uid, back, 6, at(10)), too_often(4 + DAY_S));
     world.turn_by(2, uid, back, 6, at(4 + DAY_S)).expect("one in the last day");
@@ -142,7 +142,7 @@ fn an_account_has_so_many_on_demand_streams_however_they_came_to_be() {
     for uid in &streams[..3] {
         world.turn(*uid, StreamMode::OnDemand, 1, START).expect("three of them may be");
     }
-    let refused = UpdateStreamModeRefused::StreamLimit { current: 3, limit: 3 };
+    let refused = UpdateStreamModeError::StreamLimit { current: 3, limit: 3 };
     assert_eq!(world.turn(streams[3], StreamMode::OnDemand, 1, START), Err(refused));
     world.delete("s0");
     world.turn(streams[3], StreamMode::OnDemand, 1, START).expect("one less");
@@ -154,7 +154,7 @@ fn only_on_demand_streams_are_kept_warm() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 4, START);
     let mode = StreamMode::Provisioned;
-    assert_eq!(world.warm(uid, 9, 1), Err(UpdateWarmThroughputRefused::Mode { mode }));
+    assert_eq!(world.warm(uid, 9, 1), Err(UpdateWarmThroughputError::Mode { mode }));
     world.turn(uid, StreamMode::OnDemand, 2, START).expect("active");
     world.warm(uid, 9, 3).expect("on demand");
     assert_eq!(world.mode(uid), (StreamMode::OnDemand, 9, Some(9)));
@@ -163,7 +163,7 @@ fn only_on_demand_streams_are_kept_warm() {
     world.warm(uid, 9, 3).expect("a call that comes again");
     assert_eq!(world.mode(uid).1, 12);
     let most = ON_DEMAND_SHARDS_MAX;
-    assert_eq!(world.warm(uid, most + 1, 6), Err(UpdateWarmThroughputRefused::WarmThroughput { most }));
+    assert_eq!(world.warm(uid, most + 1, 6), Err(UpdateWarmThroughputError::WarmThroughput { max: most }));
     world.warm(uid, most, 7).expect("the most");
     world.warm(uid, 0, 8).expect("nothing of the kind");
     assert_eq!(world.mode(uid), (StreamMode::OnDemand, 0, Some(4)));
@@ -171,7 +171,7 @@ fn only_on_demand_streams_are_kept_warm() {
         world.warm(uid, call, call.into()).expect("on demand");
     }
     let calls = world.stream(uid).capacity().expect("recorded").calls.clone();
-    assert_eq!((calls.len(), calls.last()), (SETTING_CALLS_REMEMBERED, Some(&RequestId(139))));
+    assert_eq!((calls.len(), calls.last()), (RECENT_SETTING_CALLS_MAX, Some(&RequestId(139))));
 }
 
 #[test]
@@ -180,17 +180,17 @@ fn streams_on_their_way_keep_their_mode() {
     let uid = world.create("s", 2, START);
     let status = StreamStatus::Creating;
     let turned = world.turn(uid, StreamMode::OnDemand, 1, START);
-    assert_eq!(turned, Err(UpdateStreamModeRefused::Status { status }));
-    assert_eq!(world.warm(uid, 9, 1), Err(UpdateWarmThroughputRefused::Status { status }));
+    assert_eq!(turned, Err(UpdateStreamModeError::Status { status }));
+    assert_eq!(world.warm(uid, 9, 1), Err(UpdateWarmThroughputError::Status { status }));
     world.apply(ActivateStream { uid }).expect("created");
     world.begin(uid, 2, &[split(0, HashKey(9))], START).expect("active");
     let status = StreamStatus::Updating;
     let turned = world.turn(uid, StreamMode::OnDemand, 3, START);
-    assert_eq!(turned, Err(UpdateStreamModeRefused::Status { status }));
+    assert_eq!(turned, Err(UpdateStreamModeError::Status { status }));
     let absent = StreamUid(9);
     let turned = world.turn(absent, StreamMode::OnDemand, 3, START);
-    assert_eq!(turned, Err(UpdateStreamModeRefused::NoStream { uid: absent }));
-    assert_eq!(world.warm(absent, 1, 1), Err(UpdateWarmThroughputRefused::NoStream { uid: absent }));
+    assert_eq!(turned, Err(UpdateStreamModeError::NoStream { uid: absent }));
+    assert_eq!(world.warm(absent, 1, 1), Err(UpdateWarmThroughputError::NoStream { uid: absent }));
 }
 
 #[test]
@@ -200,9 +200,9 @@ fn modes_need_a_cluster_of_their_level_and_are_found_again() {
     let uid = world.active("s", 1, START);
     let (cluster, needed) = (6, 7);
     let turned = world.turn(uid, StreamMode::OnDemand, 1, START);
-    assert_eq!(turned, Err(UpdateStreamModeRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(turned, Err(UpdateStreamModeError::FeatureLevel { cluster, needed }));
     let created = world.apply(on_demand("o", 4, 0, 1));
-    assert_eq!(created, Err(CreateOnDemandStreamRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(created, Err(CreateOnDemandStreamError::FeatureLevel { cluster, needed }));
     let mut world = World::bootstrapped();
     world.apply(on_demand("o", 6, 6, 1)).expect("a new stream");
     assert_eq!(Catalog::load(world.stored.clone().into_iter()).expect("what apply wrote"), world.catalog);

@@ -2,7 +2,7 @@
 //! way.
 
 use super::world::*;
-use crate::placement::JOINING_SILENT_MAX;
+use crate::placement::JOINING_DOWN_MAX;
 use crate::*;
 use anabranch_types::*;
 use proptest::prelude::*;
@@ -25,7 +25,7 @@ struct Cluster {
 
 impl Cluster {
     fn new(world: World, seed: u64) -> Self {
-        let (down, silent) = (BTreeSet::new(), JOINING_SILENT_MAX);
+        let (down, silent) = (BTreeSet::new(), JOINING_DOWN_MAX);
         Cluster { world, down, silent, chance: seed | 1, added: 0, created: 0 }
     }
 
@@ -475,7 +475,7 @@ fn a_cluster_shrinks_to_its_last_node_and_no_further() {
     assert_eq!(cluster.map().nodes().count(), 1);
     for state in [NodeState::Draining, NodeState::Decommissioning] {
         let refused = cluster.world.set_state(1, state);
-        assert_eq!(refused, Err(SetNodeStateRefused::LastActive { node: NodeId(1) }));
+        assert_eq!(refused, Err(SetNodeStateError::LastActive { node: NodeId(1) }));
     }
 }
 
@@ -562,7 +562,7 @@ fn a_replica_that_joins_outlasts_a_restart_of_its_node_and_not_its_loss() {
     assert!(!cluster.plan().contains(&given_up));
     cluster.down = BTreeSet::from([NodeId(4)]);
     assert_eq!(cluster.plan(), [given_up]);
-    cluster.silent = JOINING_SILENT_MAX - Duration::from_secs(1);
+    cluster.silent = JOINING_DOWN_MAX - Duration::from_secs(1);
     assert_eq!(cluster.plan(), [], "it may have most of a large copy");
     cluster.world.set_state(4, NodeState::Lost).expect("it was active");
     assert!(cluster.plan().contains(&given_up));

@@ -1,7 +1,7 @@
 use super::world::*;
-use crate::limits::{POLICY_BYTES_MAX, POLICY_CALLS_REMEMBERED};
-use crate::policy::PolicyRow;
+use crate::limits::{POLICY_BYTES_MAX, RECENT_POLICY_CALLS_MAX};
 use crate::rows::{RowKey, decode_value, encode_value};
+use crate::stream::policy::PolicyRow;
 use crate::*;
 use anabranch_types::*;
 
@@ -45,7 +45,7 @@ fn a_stream_and_its_consumers_have_a_policy_each() {
 
     world.apply(remove(uid, None, 4)).expect("it has one");
     assert_eq!(policy(&world, uid, None), None);
-    assert_eq!(world.apply(remove(uid, None, 5)), Err(RemovePolicyRefused::NoPolicy { consumer: None }));
+    assert_eq!(world.apply(remove(uid, None, 5)), Err(RemovePolicyError::NoPolicy { consumer: None }));
     assert_eq!(policy(&world, uid, audit).as_deref(), Some("of the consumer"));
 }
 
@@ -60,14 +60,14 @@ fn a_policy_goes_with_what_it_hangs_on() {
     }
     deregister(&mut world, uid, "audit", audit);
     assert!(!world.stored.contains_key(&RowKey::Policy(uid, Some(audit)).encode()));
-    assert_eq!(world.apply(set(uid, Some(audit), "text", 4)), Err(SetPolicyRefused::NoConsumer { id: audit }));
+    assert_eq!(world.apply(set(uid, Some(audit), "text", 4)), Err(SetPolicyError::NoConsumer { id: audit }));
     let again = register(&mut world, uid, "audit");
     assert_eq!(policy(&world, uid, Some(again)), None);
     assert_eq!(policy(&world, uid, Some(billing)).as_deref(), Some("text"));
 
     world.apply(BeginDeleteStream { account: ACCOUNT, name: stream_name("s") }).expect("exists");
-    assert_eq!(world.apply(set(uid, None, "other", 5)), Err(SetPolicyRefused::Deleting { uid }));
-    assert_eq!(world.apply(remove(uid, None, 6)), Err(RemovePolicyRefused::Deleting { uid }));
+    assert_eq!(world.apply(set(uid, None, "other", 5)), Err(SetPolicyError::Deleting { uid }));
+    assert_eq!(world.apply(remove(uid, None, 6)), Err(RemovePolicyError::Deleting { uid }));
     world.apply(FinishDeleteStream { uid }).expect("deleting");
     assert!(!world.stored.keys().any(|key| key[0] == 34));
     let uid = world.active("s", 1, START);
@@ -85,7 +85,7 @@ fn a_call_that_is_repeated_does_not_undo_what_came_in_between() {
     world.apply(set(uid, None, "second", 3)).expect("active");
     world.apply(remove(uid, None, 2)).expect("known");
     assert_eq!(policy(&world, uid, None).as_deref(), Some("second"));
-    for request in 4..4 + POLICY_CALLS_REMEMBERED as u128 {
+    for request in 4..4 + RECENT_POLICY_CALLS_MAX as u128 {
         world.apply(set(uid, None, "later", request)).expect("active");
     }
     world.apply(set(uid, None, "forgotten", 3)).expect("active");
@@ -111,7 +111,7 @@ fn a_policy_has_twenty_thousand_bytes_at_most() {
     let uid = world.active("s", 1, START);
     let longest = "x".repeat(POLICY_BYTES_MAX);
     world.apply(set(uid, None, &longest, 1)).expect("as long as it may be");
-    let refused = SetPolicyRefused::Size { bytes: 20_001, limit: 20_000 };
+    let refused = SetPolicyError::Size { bytes: 20_001, limit: 20_000 };
     assert_eq!(world.apply(set(uid, None, &format!("{longest}x"), 2)), Err(refused));
     assert_eq!(policy(&world, uid, None), Some(longest));
 }
@@ -135,7 +135,7 @@ fn rows_of_policies_that_no_catalog_wrote_are_refused() {
     };
     assert_eq!(broken(Some(MapVersion(1)), |_| {}), "a policy hangs on the stream or a consumer of it");
     let bounded = "policies and what is remembered of them are bounded";
-    assert_eq!(broken(None, |row| row.answered = (0..65).map(RequestId).collect()), bounded);
+    assert_eq!(broken(None, |row| row.recent = (0..65).map(RequestId).collect()), bounded);
     let long = |row: &mut PolicyRow| row.policy.as_mut().expect("written").text = "x".repeat(20_001);
     assert_eq!(broken(None, long), bounded);
     let newer = |row: &mut PolicyRow| row.policy.as_mut().expect("written").id = MapVersion(999);
@@ -170,10 +170,10 @@ fn policies_have_the_documented_bytes() {
 fn policies_need_a_cluster_of_their_level() {
     let mut world = World::default();
     let uid = StreamUid(1);
-    assert_eq!(world.apply(set(uid, None, "", 1)), Err(SetPolicyRefused::NotBootstrapped));
+    assert_eq!(world.apply(set(uid, None, "", 1)), Err(SetPolicyError::NotBootstrapped));
     world.apply(Bootstrap { feature_level: 6, ..bootstrap(1) }).expect("the first bootstrap");
     let uid = world.active("s", 1, START);
     let (cluster, needed) = (6, 7);
-    assert_eq!(world.apply(set(uid, None, "", 1)), Err(SetPolicyRefused::FeatureLevel { cluster, needed }));
-    assert_eq!(world.apply(remove(uid, None, 1)), Err(RemovePolicyRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(world.apply(set(uid, None, "", 1)), Err(SetPolicyError::FeatureLevel { cluster, needed }));
+    assert_eq!(world.apply(remove(uid, None, 1)), Err(RemovePolicyError::FeatureLevel { cluster, needed }));
 }

@@ -8,7 +8,7 @@ use anabranch_types::*;
 const MIB: u64 = 1 << 20;
 
 impl World {
-    fn resize(&mut self, uid: StreamUid, request: u128, bytes: u64) -> Result<Recorded, UpdateMaxRecordSizeRefused> {
+    fn resize(&mut self, uid: StreamUid, request: u128, bytes: u64) -> Result<Recorded, UpdateMaxRecordSizeError> {
         self.apply(UpdateMaxRecordSize { uid, max_record_bytes: bytes, request: RequestId(request) })
     }
 
@@ -44,7 +44,7 @@ fn a_call_that_comes_again_and_the_size_that_there_is_change_nothing() {
         world.resize(uid, call, MIB + u64::from(call as u32)).expect("active");
     }
     let calls = world.stream(uid).stream.record_size_calls.clone();
-    assert_eq!(calls.len(), crate::limits::SETTING_CALLS_REMEMBERED);
+    assert_eq!(calls.len(), crate::limits::RECENT_SETTING_CALLS_MAX);
     assert_eq!(calls.last(), Some(&RequestId(39)));
 }
 
@@ -52,16 +52,16 @@ fn a_call_that_comes_again_and_the_size_that_there_is_change_nothing() {
 fn what_no_stream_takes_and_streams_that_are_not_active_are_refused() {
     let mut world = World::bootstrapped();
     let uid = world.create("s", 2, START);
-    let refused = |status| Err(UpdateMaxRecordSizeRefused::Status { status });
+    let refused = |status| Err(UpdateMaxRecordSizeError::Status { status });
     assert_eq!(world.resize(uid, 1, 2 * MIB), refused(StreamStatus::Creating));
-    let bounds = UpdateMaxRecordSizeRefused::Bounds { least: MIB, most: 10 * MIB };
+    let bounds = UpdateMaxRecordSizeError::Bounds { min: MIB, max: 10 * MIB };
     assert_eq!(world.resize(uid, 1, MIB - 1), Err(bounds.clone()));
     assert_eq!(world.resize(uid, 1, 10 * MIB + 1), Err(bounds));
     world.apply(ActivateStream { uid }).expect("created");
     world.begin(uid, 2, &[split(0, HashKey(9))], START).expect("active");
     assert_eq!(world.resize(uid, 3, 2 * MIB), refused(StreamStatus::Updating));
     let absent = StreamUid(9);
-    assert_eq!(world.resize(absent, 4, 2 * MIB), Err(UpdateMaxRecordSizeRefused::NoStream { uid: absent }));
+    assert_eq!(world.resize(absent, 4, 2 * MIB), Err(UpdateMaxRecordSizeError::NoStream { uid: absent }));
 }
 
 #[test]
@@ -70,5 +70,5 @@ fn a_cluster_with_an_older_node_keeps_its_record_sizes() {
     world.apply(Bootstrap { feature_level: 5, ..bootstrap(1) }).expect("the first");
     let uid = world.active("s", 1, START);
     let (cluster, needed) = (5, 6);
-    assert_eq!(world.resize(uid, 1, 2 * MIB), Err(UpdateMaxRecordSizeRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(world.resize(uid, 1, 2 * MIB), Err(UpdateMaxRecordSizeError::FeatureLevel { cluster, needed }));
 }

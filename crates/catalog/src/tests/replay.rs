@@ -262,7 +262,8 @@ impl Writer {
                 [&[1, kind as u8], &call[2..], &rules].concat().into()
             }
             CommandKind::UpdateAccountSettings => {
-                let commitment = self.one_of(&[CommitmentMove::Begin, CommitmentMove::Begin, CommitmentMove::End]);
+                let commitment =
+                    self.one_of(&[CommitmentChange::Begin, CommitmentChange::Begin, CommitmentChange::End]);
                 let account = self.one_of(&[ACCOUNT, AccountId::parse("000000000042").expect("twelve digits")]);
                 let now = self.now().plus(Duration::from_secs(self.one_of(&[0, 90_000])));
                 let request = RequestId(u128::from(self.below(200)));
@@ -278,7 +279,7 @@ impl Writer {
         let uid =
             if streams.is_empty() || self.below(10) == 0 { StreamUid(self.id(40)) } else { self.one_of(&streams) };
         let metrics = ShardMetrics::from_bits(self.below(128) as u8).expect("seven bits");
-        let direction = self.one_of(&[MetricsMove::Enable, MetricsMove::Disable]);
+        let direction = self.one_of(&[MetricsChange::Enable, MetricsChange::Disable]);
         SetShardMetrics { uid, metrics, direction, request: RequestId(u128::from(self.below(200))) }.encode()
     }
 
@@ -346,7 +347,8 @@ impl Writer {
             return UpdateMaxRecordSize { uid, max_record_bytes: kib << 10, request }.encode();
         }
         let hours = self.one_of(&[23, 24, 25, 48, 48, 8_760, 8_761]);
-        let direction = self.one_of(&[RetentionMove::Increase, RetentionMove::Increase, RetentionMove::Decrease]);
+        let direction =
+            self.one_of(&[RetentionDirection::Increase, RetentionDirection::Increase, RetentionDirection::Decrease]);
         let request = RequestId(u128::from(self.below(200)));
         SetRetention { uid, retention: Duration::from_secs(hours * 3_600), direction, request }.encode()
     }
@@ -396,7 +398,7 @@ impl Writer {
             CommandKind::StartStreamEncryption => StartStreamEncryption { uid, master, wrapped, now, request }.encode(),
             CommandKind::StopStreamEncryption => StopStreamEncryption { uid, now, request }.encode(),
             _ => {
-                let sealing = known.and_then(|stream| stream.sealing()).map_or(DataKeyId(1), |sealing| sealing.key);
+                let sealing = known.and_then(|stream| stream.active_key()).map_or(DataKeyId(1), |sealing| sealing.key);
                 let replaced = DataKeyId(sealing.0 + self.one_of(&[0, 0, 0, 1]));
                 RotateDataKey { uid, replaced, wrapped, now }.encode()
             }

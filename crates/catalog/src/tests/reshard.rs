@@ -85,7 +85,7 @@ fn a_call_that_began_a_reshard_is_answered_the_same_at_every_stage_and_afterward
     assert_eq!(world.begin(uid, 7, &[split(0, MIDDLE)], at(8)), first);
     assert_eq!(world.stream(uid).open_count(), 1);
 
-    let closed = steps_refused(StepsRefused::Closed { shard: ShardId(0) });
+    let closed = steps_refused(StepsError::Closed { shard: ShardId(0) });
     assert_eq!(world.begin(uid, 8, &[split(0, MIDDLE)], at(9)), Err(closed), "another call is another reshard");
 }
 
@@ -95,7 +95,7 @@ fn calls_are_remembered_until_many_others_came() {
     let uid = world.active("s", 1, START);
     let first = world.begin(uid, 1_000, &[split(0, MIDDLE)], START).expect("active");
     world.apply(AbortReshard { uid, request: RequestId(1_000) }).expect("in preparation");
-    for request in 1..crate::limits::RESHARDS_REMEMBERED as u128 {
+    for request in 1..crate::limits::RECENT_RESHARD_CALLS_MAX as u128 {
         world.begin(uid, request, &[split(0, MIDDLE)], START).expect("active");
         world.apply(AbortReshard { uid, request: RequestId(request) }).expect("in preparation");
     }
@@ -114,21 +114,21 @@ fn what_cannot_be_split_or_merged_is_refused_with_the_values_that_messages_need(
     let uid = world.active("s", 4, START);
     world.resharded(uid, &[merge(0, 1)], at(1));
     let (start, end) = (HashKey(2 * QUARTER), HashKey(3 * QUARTER - 1));
-    let hash_key = |at| StepsRefused::HashKey { shard: ShardId(2), start, end, at };
+    let hash_key = |at| StepsError::HashKey { shard: ShardId(2), start, end, at };
     let of_range = [2 * QUARTER - 1, 2 * QUARTER, 2 * QUARTER + 1, 3 * QUARTER - 1, 3 * QUARTER, u128::MAX];
-    let mut cases: Vec<(Vec<ReshardStep>, StepsRefused)> =
+    let mut cases: Vec<(Vec<ReshardStep>, StepsError)> =
         of_range.map(|key| (vec![split(2, HashKey(key))], hash_key(HashKey(key)))).into();
     let not_adjacent =
-        |parent, adjacent| StepsRefused::NotAdjacent { parent: ShardId(parent), adjacent: ShardId(adjacent) };
+        |parent, adjacent| StepsError::NotAdjacent { parent: ShardId(parent), adjacent: ShardId(adjacent) };
     cases.extend([
-        (vec![], StepsRefused::NoSteps),
-        (vec![split(5, MIDDLE)], StepsRefused::NoShard { shard: ShardId(5) }),
-        (vec![merge(2, 9)], StepsRefused::NoShard { shard: ShardId(9) }),
-        (vec![split(0, MIDDLE)], StepsRefused::Closed { shard: ShardId(0) }),
-        (vec![merge(2, 1)], StepsRefused::Closed { shard: ShardId(1) }),
+        (vec![], StepsError::NoSteps),
+        (vec![split(5, MIDDLE)], StepsError::NoShard { shard: ShardId(5) }),
+        (vec![merge(2, 9)], StepsError::NoShard { shard: ShardId(9) }),
+        (vec![split(0, MIDDLE)], StepsError::Closed { shard: ShardId(0) }),
+        (vec![merge(2, 1)], StepsError::Closed { shard: ShardId(1) }),
         (vec![merge(4, 3)], not_adjacent(4, 3)),
         (vec![merge(3, 3)], not_adjacent(3, 3)),
-        (vec![merge(2, 3), split(2, HashKey(2 * QUARTER + 9))], StepsRefused::Repeated { shard: ShardId(2) }),
+        (vec![merge(2, 3), split(2, HashKey(2 * QUARTER + 9))], StepsError::Repeated { shard: ShardId(2) }),
     ]);
     for (request, (steps, refused)) in (100..).zip(cases) {
         assert_eq!(world.begin(uid, request, &steps, at(2)), Err(steps_refused(refused)), "{steps:?}");
@@ -144,9 +144,9 @@ fn what_cannot_be_split_or_merged_is_refused_with_the_values_that_messages_need(
 fn a_stream_that_is_not_active_is_not_resharded_but_a_wrong_shard_is_told_first() {
     let mut world = World::bootstrapped();
     let uid = world.create("s", 1, START);
-    let status = |status| Err(BeginReshardRefused::Status { status });
+    let status = |status| Err(BeginReshardError::Status { status });
     assert_eq!(world.begin(uid, 1, &[split(0, MIDDLE)], START), status(StreamStatus::Creating));
-    let absent = steps_refused(StepsRefused::NoShard { shard: ShardId(1) });
+    let absent = steps_refused(StepsError::NoShard { shard: ShardId(1) });
     assert_eq!(world.begin(uid, 1, &[split(1, MIDDLE)], START), Err(absent));
     world.apply(ActivateStream { uid }).expect("created");
     world.begin(uid, 1, &[split(0, MIDDLE)], START).expect("active");
@@ -154,7 +154,7 @@ fn a_stream_that_is_not_active_is_not_resharded_but_a_wrong_shard_is_told_first(
     world.apply(BeginDeleteStream { account: ACCOUNT, name: stream_name("s") }).expect("exists");
     assert_eq!(world.begin(uid, 2, &[split(0, MIDDLE)], START), status(StreamStatus::Deleting));
     let gone = StreamUid(99);
-    assert_eq!(world.begin(gone, 2, &[], START), Err(BeginReshardRefused::NoStream { uid: gone }));
+    assert_eq!(world.begin(gone, 2, &[], START), Err(BeginReshardError::NoStream { uid: gone }));
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn below_level_five_nothing_is_resharded() {
     let mut world = World::default();
     world.apply(Bootstrap { feature_level: 4, ..bootstrap(2) }).expect("the first bootstrap");
     let uid = world.active("s", 1, START);
-    let refused = BeginReshardRefused::FeatureLevel { cluster: 4, needed: 5 };
+    let refused = BeginReshardError::FeatureLevel { cluster: 4, needed: 5 };
     assert_eq!(world.begin(uid, 1, &[split(0, MIDDLE)], START), Err(refused));
 }
 
@@ -174,10 +174,10 @@ fn the_accounts_limit_counts_what_reshards_under_way_will_add() {
         |uid, request, steps: &[ReshardStep]| BeginReshard { shard_limit: 5, ..begin(uid, request, steps, START) };
     world.apply(begin(one, 1, &[split(0, HashKey(QUARTER))])).expect("five of five");
     assert_eq!(world.catalog.open_shard_count(ACCOUNT), 5);
-    let refused = BeginReshardRefused::ShardLimit { current: 5, limit: 5, asked: 1 };
+    let refused = BeginReshardError::ShardLimit { current: 5, limit: 5, requested: 1 };
     assert_eq!(world.apply(begin(other, 2, &[split(0, HashKey(QUARTER))])), Err(refused));
     let created = world.apply(CreateStream { shard_limit: 5, ..create("c", 1, START) });
-    assert_eq!(created, Err(CreateStreamRefused::ShardLimit { current: 5, limit: 5, asked: 1 }));
+    assert_eq!(created, Err(CreateStreamError::ShardLimit { current: 5, limit: 5, requested: 1 }));
     world.apply(begin(other, 3, &[merge(0, 1)])).expect("takes one away");
     assert_eq!(world.catalog.open_shard_count(ACCOUNT), 5, "until it is committed");
     world.seal(other).expect("in preparation");
@@ -192,23 +192,23 @@ fn a_round_is_aborted_before_its_parents_may_be_sealed_and_never_after() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     let begun = world.begin(uid, 1, &[split(0, MIDDLE)], START).expect("active");
-    let preparing = CommitReshardRefused::Preparing { round: begun.version };
+    let preparing = CommitReshardError::Preparing { round: begun.version };
     assert_eq!(world.commit(uid, at(1)), Err(preparing));
     world.apply(AbortReshard { uid, request: RequestId(1) }).expect("in preparation");
     let stream = world.stream(uid);
     assert_eq!((stream.stream.status, stream.open_count(), stream.round()), (StreamStatus::Active, 1, None));
     assert!(stream.has_forgotten_shards(), "its groups may know the children");
     let over = MapVersion(begun.version.0);
-    assert_eq!(world.apply(SealParents { uid, round: over }), Err(SealParentsRefused::NotUnderway { round: over }));
+    assert_eq!(world.apply(SealParents { uid, round: over }), Err(SealParentsError::NotUnderway { round: over }));
 
     let begun = world.begin(uid, 2, &[split(0, MIDDLE)], START).expect("active again");
     let ids: Vec<u32> = world.stream(uid).round().expect("begun").children.iter().map(|child| child.id.0).collect();
     assert_eq!(ids, [3, 4], "ids are not used again");
     let sealing = world.seal(uid);
     assert_eq!(world.seal(uid), sealing, "may be repeated");
-    let refused = AbortReshardRefused::Sealing { round: begun.version };
+    let refused = AbortReshardError::Sealing { round: begun.version };
     assert_eq!(world.apply(AbortReshard { uid, request: RequestId(2) }), Err(refused));
-    let other = AbortReshardRefused::NotUnderway { request: RequestId(1) };
+    let other = AbortReshardError::NotUnderway { request: RequestId(1) };
     assert_eq!(world.apply(AbortReshard { uid, request: RequestId(1) }), Err(other));
 }
 
@@ -222,8 +222,8 @@ fn a_commit_needs_the_ending_of_every_parent_and_of_no_other_shard() {
     let ending = |id| Ending { epoch: epoch(id), closed: at(3) };
     let (zero, one, two) = (ending(0), ending(1), ending(2));
     let reborn = Ending { epoch: ShardEpoch { created_s: one.epoch.created_s + 1, ..one.epoch }, ..one };
-    let missing = |id| CommitReshardRefused::Missing { shard: ShardId(id) };
-    let no_parent = |id| CommitReshardRefused::NotAParent { shard: ShardId(id) };
+    let missing = |id| CommitReshardError::Missing { shard: ShardId(id) };
+    let no_parent = |id| CommitReshardError::NotAParent { shard: ShardId(id) };
     for (endings, refused) in [
         (vec![], missing(0)),
         (vec![zero], missing(1)),
@@ -235,12 +235,12 @@ fn a_commit_needs_the_ending_of_every_parent_and_of_no_other_shard() {
     }
     let centuries_off = Timestamp::from_millis(u64::MAX);
     let endings = vec![one, zero];
-    let refused = CommitReshardRefused::Time { at: centuries_off };
+    let refused = CommitReshardError::Time { at: centuries_off };
     let commit = CommitReshard { uid, round, endings, now: at(1) };
     assert_eq!(world.apply(CommitReshard { now: centuries_off, ..commit.clone() }), Err(refused));
     world.apply(commit.clone()).expect("both");
     assert_eq!(world.stream(uid).shards()[3].opened, at(3), "not before the parents were sealed");
-    assert_eq!(world.apply(commit), Err(CommitReshardRefused::NotUnderway { round }), "it is over");
+    assert_eq!(world.apply(commit), Err(CommitReshardError::NotUnderway { round }), "it is over");
 }
 
 #[test]
@@ -262,9 +262,9 @@ fn a_deletion_ends_a_reshard_at_any_stage_and_tells_the_childrens_groups() {
         assert_eq!((stream.shards()[0].group, &children[..]), (GroupId(1), &[GroupId(2); 2][..]));
         let deleting = world.apply(BeginDeleteStream { account: ACCOUNT, name: stream_name("s") }).expect("exists");
         assert!(children.iter().all(|group| deleting.groups.contains(group)), "{children:?}");
-        assert_eq!(world.apply(SealParents { uid, round }), Err(SealParentsRefused::NotUnderway { round }));
-        assert_eq!(world.commit(uid, at(1)), Err(CommitReshardRefused::NotUnderway { round }));
-        let refused = AbortReshardRefused::NotUnderway { request: RequestId(1) };
+        assert_eq!(world.apply(SealParents { uid, round }), Err(SealParentsError::NotUnderway { round }));
+        assert_eq!(world.commit(uid, at(1)), Err(CommitReshardError::NotUnderway { round }));
+        let refused = AbortReshardError::NotUnderway { request: RequestId(1) };
         assert_eq!(world.apply(AbortReshard { uid, request: RequestId(1) }), Err(refused));
         world.apply(FinishDeleteStream { uid }).expect("deleting");
         assert_eq!(world.catalog.open_shard_count(ACCOUNT), 1, "that of the other stream");
@@ -289,7 +289,7 @@ fn an_account_without_time_left_in_sequence_numbers_is_refused() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     let now = Timestamp::from_millis(u64::MAX);
-    let refused = steps_refused(StepsRefused::Time { created_s: now.as_secs() });
+    let refused = steps_refused(StepsError::Time { created_s: now.as_secs() });
     assert_eq!(world.begin(uid, 1, &[split(0, MIDDLE)], now), Err(refused));
 }
 
@@ -340,12 +340,12 @@ fn expired_shards_are_removed_and_the_horizon_stays_where_ranges_are_covered() {
     world.resharded(uid, &[split(0, HashKey(QUARTER))], at(100));
     let day = RETENTION.as_secs();
     let remove = |shards: &[u32], now| RemoveShards { uid, shards: shards.iter().copied().map(ShardId).collect(), now };
-    let kept = RemoveShardsRefused::Kept { shard: ShardId(0), until: at(100 + day) };
+    let kept = RemoveShardsError::Kept { shard: ShardId(0), until: at(100 + day) };
     assert_eq!(world.stream(uid).expired_shards(at(100 + day)), []);
     assert_eq!(world.apply(remove(&[0], at(100 + day))), Err(kept));
-    let not_closed = RemoveShardsRefused::NotClosed { shard: ShardId(2) };
+    let not_closed = RemoveShardsError::NotClosed { shard: ShardId(2) };
     assert_eq!(world.apply(remove(&[0, 2], at(500 + day))), Err(not_closed));
-    let never = RemoveShardsRefused::NoShard { shard: ShardId(4) };
+    let never = RemoveShardsError::NoShard { shard: ShardId(4) };
     assert_eq!(world.apply(remove(&[0, 4], at(500 + day))), Err(never));
 
     let now = at(101 + day);
@@ -373,13 +373,13 @@ fn a_stream_is_scaled_in_rounds_and_is_active_when_its_ranges_are_there() {
     assert_eq!((begun.before, begun.after), (4, 5));
     assert_eq!(world.scale(uid, 1, 5, at(9)), Ok(begun), "the same call");
     let finish = || FinishScaling { uid, request: RequestId(1) };
-    assert_eq!(world.apply(finish()), Err(FinishScalingRefused::NotThere { open: 4, target: 5 }));
+    assert_eq!(world.apply(finish()), Err(FinishScalingError::NotThere { open: 4, target: 5 }));
     let mut rounds = 0;
     while let Some(round) = world.continue_scaling(uid, at(1)) {
         rounds += 1;
         let again = ContinueScaling { uid, request: RequestId(1), steps: vec![split(0, MIDDLE)], now: at(1) };
-        assert_eq!(world.apply(again), Err(ContinueScalingRefused::Round { round }));
-        assert_eq!(world.apply(finish()), Err(FinishScalingRefused::Round { round }));
+        assert_eq!(world.apply(again), Err(ContinueScalingError::Round { round }));
+        assert_eq!(world.apply(finish()), Err(FinishScalingError::Round { round }));
         world.seal(uid).expect("in preparation");
         world.commit(uid, at(1)).expect("sealed");
         assert_eq!(world.stream(uid).stream.status, StreamStatus::Updating);
@@ -388,7 +388,7 @@ fn a_stream_is_scaled_in_rounds_and_is_active_when_its_ranges_are_there() {
     world.apply(finish()).expect("there");
     let stream = world.stream(uid);
     assert_eq!((stream.stream.status, stream.open_count(), stream.scaling()), (StreamStatus::Active, 5, None));
-    assert_eq!(world.apply(finish()), Err(FinishScalingRefused::NotUnderway { request: RequestId(1) }));
+    assert_eq!(world.apply(finish()), Err(FinishScalingError::NotUnderway { request: RequestId(1) }));
     assert_eq!(world.scale(uid, 1, 5, at(9)), Ok(begun), "the same call, afterwards");
     let parents = |shard: &Shard| (shard.parents.parent().is_some(), shard.parents.adjacent().is_some());
     let split_or_merged = |shard: &Shard| parents(shard) != (false, true);
@@ -417,17 +417,17 @@ fn a_scaling_is_refused_as_aws_refuses_it() {
         let target = NonZeroU32::new(target).expect("from 1");
         UpdateShardCount { uid, target, now: START, shard_limit: 8, request: RequestId(77) }
     };
-    for (asked, refused) in [
-        (5, UpdateShardCountRefused::Same { current: 5 }),
-        (11, UpdateShardCountRefused::Growth { current: 5, target: 11 }),
-        (2, UpdateShardCountRefused::Shrinking { current: 5, target: 2 }),
-        (10_001, UpdateShardCountRefused::TargetLimit { target: 10_001, limit: 10_000 }),
-        (9, UpdateShardCountRefused::ShardLimit { current: 5, limit: 8, asked: 4 }),
+    for (requested, refused) in [
+        (5, UpdateShardCountError::Same { current: 5 }),
+        (11, UpdateShardCountError::Growth { current: 5, target: 11 }),
+        (2, UpdateShardCountError::Shrinking { current: 5, target: 2 }),
+        (10_001, UpdateShardCountError::TargetLimit { target: 10_001, limit: 10_000 }),
+        (9, UpdateShardCountError::ShardLimit { current: 5, limit: 8, requested: 4 }),
     ] {
-        assert_eq!(world.apply(target(asked)), Err(refused));
+        assert_eq!(world.apply(target(requested)), Err(refused));
     }
     world.apply(target(3)).expect("half of five, rounded");
-    let updating = UpdateShardCountRefused::Status { status: StreamStatus::Updating };
+    let updating = UpdateShardCountError::Status { status: StreamStatus::Updating };
     assert_eq!(world.scale(uid, 78, 4, START), Err(updating));
     assert_eq!(world.catalog.open_shard_count(ACCOUNT), 5, "until fewer are open");
 }
@@ -441,11 +441,11 @@ fn a_stream_is_scaled_ten_times_a_day() {
         world.apply(AbortReshard { uid, request: RequestId(nth.into()) }).expect("nothing is sealed");
     }
     let day = 24 * 3600;
-    let too_often = UpdateShardCountRefused::TooOften { until: at(day) };
+    let too_often = UpdateShardCountError::TooOften { until: at(day) };
     assert_eq!(world.scale(uid, 10, 4, at(day - 1)), Err(too_often));
     world.scale(uid, 10, 4, at(day)).expect("the first is a day old");
     world.apply(AbortReshard { uid, request: RequestId(10) }).expect("nothing is sealed");
-    let too_often = UpdateShardCountRefused::TooOften { until: at(day + 1) };
+    let too_often = UpdateShardCountError::TooOften { until: at(day + 1) };
     assert_eq!(world.scale(uid, 11, 4, at(day)), Err(too_often));
 }
 
@@ -459,7 +459,7 @@ fn a_scaling_by_a_clock_that_is_a_month_ahead_counts_for_a_day() {
         world.scale(uid, u128::from(nth), 4, now).expect("active");
         world.apply(AbortReshard { uid, request: RequestId(nth.into()) }).expect("nothing is sealed");
     }
-    let too_often = UpdateShardCountRefused::TooOften { until: at(day + 1) };
+    let too_often = UpdateShardCountError::TooOften { until: at(day + 1) };
     assert_eq!(world.scale(uid, 10, 4, at(10)), Err(too_often));
     world.scale(uid, 10, 4, at(day + 1)).expect("a day after the first two");
 }
@@ -481,7 +481,7 @@ fn another_quota_counts_the_same_calls() {
         assert_eq!(scale(nth, 0), Ok(()), "as many as come");
     }
     let day = 24 * 3600;
-    let too_often = |until| Err(UpdateShardCountRefused::TooOften { until: at(until) });
+    let too_often = |until| Err(UpdateShardCountError::TooOften { until: at(until) });
     assert_eq!(scale(20, 1), too_often(day + 19));
     assert_eq!(scale(20, 3), too_often(day + 17));
     assert_eq!(scale(day + 17, 3), Ok(()));
@@ -505,17 +505,17 @@ fn other_rules_let_a_stream_be_scaled_further() {
     let none = ScalingRules::NONE;
     assert_eq!(scale(20_000, none), Ok(20_000));
     assert_eq!(scale(1, none), Ok(1));
-    let beyond = UpdateShardCountRefused::TargetLimit { target: 20_001, limit: 20_000 };
+    let beyond = UpdateShardCountError::TargetLimit { target: 20_001, limit: 20_000 };
     assert_eq!(scale(20_001, none), Err(beyond.clone()), "no stream has more");
     assert_eq!(scale(20_001, ScalingRules { target_max: u32::MAX, ..none }), Err(beyond));
     let fourfold = ScalingRules { growth_max: 4, shrinking_max: 3, target_max: 15, ..none };
     assert_eq!(scale(15, fourfold), Ok(15));
-    assert_eq!(scale(16, fourfold), Err(UpdateShardCountRefused::TargetLimit { target: 16, limit: 15 }));
+    assert_eq!(scale(16, fourfold), Err(UpdateShardCountError::TargetLimit { target: 16, limit: 15 }));
     let fourfold = ScalingRules { target_max: 99, ..fourfold };
     assert_eq!(scale(16, fourfold), Ok(16));
-    assert_eq!(scale(17, fourfold), Err(UpdateShardCountRefused::Growth { current: 4, target: 17 }));
+    assert_eq!(scale(17, fourfold), Err(UpdateShardCountError::Growth { current: 4, target: 17 }));
     assert_eq!(scale(2, fourfold), Ok(2));
-    assert_eq!(scale(1, fourfold), Err(UpdateShardCountRefused::Shrinking { current: 4, target: 1 }));
+    assert_eq!(scale(1, fourfold), Err(UpdateShardCountError::Shrinking { current: 4, target: 1 }));
 }
 
 #[test]

@@ -26,8 +26,8 @@ pub fn begin(uid: StreamUid, request: u128, steps: &[ReshardStep], now: Timestam
     BeginReshard { uid, steps: steps.to_vec(), now, shard_limit: 20_000, request: RequestId(request) }
 }
 
-pub fn steps_refused(reason: StepsRefused) -> BeginReshardRefused {
-    BeginReshardRefused::Steps { reason }
+pub fn steps_refused(reason: StepsError) -> BeginReshardError {
+    BeginReshardError::Steps { reason }
 }
 
 impl World {
@@ -41,18 +41,18 @@ impl World {
         request: u128,
         steps: &[ReshardStep],
         now: Timestamp,
-    ) -> Result<ReshardBegun, BeginReshardRefused> {
+    ) -> Result<ReshardBegun, BeginReshardError> {
         self.apply(begin(uid, request, steps, now))
     }
 
     /// Of the round under way, or of none.
-    pub fn seal(&mut self, uid: StreamUid) -> Result<Recorded, SealParentsRefused> {
+    pub fn seal(&mut self, uid: StreamUid) -> Result<Recorded, SealParentsError> {
         let round = self.stream(uid).round().map_or(MapVersion(0), |round| round.id);
         self.apply(SealParents { uid, round })
     }
 
     /// With every parent sealed `now`.
-    pub fn commit(&mut self, uid: StreamUid, now: Timestamp) -> Result<Recorded, CommitReshardRefused> {
+    pub fn commit(&mut self, uid: StreamUid, now: Timestamp) -> Result<Recorded, CommitReshardError> {
         let stream = self.stream(uid);
         let round = stream.round().expect("begun");
         let epochs = round.parents().into_iter().map(|id| stream.shard(id).expect("a parent").epoch());
@@ -74,7 +74,7 @@ impl World {
         request: u128,
         target: u32,
         now: Timestamp,
-    ) -> Result<ReshardBegun, UpdateShardCountRefused> {
+    ) -> Result<ReshardBegun, UpdateShardCountError> {
         let target = NonZeroU32::new(target).expect("from 1");
         self.apply(UpdateShardCount { uid, target, now, shard_limit: 20_000, request: RequestId(request) })
     }

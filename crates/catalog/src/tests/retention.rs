@@ -17,18 +17,18 @@ impl World {
         &mut self,
         uid: StreamUid,
         request: u128,
-        direction: RetentionMove,
+        direction: RetentionDirection,
         hours: u32,
-    ) -> Result<Recorded, SetRetentionRefused> {
+    ) -> Result<Recorded, SetRetentionError> {
         self.apply(SetRetention { uid, retention: HOUR * hours, direction, request: RequestId(request) })
     }
 
-    fn raise(&mut self, uid: StreamUid, request: u128, hours: u32) -> Result<Recorded, SetRetentionRefused> {
-        self.retain(uid, request, RetentionMove::Increase, hours)
+    fn raise(&mut self, uid: StreamUid, request: u128, hours: u32) -> Result<Recorded, SetRetentionError> {
+        self.retain(uid, request, RetentionDirection::Increase, hours)
     }
 
-    fn lower(&mut self, uid: StreamUid, request: u128, hours: u32) -> Result<Recorded, SetRetentionRefused> {
-        self.retain(uid, request, RetentionMove::Decrease, hours)
+    fn lower(&mut self, uid: StreamUid, request: u128, hours: u32) -> Result<Recorded, SetRetentionError> {
+        self.retain(uid, request, RetentionDirection::Decrease, hours)
     }
 
     /// Ends the change under way, or repeats the end of the last one.
@@ -52,7 +52,7 @@ fn a_longer_retention_is_shown_once_every_group_keeps_it() {
     assert_eq!(world.retention(uid), (StreamStatus::Updating, hours(24), Some(hours(48))));
     let stream = world.stream(uid);
     assert_eq!(stream.stream.retention_changes.last, recorded.version);
-    assert_eq!((stream.stream.kept_for(), stream.stream.retention_wanted()), (hours(48), hours(48)));
+    assert_eq!((stream.stream.max_retention(), stream.stream.target_retention()), (hours(48), hours(48)));
     assert_eq!(world.catalog.unfinished(), [Unfinished::Retain(stream)]);
     world.finish_retention(uid);
     assert_eq!(world.retention(uid), (StreamStatus::Active, hours(48), None));
@@ -69,7 +69,7 @@ fn a_shorter_retention_is_shown_from_its_record_on() {
     world.finish_retention(uid);
     world.lower(uid, 2, 24).expect("the shortest");
     assert_eq!(world.retention(uid), (StreamStatus::Updating, hours(24), Some(hours(24))));
-    assert_eq!(world.stream(uid).stream.kept_for(), hours(24));
+    assert_eq!(world.stream(uid).stream.max_retention(), hours(24));
     world.finish_retention(uid);
     assert_eq!(world.retention(uid), (StreamStatus::Active, hours(24), None));
 }
@@ -81,13 +81,13 @@ fn the_wrong_direction_and_what_no_stream_keeps_are_refused_with_what_there_is()
     world.raise(uid, 1, 48).expect("active");
     world.finish_retention(uid);
     let current = hours(48);
-    assert_eq!(world.raise(uid, 2, 47), Err(SetRetentionRefused::BelowCurrent { current }));
-    assert_eq!(world.lower(uid, 2, 49), Err(SetRetentionRefused::AboveCurrent { current }));
-    let bounds = SetRetentionRefused::Bounds { least: hours(24), most: hours(8_760) };
+    assert_eq!(world.raise(uid, 2, 47), Err(SetRetentionError::BelowCurrent { current }));
+    assert_eq!(world.lower(uid, 2, 49), Err(SetRetentionError::AboveCurrent { current }));
+    let bounds = SetRetentionError::Bounds { min: hours(24), max: hours(8_760) };
     assert_eq!(world.lower(uid, 2, 23), Err(bounds.clone()));
     assert_eq!(world.raise(uid, 2, 8_761), Err(bounds));
     let absent = StreamUid(9);
-    assert_eq!(world.raise(absent, 2, 72), Err(SetRetentionRefused::NoStream { uid: absent }));
+    assert_eq!(world.raise(absent, 2, 72), Err(SetRetentionError::NoStream { uid: absent }));
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn i12_a_decrease_that_changed_nothing_does_not_undo_a_later_increase() {
 fn only_an_active_streams_retention_is_changed() {
     let mut world = World::bootstrapped();
     let uid = world.create("s", 2, START);
-    let refused = |status| Err(SetRetentionRefused::Status { status });
+    let refused = |status| Err(SetRetentionError::Status { status });
     assert_eq!(world.raise(uid, 1, 48), refused(StreamStatus::Creating));
     world.apply(ActivateStream { uid }).expect("created");
     world.begin(uid, 2, &[split(0, HashKey(9))], START).expect("active");
@@ -135,8 +135,8 @@ fn a_stream_whose_retention_changes_is_not_resharded() {
     world.raise(uid, 1, 48).expect("active");
     let status = StreamStatus::Updating;
     let begun = world.begin(uid, 2, &[split(0, HashKey(9))], START);
-    assert_eq!(begun, Err(BeginReshardRefused::Status { status }));
-    assert_eq!(world.scale(uid, 3, 4, START), Err(UpdateShardCountRefused::Status { status }));
+    assert_eq!(begun, Err(BeginReshardError::Status { status }));
+    assert_eq!(world.scale(uid, 3, 4, START), Err(UpdateShardCountError::Status { status }));
     world.finish_retention(uid);
     world.begin(uid, 4, &[split(0, HashKey(9))], START).expect("active again");
 }
@@ -160,12 +160,12 @@ fn a_call_that_comes_again_changes_nothing_again() {
 fn calls_are_remembered_up_to_a_limit() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
-    for nth in 0..crate::limits::SETTING_CALLS_REMEMBERED as u32 + 3 {
+    for nth in 0..crate::limits::RECENT_SETTING_CALLS_MAX as u32 + 3 {
         world.raise(uid, nth.into(), 25 + nth).expect("active");
         world.finish_retention(uid);
     }
     let calls = world.stream(uid).stream.retention_changes.calls.clone();
-    assert_eq!(calls.len(), crate::limits::SETTING_CALLS_REMEMBERED);
+    assert_eq!(calls.len(), crate::limits::RECENT_SETTING_CALLS_MAX);
     assert_eq!(calls.first(), Some(&RequestId(3)), "the oldest are forgotten");
 }
 
@@ -179,12 +179,12 @@ fn the_end_of_an_earlier_change_does_not_end_the_next_one() {
     world.apply(FinishRetention { uid, change: first }).expect("over since long");
     assert_eq!(world.retention(uid), (StreamStatus::Updating, hours(48), Some(hours(72))));
     for change in [MapVersion(0), MapVersion(second.0 + 1)] {
-        let refused = FinishRetentionRefused::NotUnderway { change };
+        let refused = FinishRetentionError::NotUnderway { change };
         assert_eq!(world.apply(FinishRetention { uid, change }), Err(refused));
     }
     let absent = StreamUid(9);
     let refused = world.apply(FinishRetention { uid: absent, change: second });
-    assert_eq!(refused, Err(FinishRetentionRefused::NoStream { uid: absent }));
+    assert_eq!(refused, Err(FinishRetentionError::NoStream { uid: absent }));
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn a_closed_shard_stays_while_a_group_may_keep_its_records() {
     let day = 24 * 3_600;
     assert_eq!(world.stream(uid).expired_shards(at(day + 1)), []);
     let remove = RemoveShards { uid, shards: vec![ShardId(0)], now: at(day + 1) };
-    let kept = RemoveShardsRefused::Kept { shard: ShardId(0), until: at(2 * day) };
+    let kept = RemoveShardsError::Kept { shard: ShardId(0), until: at(2 * day) };
     assert_eq!(world.apply(remove), Err(kept));
     world.finish_retention(uid);
     assert_eq!(world.stream(uid).expired_shards(at(2 * day + 1)), [ShardId(0)]);
@@ -220,9 +220,9 @@ fn a_cluster_with_an_older_node_changes_no_retention() {
     world.apply(Bootstrap { feature_level: 5, ..bootstrap(1) }).expect("the first");
     let uid = world.active("s", 1, START);
     let (cluster, needed) = (5, 6);
-    assert_eq!(world.raise(uid, 1, 48), Err(SetRetentionRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(world.raise(uid, 1, 48), Err(SetRetentionError::FeatureLevel { cluster, needed }));
     let finish = FinishRetention { uid, change: MapVersion(1) };
-    assert_eq!(world.apply(finish), Err(FinishRetentionRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(world.apply(finish), Err(FinishRetentionError::FeatureLevel { cluster, needed }));
     let stream = crate::rows::RowKey::Stream(uid).encode();
     assert_eq!(world.stored[&stream][0], 1, "a row that the older node reads");
 }

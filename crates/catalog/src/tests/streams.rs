@@ -36,11 +36,11 @@ fn a_name_is_taken_from_creation_until_the_deletion_is_finished() {
     let mut world = World::bootstrapped();
     let other_call = || create("s", 1, later(9));
     let uid = world.create("s", 1, START);
-    assert_eq!(world.apply(other_call()), Err(CreateStreamRefused::Exists { status: StreamStatus::Creating }));
+    assert_eq!(world.apply(other_call()), Err(CreateStreamError::Exists { status: StreamStatus::Creating }));
     world.apply(ActivateStream { uid }).expect("created");
-    assert_eq!(world.apply(other_call()), Err(CreateStreamRefused::Exists { status: StreamStatus::Active }));
+    assert_eq!(world.apply(other_call()), Err(CreateStreamError::Exists { status: StreamStatus::Active }));
     world.apply(BeginDeleteStream { account: ACCOUNT, name: stream_name("s") }).expect("exists");
-    assert_eq!(world.apply(other_call()), Err(CreateStreamRefused::Exists { status: StreamStatus::Deleting }));
+    assert_eq!(world.apply(other_call()), Err(CreateStreamError::Exists { status: StreamStatus::Deleting }));
     world.apply(FinishDeleteStream { uid }).expect("deleting");
     assert!(world.apply(other_call()).expect("the name is free").uid > uid);
 
@@ -61,13 +61,13 @@ fn the_account_keeps_within_its_shard_limit() {
     let mut world = World::bootstrapped();
     let with_limit = |name, shards, shard_limit| CreateStream { shard_limit, ..create(name, shards, START) };
     world.apply(with_limit("a", 4, 5)).expect("four of five");
-    let refused = CreateStreamRefused::ShardLimit { current: 4, limit: 5, asked: 2 };
+    let refused = CreateStreamError::ShardLimit { current: 4, limit: 5, requested: 2 };
     assert_eq!(world.apply(with_limit("b", 2, 5)), Err(refused));
     world.apply(with_limit("b", 1, 5)).expect("five of five");
     assert_eq!(world.catalog.open_shard_count(ACCOUNT), 5);
 
     let limit = crate::limits::STREAM_SHARDS_MAX;
-    let refused = CreateStreamRefused::StreamShardLimit { asked: u32::MAX, limit };
+    let refused = CreateStreamError::StreamShardLimit { requested: u32::MAX, limit };
     assert_eq!(world.apply(with_limit("c", u32::MAX, u32::MAX)), Err(refused));
 
     world.delete("a");
@@ -115,7 +115,7 @@ fn a_stream_created_again_has_sequence_numbers_above_its_predecessors() {
 fn a_clock_that_no_sequence_number_can_hold_is_refused() {
     let mut world = World::bootstrapped();
     let now = Timestamp::from_millis(u64::MAX);
-    assert_eq!(world.apply(create("s", 1, now)), Err(CreateStreamRefused::Time { created_s: now.as_secs() }));
+    assert_eq!(world.apply(create("s", 1, now)), Err(CreateStreamError::Time { created_s: now.as_secs() }));
 }
 
 #[test]
@@ -132,9 +132,9 @@ fn a_stream_that_is_being_deleted_is_not_activated() {
     let mut world = World::bootstrapped();
     let uid = world.create("s", 1, START);
     world.apply(BeginDeleteStream { account: ACCOUNT, name: stream_name("s") }).expect("exists");
-    assert_eq!(world.apply(ActivateStream { uid }), Err(ActivateStreamRefused::Deleting { uid }));
+    assert_eq!(world.apply(ActivateStream { uid }), Err(ActivateStreamError::Deleting { uid }));
     world.apply(FinishDeleteStream { uid }).expect("deleting");
-    assert_eq!(world.apply(ActivateStream { uid }), Err(ActivateStreamRefused::NotFound { uid }));
+    assert_eq!(world.apply(ActivateStream { uid }), Err(ActivateStreamError::NotFound { uid }));
 }
 
 #[test]
@@ -144,18 +144,18 @@ fn deletion_can_be_repeated_at_each_step() {
     let begin = || BeginDeleteStream { account: ACCOUNT, name: stream_name("s") };
     assert_eq!(
         world.apply(FinishDeleteStream { uid }),
-        Err(FinishDeleteStreamRefused::NotDeleting { uid, status: StreamStatus::Active })
+        Err(FinishDeleteStreamError::NotDeleting { uid, status: StreamStatus::Active })
     );
     let first = world.apply(begin()).expect("exists");
     assert_eq!(first.groups, [GroupId(1), GroupId(2)]);
     assert_eq!(world.apply(begin()), Ok(first));
     let gone = world.apply(FinishDeleteStream { uid });
     assert_eq!(world.apply(FinishDeleteStream { uid }), gone);
-    assert_eq!(world.apply(begin()), Err(BeginDeleteStreamRefused::NotFound));
+    assert_eq!(world.apply(begin()), Err(BeginDeleteStreamError::NotFound));
     let never = StreamUid(99);
     assert_eq!(
         world.apply(FinishDeleteStream { uid: never }),
-        Err(FinishDeleteStreamRefused::NeverExisted { uid: never })
+        Err(FinishDeleteStreamError::NeverExisted { uid: never })
     );
 }
 

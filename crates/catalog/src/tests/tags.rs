@@ -1,5 +1,5 @@
 use super::world::*;
-use crate::limits::TAGGINGS_REMEMBERED;
+use crate::limits::RECENT_TAG_CALLS_MAX;
 use crate::rows::RowKey;
 use crate::*;
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
@@ -44,12 +44,12 @@ fn a_stream_is_tagged_from_its_creation_until_its_deletion_begins() {
     let uid = world.create("s", 1, START);
     world.apply(tag(uid, 0..1, 1)).expect("being created");
     world.apply(BeginDeleteStream { account: ACCOUNT, name: stream_name("s") }).expect("exists");
-    assert_eq!(world.apply(tag(uid, 1..2, 2)), Err(TagStreamRefused::Deleting { uid }));
-    assert_eq!(world.apply(untag(uid, 0..1, 3)), Err(UntagStreamRefused::Deleting { uid }));
+    assert_eq!(world.apply(tag(uid, 1..2, 2)), Err(TagStreamError::Deleting { uid }));
+    assert_eq!(world.apply(untag(uid, 0..1, 3)), Err(UntagStreamError::Deleting { uid }));
     assert_eq!(tags_of(&world, uid), tags(0..1));
     world.apply(FinishDeleteStream { uid }).expect("deleting");
-    assert_eq!(world.apply(tag(uid, 1..2, 2)), Err(TagStreamRefused::NoStream { uid }));
-    assert_eq!(world.apply(untag(uid, 0..1, 3)), Err(UntagStreamRefused::NoStream { uid }));
+    assert_eq!(world.apply(tag(uid, 1..2, 2)), Err(TagStreamError::NoStream { uid }));
+    assert_eq!(world.apply(untag(uid, 0..1, 3)), Err(UntagStreamError::NoStream { uid }));
 }
 
 #[test]
@@ -58,13 +58,13 @@ fn a_stream_has_fifty_tags_at_most() {
     let uid = world.active("s", 1, START);
     let limit = TAGS_PER_STREAM_MAX as u32;
     world.apply(tag(uid, 0..limit, 1)).expect("as many as there may be");
-    assert_eq!(world.apply(tag(uid, limit..limit + 1, 2)), Err(TagStreamRefused::TagLimit { asked: 51, limit }));
+    assert_eq!(world.apply(tag(uid, limit..limit + 1, 2)), Err(TagStreamError::TagLimit { requested: 51, limit }));
     assert_eq!(tags_of(&world, uid), tags(0..limit), "all or none");
     world.apply(tag(uid, 3..9, 3)).expect("keys that the stream has are no more");
     world.apply(untag(uid, 0..1, 4)).expect("one less");
     world.apply(tag(uid, limit..limit + 1, 2)).expect("a refusal is not remembered");
     assert_eq!(tags_of(&world, uid), tags(1..limit + 1));
-    let refused = TagStreamRefused::TagLimit { asked: 200, limit };
+    let refused = TagStreamError::TagLimit { requested: 200, limit };
     assert_eq!(world.apply(tag(uid, 0..200, 5)), Err(refused));
 }
 
@@ -86,7 +86,7 @@ fn a_call_that_is_repeated_does_not_undo_what_came_in_between() {
 fn the_last_calls_are_remembered_and_no_more() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
-    let calls = TAGGINGS_REMEMBERED as u128;
+    let calls = RECENT_TAG_CALLS_MAX as u128;
     for request in 0..=calls {
         world.apply(untag(uid, 0..1, request)).expect("active");
     }
@@ -105,7 +105,7 @@ fn a_stream_made_anew_has_none_of_its_predecessors_tags() {
     assert!(!world.stored.contains_key(&RowKey::Tagging(before).encode()));
     let uid = world.active("s", 1, START);
     assert_eq!(tags_of(&world, uid), Tags::new());
-    assert_eq!(world.apply(tag(before, 0..1, 2)), Err(TagStreamRefused::NoStream { uid: before }));
+    assert_eq!(world.apply(tag(before, 0..1, 2)), Err(TagStreamError::NoStream { uid: before }));
 }
 
 #[test]
@@ -130,13 +130,13 @@ fn tags_are_found_again_and_leave_the_streams_row_as_large_as_it_was() {
 fn tags_need_a_cluster_of_their_level() {
     let mut world = World::default();
     let uid = StreamUid(1);
-    assert_eq!(world.apply(tag(uid, 0..1, 1)), Err(TagStreamRefused::NotBootstrapped));
-    assert_eq!(world.apply(untag(uid, 0..1, 1)), Err(UntagStreamRefused::NotBootstrapped));
+    assert_eq!(world.apply(tag(uid, 0..1, 1)), Err(TagStreamError::NotBootstrapped));
+    assert_eq!(world.apply(untag(uid, 0..1, 1)), Err(UntagStreamError::NotBootstrapped));
     world.apply(Bootstrap { feature_level: 5, ..bootstrap(1) }).expect("the first bootstrap");
     let uid = world.active("s", 1, START);
     let (cluster, needed) = (5, 6);
-    assert_eq!(world.apply(tag(uid, 0..1, 1)), Err(TagStreamRefused::FeatureLevel { cluster, needed }));
-    assert_eq!(world.apply(untag(uid, 0..1, 1)), Err(UntagStreamRefused::FeatureLevel { cluster, needed }));
+    assert_eq!(world.apply(tag(uid, 0..1, 1)), Err(TagStreamError::FeatureLevel { cluster, needed }));
+    assert_eq!(world.apply(untag(uid, 0..1, 1)), Err(UntagStreamError::FeatureLevel { cluster, needed }));
     assert_eq!(check_level(&tag(uid, 0..1, 1).encode(), 5).map_err(|error| error.to_string()), {
         Err("catalog command of version 1 has kind 27, this build knows kinds up to 26".to_owned())
     });

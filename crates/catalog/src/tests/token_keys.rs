@@ -14,8 +14,8 @@ fn rotate(byte: u8, now: Timestamp) -> RotateTokenKey {
 fn opens(world: &World, id: u32, now: Timestamp) -> Option<u8> {
     let keys = world.catalog.token_keys().expect("bootstrapped");
     match keys.find(id, now) {
-        KeyFound::Valid(key) => Some(key.secret.bytes()[0]),
-        KeyFound::Past { .. } | KeyFound::NeverMade => None,
+        KeyLookup::Valid(key) => Some(key.secret.bytes()[0]),
+        KeyLookup::Expired { .. } | KeyLookup::Unknown => None,
     }
 }
 
@@ -23,9 +23,9 @@ fn opens(world: &World, id: u32, now: Timestamp) -> Option<u8> {
 fn a_key_whose_time_is_over_is_told_from_one_that_was_never_made() {
     let mut world = World::bootstrapped();
     let find = |world: &World, id, now| match world.catalog.token_keys().expect("bootstrapped").find(id, now) {
-        KeyFound::Valid(_) => Err("valid"),
-        KeyFound::NeverMade => Err("never made"),
-        KeyFound::Past { sealed_until } => Ok(sealed_until),
+        KeyLookup::Valid(_) => Err("valid"),
+        KeyLookup::Unknown => Err("never made"),
+        KeyLookup::Expired { issued_until } => Ok(issued_until),
     };
     assert_eq!(find(&world, 0, START), Err("never made"));
     assert_eq!(find(&world, 1, START), Err("valid"));
@@ -54,7 +54,7 @@ fn the_previous_key_opens_tokens_for_ten_minutes_after_the_rotation() {
 #[test]
 fn a_new_key_seals_once_every_gateway_had_a_minute_to_learn_it() {
     let mut world = World::bootstrapped();
-    let seals = |world: &World, now| world.catalog.token_keys().map(|keys| keys.sealing(now).id);
+    let seals = |world: &World, now| world.catalog.token_keys().map(|keys| keys.issuing_key(now).id);
     assert_eq!(seals(&world, START), Some(1), "the first key has none before it");
     world.apply(rotate(2, after(100))).expect("nothing to forget");
     assert_eq!(seals(&world, after(100)), Some(1));
@@ -68,7 +68,7 @@ fn a_new_key_seals_once_every_gateway_had_a_minute_to_learn_it() {
 fn a_rotation_never_forgets_a_key_that_is_still_valid() {
     let mut world = World::bootstrapped();
     world.apply(rotate(2, after(100))).expect("nothing to forget");
-    assert_eq!(world.apply(rotate(3, after(699))), Err(RotateTokenKeyRefused::TooSoon { until: after(700) }));
+    assert_eq!(world.apply(rotate(3, after(699))), Err(RotateTokenKeyError::TooSoon { until: after(700) }));
     assert_eq!(world.apply(rotate(3, after(700))), Ok(TokenKeyRotated { id: 3 }));
     assert_eq!(opens(&world, 1, after(700)), None);
     assert_eq!(opens(&world, 2, after(700)), Some(2));
@@ -86,7 +86,7 @@ fn the_same_key_again_changes_nothing() {
 fn a_clock_that_went_back_does_not_shorten_the_previous_keys_time() {
     let mut world = World::bootstrapped();
     world.apply(rotate(2, after(1_000))).expect("nothing to forget");
-    assert_eq!(world.apply(rotate(3, after(0))), Err(RotateTokenKeyRefused::TooSoon { until: after(1_600) }));
+    assert_eq!(world.apply(rotate(3, after(0))), Err(RotateTokenKeyError::TooSoon { until: after(1_600) }));
     let mut world = World::bootstrapped();
     world.apply(rotate(2, START.minus(Duration::from_secs(5_000)))).expect("nothing to forget");
     assert_eq!(opens(&world, 1, after(599)), Some(1));

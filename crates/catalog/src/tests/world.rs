@@ -28,7 +28,7 @@ impl World {
     }
 
     /// Applies a command, stores its rows, and verifies all that must hold after any command.
-    pub fn apply<C: Command>(&mut self, command: C) -> Result<C::Done, C::Refused> {
+    pub fn apply<C: Command>(&mut self, command: C) -> Result<C::Output, C::Error> {
         let outcome = self.apply_bytes(&command.encode()).expect("a command of this build");
         C::decode_outcome(&outcome).expect("an outcome of this command")
     }
@@ -144,7 +144,7 @@ impl World {
         self.group(group).replicas.iter().find(|replica| replica.node == NodeId(node)).map(|replica| replica.state)
     }
 
-    pub fn set_state(&mut self, node: u64, state: NodeState) -> Result<Recorded, SetNodeStateRefused> {
+    pub fn set_state(&mut self, node: u64, state: NodeState) -> Result<Recorded, SetNodeStateError> {
         let incarnation = self.node(node).incarnation;
         self.apply(SetNodeState { node: NodeId(node), incarnation, state })
     }

@@ -180,7 +180,7 @@ impl Fixture {
         fixture
     }
 
-    fn apply<C: Command>(&mut self, command: C) -> C::Done {
+    fn apply<C: Command>(&mut self, command: C) -> C::Output {
         self.index += 1;
         let outcome = self.catalog.apply(self.index, &command.encode(), &mut Vec::new()).expect("of this build");
         C::decode_outcome(&outcome).expect("its outcome").map_err(|_| ()).expect("nothing is refused here")

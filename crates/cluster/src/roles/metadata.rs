@@ -59,7 +59,7 @@ pub trait MetadataNode: Send + Sync + 'static {
 pub async fn propose<C: Command>(
     node: &dyn MetadataNode,
     command: &C,
-) -> Result<Result<C::Done, C::Refused>, NodeError> {
+) -> Result<Result<C::Output, C::Error>, NodeError> {
     let outcome = node.propose(command.encode()).await?;
     C::decode_outcome(&outcome).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
 }

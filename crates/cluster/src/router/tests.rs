@@ -45,7 +45,7 @@ impl Leader {
         leader
     }
 
-    fn apply<C: Command>(&self, command: &C) -> C::Done {
+    fn apply<C: Command>(&self, command: &C) -> C::Output {
         let (catalog, index) = &mut *self.catalog.lock();
         *index += 1;
         let outcome = catalog.apply(*index, &command.encode(), &mut Vec::new()).expect("of this build");

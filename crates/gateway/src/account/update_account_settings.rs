@@ -4,7 +4,7 @@ use super::settings::settings;
 use crate::gateway::Gateway;
 use anabranch_api::{AccountSettings, ApiError, RequestContext, UpdateAccountSettings, messages};
 use anabranch_catalog::{
-    CommandKind, CommitmentMove, UpdateAccountSettings as Command, UpdateAccountSettingsRefused as Refused,
+    CommandKind, CommitmentChange, UpdateAccountSettings as Command, UpdateAccountSettingsError as CommandError,
 };
 
 pub(crate) async fn update_account_settings(
@@ -15,14 +15,14 @@ pub(crate) async fn update_account_settings(
     gateway.check_level(CommandKind::UpdateAccountSettings)?;
     let command = Command {
         account: context.account,
-        commitment: if request.is_committed { CommitmentMove::Begin } else { CommitmentMove::End },
+        commitment: if request.is_committed { CommitmentChange::Begin } else { CommitmentChange::End },
         now: gateway.now(),
         request: context.request_id,
     };
     let outcome = gateway.propose(&command).await?;
-    let recorded = outcome.map_err(|refused| match refused {
-        Refused::NotBootstrapped | Refused::FeatureLevel { .. } => messages::cluster_below_level(),
+    let recorded = outcome.map_err(|rejection| match rejection {
+        CommandError::NotBootstrapped | CommandError::FeatureLevel { .. } => messages::cluster_below_level(),
     })?;
-    gateway.show(recorded.version).await;
+    gateway.wait_for_version(recorded.version).await;
     Ok(settings(gateway, context))
 }

@@ -22,9 +22,9 @@ pub trait Identities: Send + Sync + 'static {
 /// Whoever calls may do everything, and an access key is the user of its name: so policies of resources can be
 /// tried where there are no users, as in `dev`.
 #[derive(Debug, Clone, Copy)]
-pub struct Everybody;
+pub struct AllowAll;
 
-impl Identities for Everybody {
+impl Identities for AllowAll {
     fn identify(&self, principal: &Principal) -> Option<Identity> {
         Some(Identity { user: Arc::clone(&principal.access_key), policies: None })
     }

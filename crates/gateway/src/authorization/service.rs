@@ -2,7 +2,7 @@
 //!
 //! Source: AWS service authorization reference, actions defined by Amazon Kinesis Data Streams.
 
-use super::guard::Guard;
+use super::authorized_gateway::AuthorizedGateway;
 use crate::consumers::Subscription;
 use crate::gateway::token_keys;
 use crate::records::get_records;
@@ -20,7 +20,7 @@ macro_rules! authorized_method {
     (RegisterStreamConsumer $($row:tt)*) => {};
     ($name:ident $method:ident($($request:ident)?) -> $output:ty, $target:expr) => {
         async fn $method(&self, context: &RequestContext, $($request: $name)?) -> Result<$output, ApiError> {
-            self.admit(context, Operation::$name, $target).await?;
+            self.authorize(context, Operation::$name, $target).await?;
             self.gateway.$method(context, $($request)?).await
         }
     };
@@ -36,24 +36,24 @@ macro_rules! authorized_methods {
     };
 }
 
-impl Kinesis for Guard {
+impl Kinesis for AuthorizedGateway {
     type Subscription = Subscription;
 
     kinesis_operations!(authorized_methods);
 
     /// Tags that a stream is made with need the permission to write them as well.
     async fn create_stream(&self, context: &RequestContext, request: CreateStream) -> Result<(), ApiError> {
-        self.admit(context, Operation::CreateStream, Target::StreamName(&request.name)).await?;
+        self.authorize(context, Operation::CreateStream, Target::StreamName(&request.name)).await?;
         if !request.tags.is_empty() {
-            self.admit(context, Operation::AddTagsToStream, Target::StreamName(&request.name)).await?;
+            self.authorize(context, Operation::AddTagsToStream, Target::StreamName(&request.name)).await?;
         }
         self.gateway.create_stream(context, request).await
     }
 
     /// Only the iterator says which stream is read.
     async fn get_records(&self, context: &RequestContext, request: GetRecords) -> Result<GetRecordsOutput, ApiError> {
-        let position = get_records::open(&self.gateway, &request)?;
-        self.admit(context, Operation::GetRecords, Target::StreamName(&position.name)).await?;
+        let position = get_records::decrypt_iterator(&self.gateway, &request)?;
+        self.authorize(context, Operation::GetRecords, Target::StreamName(&position.name)).await?;
         get_records::read(&self.gateway, context, &request, position).await
     }
 
@@ -63,11 +63,11 @@ impl Kinesis for Guard {
         context: &RequestContext,
         request: RegisterStreamConsumer,
     ) -> Result<Consumer, ApiError> {
-        self.admit(context, Operation::RegisterStreamConsumer, Target::StreamArn(&request.stream)).await?;
+        self.authorize(context, Operation::RegisterStreamConsumer, Target::StreamArn(&request.stream)).await?;
         if !request.tags.is_empty() {
             let (stream, name) = (Some(request.stream.clone()), Some(request.name.clone()));
             let consumer = ConsumerSelector { arn: None, stream, name };
-            self.admit(context, Operation::TagResource, Target::Consumer(&consumer)).await?;
+            self.authorize(context, Operation::TagResource, Target::Consumer(&consumer)).await?;
         }
         self.gateway.register_stream_consumer(context, request).await
     }
@@ -76,13 +76,13 @@ impl Kinesis for Guard {
     async fn list_shards(&self, context: &RequestContext, request: ListShards) -> Result<ListShardsOutput, ApiError> {
         match &request.page {
             ShardPage::First { stream, .. } => {
-                self.admit(context, Operation::ListShards, Target::Stream(stream)).await?
+                self.authorize(context, Operation::ListShards, Target::Stream(stream)).await?
             }
             ShardPage::Next { token, .. } => {
                 let view = self.gateway.view.load();
-                let cursor = page::open_cursor(token, token_keys(&view)?, self.gateway.now())?;
+                let cursor = page::decrypt_cursor(token, token_keys(&view)?, self.gateway.now())?;
                 let Cursor::Shards { stream, .. } = cursor else { return Err(messages::invalid_next_token()) };
-                self.admit(context, Operation::ListShards, Target::StreamUid(stream)).await?;
+                self.authorize(context, Operation::ListShards, Target::StreamUid(stream)).await?;
             }
         }
         self.gateway.list_shards(context, request).await

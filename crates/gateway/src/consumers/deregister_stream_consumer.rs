@@ -1,27 +1,27 @@
 //! DeregisterStreamConsumer.
 
-use super::named;
+use super::lookup;
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, DeregisterStreamConsumer, RequestContext, messages};
-use anabranch_catalog::{DeregisterConsumer, DeregisterConsumerRefused};
+use anabranch_catalog::{DeregisterConsumer, DeregisterConsumerError};
 
 pub(crate) async fn deregister_stream_consumer(
     gateway: &Gateway,
     context: &RequestContext,
     request: DeregisterStreamConsumer,
 ) -> Result<(), ApiError> {
-    let found = named::consumer(gateway, context, &request.consumer).await?;
+    let found = lookup::consumer(gateway, context, &request.consumer).await?;
     let (stream, name) = (&found.map.stream, found.consumer.name);
     let command = DeregisterConsumer { uid: stream.uid, name, id: found.consumer.id, request: context.request_id };
     let outcome = gateway.propose(&command).await?;
-    let changed = outcome.map_err(|refused| match refused {
-        DeregisterConsumerRefused::NotBootstrapped | DeregisterConsumerRefused::FeatureLevel { .. } => {
+    let changed = outcome.map_err(|rejection| match rejection {
+        DeregisterConsumerError::NotBootstrapped | DeregisterConsumerError::FeatureLevel { .. } => {
             messages::cluster_below_level()
         }
-        DeregisterConsumerRefused::NoStream { .. } | DeregisterConsumerRefused::NoConsumer { .. } => {
+        DeregisterConsumerError::NoStream { .. } | DeregisterConsumerError::NoConsumer { .. } => {
             messages::consumer_not_found(&command.name, &stream.name, context.account)
         }
     })?;
-    gateway.show(changed.version).await;
+    gateway.wait_for_version(changed.version).await;
     Ok(())
 }

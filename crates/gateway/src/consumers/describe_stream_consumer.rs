@@ -1,6 +1,6 @@
 //! DescribeStreamConsumer.
 
-use super::named;
+use super::lookup;
 use crate::convert;
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, Consumer, DescribeStreamConsumer, RequestContext};
@@ -10,6 +10,6 @@ pub(crate) async fn describe_stream_consumer(
     context: &RequestContext,
     request: DescribeStreamConsumer,
 ) -> Result<Consumer, ApiError> {
-    let found = named::consumer(gateway, context, &request.consumer).await?;
+    let found = lookup::consumer(gateway, context, &request.consumer).await?;
     Ok(convert::consumer(context, &found.map, &found.consumer))
 }

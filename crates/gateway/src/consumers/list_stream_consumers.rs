@@ -33,7 +33,7 @@ pub(crate) async fn list_stream_consumers(
     let last = consumers.last().map(|consumer| consumer.name.clone()).filter(|_| has_more);
     let next_token = last.map(|after| {
         let cursor = Cursor::Consumers { stream: map.stream.uid, after };
-        Page { issued: now, cursor }.seal(keys.sealing(now), &*gateway.env.random)
+        Page { issued: now, cursor }.encrypt(keys.issuing_key(now), &*gateway.env.random)
     });
     let consumers = consumers.into_iter().map(|consumer| convert::consumer(context, &map, consumer)).collect();
     Ok(ListStreamConsumersOutput { consumers, next_token })
@@ -61,7 +61,7 @@ fn next_page(
     token: &str,
     keys: &TokenKeys,
 ) -> Result<(Arc<StreamMap>, ConsumerName), ApiError> {
-    let Cursor::Consumers { stream: uid, after } = page::open_cursor(token, keys, gateway.now())? else {
+    let Cursor::Consumers { stream: uid, after } = page::decrypt_cursor(token, keys, gateway.now())? else {
         return Err(messages::invalid_next_token());
     };
     let view = gateway.view.load();

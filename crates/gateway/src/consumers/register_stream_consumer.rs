@@ -5,7 +5,7 @@ use crate::tags::change;
 use crate::{convert, resolve};
 use anabranch_api::{ApiError, Consumer, RegisterStreamConsumer, RequestContext, StreamSelector, messages};
 use anabranch_catalog::{
-    CommandKind, Consumer as CatalogConsumer, RegisterConsumer, RegisterConsumerRefused, RegisterTaggedConsumer,
+    CommandKind, Consumer as CatalogConsumer, RegisterConsumer, RegisterConsumerError, RegisterTaggedConsumer,
 };
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
 
@@ -33,19 +33,19 @@ pub(crate) async fn register_stream_consumer(
         gateway.check_level(CommandKind::RegisterTaggedConsumer)?;
         gateway.propose(&tagged).await?
     };
-    let changed = outcome.map_err(|refused| match refused {
-        RegisterConsumerRefused::NotBootstrapped | RegisterConsumerRefused::FeatureLevel { .. } => {
+    let changed = outcome.map_err(|rejection| match rejection {
+        RegisterConsumerError::NotBootstrapped | RegisterConsumerError::FeatureLevel { .. } => {
             messages::cluster_below_level()
         }
-        RegisterConsumerRefused::NoStream { .. } => messages::stream_not_found(stream, account),
-        RegisterConsumerRefused::Status { status } => {
+        RegisterConsumerError::NoStream { .. } => messages::stream_not_found(stream, account),
+        RegisterConsumerError::Status { status } => {
             messages::stream_not_active(stream, account, convert::status(status).as_str())
         }
-        RegisterConsumerRefused::Exists { .. } => messages::consumer_exists(&request.name, stream, account),
-        RegisterConsumerRefused::Limit { current, limit } => messages::consumer_limit(stream, account, current, limit),
-        RegisterConsumerRefused::TagLimit { .. } => messages::too_many_tags(stream, account, TAGS_PER_STREAM_MAX),
+        RegisterConsumerError::Exists { .. } => messages::consumer_exists(&request.name, stream, account),
+        RegisterConsumerError::Limit { current, limit } => messages::consumer_limit(stream, account, current, limit),
+        RegisterConsumerError::TagLimit { .. } => messages::too_many_tags(stream, account, TAGS_PER_STREAM_MAX),
     })?;
-    gateway.show(changed.version).await;
+    gateway.wait_for_version(changed.version).await;
     let (id, created) = (changed.version, changed.created);
     let consumer = CatalogConsumer { id, name: request.name, created, tags: tagged.tags };
     Ok(convert::consumer(context, &map, &consumer))

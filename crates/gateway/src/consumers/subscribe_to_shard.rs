@@ -1,7 +1,7 @@
 //! SubscribeToShard: from the call to an open subscription.
 
-use super::named::{self, Found};
-use super::subscription::{Place, Subscription};
+use super::lookup::{self, Found};
+use super::subscription::{Subscription, SubscriptionTarget};
 use crate::gateway::Gateway;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
 use crate::{convert, resolve};
@@ -16,7 +16,7 @@ pub(crate) async fn subscribe_to_shard(
     request: SubscribeToShard,
 ) -> Result<Subscription, ApiError> {
     let selector = ConsumerSelector { arn: Some(request.consumer.clone()), stream: None, name: None };
-    let Found { map, consumer } = named::consumer(gateway, context, &selector).await?;
+    let Found { map, consumer } = lookup::consumer(gateway, context, &selector).await?;
     if !matches!(map.stream.status, StreamStatus::Active | StreamStatus::Updating) {
         return Err(messages::stream_not_found(&map.stream.name, context.account));
     }
@@ -24,9 +24,9 @@ pub(crate) async fn subscribe_to_shard(
     let (map, shard) = known_shard(gateway, context, map, id).await?;
     let next = first_counter(gateway, context, &map, &shard, request.start).await?;
     let arn = convert::consumer(context, &map, &consumer).arn;
-    let place = Place { arn, consumer: consumer.id, stream: map.stream.uid, shard };
-    let mut subscription = Subscription::new(gateway, context, place, (request.start, next));
-    let deadline = gateway.deadline(context, gateway.options.read_patience);
+    let target = SubscriptionTarget { arn, consumer: consumer.id, stream: map.stream.uid, shard };
+    let mut subscription = Subscription::new(gateway, context, target, (request.start, next));
+    let deadline = gateway.deadline(context, gateway.options.read_timeout);
     match subscription.begin(gateway, deadline).await {
         // What the consumer read before is still to be paid; it has the place.
         Ok(()) | Err(NodeError::Throttled { .. }) => Ok(subscription),

@@ -22,16 +22,16 @@ use std::time::Duration;
 const WAIT_MIN: Duration = Duration::from_millis(1);
 /// How long after its wait a read is given up: time to ask another node than the one that hangs, and
 /// little enough for the client to hear something within the 10 s that the SDKs wait for an event.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Between two tries while the group does not answer.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// For so long a group that does not answer is asked again before the subscription ends: its client
 /// then subscribes anew and hears what is wrong.
 const FAILING_MAX: Duration = Duration::from_secs(8);
 
 /// Who reads what.
 #[derive(Debug, Clone)]
-pub(crate) struct Place {
+pub(crate) struct SubscriptionTarget {
     pub arn: ConsumerArn,
     pub consumer: MapVersion,
     pub stream: StreamUid,
@@ -41,10 +41,10 @@ pub(crate) struct Place {
 /// An open subscription.
 #[derive(Debug)]
 pub struct Subscription {
-    place: Place,
+    target: SubscriptionTarget,
     id: RequestId,
     /// For the leader, which tells by it which of two subscriptions is the later one.
-    begun: Timestamp,
+    started: Timestamp,
     /// When it is over, in time since node start.
     ends_at: Duration,
     /// The first counter that was not given yet.
@@ -55,7 +55,7 @@ pub struct Subscription {
     /// What was read as it began.
     first: Option<ReadReply>,
     /// When the last event was given.
-    told_at: Duration,
+    last_event_at: Duration,
     /// Since when the group does not answer.
     failing_since: Option<Duration>,
     is_over: bool,
@@ -66,25 +66,25 @@ impl Subscription {
     pub(crate) fn new(
         gateway: &Gateway,
         context: &RequestContext,
-        place: Place,
+        target: SubscriptionTarget,
         (start, next): (IteratorStart, Counter),
     ) -> Self {
-        let (now, begun) = (gateway.env.clock.monotonic(), gateway.now());
+        let (now, started) = (gateway.env.clock.monotonic(), gateway.now());
         let continuation = match start {
             IteratorStart::AfterSequenceNumber(number) => number,
-            _ => number_before(&place.shard, next, begun),
+            _ => number_before(&target.shard, next, started),
         };
         Subscription {
-            place,
+            target,
             id: context.request_id,
-            begun,
-            ends_at: now + gateway.options.subscription_lasts,
+            started,
+            ends_at: now + gateway.options.subscription_duration,
             next,
             continuation,
             // Until something was read nobody knows.
             millis_behind_latest: 1,
             first: None,
-            told_at: now,
+            last_event_at: now,
             failing_since: None,
             is_over: false,
         }
@@ -110,7 +110,7 @@ impl Subscription {
             match self.step(gateway).await {
                 Ok(None) => {}
                 Ok(Some(event)) => {
-                    self.told_at = gateway.env.clock.monotonic();
+                    self.last_event_at = gateway.env.clock.monotonic();
                     return Ok(Some(event));
                 }
                 Err(error) => {
@@ -128,25 +128,26 @@ impl Subscription {
             Some(first) => Ok(first),
             None => {
                 // Who does not answer is not waited for: the client is to hear something in time.
-                let quiet_for = if self.failing_since.is_none() { self.quiet_for(gateway) } else { Duration::ZERO };
-                let wait = quiet_for.max(WAIT_MIN);
-                let deadline = gateway.env.clock.monotonic() + wait + ANSWER_PATIENCE;
+                let until_heartbeat =
+                    if self.failing_since.is_none() { self.until_heartbeat(gateway) } else { Duration::ZERO };
+                let wait = until_heartbeat.max(WAIT_MIN);
+                let deadline = gateway.env.clock.monotonic() + wait + RESPONSE_TIMEOUT;
                 self.while_registered(gateway, self.read(gateway, deadline, wait, false)).await?
             }
         };
         match read {
-            Ok(reply) => self.take(gateway, reply).await,
+            Ok(reply) => self.build_event(gateway, reply).await,
             Err(NodeError::Throttled { retry_after, .. }) => self.pause(gateway, gateway.env.sleep(retry_after)).await,
             Err(NodeError::SubscriptionTakenOver | NodeError::SubscriptionInUse { .. }) => {
-                Err(messages::subscription_taken_over(&self.place.arn, self.place.shard.id))
+                Err(messages::subscription_taken_over(&self.target.arn, self.target.shard.id))
             }
             Err(NodeError::NoSuchShard { .. }) => {
-                let stream = &self.place.arn.stream;
-                Err(messages::shard_absent(self.place.shard.id, &stream.name, stream.account))
+                let stream = &self.target.arn.stream;
+                Err(messages::shard_absent(self.target.shard.id, &stream.name, stream.account))
             }
             Err(error @ NodeError::Corrupt { .. }) => Err(node_failed(&error)),
             Err(error @ (NodeError::NotLeader { .. } | NodeError::Unknown { .. } | NodeError::Unavailable { .. })) => {
-                self.bear(gateway, &error).await
+                self.retry_later(gateway, &error).await
             }
         }
     }
@@ -158,9 +159,9 @@ impl Subscription {
         wait: Duration,
         begins: bool,
     ) -> Result<ReadReply, NodeError> {
-        let Place { consumer, stream, shard, .. } = &self.place;
+        let SubscriptionTarget { consumer, stream, shard, .. } = &self.target;
         let (group, waits_until) = (shard.group, gateway.env.clock.monotonic() + wait);
-        let subscription = SubscriptionRead { consumer: *consumer, subscription: self.id, begun: self.begun, begins };
+        let subscription = SubscriptionRead { consumer: *consumer, subscription: self.id, begun: self.started, begins };
         let read = ReadRequest {
             group,
             shard: ShardKey { stream: *stream, shard: shard.id },
@@ -181,22 +182,24 @@ impl Subscription {
     }
 
     /// From what was read to what is given.
-    async fn take(
+    async fn build_event(
         &mut self,
         gateway: &Gateway,
         mut reply: ReadReply,
     ) -> Result<Option<SubscribeToShardEvent>, ApiError> {
         assert!(reply.next >= self.next, "I5: a subscription went back from {:?} to {:?}", self.next, reply.next);
-        let shard = self.place.shard;
+        let shard = self.target.shard;
         if let Some(first) = reply.records.first() {
             // Until they are given: they may not be readable for a while.
             self.millis_behind_latest = gateway.now().millis_since(first.arrival).max(1);
         }
         // First: when this is dropped meanwhile, the same is read again.
-        let records = match encryption::readable(gateway, self.place.stream, &shard, &mut reply).await {
+        let records = match encryption::decrypt_records(gateway, self.target.stream, &shard, &mut reply).await {
             Ok(records) => records,
             // There is no memory for them now, or nobody who knows their key.
-            Err(error) if error.code == ErrorCode::ServiceUnavailable => return self.bear(gateway, &error).await,
+            Err(error) if error.code == ErrorCode::ServiceUnavailable => {
+                return self.retry_later(gateway, &error).await;
+            }
             Err(error) => return Err(error),
         };
         self.failing_since = None;
@@ -210,7 +213,7 @@ impl Subscription {
         (self.next, self.millis_behind_latest) = (reply.next, reply.millis_behind_latest);
         if reply.ended {
             let view = gateway.view.load();
-            let child_shards = view.map.stream(self.place.stream).map(|map| children(map, shard.id));
+            let child_shards = view.map.stream(self.target.stream).map(|map| children(map, shard.id));
             let child_shards = child_shards.unwrap_or_default();
             if !child_shards.is_empty() {
                 self.is_over = true;
@@ -218,7 +221,7 @@ impl Subscription {
             }
             if records.is_empty() {
                 // Its children are about to open.
-                let (stream, shard) = (self.place.stream, shard.id);
+                let (stream, shard) = (self.target.stream, shard.id);
                 let open = move |view: &ClusterView| {
                     view.map.stream(stream).is_none_or(|map| map.children(shard).next().is_some())
                 };
@@ -238,7 +241,7 @@ impl Subscription {
     }
 
     /// What is to be given cannot be had: for a while it is asked for again.
-    async fn bear(
+    async fn retry_later(
         &mut self,
         gateway: &Gateway,
         error: &(dyn Error + Sync),
@@ -246,34 +249,34 @@ impl Subscription {
         let now = gateway.env.clock.monotonic();
         let since = *self.failing_since.get_or_insert(now);
         if now.saturating_sub(since) >= FAILING_MAX {
-            tracing::debug!(%error, shard = %self.place.shard.id, "subscription ended, its shard cannot be read");
+            tracing::debug!(%error, shard = %self.target.shard.id, "subscription ended, its shard cannot be read");
             self.is_over = true;
             return Ok(None);
         }
-        self.pause(gateway, gateway.env.sleep(PAUSE)).await
+        self.pause(gateway, gateway.env.sleep(RETRY_DELAY)).await
     }
 
-    /// Waits for `what`, and tells the client if it has not heard anything for long.
+    /// Waits for `wait`, and tells the client if it has not heard anything for long.
     async fn pause(
         &self,
         gateway: &Gateway,
-        what: impl Future<Output = ()>,
+        wait: impl Future<Output = ()>,
     ) -> Result<Option<SubscribeToShardEvent>, ApiError> {
-        let (what, quiet) = (pin!(what), pin!(gateway.env.sleep(self.quiet_for(gateway))));
-        let either = select(what, quiet);
+        let (wait, quiet) = (pin!(wait), pin!(gateway.env.sleep(self.until_heartbeat(gateway))));
+        let either = select(wait, quiet);
         self.while_registered(gateway, either).await?;
-        Ok(self.quiet_for(gateway).is_zero().then(|| self.event(Vec::new())))
+        Ok(self.until_heartbeat(gateway).is_zero().then(|| self.event(Vec::new())))
     }
 
     /// How long until the client is to hear something, or the subscription is over.
-    fn quiet_for(&self, gateway: &Gateway) -> Duration {
-        let due = self.told_at.saturating_add(gateway.options.subscription_idle).min(self.ends_at);
+    fn until_heartbeat(&self, gateway: &Gateway) -> Duration {
+        let due = self.last_event_at.saturating_add(gateway.options.subscription_idle).min(self.ends_at);
         due.saturating_sub(gateway.env.clock.monotonic())
     }
 
     /// Does `work` while the consumer is registered.
     async fn while_registered<T>(&self, gateway: &Gateway, work: impl Future<Output = T>) -> Result<T, ApiError> {
-        let Place { arn, consumer, stream, .. } = &self.place;
+        let SubscriptionTarget { arn, consumer, stream, .. } = &self.target;
         let is_gone = |view: &ClusterView| {
             let map = view.map.stream(*stream);
             map.and_then(|map| map.consumer(&arn.name)).is_none_or(|found| found.id != *consumer)

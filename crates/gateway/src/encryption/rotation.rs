@@ -1,9 +1,9 @@
 //! Replaces data keys that have served their time.
 //!
-//! No key wears out by the number of records that it seals (`sealed_record.rs`); but what one key opens
+//! No key wears out by the number of records that it seals (`record_format.rs`); but what one key opens
 //! that falls into wrong hands is to have an end.
 
-use super::data_keys::OpenKey;
+use super::data_keys::PlaintextKey;
 use crate::gateway::Gateway;
 use anabranch_catalog::{CommandKind, RotateDataKey, StreamKey};
 use anabranch_cluster::propose;
@@ -13,13 +13,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// How long a data key seals.
-pub(super) const SERVES: Duration = Duration::from_secs(30 * 24 * 3600);
+pub(super) const ROTATION_PERIOD: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// Has the key that `stored` is replaced in the background, once it is old. Puts go on with it meanwhile.
 /// What does not come off is tried again when the key is opened anew.
-pub(super) fn replace_when_old(gateway: &Gateway, key: &Arc<OpenKey>, stored: &StreamKey) {
+pub(super) fn replace_when_old(gateway: &Gateway, key: &Arc<PlaintextKey>, stored: &StreamKey) {
     let now = gateway.now();
-    let is_due = now >= stored.made.plus(SERVES) && gateway.check_level(CommandKind::RotateDataKey).is_ok();
+    let is_due = now >= stored.created.plus(ROTATION_PERIOD) && gateway.check_level(CommandKind::RotateDataKey).is_ok();
     if !is_due || key.is_being_replaced.swap(true, Ordering::Relaxed) {
         return;
     }
@@ -36,7 +36,7 @@ pub(super) fn replace_when_old(gateway: &Gateway, key: &Arc<OpenKey>, stored: &S
         match propose(&*metadata, &RotateDataKey { uid, replaced, wrapped, now }).await {
             Ok(Ok(_)) => tracing::info!(stream = %uid, %replaced, "a data key was replaced"),
             // Most often another gateway was first.
-            Ok(Err(refused)) => tracing::debug!(stream = %uid, %refused, "a data key was not replaced"),
+            Ok(Err(rejection)) => tracing::debug!(stream = %uid, %rejection, "a data key was not replaced"),
             Err(error) => tracing::warn!(stream = %uid, %error, "an old data key was not replaced"),
         }
     });

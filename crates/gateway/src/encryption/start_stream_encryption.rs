@@ -1,11 +1,11 @@
 //! StartStreamEncryption.
 
-use super::failures::kms_failed;
+use super::kms_errors::kms_failed;
 use crate::convert;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
 use anabranch_api::{ApiError, RequestContext, StartStreamEncryption, messages};
-use anabranch_catalog::{CommandKind, StartStreamEncryption as Command, StartStreamEncryptionRefused as Refused};
+use anabranch_catalog::{CommandKind, StartStreamEncryption as Command, StartStreamEncryptionError as CommandError};
 use anabranch_kms::KmsError;
 
 pub(crate) async fn start_stream_encryption(
@@ -30,15 +30,17 @@ pub(crate) async fn start_stream_encryption(
     let command = Command { uid, master: request.key, wrapped, now: gateway.now(), request: context.request_id };
     let outcome = gateway.propose(&command).await?;
     let (stream, account) = (&map.stream.name, context.account);
-    let recorded = outcome.map_err(|refused| match refused {
-        Refused::NoStream { .. } => messages::stream_not_found(stream, account),
-        Refused::Status { status } => messages::stream_not_active(stream, account, convert::status(status).as_str()),
-        Refused::TooOften { .. } | Refused::KeyLimit { .. } => {
-            messages::stream_limit(stream, account, &refused.to_string())
+    let recorded = outcome.map_err(|rejection| match rejection {
+        CommandError::NoStream { .. } => messages::stream_not_found(stream, account),
+        CommandError::Status { status } => {
+            messages::stream_not_active(stream, account, convert::status(status).as_str())
         }
-        Refused::NotBootstrapped | Refused::FeatureLevel { .. } => messages::not_yet(refused),
+        CommandError::TooOften { .. } | CommandError::KeyLimit { .. } => {
+            messages::stream_limit(stream, account, &rejection.to_string())
+        }
+        CommandError::NotBootstrapped | CommandError::FeatureLevel { .. } => messages::not_yet(rejection),
     })?;
     // The next put through this node is sealed.
-    gateway.show(recorded.version).await;
+    gateway.wait_for_version(recorded.version).await;
     Ok(())
 }

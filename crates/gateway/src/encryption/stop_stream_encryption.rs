@@ -5,7 +5,7 @@ use crate::gateway::Gateway;
 use crate::resolve::{self};
 use anabranch_api::{ApiError, RequestContext, StopStreamEncryption, messages};
 use anabranch_catalog::{
-    CommandKind, StopStreamEncryption as Command, StopStreamEncryptionRefused as Refused, StreamMap, StreamStatus,
+    CommandKind, StopStreamEncryption as Command, StopStreamEncryptionError as CommandError, StreamMap, StreamStatus,
 };
 use anabranch_kms::KmsError;
 use anabranch_types::KmsKeyId;
@@ -19,28 +19,30 @@ pub(crate) async fn stop_stream_encryption(
     gateway.check_level(CommandKind::StopStreamEncryption)?;
     // A call that is repeated has found an encrypted stream before (I12), and a stream in another status is refused by
     // the catalog.
-    if map.stream.status == StreamStatus::Active && !map.has_answered_encryption(context.request_id) {
+    if map.stream.status == StreamStatus::Active && !map.is_recent_encryption_call(context.request_id) {
         check(gateway, &map, &request.key).await?;
     }
     let command = Command { uid: map.stream.uid, now: gateway.now(), request: context.request_id };
     let outcome = gateway.propose(&command).await?;
     let (stream, account) = (&map.stream.name, context.account);
-    let recorded = outcome.map_err(|refused| match refused {
-        Refused::NoStream { .. } => messages::stream_not_found(stream, account),
-        Refused::Status { status } => messages::stream_not_active(stream, account, convert::status(status).as_str()),
-        Refused::TooOften { .. } => messages::stream_limit(stream, account, &refused.to_string()),
-        Refused::NotBootstrapped | Refused::FeatureLevel { .. } => messages::not_yet(refused),
+    let recorded = outcome.map_err(|rejection| match rejection {
+        CommandError::NoStream { .. } => messages::stream_not_found(stream, account),
+        CommandError::Status { status } => {
+            messages::stream_not_active(stream, account, convert::status(status).as_str())
+        }
+        CommandError::TooOften { .. } => messages::stream_limit(stream, account, &rejection.to_string()),
+        CommandError::NotBootstrapped | CommandError::FeatureLevel { .. } => messages::not_yet(rejection),
     })?;
     // The next put through this node is written as it is.
-    gateway.show(recorded.version).await;
+    gateway.wait_for_version(recorded.version).await;
     Ok(())
 }
 
 /// Whether there is anything to stop, and a key of the name. Which key it is does not matter: an alias, an ARN and an id
 /// may all mean the stream's. As the stream has it, the name is taken unseen, since the key may be what is gone.
 async fn check(gateway: &Gateway, map: &StreamMap, key: &KmsKeyId) -> Result<(), ApiError> {
-    let Some(sealing) = map.sealing() else { return Err(messages::stream_not_encrypted()) };
-    if sealing.master == *key {
+    let Some(active_key) = map.active_key() else { return Err(messages::stream_not_encrypted()) };
+    if active_key.master == *key {
         return Ok(());
     }
     match gateway.options.kms.make_data_key(key, map.stream.uid).await {

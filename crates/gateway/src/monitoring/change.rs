@@ -5,7 +5,7 @@ use crate::convert;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
 use anabranch_api::{ApiError, EnhancedMonitoringOutput, RequestContext, StreamSelector, messages};
-use anabranch_catalog::{CommandKind, MetricsMove, SetShardMetrics, SetShardMetricsRefused};
+use anabranch_catalog::{CommandKind, MetricsChange, SetShardMetrics, SetShardMetricsError};
 use anabranch_types::ShardMetrics;
 
 /// Changes what is measured of the stream that `selector` means, and returns once this node goes by it.
@@ -19,22 +19,22 @@ pub(super) async fn change(
     context: &RequestContext,
     selector: &StreamSelector,
     metrics: ShardMetrics,
-    direction: MetricsMove,
+    direction: MetricsChange,
 ) -> Result<EnhancedMonitoringOutput, ApiError> {
     let map = resolve::latest_stream(gateway, context, selector).await?;
     gateway.check_level(CommandKind::SetShardMetrics)?;
     let command = SetShardMetrics { uid: map.stream.uid, metrics, direction, request: context.request_id };
     let (stream, account) = (&map.stream.name, context.account);
     let outcome = gateway.propose(&command).await?;
-    let set = outcome.map_err(|refused| match refused {
-        SetShardMetricsRefused::NotBootstrapped | SetShardMetricsRefused::FeatureLevel { .. } => {
+    let set = outcome.map_err(|rejection| match rejection {
+        SetShardMetricsError::NotBootstrapped | SetShardMetricsError::FeatureLevel { .. } => {
             messages::cluster_below_level()
         }
-        SetShardMetricsRefused::NoStream { .. } => messages::stream_not_found(stream, account),
-        SetShardMetricsRefused::Status { status } => {
+        SetShardMetricsError::NoStream { .. } => messages::stream_not_found(stream, account),
+        SetShardMetricsError::Status { status } => {
             messages::stream_not_active(stream, account, convert::status(status).as_str())
         }
     })?;
-    gateway.show(set.version).await;
+    gateway.wait_for_version(set.version).await;
     Ok(EnhancedMonitoringOutput { arn: convert::arn(context, &map), before: set.before, after: set.after })
 }

@@ -34,13 +34,13 @@ impl Counts {
         *self.sums.entry(metric).or_insert(0) += more;
     }
 
-    fn see_age(&mut self, age_ms: u64, now: Duration) {
-        self.forget_ages(now);
+    fn observe_age(&mut self, age_ms: u64, now: Duration) {
+        self.expire_ages(now);
         let largest = self.ages_ms.entry(minute(now)).or_insert(0);
         *largest = age_ms.max(*largest);
     }
 
-    fn forget_ages(&mut self, now: Duration) {
+    fn expire_ages(&mut self, now: Duration) {
         self.ages_ms.retain(|then, _| then + 1 >= minute(now));
     }
 
@@ -107,7 +107,7 @@ impl ShardMeters {
             let bytes = reply.records.iter().map(RecordOut::counted_bytes);
             counts.add(ShardMetric::OutgoingBytes, bytes.sum());
             counts.add(ShardMetric::OutgoingRecords, reply.records.len() as u64);
-            counts.see_age(reply.millis_behind_latest, now);
+            counts.observe_age(reply.millis_behind_latest, now);
         });
     }
 
@@ -121,7 +121,7 @@ impl ShardMeters {
     /// The counts as Prometheus text, of streams and shards that are there and metrics that are switched on.
     /// What is not shown is forgotten: switched on again, a metric begins at zero. `now` is time since node start.
     pub fn render(&self, map: &ShardMap, now: Duration) -> String {
-        let series = self.shown(map, now);
+        let series = self.collect_series(map, now);
         let mut text = String::new();
         for metric in ShardMetric::ALL {
             let Exposed { name, kind, help } = exposed(metric);
@@ -144,13 +144,13 @@ impl ShardMeters {
 
     /// The labels and counts of what is shown; all else is forgotten. Puts and reads wait no longer than this
     /// takes.
-    fn shown(&self, map: &ShardMap, now: Duration) -> Vec<(String, Counts)> {
+    fn collect_series(&self, map: &ShardMap, now: Duration) -> Vec<(String, Counts)> {
         let mut series = Vec::new();
         self.0.lock().retain(|uid, shards| {
             let Some(stream) = map.stream(*uid) else { return false };
             shards.retain(|shard, counts| {
                 counts.keep(stream.shard_metrics());
-                counts.forget_ages(now);
+                counts.expire_ages(now);
                 let is_shown = !counts.is_empty() && stream.shard(*shard).is_some();
                 if is_shown {
                     series.push((format!("stream=\"{}\",shard=\"{shard}\"", stream.stream.name), counts.clone()));

@@ -3,7 +3,7 @@
 use super::resource;
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, DeleteResourcePolicy, RequestContext, ResourceArn, StreamStatus, messages};
-use anabranch_catalog::{CommandKind, RemovePolicy, RemovePolicyRefused};
+use anabranch_catalog::{CommandKind, RemovePolicy, RemovePolicyError};
 
 pub(crate) async fn delete_resource_policy(
     gateway: &Gateway,
@@ -16,20 +16,18 @@ pub(crate) async fn delete_resource_policy(
     let (stream, account) = (&found.map.stream, context.account);
     let command = RemovePolicy { uid: stream.uid, consumer: found.consumer, request: context.request_id };
     let outcome = gateway.propose(&command).await?;
-    let recorded = outcome.map_err(|refused| match refused {
-        RemovePolicyRefused::NotBootstrapped | RemovePolicyRefused::FeatureLevel { .. } => {
-            messages::cluster_below_level()
-        }
-        RemovePolicyRefused::NoStream { .. } => messages::stream_not_found(&stream.name, account),
-        RemovePolicyRefused::Deleting { .. } => {
+    let recorded = outcome.map_err(|rejection| match rejection {
+        RemovePolicyError::NotBootstrapped | RemovePolicyError::FeatureLevel { .. } => messages::cluster_below_level(),
+        RemovePolicyError::NoStream { .. } => messages::stream_not_found(&stream.name, account),
+        RemovePolicyError::Deleting { .. } => {
             messages::stream_not_active(&stream.name, account, StreamStatus::Deleting.as_str())
         }
-        RemovePolicyRefused::NoPolicy { .. } => match &request.resource {
+        RemovePolicyError::NoPolicy { .. } => match &request.resource {
             ResourceArn::Stream(arn) => messages::no_resource_policy(arn),
             ResourceArn::Consumer(arn) => messages::no_resource_policy(arn),
             ResourceArn::Other(arn) => messages::no_resource_policy(arn),
         },
     })?;
-    gateway.show(recorded.version).await;
+    gateway.wait_for_version(recorded.version).await;
     Ok(())
 }

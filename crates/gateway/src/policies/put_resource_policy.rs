@@ -3,7 +3,7 @@
 use super::resource;
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, PutResourcePolicy, RequestContext, ResourceArn, StreamStatus, messages};
-use anabranch_catalog::{CommandKind, SetPolicy, SetPolicyRefused};
+use anabranch_catalog::{CommandKind, SetPolicy, SetPolicyError};
 use anabranch_policy::{CONSUMER_ACTIONS, InvalidPolicy, Policy, STREAM_ACTIONS};
 
 /// The policy is judged before its resource is looked for, as the service does.
@@ -20,19 +20,19 @@ pub(crate) async fn put_resource_policy(
     let command =
         SetPolicy { uid: stream.uid, consumer: found.consumer, text: request.policy, request: context.request_id };
     let outcome = gateway.propose(&command).await?;
-    let recorded = outcome.map_err(|refused| match refused {
-        SetPolicyRefused::NotBootstrapped | SetPolicyRefused::FeatureLevel { .. } => messages::cluster_below_level(),
-        SetPolicyRefused::NoStream { .. } => messages::stream_not_found(&stream.name, account),
-        SetPolicyRefused::Deleting { .. } => {
+    let recorded = outcome.map_err(|rejection| match rejection {
+        SetPolicyError::NotBootstrapped | SetPolicyError::FeatureLevel { .. } => messages::cluster_below_level(),
+        SetPolicyError::NoStream { .. } => messages::stream_not_found(&stream.name, account),
+        SetPolicyError::Deleting { .. } => {
             messages::stream_not_active(&stream.name, account, StreamStatus::Deleting.as_str())
         }
-        SetPolicyRefused::NoConsumer { .. } => match &request.resource {
+        SetPolicyError::NoConsumer { .. } => match &request.resource {
             ResourceArn::Consumer(arn) => messages::consumer_arn_not_found(arn),
             ResourceArn::Stream(_) | ResourceArn::Other(_) => messages::stream_not_found(&stream.name, account),
         },
-        SetPolicyRefused::Size { .. } => messages::invalid_policy(InvalidPolicy::Size),
+        SetPolicyError::Size { .. } => messages::invalid_policy(InvalidPolicy::Size),
     })?;
-    gateway.show(recorded.version).await;
+    gateway.wait_for_version(recorded.version).await;
     Ok(())
 }
 
@@ -42,7 +42,7 @@ fn check(context: &RequestContext, request: &PutResourcePolicy) -> Result<(), Ap
         ResourceArn::Consumer(arn) => (arn.to_string(), CONSUMER_ACTIONS),
         ResourceArn::Other(arn) => return Err(messages::resource_not_found(arn, context.account)),
     };
-    match Policy::for_resource(&request.policy, &arn, actions) {
+    match Policy::validate_resource(&request.policy, &arn, actions) {
         Ok(_) => Ok(()),
         Err(InvalidPolicy::Principal) => Err(messages::invalid_policy_principal()),
         Err(invalid) => Err(messages::invalid_policy(invalid)),

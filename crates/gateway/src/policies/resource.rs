@@ -1,6 +1,6 @@
 //! Which resource a policy is about.
 
-use crate::consumers::named;
+use crate::consumers::lookup;
 use crate::gateway::Gateway;
 use crate::resolve;
 use anabranch_api::{ApiError, ConsumerSelector, RequestContext, ResourceArn, StreamSelector, messages};
@@ -31,7 +31,7 @@ pub(super) async fn find(
         }
         ResourceArn::Consumer(arn) => {
             let selector = ConsumerSelector { arn: Some(arn.clone()), stream: None, name: None };
-            let found = named::consumer(gateway, context, &selector).await?;
+            let found = lookup::consumer(gateway, context, &selector).await?;
             Ok(Found { map: found.map, consumer: Some(found.consumer.id) })
         }
         ResourceArn::Other(arn) => Err(messages::resource_not_found(arn, context.account)),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// A group that leaves a put waiting for so long does not answer: many times what a put takes, more
 /// than a new leader takes.
-const SILENT_AFTER: Duration = Duration::from_secs(1);
+const STALLED_AFTER: Duration = Duration::from_secs(1);
 
 /// The puts on their way, by group.
 #[derive(Debug)]
@@ -27,10 +27,10 @@ struct Backlog {
 }
 
 /// A put on its way, until it is dropped.
-pub(crate) struct OnItsWay<'a> {
+pub(crate) struct BacklogPermit<'a> {
     backlogs: &'a Backlogs,
     group: GroupId,
-    place: u64,
+    id: u64,
     bytes: usize,
 }
 
@@ -44,28 +44,28 @@ impl Backlogs {
     ///
     /// # Errors
     /// `Unavailable`, nothing done, when the group does not answer and enough waits for it.
-    pub fn enter(&self, group: GroupId, bytes: usize, now: Duration) -> Result<OnItsWay<'_>, NodeError> {
+    pub fn enter(&self, group: GroupId, bytes: usize, now: Duration) -> Result<BacklogPermit<'_>, NodeError> {
         let mut groups = self.groups.lock();
         let backlog = groups.entry(group).or_default();
-        let is_silent = backlog.begun.values().next().is_some_and(|oldest| now >= *oldest + SILENT_AFTER);
-        if is_silent && backlog.bytes + bytes > self.bytes_max {
+        let is_stalled = backlog.begun.values().next().is_some_and(|oldest| now >= *oldest + STALLED_AFTER);
+        if is_stalled && backlog.bytes + bytes > self.bytes_max {
             let reason = format!("group {group} does not answer, and {} bytes wait for it", backlog.bytes);
             return Err(NodeError::Unavailable { reason });
         }
-        let place = backlog.next;
+        let id = backlog.next;
         backlog.next += 1;
         backlog.bytes += bytes;
-        backlog.begun.insert(place, now);
-        Ok(OnItsWay { backlogs: self, group, place, bytes })
+        backlog.begun.insert(id, now);
+        Ok(BacklogPermit { backlogs: self, group, id, bytes })
     }
 }
 
-impl Drop for OnItsWay<'_> {
+impl Drop for BacklogPermit<'_> {
     fn drop(&mut self) {
         let mut groups = self.backlogs.groups.lock();
         let Some(backlog) = groups.get_mut(&self.group) else { return };
         backlog.bytes -= self.bytes;
-        backlog.begun.remove(&self.place);
+        backlog.begun.remove(&self.id);
         if backlog.begun.is_empty() {
             groups.remove(&self.group);
         }
@@ -81,8 +81,8 @@ mod tests {
         let (backlogs, one, other) = (Backlogs::new(100), GroupId(1), GroupId(2));
         let first = backlogs.enter(one, 90, Duration::ZERO).expect("the first");
         let second = backlogs.enter(one, 90, Duration::from_millis(999)).expect("it may still answer");
-        let refused = backlogs.enter(one, 90, Duration::from_secs(1)).err();
-        assert!(matches!(refused, Some(NodeError::Unavailable { .. })), "{refused:?}");
+        let rejection = backlogs.enter(one, 90, Duration::from_secs(1)).err();
+        assert!(matches!(rejection, Some(NodeError::Unavailable { .. })), "{rejection:?}");
         assert!(backlogs.enter(other, 90, Duration::from_secs(1)).is_ok(), "another group answers");
         drop(first);
         assert!(backlogs.enter(one, 90, Duration::from_secs(1)).is_ok(), "it has answered");

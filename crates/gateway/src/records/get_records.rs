@@ -4,8 +4,8 @@ use super::parking;
 use crate::encryption;
 use crate::gateway::{Gateway, token_keys};
 use crate::resolve;
+use crate::tokens::cipher::{KeyExpired, TokenError};
 use crate::tokens::iterator::Position;
-use crate::tokens::seal::{KeyPast, Unopened};
 use anabranch_api::{
     ApiError, ChildShard, GetRecords, GetRecordsOutput, Record, RequestContext, ShardIterator, messages,
 };
@@ -20,14 +20,14 @@ use std::time::Duration;
 const WAIT_MIN: Duration = Duration::from_millis(1);
 /// What a read asks for when an earlier try was not answered in time: a busy network may take too long
 /// for more.
-const AGAIN_BYTES_MAX: u64 = 1 << 20;
+const RETRY_BYTES_MAX: u64 = 1 << 20;
 
 pub(crate) async fn get_records(
     gateway: &Gateway,
     context: &RequestContext,
     request: GetRecords,
 ) -> Result<GetRecordsOutput, ApiError> {
-    read(gateway, context, &request, open(gateway, &request)?).await
+    read(gateway, context, &request, decrypt_iterator(gateway, &request)?).await
 }
 
 /// Reads on from the position that the request's iterator holds.
@@ -51,14 +51,14 @@ pub(crate) async fn read(
         subscription: None,
         attempt: Attempt::First,
     };
-    let patience = gateway.options.read_patience;
+    let timeout = gateway.options.read_timeout;
     let waits_until = gateway.env.clock.monotonic().saturating_add(request.wait_max);
-    let deadline = gateway.deadline(context, patience.saturating_add(request.wait_max));
+    let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
     let reply = gateway.router.call_long_poll(shard.group, deadline, request.wait_max, |node, attempt| {
         // Asked again, a read waits for what is left of its time, and the patience is for the answer.
-        let left = deadline.saturating_sub(gateway.env.clock.monotonic()).saturating_sub(patience);
+        let left = deadline.saturating_sub(gateway.env.clock.monotonic()).saturating_sub(timeout);
         let wait_max = read.wait_max.min(left.max(WAIT_MIN));
-        let bytes_max = if attempt == Attempt::First { read.bytes_max } else { read.bytes_max.min(AGAIN_BYTES_MAX) };
+        let bytes_max = if attempt == Attempt::First { read.bytes_max } else { read.bytes_max.min(RETRY_BYTES_MAX) };
         let read = ReadRequest { bytes_max, wait_max, attempt, ..read };
         async move { node.read(read).await }
     });
@@ -71,7 +71,7 @@ pub(crate) async fn read(
         }
         error => resolve::read_failed(&error),
     })?;
-    let records = encryption::readable(gateway, position.stream, shard, &mut reply).await?;
+    let records = encryption::decrypt_records(gateway, position.stream, shard, &mut reply).await?;
     let is_over = reply.ended && is_over(gateway, &position, &records, waits_until).await;
     output(gateway, &map, shard, position, (reply, records), is_over)
 }
@@ -82,18 +82,18 @@ pub(crate) async fn read(
 async fn is_over(gateway: &Gateway, position: &Position, records: &[Record], waits_until: Duration) -> bool {
     let shards = BTreeSet::from([position.shard]);
     let left = waits_until.saturating_sub(gateway.env.clock.monotonic());
-    let patience = if records.is_empty() { left } else { Duration::ZERO };
-    let closed = parking::wait(&gateway.view, position.stream, &shards, patience).await;
+    let timeout = if records.is_empty() { left } else { Duration::ZERO };
+    let closed = parking::wait(&gateway.view, position.stream, &shards, timeout).await;
     closed.is_some() || gateway.view.load().map.stream(position.stream).is_none()
 }
 
 /// The iterator's contents, if it is ours and young enough.
-pub(crate) fn open(gateway: &Gateway, request: &GetRecords) -> Result<Position, ApiError> {
+pub(crate) fn decrypt_iterator(gateway: &Gateway, request: &GetRecords) -> Result<Position, ApiError> {
     let (view, now) = (gateway.view.load(), gateway.now());
-    let position = Position::open(&request.iterator.0, token_keys(&view)?, now).map_err(|unopened| match unopened {
-        Unopened::NotAToken(_) => messages::invalid_iterator(),
-        Unopened::KeyPast(KeyPast { sealed_until }) => {
-            messages::iterator_expired_long_ago(sealed_until, now, limits::ITERATOR_VALID)
+    let position = Position::decrypt(&request.iterator.0, token_keys(&view)?, now).map_err(|error| match error {
+        TokenError::InvalidToken(_) => messages::invalid_iterator(),
+        TokenError::KeyExpired(KeyExpired { issued_until }) => {
+            messages::iterator_expired_long_ago(issued_until, now, limits::ITERATOR_VALID)
         }
     })?;
     if now > position.issued.plus(limits::ITERATOR_VALID) {
@@ -144,7 +144,7 @@ fn output(
         (None, children(map, shard.id))
     } else {
         let following = Position { next: reply.next, issued: now, ..position };
-        (Some(ShardIterator(following.seal(token_keys(&view)?.sealing(now), &*gateway.env.random))), Vec::new())
+        (Some(ShardIterator(following.encrypt(token_keys(&view)?.issuing_key(now), &*gateway.env.random))), Vec::new())
     };
     Ok(GetRecordsOutput { records, next, millis_behind_latest: reply.millis_behind_latest, child_shards })
 }

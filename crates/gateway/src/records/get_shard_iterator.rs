@@ -29,7 +29,7 @@ pub(crate) async fn get_shard_iterator(
     let position =
         Position { stream: map.stream.uid, name: map.stream.name.clone(), shard: shard.id, next, issued: now };
     let view = gateway.view.load();
-    Ok(ShardIterator(position.seal(token_keys(&view)?.sealing(now), &*gateway.env.random)))
+    Ok(ShardIterator(position.encrypt(token_keys(&view)?.issuing_key(now), &*gateway.env.random)))
 }
 
 /// The shard of an id, and the map that shows it.
@@ -102,7 +102,7 @@ async fn locate(
 ) -> Result<Counter, ApiError> {
     let key = ShardKey { stream: map.stream.uid, shard: shard.id };
     let group = shard.group;
-    let deadline = gateway.deadline(context, gateway.options.read_patience);
+    let deadline = gateway.deadline(context, gateway.options.read_timeout);
     let located =
         gateway.router.call(group, deadline, |node| async move { node.locate(group, key, start).await }).await;
     located.map_err(|error| match error {

@@ -10,16 +10,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The stream's map once none of `shards` is open in it; none when that takes longer than `patience`, or
+/// The stream's map once none of `shards` is open in it; none when that takes longer than `timeout`, or
 /// the stream is gone.
 pub(crate) async fn wait(
     view: &ViewWatch,
     stream: StreamUid,
     shards: &BTreeSet<ShardId>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Option<Arc<StreamMap>> {
     let is_open = |map: &StreamMap, shard: &ShardId| map.shard(*shard).is_some_and(|shard| shard.is_open());
-    let moved = view.wait_within(patience, |view| match view.map.stream(stream) {
+    let moved = view.wait_within(timeout, |view| match view.map.stream(stream) {
         Some(map) => !shards.iter().any(|shard| is_open(map, shard)),
         None => true,
     });

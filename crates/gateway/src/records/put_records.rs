@@ -1,6 +1,6 @@
 //! PutRecords.
 
-use super::backlog::OnItsWay;
+use super::backlog::BacklogPermit;
 use super::parking;
 use super::route::{self, Part};
 use crate::encryption;
@@ -42,16 +42,16 @@ pub(crate) async fn put(
     entries: Vec<PutEntry>,
 ) -> Result<Vec<PutResult>, ApiError> {
     let mut results: Vec<Option<PutResult>> = vec![None; entries.len()];
-    let deadline = gateway.deadline(context, gateway.options.put_patience);
+    let deadline = gateway.deadline(context, gateway.options.put_timeout);
     let mut map = Arc::clone(map);
     // Once, whatever becomes of them: a record that is sent again, to this shard or another, stays as it is.
-    let records = encryption::sealed(gateway, &map, route::records(entries), deadline).await?;
+    let records = encryption::encrypt_records(gateway, &map, route::records(entries), deadline).await?;
     let mut parts = route::split(&map, records, context.request_id, gateway.now());
     loop {
         let sent = futures::future::join_all(parts.iter().map(|part| send(gateway, part, deadline))).await;
         // Records that are on their second way are answered one by one: others of the call are written.
         if results.iter().all(Option::is_none)
-            && let Some(error) = refused_as_a_whole(&sent)
+            && let Some(error) = whole_call_error(&sent)
         {
             return Err(not_acknowledged(error));
         }
@@ -69,16 +69,16 @@ pub(crate) async fn put(
             shards.extend(closed);
             records.extend(left);
         }
-        let patience = deadline.saturating_sub(gateway.env.clock.monotonic());
-        if records.is_empty() || patience.is_zero() {
+        let timeout = deadline.saturating_sub(gateway.env.clock.monotonic());
+        if records.is_empty() || timeout.is_zero() {
             break;
         }
         tracing::debug!(stream = %map.stream.name, records = records.len(), ?shards, "records wait for a reshard");
-        let moved = parking::wait(&gateway.view, map.stream.uid, &shards, patience).await;
+        let moved = parking::wait(&gateway.view, map.stream.uid, &shards, timeout).await;
         drop(parked);
         let Some(moved) = moved else { break };
         map = moved;
-        records.sort_unstable_by_key(|(place, _)| *place);
+        records.sort_unstable_by_key(|(position, _)| *position);
         // The child may be in the parent's group, which would answer the same call as before: closed.
         let request_id = RequestId(gateway.env.random.u128());
         parts = route::split(&map, records, request_id, gateway.now());
@@ -88,46 +88,46 @@ pub(crate) async fn put(
 
 /// What came of a part. Its place in its group's backlog it keeps only where records wait for a reshard: others
 /// of the call may take long, and a group that has answered is not to be taken for one that does not.
-struct Sent<'a> {
+struct PartResult<'a> {
     reply: Result<PutReply, NodeError>,
-    _parked: Option<OnItsWay<'a>>,
+    _parked: Option<BacklogPermit<'a>>,
 }
 
-async fn send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> Sent<'a> {
+async fn send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> PartResult<'a> {
     let sent = try_send(gateway, part, deadline).await;
     if let Err(error) = &sent.reply {
-        gateway.refusals.tell(part.request.group, part.count(), error, gateway.env.clock.monotonic());
+        gateway.failures.record(part.request.group, part.count(), error, gateway.env.clock.monotonic());
     }
     sent
 }
 
-async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> Sent<'a> {
+async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> PartResult<'a> {
     let now = gateway.env.clock.monotonic();
-    let on_its_way = match gateway.backlogs.enter(part.request.group, part.bytes(), now) {
-        Ok(on_its_way) => on_its_way,
-        Err(error) => return Sent { reply: Err(error), _parked: None },
+    let permit = match gateway.backlogs.enter(part.request.group, part.bytes(), now) {
+        Ok(permit) => permit,
+        Err(error) => return PartResult { reply: Err(error), _parked: None },
     };
     let reply = write(gateway, &part.request, deadline).await;
     let is_parked =
         reply.as_ref().is_ok_and(|reply| reply.results.iter().flatten().any(|fate| *fate == RecordResult::Closed));
-    Sent { reply, _parked: is_parked.then_some(on_its_way) }
+    PartResult { reply, _parked: is_parked.then_some(permit) }
 }
 
 /// Has the leader write `request`. By its clock this gateway's may be wrong: then a try that nobody made before is
 /// refused as too old, and certainly not written. It is made once more, as a new request of the leader's time.
 async fn write(gateway: &Gateway, request: &Arc<PutRequest>, deadline: Duration) -> Result<PutReply, NodeError> {
     let (reply, attempt) = put_by_leader(gateway, request, deadline).await?;
-    let is_refused = reply.results.iter().flatten().any(|fate| *fate == RecordResult::TooOld);
-    if attempt == Attempt::Retry || !is_refused {
+    let is_too_old = reply.results.iter().flatten().any(|fate| *fate == RecordResult::TooOld);
+    if attempt == Attempt::Retry || !is_too_old {
         return Ok(reply);
     }
     // Whoever has just answered is asked first.
-    let ask = |node: Arc<dyn StorageNode>| async move { node.wall_times().await };
-    let Ok(times) = gateway.router.call(request.group, deadline, ask).await else { return Ok(reply) };
+    let request_times = |node: Arc<dyn StorageNode>| async move { node.wall_times().await };
+    let Ok(times) = gateway.router.call(request.group, deadline, request_times).await else { return Ok(reply) };
     tracing::debug!(group = %request.group, issued = %request.issued, leader = %times.stamped, "clocks differ");
     let request_id = RequestId(gateway.env.random.u128());
-    let anew = PutRequest { request_id, issued: times.stamped, ..PutRequest::clone(request) };
-    put_by_leader(gateway, &Arc::new(anew), deadline).await.map(|(reply, _)| reply)
+    let reissued = PutRequest { request_id, issued: times.stamped, ..PutRequest::clone(request) };
+    put_by_leader(gateway, &Arc::new(reissued), deadline).await.map(|(reply, _)| reply)
 }
 
 /// The leader's answer, and to which attempt.
@@ -144,11 +144,11 @@ async fn put_by_leader(
 }
 
 /// The reason, when no part was written and every one was refused for the nodes' sake.
-fn refused_as_a_whole<'a>(parts: &'a [Sent<'_>]) -> Option<&'a NodeError> {
-    let mut refusals = parts.iter().map(|part| part.reply.as_ref().err());
-    let first = refusals.next()??;
+fn whole_call_error<'a>(parts: &'a [PartResult<'_>]) -> Option<&'a NodeError> {
+    let mut failures = parts.iter().map(|part| part.reply.as_ref().err());
+    let first = failures.next()??;
     let not_written = |error: &NodeError| matches!(error, NodeError::Unavailable { .. } | NodeError::NotLeader { .. });
-    (not_written(first) && refusals.all(|refusal| refusal.is_some_and(not_written))).then_some(first)
+    (not_written(first) && failures.all(|rejection| rejection.is_some_and(not_written))).then_some(first)
 }
 
 fn collect(
@@ -158,19 +158,19 @@ fn collect(
     reply: Result<&PutReply, &NodeError>,
     results: &mut [Option<PutResult>],
 ) {
-    for (index, (item, places)) in part.request.items.iter().zip(&part.places).enumerate() {
+    for (index, (item, positions)) in part.request.items.iter().zip(&part.positions).enumerate() {
         let shard = item.shard.shard;
-        for (nth, (place, record)) in places.iter().zip(&item.records).enumerate() {
+        for (nth, (position, record)) in positions.iter().zip(&item.records).enumerate() {
             let is_encrypted = record.partition_key.is_none();
-            results[*place] = Some(match reply {
-                Ok(reply) => answer(account, map, (shard, is_encrypted), reply.results[index][nth]),
+            results[*position] = Some(match reply {
+                Ok(reply) => to_result(account, map, (shard, is_encrypted), reply.results[index][nth]),
                 Err(error) => Err(not_acknowledged(error)),
             });
         }
     }
 }
 
-fn answer(
+fn to_result(
     account: AccountId,
     map: &StreamMap,
     (shard, is_encrypted): (ShardId, bool),
@@ -269,12 +269,12 @@ mod tests {
 
     #[test]
     fn a_call_of_which_nothing_was_written_is_refused_as_a_whole() {
-        let part = |error| Sent { reply: Err(error), _parked: None };
+        let part = |error| PartResult { reply: Err(error), _parked: None };
         let full = || part(NodeError::Unavailable { reason: "the disk is full".to_owned() });
         let away = || part(NodeError::NotLeader { group: GroupId(7), leader: None });
         let unknown = part(NodeError::Unknown { reason: "no answer".to_owned() });
-        assert!(refused_as_a_whole(&[away(), full()]).is_some());
-        assert!(refused_as_a_whole(&[full(), away()]).is_some());
-        assert!(refused_as_a_whole(&[away(), unknown]).is_none(), "some of it may be written");
+        assert!(whole_call_error(&[away(), full()]).is_some());
+        assert!(whole_call_error(&[full(), away()]).is_some());
+        assert!(whole_call_error(&[away(), unknown]).is_none(), "some of it may be written");
     }
 }

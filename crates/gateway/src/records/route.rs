@@ -11,19 +11,19 @@ use std::sync::Arc;
 pub(crate) struct Part {
     pub request: Arc<PutRequest>,
     /// For each item the places of its records in the client's call.
-    pub places: Vec<Vec<usize>>,
+    pub positions: Vec<Vec<usize>>,
 }
 
 impl Part {
     /// The records that `reply` calls definitely not written because their shard takes no more, and the
     /// shards.
-    pub fn closed(&self, reply: &PutReply) -> (BTreeSet<ShardId>, Vec<Placed>) {
+    pub fn closed(&self, reply: &PutReply) -> (BTreeSet<ShardId>, Vec<IndexedRecord>) {
         let (mut shards, mut records) = (BTreeSet::new(), Vec::new());
-        for ((item, places), fates) in self.request.items.iter().zip(&self.places).zip(&reply.results) {
-            for ((record, place), fate) in item.records.iter().zip(places).zip(fates) {
+        for ((item, positions), fates) in self.request.items.iter().zip(&self.positions).zip(&reply.results) {
+            for ((record, position), fate) in item.records.iter().zip(positions).zip(fates) {
                 if *fate == RecordResult::Closed {
                     shards.insert(item.shard.shard);
-                    records.push((*place, record.clone()));
+                    records.push((*position, record.clone()));
                 }
             }
         }
@@ -32,7 +32,7 @@ impl Part {
 
     /// How many records it has.
     pub fn count(&self) -> usize {
-        self.places.iter().map(Vec::len).sum()
+        self.positions.iter().map(Vec::len).sum()
     }
 
     /// Bytes of its records, with their keys.
@@ -55,10 +55,10 @@ mod planted {
 }
 
 /// A record and its place in the client's call.
-pub(crate) type Placed = (usize, PutRecordIn);
+pub(crate) type IndexedRecord = (usize, PutRecordIn);
 
 /// The records of a call, in the client's order.
-pub(crate) fn records(entries: Vec<PutEntry>) -> Vec<Placed> {
+pub(crate) fn records(entries: Vec<PutEntry>) -> Vec<IndexedRecord> {
     let record = |entry: PutEntry| PutRecordIn {
         hash_key: entry.explicit_hash_key.unwrap_or_else(|| entry.partition_key.hash_key()),
         partition_key: Some(entry.partition_key),
@@ -68,31 +68,36 @@ pub(crate) fn records(entries: Vec<PutEntry>) -> Vec<Placed> {
 }
 
 /// Splits records by group and shard; those of one shard keep the client's order (I4).
-pub(crate) fn split(map: &StreamMap, records: Vec<Placed>, request_id: RequestId, issued: Timestamp) -> Vec<Part> {
+pub(crate) fn split(
+    map: &StreamMap,
+    records: Vec<IndexedRecord>,
+    request_id: RequestId,
+    issued: Timestamp,
+) -> Vec<Part> {
     let mut routed: Vec<(GroupId, ShardId, usize, PutRecordIn)> = Vec::with_capacity(records.len());
-    for (place, record) in records {
+    for (position, record) in records {
         #[cfg(feature = "planted-bugs")]
         let routed_by = planted::routes_by(record.hash_key);
         #[cfg(not(feature = "planted-bugs"))]
         let routed_by = record.hash_key;
         let shard = map.route(routed_by);
-        routed.push((shard.group, shard.id, place, record));
+        routed.push((shard.group, shard.id, position, record));
     }
-    routed.sort_by_key(|(group, shard, place, _)| (*group, *shard, *place));
+    routed.sort_by_key(|(group, shard, position, _)| (*group, *shard, *position));
     let stream = map.stream.uid;
     let mut parts: Vec<(PutRequest, Vec<Vec<usize>>)> = Vec::new();
-    for (group, shard, place, record) in routed {
+    for (group, shard, position, record) in routed {
         if parts.last().is_none_or(|(request, _)| request.group != group) {
             parts.push((PutRequest { group, request_id, issued, items: Vec::new() }, Vec::new()));
         }
-        let (request, places) = parts.last_mut().expect("pushed when there was none");
+        let (request, positions) = parts.last_mut().expect("pushed when there was none");
         let shard = ShardKey { stream, shard };
         if request.items.last().is_none_or(|item| item.shard != shard) {
             request.items.push(PutItem { shard, records: Vec::new() });
-            places.push(Vec::new());
+            positions.push(Vec::new());
         }
         request.items.last_mut().expect("pushed when there was none").records.push(record);
-        places.last_mut().expect("one list of places per item").push(place);
+        positions.last_mut().expect("one list of places per item").push(position);
     }
-    parts.into_iter().map(|(request, places)| Part { request: Arc::new(request), places }).collect()
+    parts.into_iter().map(|(request, positions)| Part { request: Arc::new(request), positions }).collect()
 }

@@ -8,14 +8,14 @@ use crate::gateway::Gateway;
 use crate::tags::tag_new_stream;
 use anabranch_api::{ApiError, RequestContext, messages};
 use anabranch_catalog::{
-    CommandKind, CreateOnDemandStream, CreateOnDemandStreamRefused, CreateStream, CreateStreamRefused, StreamStatus,
+    CommandKind, CreateOnDemandStream, CreateOnDemandStreamError, CreateStream, CreateStreamError, StreamStatus,
 };
 use anabranch_types::StreamName;
 use anabranch_types::limits::{ON_DEMAND_SHARDS_AT_FIRST, ON_DEMAND_SHARDS_MAX};
 use std::num::NonZeroU32;
 
 /// Open shards that a stream kept warm for so many MiB per second begins with: a shard takes one.
-fn shards_at_first(warm_mibps: u32) -> NonZeroU32 {
+fn initial_shards(warm_mibps: u32) -> NonZeroU32 {
     let count = warm_mibps.clamp(ON_DEMAND_SHARDS_AT_FIRST, ON_DEMAND_SHARDS_MAX);
     NonZeroU32::new(count).expect("at least those at first")
 }
@@ -40,17 +40,17 @@ pub(super) async fn create(
     let stream = CreateStream {
         account: context.account,
         name: name.clone(),
-        shard_count: shards_at_first(warm_mibps),
+        shard_count: initial_shards(warm_mibps),
         now: gateway.now(),
         shard_limit: gateway.options.shards_max,
         request: context.request_id,
     };
     let command = CreateOnDemandStream { stream, warm_mibps, stream_limit: gateway.options.on_demand_streams_max };
     let outcome = gateway.propose(&command).await?;
-    if let Err(refused) = outcome {
+    if let Err(rejection) = outcome {
         // Made by this call, and being deleted by now: it was created all the same (I12).
-        let is_own = is_deleting(&refused) && tag_new_stream::made(gateway, context, name).await?.is_some();
-        return if is_own { Ok(()) } else { Err(told(context, name, &refused)) };
+        let is_own = is_deleting(&rejection) && tag_new_stream::created_stream(gateway, context, name).await?.is_some();
+        return if is_own { Ok(()) } else { Err(to_api_error(context, name, &rejection)) };
     }
     // It is made, whether this node sees it yet or not.
     if let Err(error) = gateway.refresh().await {
@@ -60,31 +60,31 @@ pub(super) async fn create(
 }
 
 /// Whether the name is that of a stream on its way out.
-fn is_deleting(refused: &CreateOnDemandStreamRefused) -> bool {
-    let deleting = CreateStreamRefused::Exists { status: StreamStatus::Deleting };
-    matches!(refused, CreateOnDemandStreamRefused::Stream { reason } if *reason == deleting)
+fn is_deleting(rejection: &CreateOnDemandStreamError) -> bool {
+    let deleting = CreateStreamError::Exists { status: StreamStatus::Deleting };
+    matches!(rejection, CreateOnDemandStreamError::Stream { reason } if *reason == deleting)
 }
 
-fn told(context: &RequestContext, name: &StreamName, refused: &CreateOnDemandStreamRefused) -> ApiError {
+fn to_api_error(context: &RequestContext, name: &StreamName, rejection: &CreateOnDemandStreamError) -> ApiError {
     let (account, region) = (context.account, &context.region);
-    let reason = match refused {
-        CreateOnDemandStreamRefused::NotBootstrapped | CreateOnDemandStreamRefused::FeatureLevel { .. } => {
-            return messages::not_yet(refused);
+    let reason = match rejection {
+        CreateOnDemandStreamError::NotBootstrapped | CreateOnDemandStreamError::FeatureLevel { .. } => {
+            return messages::not_yet(rejection);
         }
-        CreateOnDemandStreamRefused::StreamLimit { current, limit } => {
+        CreateOnDemandStreamError::StreamLimit { current, limit } => {
             return messages::on_demand_stream_limit(account, region, *current, *limit);
         }
-        CreateOnDemandStreamRefused::WarmThroughput { most } => return messages::warm_throughput_too_high(*most),
-        CreateOnDemandStreamRefused::Stream { reason } => reason,
+        CreateOnDemandStreamError::WarmThroughput { max } => return messages::warm_throughput_too_high(*max),
+        CreateOnDemandStreamError::Stream { reason } => reason,
     };
     match reason {
-        CreateStreamRefused::Exists { .. } => messages::stream_exists(name, account),
-        CreateStreamRefused::ShardLimit { current, limit, asked } => {
-            messages::shard_limit(account, region, (*current).into(), (*limit).into(), (*asked).into())
+        CreateStreamError::Exists { .. } => messages::stream_exists(name, account),
+        CreateStreamError::ShardLimit { current, limit, requested } => {
+            messages::shard_limit(account, region, (*current).into(), (*limit).into(), (*requested).into())
         }
-        CreateStreamRefused::StreamShardLimit { asked, limit } => {
-            messages::shard_limit(account, region, 0, (*limit).into(), (*asked).into())
+        CreateStreamError::StreamShardLimit { requested, limit } => {
+            messages::shard_limit(account, region, 0, (*limit).into(), (*requested).into())
         }
-        CreateStreamRefused::NotBootstrapped | CreateStreamRefused::Time { .. } => messages::not_yet(reason),
+        CreateStreamError::NotBootstrapped | CreateStreamError::Time { .. } => messages::not_yet(reason),
     }
 }

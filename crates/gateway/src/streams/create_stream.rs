@@ -38,8 +38,8 @@ async fn create_provisioned(
         CreateStreamReply::Created => Ok(()),
         CreateStreamReply::Exists => Err(messages::stream_exists(name, account)),
         CreateStreamReply::ShardLimit { current, limit } => {
-            let asked = u64::from(shard_count.get());
-            Err(messages::shard_limit(account, &context.region, current, limit, asked))
+            let requested = u64::from(shard_count.get());
+            Err(messages::shard_limit(account, &context.region, current, limit, requested))
         }
     }
 }

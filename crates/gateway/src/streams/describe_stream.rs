@@ -23,6 +23,6 @@ pub(crate) async fn describe_stream(
         created: map.stream.created,
         mode: map.mode(),
         shard_metrics: map.shard_metrics(),
-        encryption_key: map.sealing().map(|sealing| sealing.master.clone()),
+        encryption_key: map.active_key().map(|sealing| sealing.master.clone()),
     })
 }

@@ -18,7 +18,7 @@ pub(crate) async fn describe_stream_summary(
         created: map.stream.created,
         mode: map.mode(),
         shard_metrics: map.shard_metrics(),
-        encryption_key: map.sealing().map(|sealing| sealing.master.clone()),
+        encryption_key: map.active_key().map(|sealing| sealing.master.clone()),
         open_shard_count: map.open_count(),
         consumer_count: map.consumer_count(),
         max_record_kib: u32::try_from(max_record_kib).expect("a record has at most 10 MiB"),

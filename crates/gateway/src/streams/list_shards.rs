@@ -10,7 +10,7 @@ use anabranch_types::{ShardId, StreamArn, Timestamp, limits};
 use std::sync::Arc;
 
 /// A page to make: of which stream, which shards, after which, as of when.
-struct Wanted {
+struct PageQuery {
     map: Arc<StreamMap>,
     filter: CatalogFilter,
     after: Option<ShardId>,
@@ -31,7 +31,7 @@ pub(crate) async fn list_shards(
             if let Some(created) = created.filter(|created| created.as_secs() != map.stream.created.as_secs()) {
                 return Err(messages::stream_of_other_creation(&map.stream.name, context.account, created));
             }
-            Wanted { map, filter: catalog_filter(*filter), after: *after, as_of: now }
+            PageQuery { map, filter: catalog_filter(*filter), after: *after, as_of: now }
         }
         ShardPage::Next { token, stream_name, stream_arn } => {
             let wanted = next_page(gateway, context, token, keys, now)?;
@@ -52,9 +52,9 @@ pub(crate) async fn list_shards(
         .map_err(|future| messages::shard_filter_in_future(future.moment, future.now))?;
     let last = list.shards.last().map(|shard| shard.id).filter(|_| list.has_more);
     let next_token = last.map(|after| {
-        let Wanted { map, filter, as_of, .. } = &wanted;
+        let PageQuery { map, filter, as_of, .. } = &wanted;
         let cursor = Cursor::Shards { stream: map.stream.uid, after, as_of: *as_of, filter: *filter };
-        Page { issued: now, cursor }.seal(keys.sealing(now), &*gateway.env.random)
+        Page { issued: now, cursor }.encrypt(keys.issuing_key(now), &*gateway.env.random)
     });
     Ok(ListShardsOutput { shards: list.shards.into_iter().map(convert::shard).collect(), next_token })
 }
@@ -65,14 +65,14 @@ fn next_page(
     token: &str,
     keys: &TokenKeys,
     now: Timestamp,
-) -> Result<Wanted, ApiError> {
-    let Cursor::Shards { stream, after, as_of, filter } = page::open_cursor(token, keys, now)? else {
+) -> Result<PageQuery, ApiError> {
+    let Cursor::Shards { stream, after, as_of, filter } = page::decrypt_cursor(token, keys, now)? else {
         return Err(messages::invalid_next_token());
     };
     let view = gateway.view.load();
     let map = view.map.stream(stream).filter(|map| map.stream.account == context.account).cloned();
     let map = map.ok_or_else(messages::invalid_next_token)?;
-    Ok(Wanted { map, filter, after: Some(after), as_of })
+    Ok(PageQuery { map, filter, after: Some(after), as_of })
 }
 
 /// An ARN beside a token names the token's stream.

@@ -16,7 +16,7 @@ pub(crate) async fn list_streams(
     let now = gateway.now();
     let after = match &request.next_token {
         None => request.after.clone(),
-        Some(token) => match page::open_cursor(token, keys, now)? {
+        Some(token) => match page::decrypt_cursor(token, keys, now)? {
             // Both bounds hold. SDKs' paginators repeat the first request's name with every token.
             Cursor::Streams { after } => Some(after).max(request.after.clone()),
             Cursor::Shards { .. } | Cursor::Consumers { .. } => return Err(messages::invalid_next_token()),
@@ -27,7 +27,7 @@ pub(crate) async fn list_streams(
     let last: Option<StreamName> = page.streams.last().map(|map| map.stream.name.clone());
     let next_token = last.filter(|_| page.has_more).map(|after| {
         let next = Page { issued: now, cursor: Cursor::Streams { after } };
-        next.seal(keys.sealing(now), &*gateway.env.random)
+        next.encrypt(keys.issuing_key(now), &*gateway.env.random)
     });
     let summary = |map: &std::sync::Arc<anabranch_catalog::StreamMap>| StreamSummary {
         arn: convert::arn(context, map),

@@ -7,7 +7,7 @@ use crate::gateway::Gateway;
 use crate::resolve::{self};
 use crate::tags::tag_new_stream;
 use anabranch_api::{ApiError, CreateStream, RequestContext, UpdateMaxRecordSize, messages};
-use anabranch_catalog::{CommandKind, StreamStatus, UpdateMaxRecordSize as Command, UpdateMaxRecordSizeRefused};
+use anabranch_catalog::{CommandKind, StreamStatus, UpdateMaxRecordSize as Command, UpdateMaxRecordSizeError};
 use anabranch_types::StreamName;
 
 pub(crate) async fn update_max_record_size(
@@ -19,30 +19,31 @@ pub(crate) async fn update_max_record_size(
     let max_record_bytes = u64::from(request.max_record_kib) << 10;
     let command = Command { uid: map.stream.uid, max_record_bytes, request: context.request_id };
     let outcome = gateway.propose(&command).await?;
-    let recorded = outcome.map_err(|told| refused(context, &map.stream.name, request.max_record_kib, &told))?;
+    let recorded =
+        outcome.map_err(|rejection| to_api_error(context, &map.stream.name, request.max_record_kib, &rejection))?;
     // The next put through this node goes by it.
-    gateway.show(recorded.version).await;
+    gateway.wait_for_version(recorded.version).await;
     Ok(())
 }
 
 /// What the refusal of a size for `stream` means to the client.
-fn refused(
+fn to_api_error(
     context: &RequestContext,
     stream: &StreamName,
     max_record_kib: u32,
-    refused: &UpdateMaxRecordSizeRefused,
+    rejection: &UpdateMaxRecordSizeError,
 ) -> ApiError {
     let account = context.account;
-    match refused {
-        UpdateMaxRecordSizeRefused::NoStream { .. } => messages::stream_not_found(stream, account),
-        UpdateMaxRecordSizeRefused::Status { status } => {
+    match rejection {
+        UpdateMaxRecordSizeError::NoStream { .. } => messages::stream_not_found(stream, account),
+        UpdateMaxRecordSizeError::Status { status } => {
             messages::stream_not_active(stream, account, convert::status(*status).as_str())
         }
-        UpdateMaxRecordSizeRefused::Bounds { least, most } => {
-            messages::record_size_out_of_bounds(max_record_kib, least >> 10, most >> 10)
+        UpdateMaxRecordSizeError::Bounds { min, max } => {
+            messages::record_size_out_of_bounds(max_record_kib, min >> 10, max >> 10)
         }
-        UpdateMaxRecordSizeRefused::NotBootstrapped | UpdateMaxRecordSizeRefused::FeatureLevel { .. } => {
-            messages::not_yet(refused)
+        UpdateMaxRecordSizeError::NotBootstrapped | UpdateMaxRecordSizeError::FeatureLevel { .. } => {
+            messages::not_yet(rejection)
         }
     }
 }
@@ -71,19 +72,19 @@ pub(super) async fn set_for_new_stream(
     if max_record_kib == CreateStream::MAX_RECORD_KIB_DEFAULT {
         return Ok(());
     }
-    let Some(uid) = tag_new_stream::made(gateway, context, name).await? else { return Ok(()) };
+    let Some(uid) = tag_new_stream::created_stream(gateway, context, name).await? else { return Ok(()) };
     let max_record_bytes = u64::from(max_record_kib) << 10;
     let command = Command { uid, max_record_bytes, request: context.request_id };
     match gateway.propose(&command).await? {
         // The next put through this node goes by it.
         Ok(recorded) => {
-            gateway.show(recorded.version).await;
+            gateway.wait_for_version(recorded.version).await;
             Ok(())
         }
         Err(
-            UpdateMaxRecordSizeRefused::NoStream { .. }
-            | UpdateMaxRecordSizeRefused::Status { status: StreamStatus::Deleting },
+            UpdateMaxRecordSizeError::NoStream { .. }
+            | UpdateMaxRecordSizeError::Status { status: StreamStatus::Deleting },
         ) => Ok(()),
-        Err(other) => Err(refused(context, name, max_record_kib, &other)),
+        Err(other) => Err(to_api_error(context, name, max_record_kib, &other)),
     }
 }

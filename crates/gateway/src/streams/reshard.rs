@@ -4,13 +4,13 @@
 use crate::gateway::Gateway;
 use crate::resolve::{self};
 use anabranch_api::{ApiError, RequestContext, StreamSelector, messages};
-use anabranch_catalog::{BeginReshard, BeginReshardRefused, ReshardStep, StepsRefused, StreamMap, StreamStatus};
+use anabranch_catalog::{BeginReshard, BeginReshardError, ReshardStep, StepsError, StreamMap, StreamStatus};
 use anabranch_types::{MapVersion, ShardId, StreamMode};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a call waits for this node to see what it has begun.
-const VIEW_PATIENCE: Duration = Duration::from_secs(5);
+const VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The stream that a request means, as the leader of the catalog knows it now: its shards may have been
 /// split through another node a moment ago.
@@ -59,48 +59,46 @@ pub(crate) async fn begin(
     };
     match gateway.propose(&command).await? {
         Ok(begun) => {
-            see(gateway, begun.version).await;
+            wait_for_version(gateway, begun.version).await;
             Ok(())
         }
-        Err(refused) => Err(told(context, map, &refused)),
+        Err(rejection) => Err(to_api_error(context, map, &rejection)),
     }
 }
 
 /// Waits until this node's view is as new as `version`, so that its clients see what they have done.
-pub(crate) async fn see(gateway: &Gateway, version: MapVersion) {
-    if gateway.view.wait_within(VIEW_PATIENCE, |view| view.map.version() >= version).await.is_none() {
+pub(crate) async fn wait_for_version(gateway: &Gateway, version: MapVersion) {
+    if gateway.view.wait_within(VIEW_TIMEOUT, |view| view.map.version() >= version).await.is_none() {
         tracing::warn!(%version, "this node's view of the catalog lags behind what was recorded");
     }
 }
 
-fn told(context: &RequestContext, map: &StreamMap, refused: &BeginReshardRefused) -> ApiError {
-    match refused {
-        BeginReshardRefused::NotBootstrapped | BeginReshardRefused::FeatureLevel { .. } => messages::not_yet(refused),
-        BeginReshardRefused::NoStream { .. } => messages::stream_not_found(&map.stream.name, context.account),
-        BeginReshardRefused::Status { status } => not_active(context, map, *status),
-        BeginReshardRefused::ShardLimit { current, limit, asked } => {
-            shard_limit(context, (*current).into(), (*limit).into(), (*asked).into())
+fn to_api_error(context: &RequestContext, map: &StreamMap, rejection: &BeginReshardError) -> ApiError {
+    match rejection {
+        BeginReshardError::NotBootstrapped | BeginReshardError::FeatureLevel { .. } => messages::not_yet(rejection),
+        BeginReshardError::NoStream { .. } => messages::stream_not_found(&map.stream.name, context.account),
+        BeginReshardError::Status { status } => not_active(context, map, *status),
+        BeginReshardError::ShardLimit { current, limit, requested } => {
+            shard_limit(context, (*current).into(), (*limit).into(), (*requested).into())
         }
-        BeginReshardRefused::Steps { reason } => step_refused(context, map, reason),
+        BeginReshardError::Steps { reason } => step_error(context, map, reason),
     }
 }
 
-fn step_refused(context: &RequestContext, map: &StreamMap, reason: &StepsRefused) -> ApiError {
+fn step_error(context: &RequestContext, map: &StreamMap, reason: &StepsError) -> ApiError {
     let (name, account) = (&map.stream.name, context.account);
     match *reason {
-        StepsRefused::NoShard { shard } => messages::shard_not_found(&shard.to_string(), name, account),
-        StepsRefused::Closed { shard } => messages::shard_closed(shard, name, account),
-        StepsRefused::HashKey { shard, start, end, at } => {
+        StepsError::NoShard { shard } => messages::shard_not_found(&shard.to_string(), name, account),
+        StepsError::Closed { shard } => messages::shard_closed(shard, name, account),
+        StepsError::HashKey { shard, start, end, at } => {
             messages::split_hash_key(&at.to_string(), shard, name, account, (start, end))
         }
-        StepsRefused::NotAdjacent { parent, adjacent } => {
-            messages::shards_not_adjacent(parent, adjacent, name, account)
-        }
-        StepsRefused::StreamShardLimit { .. } | StepsRefused::KeptShardLimit { .. } | StepsRefused::ShardIds { .. } => {
+        StepsError::NotAdjacent { parent, adjacent } => messages::shards_not_adjacent(parent, adjacent, name, account),
+        StepsError::StreamShardLimit { .. } | StepsError::KeptShardLimit { .. } | StepsError::ShardIds { .. } => {
             messages::stream_limit(name, account, &reason.to_string())
         }
         // Of one step that names its shards, with a clock that is not centuries off.
-        StepsRefused::NoSteps | StepsRefused::Repeated { .. } | StepsRefused::Time { .. } => messages::not_yet(reason),
+        StepsError::NoSteps | StepsError::Repeated { .. } | StepsError::Time { .. } => messages::not_yet(reason),
     }
 }
 
@@ -111,6 +109,6 @@ pub(crate) fn not_active(context: &RequestContext, map: &StreamMap, status: Stre
 }
 
 /// The account's limit of shards.
-pub(crate) fn shard_limit(context: &RequestContext, current: u64, limit: u64, asked: u64) -> ApiError {
-    messages::shard_limit(context.account, &context.region, current, limit, asked)
+pub(crate) fn shard_limit(context: &RequestContext, current: u64, limit: u64, requested: u64) -> ApiError {
+    messages::shard_limit(context.account, &context.region, current, limit, requested)
 }

@@ -4,7 +4,7 @@ use super::reshard;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
 use anabranch_api::{ApiError, RequestContext, UpdateStreamMode, messages};
-use anabranch_catalog::{CommandKind, UpdateStreamMode as Command, UpdateStreamModeRefused as Refused};
+use anabranch_catalog::{CommandKind, UpdateStreamMode as Command, UpdateStreamModeError as CommandError};
 use anabranch_types::StreamMode;
 
 pub(crate) async fn update_stream_mode(
@@ -33,16 +33,16 @@ pub(crate) async fn update_stream_mode(
     };
     let outcome = gateway.propose(&command).await?;
     let (name, account) = (&map.stream.name, context.account);
-    let recorded = outcome.map_err(|refused| match refused {
-        Refused::NotBootstrapped | Refused::FeatureLevel { .. } => messages::not_yet(refused),
-        Refused::NoStream { .. } => messages::stream_not_found(name, account),
-        Refused::Status { status } => reshard::not_active(context, &map, status),
-        Refused::StreamLimit { current, limit } => {
+    let recorded = outcome.map_err(|rejection| match rejection {
+        CommandError::NotBootstrapped | CommandError::FeatureLevel { .. } => messages::not_yet(rejection),
+        CommandError::NoStream { .. } => messages::stream_not_found(name, account),
+        CommandError::Status { status } => reshard::not_active(context, &map, status),
+        CommandError::StreamLimit { current, limit } => {
             messages::on_demand_stream_limit(account, &context.region, current, limit)
         }
-        Refused::WarmThroughput { most } => messages::warm_throughput_too_high(most),
-        Refused::TooOften { .. } => messages::stream_limit(name, account, &refused.to_string()),
+        CommandError::WarmThroughput { max } => messages::warm_throughput_too_high(max),
+        CommandError::TooOften { .. } => messages::stream_limit(name, account, &rejection.to_string()),
     })?;
-    gateway.show(recorded.version).await;
+    gateway.wait_for_version(recorded.version).await;
     Ok(())
 }

@@ -5,7 +5,7 @@ use crate::convert;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
 use anabranch_api::{ApiError, RequestContext, UpdateStreamWarmThroughput, UpdateStreamWarmThroughputOutput, messages};
-use anabranch_catalog::{CommandKind, UpdateWarmThroughput, UpdateWarmThroughputRefused as Refused};
+use anabranch_catalog::{CommandKind, UpdateWarmThroughput, UpdateWarmThroughputError as CommandError};
 
 pub(crate) async fn update_stream_warm_throughput(
     gateway: &Gateway,
@@ -20,14 +20,14 @@ pub(crate) async fn update_stream_warm_throughput(
     let warm_mibps = request.warm_throughput_mibps;
     let command = UpdateWarmThroughput { uid: map.stream.uid, warm_mibps, request: context.request_id };
     let outcome = gateway.propose(&command).await?;
-    let recorded = outcome.map_err(|refused| match refused {
-        Refused::NotBootstrapped | Refused::FeatureLevel { .. } => messages::not_yet(refused),
-        Refused::NoStream { .. } => messages::stream_not_found(&map.stream.name, context.account),
-        Refused::Status { status } => reshard::not_active(context, &map, status),
-        Refused::Mode { .. } => messages::warm_throughput_of_provisioned(),
-        Refused::WarmThroughput { most } => messages::warm_throughput_too_high(most),
+    let recorded = outcome.map_err(|rejection| match rejection {
+        CommandError::NotBootstrapped | CommandError::FeatureLevel { .. } => messages::not_yet(rejection),
+        CommandError::NoStream { .. } => messages::stream_not_found(&map.stream.name, context.account),
+        CommandError::Status { status } => reshard::not_active(context, &map, status),
+        CommandError::Mode { .. } => messages::warm_throughput_of_provisioned(),
+        CommandError::WarmThroughput { max } => messages::warm_throughput_too_high(max),
     })?;
-    gateway.show(recorded.version).await;
+    gateway.wait_for_version(recorded.version).await;
     let warm_throughput = convert::warm_throughput(warm_mibps, map.open_count());
     Ok(UpdateStreamWarmThroughputOutput { arn: convert::arn(context, &map), warm_throughput })
 }

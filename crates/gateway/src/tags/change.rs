@@ -1,13 +1,13 @@
 //! How the tags of a stream or a consumer are changed: one command to the catalog, seen here when it is answered.
 
 use super::rules;
-use crate::consumers::named;
+use crate::consumers::lookup;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
 use anabranch_api::{ApiError, ConsumerSelector, RequestContext, ResourceArn, StreamSelector, StreamStatus, messages};
 use anabranch_catalog::{
-    Command, Recorded, TagChange, TagConsumer, TagConsumerRefused, TagStream, TagStreamRefused, UntagStream,
-    UntagStreamRefused,
+    Command, Recorded, TagChange, TagConsumer, TagConsumerError, TagStream, TagStreamError, UntagStream,
+    UntagStreamError,
 };
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
 use anabranch_types::{ConsumerArn, StreamName, Tags};
@@ -17,12 +17,12 @@ use std::time::Duration;
 
 /// How long a call waits for this node to see what it has done; the node sees it a moment later in
 /// any case.
-const VIEW_PATIENCE: Duration = Duration::from_secs(5);
+const VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Changes the tags of the resource that `resource` means, and returns once this node shows it.
 ///
 /// # Errors
-/// Those of [`change`], and of [`named::consumer`] for a consumer; `ResourceNotFound` for channels and queues, which
+/// Those of [`change`], and of [`lookup::consumer`] for a consumer; `ResourceNotFound` for channels and queues, which
 /// are not there to be found.
 pub(super) async fn change_resource(
     gateway: &Gateway,
@@ -60,12 +60,12 @@ pub(super) async fn change(
         TagChange::Add { tags } => {
             check(context, name, &tags)?;
             let tagged = propose(gateway, &TagStream { uid, tags, request }).await?;
-            tagged.map_err(|refused| add_refused(context, name, &refused))
+            tagged.map_err(|rejection| add_error(context, name, &rejection))
         }
         TagChange::Remove { keys } => {
             rules::check_keys(&keys, name, context.account)?;
             let untagged = propose(gateway, &UntagStream { uid, keys, request }).await?;
-            untagged.map_err(|refused| remove_refused(context, name, &refused))
+            untagged.map_err(|rejection| remove_error(context, name, &rejection))
         }
     }
 }
@@ -79,7 +79,7 @@ async fn change_consumer(
 ) -> Result<(), ApiError> {
     gateway.refresh().await?;
     let selector = ConsumerSelector { arn: Some(arn.clone()), stream: None, name: None };
-    let found = named::consumer(gateway, context, &selector).await?;
+    let found = lookup::consumer(gateway, context, &selector).await?;
     let (stream, consumer) = (&found.map.stream, found.consumer);
     match &change {
         TagChange::Add { tags } => check(context, &stream.name, tags)?,
@@ -87,15 +87,15 @@ async fn change_consumer(
     }
     let (uid, request) = (stream.uid, context.request_id);
     let command = TagConsumer { uid, name: consumer.name, id: consumer.id, change, request };
-    propose(gateway, &command).await?.map_err(|refused| match refused {
-        TagConsumerRefused::NoStream { .. } | TagConsumerRefused::NoConsumer { .. } => {
+    propose(gateway, &command).await?.map_err(|rejection| match rejection {
+        TagConsumerError::NoStream { .. } | TagConsumerError::NoConsumer { .. } => {
             messages::consumer_arn_not_found(arn)
         }
-        TagConsumerRefused::Deleting { .. } => deleting(context, &stream.name),
-        TagConsumerRefused::TagLimit { .. } => {
+        TagConsumerError::Deleting { .. } => deleting(context, &stream.name),
+        TagConsumerError::TagLimit { .. } => {
             messages::too_many_tags(&stream.name, context.account, TAGS_PER_STREAM_MAX)
         }
-        TagConsumerRefused::NotBootstrapped | TagConsumerRefused::FeatureLevel { .. } => messages::not_yet(refused),
+        TagConsumerError::NotBootstrapped | TagConsumerError::FeatureLevel { .. } => messages::not_yet(rejection),
     })
 }
 
@@ -110,38 +110,38 @@ pub(crate) fn check(context: &RequestContext, stream: &StreamName, tags: &Tags) 
 }
 
 /// Proposes `command`, and returns once this node shows what it has done.
-pub(super) async fn propose<C: Command<Done = Recorded>>(
+pub(super) async fn propose<C: Command<Output = Recorded>>(
     gateway: &Gateway,
     command: &C,
-) -> Result<Result<(), C::Refused>, ApiError> {
-    let answer = gateway.propose(command).await?;
-    let version = match answer {
+) -> Result<Result<(), C::Error>, ApiError> {
+    let outcome = gateway.propose(command).await?;
+    let version = match outcome {
         Ok(Recorded { version }) => version,
-        Err(refused) => return Ok(Err(refused)),
+        Err(rejection) => return Ok(Err(rejection)),
     };
     let seen = pin!(gateway.view.wait(|view| view.map.version() >= version));
-    let patience = pin!(gateway.env.sleep(VIEW_PATIENCE));
-    if let Either::Right(_) = select(seen, patience).await {
+    let timeout = pin!(gateway.env.sleep(VIEW_TIMEOUT));
+    if let Either::Right(_) = select(seen, timeout).await {
         tracing::warn!("this node's view of the catalog lags behind the leader's");
     }
     Ok(Ok(()))
 }
 
 /// What the refusal of tags for `stream` means to the client.
-pub(super) fn add_refused(context: &RequestContext, stream: &StreamName, refused: &TagStreamRefused) -> ApiError {
-    match refused {
-        TagStreamRefused::NoStream { .. } => messages::stream_not_found(stream, context.account),
-        TagStreamRefused::Deleting { .. } => deleting(context, stream),
-        TagStreamRefused::TagLimit { .. } => messages::too_many_tags(stream, context.account, TAGS_PER_STREAM_MAX),
-        TagStreamRefused::NotBootstrapped | TagStreamRefused::FeatureLevel { .. } => messages::not_yet(refused),
+pub(super) fn add_error(context: &RequestContext, stream: &StreamName, rejection: &TagStreamError) -> ApiError {
+    match rejection {
+        TagStreamError::NoStream { .. } => messages::stream_not_found(stream, context.account),
+        TagStreamError::Deleting { .. } => deleting(context, stream),
+        TagStreamError::TagLimit { .. } => messages::too_many_tags(stream, context.account, TAGS_PER_STREAM_MAX),
+        TagStreamError::NotBootstrapped | TagStreamError::FeatureLevel { .. } => messages::not_yet(rejection),
     }
 }
 
-fn remove_refused(context: &RequestContext, stream: &StreamName, refused: &UntagStreamRefused) -> ApiError {
-    match refused {
-        UntagStreamRefused::NoStream { .. } => messages::stream_not_found(stream, context.account),
-        UntagStreamRefused::Deleting { .. } => deleting(context, stream),
-        UntagStreamRefused::NotBootstrapped | UntagStreamRefused::FeatureLevel { .. } => messages::not_yet(refused),
+fn remove_error(context: &RequestContext, stream: &StreamName, rejection: &UntagStreamError) -> ApiError {
+    match rejection {
+        UntagStreamError::NoStream { .. } => messages::stream_not_found(stream, context.account),
+        UntagStreamError::Deleting { .. } => deleting(context, stream),
+        UntagStreamError::NotBootstrapped | UntagStreamError::FeatureLevel { .. } => messages::not_yet(rejection),
     }
 }
 

@@ -1,6 +1,6 @@
 //! ListTagsForResource.
 
-use crate::consumers::named;
+use crate::consumers::lookup;
 use crate::gateway::Gateway;
 use crate::resolve;
 use anabranch_api::{
@@ -20,7 +20,7 @@ pub(crate) async fn list_tags_for_resource(
         }
         ResourceArn::Consumer(arn) => {
             let selector = ConsumerSelector { arn: Some(arn.clone()), stream: None, name: None };
-            Ok(named::consumer(gateway, context, &selector).await?.consumer.tags)
+            Ok(lookup::consumer(gateway, context, &selector).await?.consumer.tags)
         }
         ResourceArn::Other(arn) => Err(messages::resource_not_found(arn, context.account)),
     }

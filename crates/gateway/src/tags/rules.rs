@@ -53,7 +53,7 @@ mod tests {
     use super::*;
     use anabranch_types::TagValue;
 
-    fn judged(key: &str, value: &str) -> Result<(), ApiError> {
+    fn validate(key: &str, value: &str) -> Result<(), ApiError> {
         let tag = (TagKey::new(key).expect("valid"), TagValue::new(value).expect("valid"));
         check(&Tags::from([tag]), &StreamName::new("orders").expect("valid"), AccountId::DEFAULT)
     }
@@ -62,43 +62,43 @@ mod tests {
     fn letters_digits_spaces_and_some_signs_are_taken() {
         for text in ["team", "Größe 7", "команда", "部署", "a_b.c/d=e+f-g@h:i", " ", "٣", "AWS:x", "x aws:"]
         {
-            assert_eq!(judged(text, text), Ok(()), "{text}");
+            assert_eq!(validate(text, text), Ok(()), "{text}");
         }
-        assert_eq!(judged("empty", ""), Ok(()));
+        assert_eq!(validate("empty", ""), Ok(()));
     }
 
     #[test]
     fn other_characters_are_refused_in_keys_and_in_values() {
         for text in ["a,b", "a!", "\u{0}", "🦀", "a\"b", "a*", "<a>"] {
-            assert_eq!(judged(text, "v"), Err(messages::invalid_tag_characters()), "{text}");
-            assert_eq!(judged("k", text), Err(messages::invalid_tag_characters()), "{text}");
+            assert_eq!(validate(text, "v"), Err(messages::invalid_tag_characters()), "{text}");
+            assert_eq!(validate("k", text), Err(messages::invalid_tag_characters()), "{text}");
         }
     }
 
     #[test]
     fn a_percent_sign_passes_the_first_check_and_fails_the_second() {
-        let message = judged("50%", "v").expect_err("refused").message;
+        let message = validate("50%", "v").expect_err("refused").message;
         assert!(message.starts_with("Failed to add tags to stream orders under account 000000000000 because"));
-        assert_eq!(judged("k", "50%").expect_err("refused").message, message);
-        assert_eq!(judged("50%", "!"), Err(messages::invalid_tag_characters()), "the first check comes first");
+        assert_eq!(validate("k", "50%").expect_err("refused").message, message);
+        assert_eq!(validate("50%", "!"), Err(messages::invalid_tag_characters()), "the first check comes first");
     }
 
     #[test]
     fn keys_to_be_removed_have_the_same_characters() {
         let stream = StreamName::new("orders").expect("valid");
-        let judged = |key: &str| {
+        let validate = |key: &str| {
             let keys = BTreeSet::from(["good", key].map(|key| TagKey::new(key).expect("valid")));
             check_keys(&keys, &stream, AccountId::DEFAULT)
         };
-        assert_eq!(judged("ü0 _./=+-@:"), Ok(()));
-        assert_eq!(judged("abc;def"), Err(messages::invalid_tag_characters()));
-        let message = judged("abc%def").expect_err("refused").message;
+        assert_eq!(validate("ü0 _./=+-@:"), Ok(()));
+        assert_eq!(validate("abc;def"), Err(messages::invalid_tag_characters()));
+        let message = validate("abc%def").expect_err("refused").message;
         assert!(message.starts_with("Failed to remove tags from stream orders under account 000000000000 because"));
     }
 
     #[test]
     fn keys_that_aws_gives_are_refused() {
-        assert_eq!(judged("aws:team", "v"), Err(messages::reserved_tag_key()));
-        assert_eq!(judged("k", "aws:team"), Ok(()), "only keys are reserved");
+        assert_eq!(validate("aws:team", "v"), Err(messages::reserved_tag_key()));
+        assert_eq!(validate("k", "aws:team"), Ok(()), "only keys are reserved");
     }
 }

@@ -13,7 +13,7 @@ use super::change;
 use crate::gateway::Gateway;
 use anabranch_api::messages;
 use anabranch_api::{ApiError, RequestContext};
-use anabranch_catalog::{CommandKind, TagStream, TagStreamRefused};
+use anabranch_catalog::{CommandKind, TagStream, TagStreamError};
 use anabranch_types::{StreamName, StreamUid, Tags};
 
 /// Judges the tags of a stream that is to be made.
@@ -40,7 +40,7 @@ pub(crate) async fn check(
     if cluster >= needed {
         return Ok(());
     }
-    Err(messages::not_yet(TagStreamRefused::FeatureLevel { cluster, needed }))
+    Err(messages::not_yet(TagStreamError::FeatureLevel { cluster, needed }))
 }
 
 /// Writes `tags` on the stream that this call has made. One that was deleted meanwhile needs none.
@@ -57,10 +57,10 @@ pub(crate) async fn tag(
     if tags.is_empty() {
         return Ok(());
     }
-    let Some(uid) = made(gateway, context, name).await? else { return Ok(()) };
+    let Some(uid) = created_stream(gateway, context, name).await? else { return Ok(()) };
     match change::propose(gateway, &TagStream { uid, tags, request: context.request_id }).await? {
-        Ok(()) | Err(TagStreamRefused::NoStream { .. } | TagStreamRefused::Deleting { .. }) => Ok(()),
-        Err(refused) => Err(change::add_refused(context, name, &refused)),
+        Ok(()) | Err(TagStreamError::NoStream { .. } | TagStreamError::Deleting { .. }) => Ok(()),
+        Err(rejection) => Err(change::add_error(context, name, &rejection)),
     }
 }
 
@@ -68,21 +68,21 @@ pub(crate) async fn tag(
 ///
 /// # Errors
 /// As the metadata service fails.
-pub(crate) async fn made(
+pub(crate) async fn created_stream(
     gateway: &Gateway,
     context: &RequestContext,
     name: &StreamName,
 ) -> Result<Option<StreamUid>, ApiError> {
-    let known = made_by(gateway, context, name);
+    let known = created_stream_in_view(gateway, context, name);
     if known.is_some() {
         return Ok(known);
     }
     gateway.refresh().await?;
-    Ok(made_by(gateway, context, name))
+    Ok(created_stream_in_view(gateway, context, name))
 }
 
 /// The stream that this call has made, as far as this node knows.
-fn made_by(gateway: &Gateway, context: &RequestContext, name: &StreamName) -> Option<StreamUid> {
+fn created_stream_in_view(gateway: &Gateway, context: &RequestContext, name: &StreamName) -> Option<StreamUid> {
     let view = gateway.view.load();
     let stream = &view.map.stream_named(context.account, name)?.stream;
     (stream.request == context.request_id).then_some(stream.uid)

@@ -56,7 +56,7 @@ async fn too_many_calls_are_refused_with_when_to_come_back() {
     for _ in 0..100 {
         list(&world.gateway).await.expect("calls are not counted unless somebody says so");
     }
-    let options = GatewayOptions { counts_calls: true, ..GatewayOptions::default() };
+    let options = GatewayOptions { limits_call_rates: true, ..GatewayOptions::default() };
     let (view, router, env) = (world.gateway.view.clone(), world.gateway.router.clone(), world.gateway.env.clone());
     let counting = Gateway::new(view, router, world.gateway.metadata.clone(), env, options);
     for _ in 0..5 {

@@ -2,7 +2,7 @@
 
 use super::leader::{Led, call, create_stream};
 use super::world::{START, World, context, named};
-use crate::{Everybody, Guard, Identities, Identity};
+use crate::{AllowAll, AuthorizedGateway, Identities, Identity};
 use anabranch_api::*;
 use anabranch_catalog::{DeregisterConsumer, RegisterConsumer, RegisterTaggedConsumer, SetPolicy};
 use anabranch_policy::Policy;
@@ -22,7 +22,7 @@ struct Staff(BTreeMap<&'static str, Option<&'static str>>);
 impl Identities for Staff {
     fn identify(&self, principal: &Principal) -> Option<Identity> {
         let policy = self.0.get(&*principal.access_key)?;
-        let policies = policy.map(|text| Arc::from([Policy::of_identity(text).expect(text)]));
+        let policies = policy.map(|text| Arc::from([Policy::parse_identity(text).expect(text)]));
         Some(Identity { user: Arc::clone(&principal.access_key), policies })
     }
 }
@@ -66,7 +66,7 @@ fn resource_policy(effect: &str, user: &str, action: &str) -> PutResourcePolicy 
 #[tokio::test(start_paused = true)]
 async fn who_has_policies_may_do_what_they_allow_and_is_told_what_not() {
     let Led { gateway, .. } = Led::new();
-    let guard = Guard::new(gateway, staff());
+    let guard = AuthorizedGateway::new(gateway, staff());
     guard.create_stream(&by("producer", 1), create_stream("orders")).await.expect("allowed");
     let not_allowed = |user: &str, action: &str, resource: &str| {
         let text = format!(
@@ -92,7 +92,7 @@ async fn who_has_policies_may_do_what_they_allow_and_is_told_what_not() {
 #[tokio::test(start_paused = true)]
 async fn tags_of_a_new_stream_need_a_permission_of_their_own() {
     let Led { gateway, .. } = Led::new();
-    let guard = Guard::new(gateway, staff());
+    let guard = AuthorizedGateway::new(gateway, staff());
     let tag = (TagKey::new("team").expect("valid"), TagValue::new("a").expect("valid"));
     let request = CreateStream { tags: Tags::from([tag]), ..create_stream("orders") };
     let (code, text) = refused(guard.create_stream(&by("producer", 1), request).await);
@@ -103,7 +103,7 @@ async fn tags_of_a_new_stream_need_a_permission_of_their_own() {
 #[tokio::test(start_paused = true)]
 async fn a_resource_policy_lets_in_and_keeps_out() {
     let Led { gateway, .. } = Led::new();
-    let guard = Guard::new(gateway, staff());
+    let guard = AuthorizedGateway::new(gateway, staff());
     guard.create_stream(&by("root", 1), create_stream("orders")).await.expect("a new stream");
     let summary = |user| {
         let request = DescribeStreamSummary { stream: named("orders") };
@@ -140,7 +140,7 @@ async fn reads_are_judged_by_the_stream_in_their_iterator_and_puts_by_their_conn
     let mut world = World::new();
     world.active("orders", 1);
     let gateway = Arc::into_inner(world.gateway).expect("nobody else has it");
-    let guard = Guard::new(gateway, Arc::new(Everybody));
+    let guard = AuthorizedGateway::new(gateway, Arc::new(AllowAll));
     let reader = RequestContext { principal: Principal::of_access_key("reader"), ..context() };
     let start = IteratorStart::TrimHorizon;
     let request = GetShardIterator { stream: named("orders"), shard: "shardId-000000000000".to_owned(), start };
@@ -154,21 +154,21 @@ async fn reads_are_judged_by_the_stream_in_their_iterator_and_puts_by_their_conn
 
     let mut world = World::new();
     world.active("orders", 1);
-    let guard = Guard::new(Arc::into_inner(world.gateway).expect("nobody else has it"), staff());
+    let guard = AuthorizedGateway::new(Arc::into_inner(world.gateway).expect("nobody else has it"), staff());
     guard.put_record(&by("producer", 1), put("orders")).await.expect("PutRecord needs no TLS");
     let entries = vec![put("orders").entry];
     let request = PutRecords { stream: named("orders"), entries };
     let (_, text) = refused(guard.put_records(&by("producer", 2), request.clone()).await);
     assert!(text.ends_with("with an explicit deny in an identity-based policy"), "{text}");
     let mut encrypted = by("producer", 3);
-    encrypted.principal.origin.by_tls = true;
+    encrypted.principal.origin.is_tls = true;
     guard.put_records(&encrypted, request).await.expect("by TLS");
 }
 
 #[tokio::test(start_paused = true)]
 async fn consumers_are_judged_by_their_own_policy() {
     let Led { gateway, .. } = Led::new();
-    let guard = Guard::new(gateway, staff());
+    let guard = AuthorizedGateway::new(gateway, staff());
     guard.create_stream(&by("root", 1), create_stream("orders")).await.expect("a new stream");
     let stream = StreamArn::parse(STREAM).expect("an arn");
     let name = ConsumerName::new("audit").expect("valid");
@@ -200,13 +200,13 @@ fn written_elsewhere() -> StreamArn {
 async fn where_any_credentials_pass_an_arn_of_any_account_names_the_stream() {
     let mut world = World::new();
     world.active("orders", 1);
-    let guard = Guard::new(Arc::into_inner(world.gateway).expect("nobody else has it"), Arc::new(Everybody));
+    let guard = AuthorizedGateway::new(Arc::into_inner(world.gateway).expect("nobody else has it"), Arc::new(AllowAll));
     let stream = StreamSelector { name: None, arn: Some(written_elsewhere()) };
     let summary = DescribeStreamSummary { stream: stream.clone() };
     let mut caller = context();
     let answer = guard.describe_stream_summary(&caller, summary.clone()).await;
     assert_eq!(refused(answer).0, ErrorCode::ResourceNotFound, "who signs knows the account");
-    caller.principal.proof = Proof::Nothing;
+    caller.principal.auth_method = AuthMethod::Anonymous;
     let told = guard.describe_stream_summary(&caller, summary).await.expect("it is there");
     assert_eq!(told.arn.to_string(), STREAM);
     let start = IteratorStart::TrimHorizon;
@@ -220,10 +220,10 @@ async fn where_any_credentials_pass_an_arn_of_any_account_names_the_stream() {
 #[tokio::test(start_paused = true)]
 async fn where_any_credentials_pass_a_policy_holds_for_an_arn_of_any_account() {
     let Led { gateway, .. } = Led::new();
-    let guard = Guard::new(gateway, Arc::new(Everybody));
+    let guard = AuthorizedGateway::new(gateway, Arc::new(AllowAll));
     let anybody = |request| {
         let mut caller = by("anybody", request);
-        caller.principal.proof = Proof::Nothing;
+        caller.principal.auth_method = AuthMethod::Anonymous;
         caller
     };
     guard.create_stream(&anybody(1), create_stream("orders")).await.expect("a new stream");
@@ -248,7 +248,8 @@ async fn tags_of_consumers_need_a_permission_and_are_judged_by() {
          "Condition": {"StringEquals": {"aws:ResourceTag/team": "a"}}}
     ]}"#;
     let Led { gateway, .. } = Led::new();
-    let guard = Guard::new(gateway, Arc::new(Staff(BTreeMap::from([("root", None), ("clerk", Some(CLERK))]))));
+    let guard =
+        AuthorizedGateway::new(gateway, Arc::new(Staff(BTreeMap::from([("root", None), ("clerk", Some(CLERK))]))));
     guard.create_stream(&by("root", 1), create_stream("orders")).await.expect("a new stream");
     let tag = |team: &str| Tags::from([(TagKey::new("team").expect("valid"), TagValue::new(team).expect("valid"))]);
     let register = |request, name: &str, tags| {
@@ -275,7 +276,7 @@ async fn tags_of_consumers_need_a_permission_and_are_judged_by() {
 #[tokio::test(start_paused = true)]
 async fn what_this_node_has_not_heard_of_is_asked_for_before_it_is_judged() {
     let Led { gateway, leader } = Led::new();
-    let guard = Guard::new(gateway, staff());
+    let guard = AuthorizedGateway::new(gateway, staff());
     leader.lag();
     leader.create(1, "orders");
     let text = resource_policy("Deny", "root", "DescribeStreamSummary").policy;
@@ -293,7 +294,7 @@ async fn a_consumer_that_was_registered_anew_elsewhere_is_judged_by_its_own_tags
          "Condition": {"StringEquals": {"aws:ResourceTag/team": "a"}}}
     ]}"#;
     let Led { gateway, leader } = Led::new();
-    let guard = Guard::new(gateway, Arc::new(Staff(BTreeMap::from([("clerk", Some(CLERK))]))));
+    let guard = AuthorizedGateway::new(gateway, Arc::new(Staff(BTreeMap::from([("clerk", Some(CLERK))]))));
     leader.create(1, "orders");
     let (uid, name) = (StreamUid(1), ConsumerName::new("audit").expect("valid"));
     let register = |request, now| {

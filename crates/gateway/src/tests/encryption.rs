@@ -284,7 +284,7 @@ async fn sealed_records_cost_memory_until_their_group_has_answered() {
     const MEMORY_BYTES: usize = 10_000;
     let (mut world, _) = world();
     let memory = MemoryBudget::new(MEMORY_BYTES);
-    Arc::get_mut(&mut world.gateway).expect("nobody else has it yet").options.sealing_memory = memory.clone();
+    Arc::get_mut(&mut world.gateway).expect("nobody else has it yet").options.encryption_memory = memory.clone();
     start(&world, 1, "alias/orders").await.expect("a key");
     let group = world.gateway.view.load().map.streams().next().expect("one").shards()[0].group;
     *world.storage.silent.lock() = Some(group);
@@ -387,7 +387,7 @@ async fn a_data_key_seals_for_a_month_and_is_replaced() {
     start(&world, 1, "alias/orders").await.expect("a key");
     let keys = || {
         let map = world.gateway.view.load().map.streams().next().cloned().expect("one");
-        (map.sealing().expect("encrypted").key.0, map.data_keys().count())
+        (map.active_key().expect("encrypted").key.0, map.data_keys().count())
     };
     world.pass(Duration::from_secs(30 * 24 * 3600 - 1)).await;
     put(&world, "orders", &["one"]).await.expect("stored");

@@ -5,7 +5,7 @@ use crate::{Gateway, GatewayOptions};
 use anabranch_api::{CreateStream, Kinesis, RequestContext};
 use anabranch_catalog::{
     ActivateStream, BeginDeleteStream, Bootstrap, Catalog, Command, CommandKind, CreateOnDemandStream,
-    CreateStreamRefused, FinishDeleteStream, NodeAddresses, TokenSecret, kind_of,
+    CreateStreamError, FinishDeleteStream, NodeAddresses, TokenSecret, kind_of,
 };
 use anabranch_cluster::{ClusterView, CreateStreamReply, MetadataNode, NodeError, Router, StorageNode, ViewWatch};
 use anabranch_runtime::Env;
@@ -90,7 +90,7 @@ pub fn call(request: u128) -> RequestContext {
 
 impl Leader {
     /// Applies what somebody else has asked for.
-    pub fn apply<C: Command>(&self, command: &C) -> Result<C::Done, C::Refused> {
+    pub fn apply<C: Command>(&self, command: &C) -> Result<C::Output, C::Error> {
         C::decode_outcome(&self.apply_bytes(&command.encode())).expect("an outcome of this command")
     }
 
@@ -111,7 +111,7 @@ impl Leader {
         let kind = kind_of(command).expect("a known command");
         let gives_back =
             matches!(kind, CommandKind::SetRetention | CommandKind::DeregisterConsumer | CommandKind::RemovePolicy);
-        assert_ne!(kind.waits_for_room(), gives_back, "{kind:?}");
+        assert_ne!(kind.waits_for_disk_space(), gives_back, "{kind:?}");
         let outcome = self.apply_bytes(command);
         if kind == CommandKind::CreateOnDemandStream
             && let Ok(created) = CreateOnDemandStream::decode_outcome(&outcome).expect("an outcome of this command")
@@ -172,7 +172,7 @@ impl Leader {
                 self.apply(&ActivateStream { uid: created.uid }).expect("created");
                 CreateStreamReply::Created
             }
-            Err(CreateStreamRefused::Exists { .. }) => CreateStreamReply::Exists,
+            Err(CreateStreamError::Exists { .. }) => CreateStreamReply::Exists,
             Err(refused) => panic!("{refused}"),
         }
     }

@@ -99,7 +99,7 @@ impl World {
         self.metadata.asked.load(Ordering::Relaxed)
     }
 
-    pub fn apply<C: Command<Refused: std::fmt::Debug>>(&mut self, command: C) -> C::Done {
+    pub fn apply<C: Command<Error: std::fmt::Debug>>(&mut self, command: C) -> C::Output {
         let outcome = self.metadata.apply(&command.encode());
         C::decode_outcome(&outcome).expect("an outcome of this command").expect("not refused")
     }

@@ -9,7 +9,7 @@
 //! All integers little-endian. Filters: 1 after shard id, 2 at trim horizon, 3 from trim horizon,
 //! 4 at latest, 5 at timestamp, 6 from timestamp.
 
-use super::seal::{self, NotAToken, Purpose, Unopened};
+use super::cipher::{self, InvalidToken, Purpose, TokenError};
 use anabranch_api::{ApiError, messages};
 use anabranch_catalog::{ShardFilter, TokenKey, TokenKeys};
 use anabranch_runtime::Random;
@@ -40,7 +40,7 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    pub(crate) fn seal(&self, key: &TokenKey, random: &dyn Random) -> String {
+    pub(crate) fn encrypt(&self, key: &TokenKey, random: &dyn Random) -> String {
         let mut contents = vec![VERSION];
         match &self.cursor {
             Cursor::Shards { stream, after, as_of, filter } => {
@@ -65,16 +65,16 @@ impl Page {
                 contents.put_slice(after.as_str().as_bytes());
             }
         }
-        seal::seal(Purpose::Page, &contents, key, random)
+        cipher::encrypt(Purpose::Page, &contents, key, random)
     }
 
     /// # Errors
-    /// [`Unopened`] when `text` was not sealed as a page token by a key that is valid at `now`.
-    pub(crate) fn open(text: &str, keys: &TokenKeys, now: Timestamp) -> Result<Self, Unopened> {
-        let contents = seal::open(Purpose::Page, text, keys, now)?;
+    /// [`TokenError`] when `text` was not sealed as a page token by a key that is valid at `now`.
+    pub(crate) fn decrypt(text: &str, keys: &TokenKeys, now: Timestamp) -> Result<Self, TokenError> {
+        let contents = cipher::decrypt(Purpose::Page, text, keys, now)?;
         let mut rest = &contents[..];
         if rest.remaining() < 10 || rest.get_u8() != VERSION {
-            return Err(NotAToken.into());
+            return Err(InvalidToken.into());
         }
         let kind = rest.get_u8();
         let issued = Timestamp::from_millis(rest.get_u64_le());
@@ -86,15 +86,15 @@ impl Page {
                 filter: filter_in(rest.get_u8(), rest.get_u64_le())?,
             },
             KIND_STREAMS => {
-                let name = std::str::from_utf8(rest).map_err(|_| NotAToken)?;
-                Cursor::Streams { after: StreamName::new(name).map_err(|_| NotAToken)? }
+                let name = std::str::from_utf8(rest).map_err(|_| InvalidToken)?;
+                Cursor::Streams { after: StreamName::new(name).map_err(|_| InvalidToken)? }
             }
             KIND_CONSUMERS if rest.remaining() > 8 => {
                 let stream = StreamUid(rest.get_u64_le());
-                let name = std::str::from_utf8(rest).map_err(|_| NotAToken)?;
-                Cursor::Consumers { stream, after: ConsumerName::new(name).map_err(|_| NotAToken)? }
+                let name = std::str::from_utf8(rest).map_err(|_| InvalidToken)?;
+                Cursor::Consumers { stream, after: ConsumerName::new(name).map_err(|_| InvalidToken)? }
             }
-            _ => return Err(NotAToken.into()),
+            _ => return Err(InvalidToken.into()),
         };
         Ok(Page { issued, cursor })
     }
@@ -105,12 +105,12 @@ impl Page {
 /// # Errors
 /// `ExpiredNextToken` when it is older than [`limits::NEXT_TOKEN_VALID`] or so old that its key is
 /// gone; `InvalidArgument` when it is no page token.
-pub(crate) fn open_cursor(token: &str, keys: &TokenKeys, now: Timestamp) -> Result<Cursor, ApiError> {
-    match Page::open(token, keys, now) {
+pub(crate) fn decrypt_cursor(token: &str, keys: &TokenKeys, now: Timestamp) -> Result<Cursor, ApiError> {
+    match Page::decrypt(token, keys, now) {
         Ok(page) if now > page.issued.plus(limits::NEXT_TOKEN_VALID) => Err(messages::next_token_expired()),
         Ok(page) => Ok(page.cursor),
-        Err(Unopened::KeyPast(_)) => Err(messages::next_token_expired()),
-        Err(Unopened::NotAToken(_)) => Err(messages::invalid_next_token()),
+        Err(TokenError::KeyExpired(_)) => Err(messages::next_token_expired()),
+        Err(TokenError::InvalidToken(_)) => Err(messages::invalid_next_token()),
     }
 }
 
@@ -125,15 +125,15 @@ fn filter_out(filter: ShardFilter) -> (u8, u64) {
     }
 }
 
-fn filter_in(kind: u8, value: u64) -> Result<ShardFilter, NotAToken> {
+fn filter_in(kind: u8, value: u64) -> Result<ShardFilter, InvalidToken> {
     match kind {
-        1 => u32::try_from(value).map(|id| ShardFilter::AfterShardId(ShardId(id))).map_err(|_| NotAToken),
+        1 => u32::try_from(value).map(|id| ShardFilter::AfterShardId(ShardId(id))).map_err(|_| InvalidToken),
         2 => Ok(ShardFilter::AtTrimHorizon),
         3 => Ok(ShardFilter::FromTrimHorizon),
         4 => Ok(ShardFilter::AtLatest),
         5 => Ok(ShardFilter::AtTimestamp(Timestamp::from_millis(value))),
         6 => Ok(ShardFilter::FromTimestamp(Timestamp::from_millis(value))),
-        _ => Err(NotAToken),
+        _ => Err(InvalidToken),
     }
 }
 
@@ -145,7 +145,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn keys() -> TokenKeys {
-        let current = TokenKey { id: 1, secret: TokenSecret::new([3; 32]), made: Timestamp::EPOCH };
+        let current = TokenKey { id: 1, secret: TokenSecret::new([3; 32]), created: Timestamp::EPOCH };
         TokenKeys { current, previous: None }
     }
 
@@ -154,8 +154,8 @@ mod tests {
         fn a_page_of_consumers_opens_as_it_was_sealed(uid: u64, name in "[a-zA-Z0-9_.-]{1,128}", issued in 0u64..1 << 40) {
             let cursor = Cursor::Consumers { stream: StreamUid(uid), after: ConsumerName::new(&name).expect("valid") };
             let page = Page { issued: Timestamp::from_millis(issued), cursor };
-            let token = page.seal(&keys().current, &SeededRandom::new(uid));
-            prop_assert_eq!(Page::open(&token, &keys(), Timestamp::EPOCH), Ok(page));
+            let token = page.encrypt(&keys().current, &SeededRandom::new(uid));
+            prop_assert_eq!(Page::decrypt(&token, &keys(), Timestamp::EPOCH), Ok(page));
         }
 
         #[test]
@@ -164,25 +164,25 @@ mod tests {
             let as_of = Timestamp::from_millis(value / 2);
             let cursor = Cursor::Shards { stream: StreamUid(uid), after: ShardId(after), as_of, filter };
             let page = Page { issued: Timestamp::from_millis(value), cursor };
-            let token = page.seal(&keys().current, &SeededRandom::new(uid));
-            prop_assert_eq!(Page::open(&token, &keys(), Timestamp::EPOCH), Ok(page));
+            let token = page.encrypt(&keys().current, &SeededRandom::new(uid));
+            prop_assert_eq!(Page::decrypt(&token, &keys(), Timestamp::EPOCH), Ok(page));
         }
     }
 
     #[test]
     fn a_page_of_a_forgotten_key_has_expired() {
         let cursor = Cursor::Streams { after: StreamName::new("orders").expect("valid") };
-        let token = Page { issued: Timestamp::EPOCH, cursor }.seal(&keys().current, &SeededRandom::new(1));
+        let token = Page { issued: Timestamp::EPOCH, cursor }.encrypt(&keys().current, &SeededRandom::new(1));
         let key = |id: u32| TokenKey { id, ..keys().current };
         let later = TokenKeys { current: key(3), previous: Some(key(2)) };
-        assert_eq!(open_cursor(&token, &later, Timestamp::EPOCH), Err(messages::next_token_expired()));
+        assert_eq!(decrypt_cursor(&token, &later, Timestamp::EPOCH), Err(messages::next_token_expired()));
     }
 
     #[test]
     fn a_page_of_streams_opens_as_it_was_sealed() {
         let cursor = Cursor::Streams { after: StreamName::new("orders").expect("valid") };
         let page = Page { issued: Timestamp::from_millis(5), cursor };
-        let token = page.seal(&keys().current, &SeededRandom::new(1));
-        assert_eq!(Page::open(&token, &keys(), Timestamp::EPOCH), Ok(page));
+        let token = page.encrypt(&keys().current, &SeededRandom::new(1));
+        assert_eq!(Page::decrypt(&token, &keys(), Timestamp::EPOCH), Ok(page));
     }
 }

@@ -72,7 +72,7 @@ impl HttpServer {
                     continue;
                 }
             };
-            let origin = Origin { address: L::client_address(&io), by_tls: tls.is_some() };
+            let origin = Origin { address: L::client_address(&io), is_tls: tls.is_some() };
             let state = ConnectionState { opened_during_drain: draining.is_cancelled(), origin, ..Default::default() };
             let Some(slot) = self.slots.acquire(&state) else {
                 debug!("connection closed: the connection limit is reached");

@@ -9,7 +9,7 @@ use self::clocks::SkewedClocks;
 use self::disks::StuckDisks;
 use crate::controllers::placement::{down_nodes, map_of};
 use crate::metadata::MetadataService;
-use anabranch_catalog::{Flaw, LeaderMove, NodeState, ShardMap, leader_moves};
+use anabranch_catalog::{LeaderMove, NodeState, ReplicaFault, ShardMap, leader_moves};
 use anabranch_cluster::{GroupReport, NodeError, StorageNode, collect_reports, leaders_of};
 use anabranch_consensus::GroupStatus;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
@@ -68,7 +68,7 @@ async fn poll(service: &MetadataService, clocks: &mut SkewedClocks, disks: &mut 
     join_all(moves.map(|(leader, step)| async move { hand_over(&*leader, &step).await })).await;
     let (status, state_of) = (group.status(), |node| map.node(node).map(|node| node.state));
     let led = map.group(group.id()).zip(status.leader_node());
-    let of_disks: BTreeMap<ReplicaId, Flaw> =
+    let of_disks: BTreeMap<ReplicaId, ReplicaFault> =
         led.map(|(row, leader)| disks.flaws(row, leader).collect()).unwrap_or_default();
     let Some(to) = successor(&status, state_of, &down, &of_disks) else { return };
     match group.transfer_leader(to, HANDOVER_TIMEOUT).await {
@@ -83,18 +83,19 @@ fn flaws(
     leaders: &BTreeMap<GroupId, NodeId>,
     reports: &BTreeMap<NodeId, Vec<GroupReport>>,
     disks: &StuckDisks,
-) -> BTreeMap<ReplicaId, Flaw> {
+) -> BTreeMap<ReplicaId, ReplicaFault> {
     let led = leaders.iter().filter_map(|(group, leader)| Some((map.group(*group)?, *leader)));
-    let mut flaws: BTreeMap<ReplicaId, Flaw> = led.flat_map(|(group, leader)| disks.flaws(group, leader)).collect();
+    let mut flaws: BTreeMap<ReplicaId, ReplicaFault> =
+        led.flat_map(|(group, leader)| disks.flaws(group, leader)).collect();
     let corrupt = reports.values().flatten().filter(|report| report.failure.is_some());
-    flaws.extend(corrupt.map(|report| (report.replica, Flaw::Damaged)));
+    flaws.extend(corrupt.map(|report| (report.replica, ReplicaFault::Corrupt)));
     flaws
 }
 
 /// Has `leader` hand over to the first that is not behind.
 async fn hand_over(leader: &dyn StorageNode, step: &LeaderMove) {
     let group = step.group;
-    for to in iter::once(step.to).chain(step.or_else.iter().copied()) {
+    for to in iter::once(step.to).chain(step.fallbacks.iter().copied()) {
         match tokio::time::timeout(HANDOVER_TIMEOUT, leader.transfer_leader(group, to)).await {
             Ok(Ok(())) => tracing::info!(%group, %to, "leadership moved"),
             Ok(Err(error)) => {
@@ -117,7 +118,7 @@ fn successor(
     status: &GroupStatus,
     state_of: impl Fn(NodeId) -> Option<NodeState>,
     down: &BTreeSet<NodeId>,
-    flaws: &BTreeMap<ReplicaId, Flaw>,
+    flaws: &BTreeMap<ReplicaId, ReplicaFault>,
 ) -> Option<ReplicaId> {
     let own = status.node_of(status.replica).filter(|node| state_of(*node).is_some())?;
     let may_lead = |node: NodeId| state_of(node) == Some(NodeState::Active) && !down.contains(&node);

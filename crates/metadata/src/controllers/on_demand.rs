@@ -8,7 +8,7 @@
 use crate::metadata::MetadataService;
 use crate::metrics;
 use crate::propose::propose;
-use anabranch_catalog::{BeginReshard, BeginReshardRefused, CommandKind, ReshardStep, StreamMap, StreamStatus};
+use anabranch_catalog::{BeginReshard, BeginReshardError, CommandKind, ReshardStep, StreamMap, StreamStatus};
 use anabranch_cluster::{collect_loads, shards_with_loads};
 use anabranch_limiter::{HotKey, Reshape, ShardBounds, plan};
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
@@ -44,7 +44,7 @@ pub(crate) async fn run(service: &MetadataService) {
     loop {
         let work = async {
             // Where no stream is on demand nobody is asked for anything.
-            metadata.view.wait(|view| view.map.streams().any(|map| map.shards_least().is_some())).await;
+            metadata.view.wait(|view| view.map.streams().any(|map| map.min_shards().is_some())).await;
             metadata.env.sleep(POLL_INTERVAL).await;
             if metadata.group.is_leader() {
                 poll(service, &mut history).await;
@@ -64,7 +64,7 @@ async fn poll(service: &MetadataService, history: &mut History) {
     let metadata = &service.metadata;
     let view = metadata.view.load();
     let is_on_demand = |map: &&Arc<StreamMap>| {
-        map.shards_least().is_some() && matches!(map.stream.status, StreamStatus::Active | StreamStatus::Updating)
+        map.min_shards().is_some() && matches!(map.stream.status, StreamStatus::Active | StreamStatus::Updating)
     };
     let streams: Vec<Arc<StreamMap>> = view.map.streams().filter(is_on_demand).cloned().collect();
     let loads = collect_loads(&service.router, &streams, metadata.env.clock.monotonic() + GROUP_TIMEOUT).await;
@@ -74,7 +74,7 @@ async fn poll(service: &MetadataService, history: &mut History) {
         // More than the account has left would be refused as a whole.
         let left = metadata.shards_max.saturating_sub(view.map.open_shard_count(map.stream.account));
         let most = ON_DEMAND_SHARDS_MAX.min(map.open_count().saturating_add(left));
-        let bounds = ShardBounds { least: map.shards_least().unwrap_or(0).min(most), most };
+        let bounds = ShardBounds { least: map.min_shards().unwrap_or(0).min(most), most };
         let plan = plan(&shards_with_loads(map, &loads, wall), bounds);
         hot_keys += plan.hot_keys.len();
         history.log_hot_keys(map, &plan.hot_keys, now);
@@ -132,12 +132,12 @@ async fn begin(service: &MetadataService, map: &StreamMap, reshapes: &[Reshape],
             tracing::info!(%stream, before = begun.before, after = begun.after, "on-demand stream gets other shards");
         }
         // Somebody else was faster.
-        Ok(Err(BeginReshardRefused::NoStream { .. } | BeginReshardRefused::Status { .. })) => {}
+        Ok(Err(BeginReshardError::NoStream { .. } | BeginReshardError::Status { .. })) => {}
         Ok(Err(
-            rejection @ (BeginReshardRefused::NotBootstrapped
-            | BeginReshardRefused::FeatureLevel { .. }
-            | BeginReshardRefused::ShardLimit { .. }
-            | BeginReshardRefused::Steps { .. }),
+            rejection @ (BeginReshardError::NotBootstrapped
+            | BeginReshardError::FeatureLevel { .. }
+            | BeginReshardError::ShardLimit { .. }
+            | BeginReshardError::Steps { .. }),
         )) => {
             let until = metadata.env.clock.monotonic() + COOLDOWN;
             history.cooldown_until.insert(uid, until);

@@ -10,9 +10,9 @@ use crate::metadata::MetadataService;
 use crate::metrics;
 use crate::propose::propose;
 use anabranch_catalog::{
-    AbortReshard, AbortReshardRefused, CommitReshard, CommitReshardRefused, ContinueScaling, ContinueScalingRefused,
-    Ending, FinishScaling, FinishScalingRefused, Round, RoundStage, Scaling, SealParents, SealParentsRefused,
-    StepsRefused, StreamMap, StreamStatus, scaling_steps,
+    AbortReshard, AbortReshardError, CommitReshard, CommitReshardError, ContinueScaling, ContinueScalingError, Ending,
+    FinishScaling, FinishScalingError, Round, RoundStage, Scaling, SealParents, SealParentsError, StepsError,
+    StreamMap, StreamStatus, scaling_steps,
 };
 use anabranch_cluster::{MetadataNode, NodeError, ReadStart, ShardKey};
 use anabranch_types::{GroupId, MapVersion, RequestId, ShardId, StreamName, StreamUid};
@@ -141,8 +141,8 @@ async fn prepare(service: &MetadataService, map: &StreamMap, round: &Round, begu
         return abort(service, map, round.request, &error.to_string()).await;
     }
     match propose(&service.metadata.group, &SealParents { uid: map.stream.uid, round: round.id }).await? {
-        Ok(_) | Err(SealParentsRefused::NoStream { .. } | SealParentsRefused::NotUnderway { .. }) => Ok(()),
-        Err(rejection @ (SealParentsRefused::NotBootstrapped | SealParentsRefused::FeatureLevel { .. })) => {
+        Ok(_) | Err(SealParentsError::NoStream { .. } | SealParentsError::NotUnderway { .. }) => Ok(()),
+        Err(rejection @ (SealParentsError::NotBootstrapped | SealParentsError::FeatureLevel { .. })) => {
             Err(unexpected(&rejection))
         }
     }
@@ -190,14 +190,14 @@ async fn finish(service: &MetadataService, map: &StreamMap, round: &Round, begun
             tracing::info!(stream = %map.stream.name, closed, opened, ?pause, "shards are split or merged");
             Ok(())
         }
-        Err(CommitReshardRefused::NoStream { .. } | CommitReshardRefused::NotUnderway { .. }) => Ok(()),
+        Err(CommitReshardError::NoStream { .. } | CommitReshardError::NotUnderway { .. }) => Ok(()),
         Err(
-            rejection @ (CommitReshardRefused::NotBootstrapped
-            | CommitReshardRefused::FeatureLevel { .. }
-            | CommitReshardRefused::Preparing { .. }
-            | CommitReshardRefused::Missing { .. }
-            | CommitReshardRefused::NotAParent { .. }
-            | CommitReshardRefused::Time { .. }),
+            rejection @ (CommitReshardError::NotBootstrapped
+            | CommitReshardError::FeatureLevel { .. }
+            | CommitReshardError::Preparing { .. }
+            | CommitReshardError::Missing { .. }
+            | CommitReshardError::NotAParent { .. }
+            | CommitReshardError::Time { .. }),
         ) => Err(unexpected(&rejection)),
     }
 }
@@ -234,10 +234,10 @@ async fn next_round(service: &MetadataService, map: &StreamMap, scaling: Scaling
                 tracing::info!(stream = %map.stream.name, shards = scaling.target, "stream is scaled");
                 Ok(())
             }
-            Err(FinishScalingRefused::NoStream { .. } | FinishScalingRefused::NotUnderway { .. }) => Ok(()),
+            Err(FinishScalingError::NoStream { .. } | FinishScalingError::NotUnderway { .. }) => Ok(()),
             // Another step was recorded since the map was read.
-            Err(FinishScalingRefused::Round { .. } | FinishScalingRefused::NotThere { .. }) => Ok(()),
-            Err(rejection @ (FinishScalingRefused::NotBootstrapped | FinishScalingRefused::FeatureLevel { .. })) => {
+            Err(FinishScalingError::Round { .. } | FinishScalingError::NotThere { .. }) => Ok(()),
+            Err(rejection @ (FinishScalingError::NotBootstrapped | FinishScalingError::FeatureLevel { .. })) => {
                 Err(unexpected(&rejection))
             }
         };
@@ -245,22 +245,22 @@ async fn next_round(service: &MetadataService, map: &StreamMap, scaling: Scaling
     steps.truncate(ROUND_STEPS_MAX);
     let next = ContinueScaling { uid, request, steps, now: service.metadata.env.now() };
     match propose(group, &next).await? {
-        Ok(_) | Err(ContinueScalingRefused::NoStream { .. } | ContinueScalingRefused::NotUnderway { .. }) => Ok(()),
-        Err(ContinueScalingRefused::Round { .. }) => Ok(()),
-        Err(ContinueScalingRefused::Steps { reason }) => match reason {
+        Ok(_) | Err(ContinueScalingError::NoStream { .. } | ContinueScalingError::NotUnderway { .. }) => Ok(()),
+        Err(ContinueScalingError::Round { .. }) => Ok(()),
+        Err(ContinueScalingError::Steps { reason }) => match reason {
             // Planned by a map that is not the newest: the next plan is by another one.
-            StepsRefused::NoShard { .. }
-            | StepsRefused::Closed { .. }
-            | StepsRefused::Repeated { .. }
-            | StepsRefused::NotAdjacent { .. } => Err(unexpected(&reason)),
-            StepsRefused::NoSteps
-            | StepsRefused::HashKey { .. }
-            | StepsRefused::StreamShardLimit { .. }
-            | StepsRefused::KeptShardLimit { .. }
-            | StepsRefused::ShardIds { .. }
-            | StepsRefused::Time { .. } => abort(service, map, request, &reason.to_string()).await,
+            StepsError::NoShard { .. }
+            | StepsError::Closed { .. }
+            | StepsError::Repeated { .. }
+            | StepsError::NotAdjacent { .. } => Err(unexpected(&reason)),
+            StepsError::NoSteps
+            | StepsError::HashKey { .. }
+            | StepsError::StreamShardLimit { .. }
+            | StepsError::KeptShardLimit { .. }
+            | StepsError::ShardIds { .. }
+            | StepsError::Time { .. } => abort(service, map, request, &reason.to_string()).await,
         },
-        Err(rejection @ (ContinueScalingRefused::NotBootstrapped | ContinueScalingRefused::FeatureLevel { .. })) => {
+        Err(rejection @ (ContinueScalingError::NotBootstrapped | ContinueScalingError::FeatureLevel { .. })) => {
             Err(unexpected(&rejection))
         }
     }
@@ -276,11 +276,11 @@ async fn abort(service: &MetadataService, map: &StreamMap, request: RequestId, r
         }
         // Over, or past the point of no return since the map was read.
         Err(
-            AbortReshardRefused::NoStream { .. }
-            | AbortReshardRefused::NotUnderway { .. }
-            | AbortReshardRefused::Sealing { .. },
+            AbortReshardError::NoStream { .. }
+            | AbortReshardError::NotUnderway { .. }
+            | AbortReshardError::Sealing { .. },
         ) => Ok(()),
-        Err(rejection @ (AbortReshardRefused::NotBootstrapped | AbortReshardRefused::FeatureLevel { .. })) => {
+        Err(rejection @ (AbortReshardError::NotBootstrapped | AbortReshardError::FeatureLevel { .. })) => {
             Err(unexpected(&rejection))
         }
     }

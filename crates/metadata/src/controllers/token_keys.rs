@@ -35,7 +35,7 @@ pub(crate) async fn rotate_daily(metadata: &Metadata) {
 
 async fn rotate_aged(metadata: &Metadata) {
     let now = metadata.env.clock.wall();
-    let aged = metadata.view.load().keys.as_ref().is_some_and(|keys| now > keys.current.made.plus(ROTATE_AFTER));
+    let aged = metadata.view.load().keys.as_ref().is_some_and(|keys| now > keys.current.created.plus(ROTATE_AFTER));
     if aged && metadata.group.is_leader() {
         let command = RotateTokenKey { secret: new_secret(metadata), now };
         match propose(&metadata.group, &command).await {

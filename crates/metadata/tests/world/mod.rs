@@ -100,7 +100,7 @@ impl World {
         self.shown.publish(view.clone());
     }
 
-    pub async fn apply<C: Command<Refused: std::fmt::Debug>>(&self, command: C) -> C::Done {
+    pub async fn apply<C: Command<Error: std::fmt::Debug>>(&self, command: C) -> C::Output {
         let outcome = self.service.propose(command.encode()).await.unwrap();
         C::decode_outcome(&outcome).unwrap().unwrap()
     }

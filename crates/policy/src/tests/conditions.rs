@@ -92,10 +92,10 @@ fn every_key_has_its_value() {
 fn all_conditions_have_to_hold() {
     let call = Call::default();
     let (is_alice, is_bob) = (r#""aws:username": "alice""#, r#""aws:username": "bob""#);
-    let by_tls = r#""Bool": {"aws:SecureTransport": "true"}"#;
-    assert!(holds(&call, &format!(r#""StringEquals": {{{is_alice}, "aws:PrincipalType": "User"}}, {by_tls}"#)));
-    assert!(!holds(&call, &format!(r#""StringEquals": {{{is_alice}, "aws:PrincipalType": "Root"}}, {by_tls}"#)));
-    assert!(!holds(&call, &format!(r#""StringEquals": {{{is_bob}}}, {by_tls}"#)));
+    let is_tls = r#""Bool": {"aws:SecureTransport": "true"}"#;
+    assert!(holds(&call, &format!(r#""StringEquals": {{{is_alice}, "aws:PrincipalType": "User"}}, {is_tls}"#)));
+    assert!(!holds(&call, &format!(r#""StringEquals": {{{is_alice}, "aws:PrincipalType": "Root"}}, {is_tls}"#)));
+    assert!(!holds(&call, &format!(r#""StringEquals": {{{is_bob}}}, {is_tls}"#)));
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn a_value_that_is_not_there_fits_nothing_and_ends_no_if_exists() {
 fn what_cannot_be_compared_here_is_refused_and_not_passed_over() {
     let refused = |condition: &str| {
         let fields = format!(r#""Effect": "Deny", "Action": "*", "Resource": "*", "Condition": {{{condition}}}"#);
-        Policy::of_identity(&statement(&fields)).expect_err(condition).to_string()
+        Policy::parse_identity(&statement(&fields)).expect_err(condition).to_string()
     };
     for (condition, text) in [
         (r#""StringIs": {"aws:username": "a"}"#, "Invalid Condition type : StringIs"),

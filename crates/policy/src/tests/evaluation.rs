@@ -7,7 +7,7 @@ const DENY_PUTS: &str = r#"{"Statement": {"Effect": "Deny", "Action": "kinesis:P
 const ALLOW_READS: &str = r#"{"Statement": {"Effect": "Allow", "Action": "kinesis:Get*", "Resource": "*"}}"#;
 
 /// A resource policy that says this of puts to somebody.
-fn of_resource(effect: &str, principal: &str) -> String {
+fn resource_policy(effect: &str, principal: &str) -> String {
     let fields = format!(
         r#""Effect": "{effect}", "Principal": {{"AWS": "{principal}"}}, "Action": "kinesis:PutRecords", "Resource": "any""#
     );
@@ -18,8 +18,8 @@ fn of_resource(effect: &str, principal: &str) -> String {
 fn who_has_no_policies_may_do_everything_and_who_has_some_what_they_allow() {
     let call = Call::default();
     assert_eq!(call.decide(None, None), Ok(()));
-    assert_eq!(call.decide(Some(&[]), None), Err(Refusal::NotAllowed));
-    assert_eq!(call.decide(Some(&[ALLOW_READS]), None), Err(Refusal::NotAllowed));
+    assert_eq!(call.decide(Some(&[]), None), Err(Denial::NotAllowed));
+    assert_eq!(call.decide(Some(&[ALLOW_READS]), None), Err(Denial::NotAllowed));
     assert_eq!(call.decide(Some(&[ALLOW_READS, ALLOW_ALL]), None), Ok(()));
 }
 
@@ -27,20 +27,20 @@ fn who_has_no_policies_may_do_everything_and_who_has_some_what_they_allow() {
 fn a_deny_wins_wherever_it_stands() {
     let call = Call::default();
     for policies in [[DENY_PUTS, ALLOW_ALL], [ALLOW_ALL, DENY_PUTS]] {
-        assert_eq!(call.decide(Some(&policies), None), Err(Refusal::DeniedByIdentity));
+        assert_eq!(call.decide(Some(&policies), None), Err(Denial::DeniedByIdentity));
     }
     let (allow, deny) = ("arn:aws:iam::000000000042:user/alice", "arn:aws:iam::000000000042:root");
-    let (allowing, denying) = (of_resource("Allow", allow), of_resource("Deny", deny));
-    assert_eq!(call.decide(Some(&[DENY_PUTS]), Some(&allowing)), Err(Refusal::DeniedByIdentity));
-    assert_eq!(call.decide(Some(&[ALLOW_ALL]), Some(&denying)), Err(Refusal::DeniedByResource));
-    assert_eq!(call.decide(None, Some(&denying)), Err(Refusal::DeniedByResource));
-    assert_eq!(call.decide(Some(&[DENY_PUTS]), Some(&denying)), Err(Refusal::DeniedByIdentity), "told first");
+    let (allowing, denying) = (resource_policy("Allow", allow), resource_policy("Deny", deny));
+    assert_eq!(call.decide(Some(&[DENY_PUTS]), Some(&allowing)), Err(Denial::DeniedByIdentity));
+    assert_eq!(call.decide(Some(&[ALLOW_ALL]), Some(&denying)), Err(Denial::DeniedByResource));
+    assert_eq!(call.decide(None, Some(&denying)), Err(Denial::DeniedByResource));
+    assert_eq!(call.decide(Some(&[DENY_PUTS]), Some(&denying)), Err(Denial::DeniedByIdentity), "told first");
 }
 
 #[test]
 fn a_resource_policy_allows_a_user_and_leaves_an_account_to_itself() {
     let call = Call::default();
-    let decide = |principal: &str, identity| call.decide(identity, Some(&of_resource("Allow", principal)));
+    let decide = |principal: &str, identity| call.decide(identity, Some(&resource_policy("Allow", principal)));
     let nothing: Option<&[&str]> = Some(&[]);
     assert_eq!(decide("arn:aws:iam::000000000042:user/alice", nothing), Ok(()));
     for other in [
@@ -50,7 +50,7 @@ fn a_resource_policy_allows_a_user_and_leaves_an_account_to_itself() {
         "arn:aws:iam::000000000042:root",
         "000000000042",
     ] {
-        assert_eq!(decide(other, nothing), Err(Refusal::NotAllowed), "{other}");
+        assert_eq!(decide(other, nothing), Err(Denial::NotAllowed), "{other}");
         assert_eq!(decide(other, Some(&[ALLOW_ALL])), Ok(()), "{other}");
     }
 }
@@ -61,7 +61,7 @@ fn actions_are_meant_by_name_or_pattern_in_any_case() {
     let decide = |action: &str| {
         call.decide(Some(&[&statement(&format!(r#""Effect": "Allow", {action}, "Resource": "*""#))]), None).is_ok()
     };
-    for fits in [
+    for matches in [
         r#""Action": "kinesis:PutRecords""#,
         r#""Action": "KINESIS:putrecords""#,
         r#""Action": ["s3:GetObject", "kinesis:Put*"]"#,
@@ -70,7 +70,7 @@ fn actions_are_meant_by_name_or_pattern_in_any_case() {
         r#""NotAction": "kinesis:Get*""#,
         r#""NotAction": ["kinesis:PutRecord", "s3:*"]"#,
     ] {
-        assert!(decide(fits), "{fits}");
+        assert!(decide(matches), "{matches}");
     }
     for other in [
         r#""Action": "kinesis:PutRecord""#,
@@ -100,7 +100,7 @@ fn resources_are_meant_by_arn_or_pattern_or_as_all_others() {
 
 #[test]
 fn what_an_identity_policy_cannot_mean_is_refused() {
-    let refused = |text: &str| Policy::of_identity(text).expect_err(text).to_string();
+    let refused = |text: &str| Policy::parse_identity(text).expect_err(text).to_string();
     let of = |fields: &str| refused(&statement(fields));
     assert_eq!(refused("{"), "This policy contains invalid Json");
     assert_eq!(refused(r#"{"Version": "2012-10-17"}"#), "Missing required field Statement");

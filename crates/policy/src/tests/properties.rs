@@ -49,13 +49,13 @@ fn statement_of(effect: &'static str) -> impl Strategy<Value = String> {
 
 /// A policy of any such statements; those with a value that its operator cannot compare are none.
 fn policy_of(statements: &[String]) -> Option<Policy> {
-    Policy::of_identity(&format!(r#"{{"Statement": [{}]}}"#, statements.join(", "))).ok()
+    Policy::parse_identity(&format!(r#"{{"Statement": [{}]}}"#, statements.join(", "))).ok()
 }
 
 fn call() -> impl Strategy<Value = Call> {
     let path = select(&[Some("stream/orders"), Some("stream/parcels"), None][..]);
-    (select(ACTIONS), path, select(&["alice", "bob"][..]), any::<bool>()).prop_map(|(action, path, user, by_tls)| {
-        let source = Source { by_tls, ..Call::default().source };
+    (select(ACTIONS), path, select(&["alice", "bob"][..]), any::<bool>()).prop_map(|(action, path, user, is_tls)| {
+        let source = Source { is_tls, ..Call::default().source };
         Call { action, path, user: user.to_owned(), source, ..Call::default() }
     })
 }
@@ -131,7 +131,7 @@ proptest! {
 
     #[test]
     fn any_document_is_judged_by_or_refused(text in prop_oneof![any_json(), "\\PC{0,80}"], call in call()) {
-        let policies = [Policy::of_identity(&text), Policy::of_resource(&text), Policy::for_resource(&text, "a", STREAM_ACTIONS)];
+        let policies = [Policy::parse_identity(&text), Policy::parse_resource(&text), Policy::validate_resource(&text, "a", STREAM_ACTIONS)];
         for policy in policies {
             match policy {
                 Ok(policy) => {

@@ -5,7 +5,7 @@ use super::*;
 const ARN: &str = "arn:aws:kinesis:us-east-1:000000000042:stream/orders";
 
 fn refused(text: &str) -> String {
-    Policy::for_resource(text, ARN, STREAM_ACTIONS).expect_err(text).to_string()
+    Policy::validate_resource(text, ARN, STREAM_ACTIONS).expect_err(text).to_string()
 }
 
 /// A document of one statement, which begins at column 41, with the fields that it still needs.
@@ -106,8 +106,8 @@ fn what_the_service_takes_is_taken() {
     let text = document(
         r#""Sid": "a1", "Principal": {"AWS": ["000000000042", "arn:aws:iam::000000000042:role/reader"]}, "Condition": {"StringEquals": {"aws:PrincipalTag/marker": "é"}}"#,
     );
-    let policy = Policy::for_resource(&text, ARN, STREAM_ACTIONS).expect("a policy");
-    assert_eq!(Policy::of_resource(&text), Ok(policy));
+    let policy = Policy::validate_resource(&text, ARN, STREAM_ACTIONS).expect("a policy");
+    assert_eq!(Policy::parse_resource(&text), Ok(policy));
     let consumer = document(r#""Action": ["kinesis:SubscribeToShard", "kinesis:describestreamconsumer"]"#);
-    assert!(Policy::for_resource(&consumer, ARN, CONSUMER_ACTIONS).is_ok());
+    assert!(Policy::validate_resource(&consumer, ARN, CONSUMER_ACTIONS).is_ok());
 }

@@ -91,7 +91,7 @@ fn users(path: &Path, text: &str, own: &[Credential]) -> Result<Vec<User>, Confi
     let mut policies = BTreeMap::new();
     for (name, policy) in &raw.policies {
         let rule = |error| Cow::Owned(format!("{name}: {error}"));
-        let read = Policy::of_identity(policy);
+        let read = Policy::parse_identity(policy);
         policies.insert(
             name,
             read.map_err(|error| to_error(Violation { key: "policies", element: 0, rule: rule(error) }))?,

@@ -13,7 +13,7 @@ use crate::health::Health;
 use crate::listeners::{self, Bound};
 use crate::open_files;
 use anabranch_aws_api::KinesisService;
-use anabranch_gateway::{Gateway, Guard, Identities};
+use anabranch_gateway::{AuthorizedGateway, Gateway, Identities};
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
 use anabranch_http::{Backend, HttpOptions, HttpServer, TlsIdentity, Verification};
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
@@ -75,7 +75,7 @@ fn clone_listener(listener: &TcpListener) -> std::io::Result<TcpListener> {
 pub(super) struct Frontends {
     env: Env,
     server: Arc<HttpServer>,
-    kinesis: Backend<Guard>,
+    kinesis: Backend<AuthorizedGateway>,
     endpoints: Endpoints,
     identities: Arc<dyn Identities>,
 }
@@ -136,7 +136,7 @@ impl Frontends {
     pub(super) fn serve_calls(&self, gateway: Gateway, reporter: Reporter) {
         self.endpoints.set_status(Arc::new(move || reporter.status().to_json()));
         self.endpoints.add_metrics(Arc::new(gateway.shard_metrics()));
-        self.kinesis.set(Guard::new(gateway, Arc::clone(&self.identities)));
+        self.kinesis.set(AuthorizedGateway::new(gateway, Arc::clone(&self.identities)));
     }
 
     /// The tasks that serve API requests. They are stopped first.

@@ -385,7 +385,7 @@ impl SimulatedNode {
 /// The nodes of a run read one key file. Subscriptions end soon, so that consumers go on at other nodes.
 fn gateway_options(env: &Env) -> GatewayOptions {
     let kms = Arc::new(KeyFile::new(PathBuf::from(KEY_FILE), Arc::clone(&env.random)));
-    GatewayOptions { kms, subscription_lasts: SUBSCRIPTION_LASTS, ..GatewayOptions::default() }
+    GatewayOptions { kms, subscription_duration: SUBSCRIPTION_LASTS, ..GatewayOptions::default() }
 }
 
 fn planted_in_log() -> Option<anabranch_walog::Bug> {

@@ -107,7 +107,7 @@ fn check_in_force(change: Change, map: &StreamMap) {
             assert_eq!(kept, hours, "the hours in force, and those that were acknowledged");
         }
         Change::Encryption(is_encrypted) => {
-            let is_sealed = map.sealing().is_some();
+            let is_sealed = map.active_key().is_some();
             assert_eq!(is_sealed, is_encrypted, "a change of the encryption was acknowledged and lost");
         }
     }
@@ -118,7 +118,7 @@ async fn carry_out(serving: Arc<Serving>, request: RequestId, change: Change) ->
     let code = |error: ApiError| error.code;
     match change {
         Change::Retention(hours) => {
-            let kept = known(&serving).ok_or(ErrorCode::ResourceNotFound)?.stream.retention_wanted();
+            let kept = known(&serving).ok_or(ErrorCode::ResourceNotFound)?.stream.target_retention();
             if hours as u64 * 3_600 >= kept.as_secs() {
                 let longer = IncreaseStreamRetentionPeriod { stream: stream(), hours };
                 gateway.increase_stream_retention_period(&call, longer).await.map_err(code)

@@ -1,7 +1,7 @@
 //! What is about metrics of shards and about accounts reads back, and nothing else is taken for it.
 
 use super::*;
-use crate::monitoring::{Monitoring, Remeasured};
+use crate::stream::monitoring::{MetricsCall, Monitoring};
 
 fn metrics() -> impl Strategy<Value = ShardMetrics> {
     (0u8..128).prop_map(|bits| ShardMetrics::from_bits(bits).expect("seven bits"))
@@ -14,13 +14,13 @@ proptest! {
     fn everything_about_metrics_reads_back(uid in any::<u64>(), wide in any::<u128>(), sets in [metrics(), metrics()],
                                            levels in any::<[u16; 2]>(), status in status()) {
         let (uid, request, [before, after], [cluster, needed]) = (StreamUid(uid), RequestId(wide), sets, levels);
-        row_reads_back(&Monitoring { metrics: after, answered: vec![Remeasured { request, before, after }] });
-        for direction in [MetricsMove::Enable, MetricsMove::Disable] {
+        row_reads_back(&Monitoring { metrics: after, recent: vec![MetricsCall { request, before, after }] });
+        for direction in [MetricsChange::Enable, MetricsChange::Disable] {
             command_reads_back(&SetShardMetrics { uid, metrics: before, direction, request });
         }
         outcome_reads_back::<SetShardMetrics>(&Ok(ShardMetricsSet { version: MapVersion(uid.0), before, after }));
-        for refused in [SetShardMetricsRefused::NotBootstrapped, SetShardMetricsRefused::FeatureLevel { cluster, needed },
-                        SetShardMetricsRefused::NoStream { uid }, SetShardMetricsRefused::Status { status }] {
+        for refused in [SetShardMetricsError::NotBootstrapped, SetShardMetricsError::FeatureLevel { cluster, needed },
+                        SetShardMetricsError::NoStream { uid }, SetShardMetricsError::Status { status }] {
             outcome_reads_back::<SetShardMetrics>(&Err(refused));
         }
     }
@@ -32,12 +32,12 @@ proptest! {
         for commitment in [None, Some(Commitment { started, ends })] {
             row_reads_back(&Account { id: account, commitment, calls: vec![request] });
         }
-        for commitment in [CommitmentMove::Begin, CommitmentMove::End] {
+        for commitment in [CommitmentChange::Begin, CommitmentChange::End] {
             command_reads_back(&UpdateAccountSettings { account, commitment, now, request });
         }
         outcome_reads_back::<UpdateAccountSettings>(&Ok(Recorded { version: MapVersion(1) }));
-        for refused in [UpdateAccountSettingsRefused::NotBootstrapped,
-                        UpdateAccountSettingsRefused::FeatureLevel { cluster, needed }] {
+        for refused in [UpdateAccountSettingsError::NotBootstrapped,
+                        UpdateAccountSettingsError::FeatureLevel { cluster, needed }] {
             outcome_reads_back::<UpdateAccountSettings>(&Err(refused));
         }
     }
@@ -54,7 +54,7 @@ proptest! {
         let target = std::num::NonZeroU32::new(target).expect("from 1");
         let call = UpdateShardCount { uid: StreamUid(uid), target, now, shard_limit, request: RequestId(wide) };
         command_reads_back(&ScaleStream { call, rules });
-        outcome_reads_back::<ScaleStream>(&Err(UpdateShardCountRefused::TooOften { until: now }));
+        outcome_reads_back::<ScaleStream>(&Err(UpdateShardCountError::TooOften { until: now }));
     }
 }
 

@@ -1,7 +1,7 @@
 //! What is about encryption reads back, and nothing else is taken for it.
 
 use super::*;
-use crate::encryption::EncryptionSetting;
+use crate::stream::encryption::EncryptionSetting;
 
 fn key_id() -> impl Strategy<Value = KmsKeyId> {
     "\\PC{1,60}".prop_map(|text| KmsKeyId::new(&text).expect("valid"))
@@ -17,12 +17,12 @@ proptest! {
 
     #[test]
     fn every_row_of_encryption_reads_back(master in key_id(), wrapped in wrapped(), now in time(), key in any::<u32>(),
-                                          is_sealing: bool, answered in proptest::collection::vec(any::<u128>(), 0..4)) {
+                                          is_sealing: bool, recent in proptest::collection::vec(any::<u128>(), 0..4)) {
         let key = DataKeyId(key);
-        row_reads_back(&StreamKey { id: key, wrapped, made: now });
-        let answered = answered.into_iter().map(RequestId).collect();
-        let sealing = is_sealing.then_some(Sealing { key, master });
-        row_reads_back(&EncryptionSetting { sealing, switched: vec![now], answered });
+        row_reads_back(&StreamKey { id: key, wrapped, created: now });
+        let recent = recent.into_iter().map(RequestId).collect();
+        let active_key = is_sealing.then_some(ActiveKey { key, master });
+        row_reads_back(&EncryptionSetting { active_key, switched: vec![now], recent });
     }
 
     #[test]
@@ -40,24 +40,24 @@ proptest! {
         let ([cluster, needed], uid, key) = (levels, StreamUid(ids[0]), DataKeyId(limit));
         let (recorded, status) = (Recorded { version: MapVersion(ids[1]) }, StreamStatus::Updating);
         outcome_reads_back::<StartStreamEncryption>(&Ok(recorded));
-        for refused in [StartStreamEncryptionRefused::NotBootstrapped,
-                        StartStreamEncryptionRefused::FeatureLevel { cluster, needed },
-                        StartStreamEncryptionRefused::NoStream { uid }, StartStreamEncryptionRefused::Status { status },
-                        StartStreamEncryptionRefused::TooOften { until },
-                        StartStreamEncryptionRefused::KeyLimit { limit }] {
+        for refused in [StartStreamEncryptionError::NotBootstrapped,
+                        StartStreamEncryptionError::FeatureLevel { cluster, needed },
+                        StartStreamEncryptionError::NoStream { uid }, StartStreamEncryptionError::Status { status },
+                        StartStreamEncryptionError::TooOften { until },
+                        StartStreamEncryptionError::KeyLimit { limit }] {
             outcome_reads_back::<StartStreamEncryption>(&Err(refused));
         }
         outcome_reads_back::<StopStreamEncryption>(&Ok(recorded));
-        for refused in [StopStreamEncryptionRefused::NotBootstrapped,
-                        StopStreamEncryptionRefused::FeatureLevel { cluster, needed },
-                        StopStreamEncryptionRefused::NoStream { uid }, StopStreamEncryptionRefused::Status { status },
-                        StopStreamEncryptionRefused::TooOften { until }] {
+        for refused in [StopStreamEncryptionError::NotBootstrapped,
+                        StopStreamEncryptionError::FeatureLevel { cluster, needed },
+                        StopStreamEncryptionError::NoStream { uid }, StopStreamEncryptionError::Status { status },
+                        StopStreamEncryptionError::TooOften { until }] {
             outcome_reads_back::<StopStreamEncryption>(&Err(refused));
         }
         outcome_reads_back::<RotateDataKey>(&Ok(recorded));
-        for refused in [RotateDataKeyRefused::NotBootstrapped, RotateDataKeyRefused::FeatureLevel { cluster, needed },
-                        RotateDataKeyRefused::NoStream { uid }, RotateDataKeyRefused::NotSealing { key },
-                        RotateDataKeyRefused::KeyLimit { limit }] {
+        for refused in [RotateDataKeyError::NotBootstrapped, RotateDataKeyError::FeatureLevel { cluster, needed },
+                        RotateDataKeyError::NoStream { uid }, RotateDataKeyError::NotActiveKey { key },
+                        RotateDataKeyError::KeyLimit { limit }] {
             outcome_reads_back::<RotateDataKey>(&Err(refused));
         }
     }

@@ -1,7 +1,7 @@
 //! Commands about modes, what comes of them, and their row.
 
 use super::*;
-use crate::capacity::Capacity;
+use crate::stream::capacity::Capacity;
 
 fn mode() -> impl Strategy<Value = StreamMode> {
     prop_oneof![Just(StreamMode::Provisioned), Just(StreamMode::OnDemand)]
@@ -34,30 +34,30 @@ proptest! {
     ) {
         let ([cluster, needed], [current, limit, most]) = (levels, numbers);
         let (uid, version) = (StreamUid(ids[0]), MapVersion(ids[1]));
-        let reason = CreateStreamRefused::Exists { status };
+        let reason = CreateStreamError::Exists { status };
         outcome_reads_back::<CreateOnDemandStream>(&Ok(StreamCreated { uid, version }));
-        for refused in [CreateOnDemandStreamRefused::NotBootstrapped,
-                        CreateOnDemandStreamRefused::FeatureLevel { cluster, needed },
-                        CreateOnDemandStreamRefused::Stream { reason },
-                        CreateOnDemandStreamRefused::StreamLimit { current, limit },
-                        CreateOnDemandStreamRefused::WarmThroughput { most }] {
+        for refused in [CreateOnDemandStreamError::NotBootstrapped,
+                        CreateOnDemandStreamError::FeatureLevel { cluster, needed },
+                        CreateOnDemandStreamError::Stream { reason },
+                        CreateOnDemandStreamError::StreamLimit { current, limit },
+                        CreateOnDemandStreamError::WarmThroughput { max: most }] {
             outcome_reads_back::<CreateOnDemandStream>(&Err(refused));
         }
         outcome_reads_back::<UpdateStreamMode>(&Ok(Recorded { version }));
-        for refused in [UpdateStreamModeRefused::NotBootstrapped,
-                        UpdateStreamModeRefused::FeatureLevel { cluster, needed },
-                        UpdateStreamModeRefused::NoStream { uid }, UpdateStreamModeRefused::Status { status },
-                        UpdateStreamModeRefused::StreamLimit { current, limit },
-                        UpdateStreamModeRefused::WarmThroughput { most },
-                        UpdateStreamModeRefused::TooOften { until }] {
+        for refused in [UpdateStreamModeError::NotBootstrapped,
+                        UpdateStreamModeError::FeatureLevel { cluster, needed },
+                        UpdateStreamModeError::NoStream { uid }, UpdateStreamModeError::Status { status },
+                        UpdateStreamModeError::StreamLimit { current, limit },
+                        UpdateStreamModeError::WarmThroughput { max: most },
+                        UpdateStreamModeError::TooOften { until }] {
             outcome_reads_back::<UpdateStreamMode>(&Err(refused));
         }
         outcome_reads_back::<UpdateWarmThroughput>(&Ok(Recorded { version }));
-        for refused in [UpdateWarmThroughputRefused::NotBootstrapped,
-                        UpdateWarmThroughputRefused::FeatureLevel { cluster, needed },
-                        UpdateWarmThroughputRefused::NoStream { uid },
-                        UpdateWarmThroughputRefused::Status { status }, UpdateWarmThroughputRefused::Mode { mode },
-                        UpdateWarmThroughputRefused::WarmThroughput { most }] {
+        for refused in [UpdateWarmThroughputError::NotBootstrapped,
+                        UpdateWarmThroughputError::FeatureLevel { cluster, needed },
+                        UpdateWarmThroughputError::NoStream { uid },
+                        UpdateWarmThroughputError::Status { status }, UpdateWarmThroughputError::Mode { mode },
+                        UpdateWarmThroughputError::WarmThroughput { max: most }] {
             outcome_reads_back::<UpdateWarmThroughput>(&Err(refused));
         }
     }

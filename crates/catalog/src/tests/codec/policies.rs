@@ -1,7 +1,7 @@
 //! What is about policies reads back, and nothing else is taken for it.
 
 use super::*;
-use crate::policy::PolicyRow;
+use crate::stream::policy::PolicyRow;
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
@@ -10,27 +10,27 @@ proptest! {
     fn commands_rows_and_outcomes_of_policies_read_back(ids in any::<[u64; 4]>(), levels in any::<[u16; 2]>(),
                                                         numbers in any::<[u32; 2]>(), wide in any::<u128>(),
                                                         text in "\\PC{0,80}", is_streams in any::<bool>(),
-                                                        answered in proptest::collection::vec(any::<u128>(), 0..4)) {
+                                                        recent in proptest::collection::vec(any::<u128>(), 0..4)) {
         let ([cluster, needed], [bytes, limit], request) = (levels, numbers, RequestId(wide));
         let (uid, id) = (StreamUid(ids[0]), MapVersion(ids[1]));
         let consumer = if is_streams { None } else { Some(id) };
         let policy = Some(ResourcePolicy { id: MapVersion(ids[2]), text: text.clone() }).filter(|_| !text.is_empty());
-        row_reads_back(&PolicyRow { policy, answered: answered.into_iter().map(RequestId).collect() });
+        row_reads_back(&PolicyRow { policy, recent: recent.into_iter().map(RequestId).collect() });
         let key = RowKey::Policy(uid, consumer);
         prop_assert_eq!(RowKey::decode(&key.encode()), Ok(key));
         command_reads_back(&SetPolicy { uid, consumer, text, request });
         command_reads_back(&RemovePolicy { uid, consumer, request });
         let recorded = Recorded { version: MapVersion(ids[3]) };
         outcome_reads_back::<SetPolicy>(&Ok(recorded));
-        for refused in [SetPolicyRefused::NotBootstrapped, SetPolicyRefused::FeatureLevel { cluster, needed },
-                        SetPolicyRefused::NoStream { uid }, SetPolicyRefused::Deleting { uid },
-                        SetPolicyRefused::NoConsumer { id }, SetPolicyRefused::Size { bytes, limit }] {
+        for refused in [SetPolicyError::NotBootstrapped, SetPolicyError::FeatureLevel { cluster, needed },
+                        SetPolicyError::NoStream { uid }, SetPolicyError::Deleting { uid },
+                        SetPolicyError::NoConsumer { id }, SetPolicyError::Size { bytes, limit }] {
             outcome_reads_back::<SetPolicy>(&Err(refused));
         }
         outcome_reads_back::<RemovePolicy>(&Ok(recorded));
-        for refused in [RemovePolicyRefused::NotBootstrapped, RemovePolicyRefused::FeatureLevel { cluster, needed },
-                        RemovePolicyRefused::NoStream { uid }, RemovePolicyRefused::Deleting { uid },
-                        RemovePolicyRefused::NoPolicy { consumer }] {
+        for refused in [RemovePolicyError::NotBootstrapped, RemovePolicyError::FeatureLevel { cluster, needed },
+                        RemovePolicyError::NoStream { uid }, RemovePolicyError::Deleting { uid },
+                        RemovePolicyError::NoPolicy { consumer }] {
             outcome_reads_back::<RemovePolicy>(&Err(refused));
         }
     }

@@ -1,7 +1,7 @@
 //! What is about tags reads back, and nothing else is taken for it.
 
 use super::*;
-use crate::tagging::Tagging;
+use crate::stream::tagging::Tagging;
 use std::collections::BTreeSet;
 
 fn tag_key() -> impl Strategy<Value = TagKey> {
@@ -18,10 +18,10 @@ proptest! {
 
     #[test]
     fn every_command_and_row_of_tags_reads_back(tags in some_tags(), uid in any::<u64>(), wide in any::<u128>(),
-                                                answered in proptest::collection::vec(any::<u128>(), 0..4),
+                                                recent in proptest::collection::vec(any::<u128>(), 0..4),
                                                 keys in proptest::collection::btree_set(tag_key(), 0..4)) {
         let (uid, request) = (StreamUid(uid), RequestId(wide));
-        row_reads_back(&Tagging { tags: tags.clone(), answered: answered.into_iter().map(RequestId).collect() });
+        row_reads_back(&Tagging { tags: tags.clone(), recent: recent.into_iter().map(RequestId).collect() });
         command_reads_back(&TagStream { uid, tags, request });
         command_reads_back(&UntagStream { uid, keys, request });
     }
@@ -32,19 +32,19 @@ proptest! {
                                                      keys in proptest::collection::btree_set(tag_key(), 0..4),
                                                      numbers in any::<[u32; 2]>()) {
         let (uid, id, request) = (StreamUid(ids[0]), MapVersion(ids[1]), RequestId(wide));
-        let (name, [asked, limit]) = (ConsumerName::new(name.as_str()).expect("valid"), numbers);
+        let (name, [requested, limit]) = (ConsumerName::new(name.as_str()).expect("valid"), numbers);
         row_reads_back(&Consumer { id, name: name.clone(), created: now, tags: tags.clone() });
         let consumer = RegisterConsumer { uid, name: name.clone(), now, consumer_limit: limit, request };
         command_reads_back(&RegisterTaggedConsumer { consumer, tags: tags.clone() });
-        outcome_reads_back::<RegisterTaggedConsumer>(&Err(RegisterConsumerRefused::TagLimit { asked, limit }));
+        outcome_reads_back::<RegisterTaggedConsumer>(&Err(RegisterConsumerError::TagLimit { requested, limit }));
         for change in [TagChange::Add { tags }, TagChange::Remove { keys }] {
             command_reads_back(&TagConsumer { uid, name: name.clone(), id, change, request });
         }
         outcome_reads_back::<TagConsumer>(&Ok(Recorded { version: MapVersion(ids[2]) }));
         let [cluster, needed] = levels;
-        for refused in [TagConsumerRefused::NotBootstrapped, TagConsumerRefused::FeatureLevel { cluster, needed },
-                        TagConsumerRefused::NoStream { uid }, TagConsumerRefused::Deleting { uid },
-                        TagConsumerRefused::NoConsumer { id }, TagConsumerRefused::TagLimit { asked, limit }] {
+        for refused in [TagConsumerError::NotBootstrapped, TagConsumerError::FeatureLevel { cluster, needed },
+                        TagConsumerError::NoStream { uid }, TagConsumerError::Deleting { uid },
+                        TagConsumerError::NoConsumer { id }, TagConsumerError::TagLimit { requested, limit }] {
             outcome_reads_back::<TagConsumer>(&Err(refused));
         }
     }
@@ -52,17 +52,17 @@ proptest! {
     #[test]
     fn every_outcome_of_tags_reads_back(ids in any::<[u64; 2]>(), levels in any::<[u16; 2]>(),
                                         numbers in any::<[u32; 2]>()) {
-        let ([cluster, needed], [asked, limit], uid) = (levels, numbers, StreamUid(ids[0]));
+        let ([cluster, needed], [requested, limit], uid) = (levels, numbers, StreamUid(ids[0]));
         let recorded = Recorded { version: MapVersion(ids[1]) };
         outcome_reads_back::<TagStream>(&Ok(recorded));
-        for refused in [TagStreamRefused::NotBootstrapped, TagStreamRefused::FeatureLevel { cluster, needed },
-                        TagStreamRefused::NoStream { uid }, TagStreamRefused::Deleting { uid },
-                        TagStreamRefused::TagLimit { asked, limit }] {
+        for refused in [TagStreamError::NotBootstrapped, TagStreamError::FeatureLevel { cluster, needed },
+                        TagStreamError::NoStream { uid }, TagStreamError::Deleting { uid },
+                        TagStreamError::TagLimit { requested, limit }] {
             outcome_reads_back::<TagStream>(&Err(refused));
         }
         outcome_reads_back::<UntagStream>(&Ok(recorded));
-        for refused in [UntagStreamRefused::NotBootstrapped, UntagStreamRefused::FeatureLevel { cluster, needed },
-                        UntagStreamRefused::NoStream { uid }, UntagStreamRefused::Deleting { uid }] {
+        for refused in [UntagStreamError::NotBootstrapped, UntagStreamError::FeatureLevel { cluster, needed },
+                        UntagStreamError::NoStream { uid }, UntagStreamError::Deleting { uid }] {
             outcome_reads_back::<UntagStream>(&Err(refused));
         }
     }

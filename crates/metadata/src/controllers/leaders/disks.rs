@@ -3,7 +3,7 @@
 //! Puts go to leaders only: one without room refuses them, and one whose disk hangs leaves them waiting, though the
 //! other replicas of its group could take them.
 
-use anabranch_catalog::{Flaw, Group};
+use anabranch_catalog::{Group, ReplicaFault};
 use anabranch_cluster::GroupReport;
 use anabranch_types::{NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +44,7 @@ impl StuckDisks {
 
     /// What should keep members of `group` from leading it for their disks, while the one on `leader` does. That one
     /// may stay once it takes writes again, and where too few others take any: nobody could commit more than it does.
-    pub fn flaws(&self, group: &Group, leader: NodeId) -> impl Iterator<Item = (ReplicaId, Flaw)> {
+    pub fn flaws(&self, group: &Group, leader: NodeId) -> impl Iterator<Item = (ReplicaId, ReplicaFault)> {
         let writable = group.members().filter(|member| self.writable.contains(&member.node)).count();
         let lacks_majority = 2 * writable <= group.members().count();
         group.members().filter_map(move |member| {
@@ -52,9 +52,9 @@ impl StuckDisks {
             let flaw = if member.node == leader && (is_writable || lacks_majority) {
                 None
             } else if lacks_majority || !is_writable {
-                Some(Flaw::TakesNoWrites)
+                Some(ReplicaFault::RejectsWrites)
             } else {
-                self.stuck.contains_key(&member.node).then_some(Flaw::TookNoWrites)
+                self.stuck.contains_key(&member.node).then_some(ReplicaFault::RecentlyRejectedWrites)
             };
             flaw.map(|flaw| (member.id, flaw))
         })

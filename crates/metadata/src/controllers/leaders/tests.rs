@@ -92,7 +92,7 @@ fn observe(disks: &mut StuckDisks, states: [Disk; 3], now_s: u64) {
 }
 
 /// What keeps replicas of a group with one on each of these nodes from leading for their disks, while one does.
-fn of_disks(disks: &StuckDisks, leader: u64) -> BTreeMap<ReplicaId, Flaw> {
+fn of_disks(disks: &StuckDisks, leader: u64) -> BTreeMap<ReplicaId, ReplicaFault> {
     let replica = |id: u64| Replica { id: ReplicaId(id), node: NodeId(id), state: ReplicaState::Member };
     let group = Group { id: GroupId(1), replicas: (1..=3).map(replica).collect(), replacement: None };
     disks.flaws(&group, NodeId(leader)).collect()

@@ -18,7 +18,7 @@ const READ_BYTES_MAX: u64 = 64 << 10;
 
 /// Collects loads from the group leaders. `timeout` applies to each request.
 pub(super) async fn hot_shards(map: &ShardMap, router: &Router, env: &Env, timeout: Duration) -> HotShards {
-    let streams: Vec<Arc<StreamMap>> = map.streams().filter(|map| map.shards_least().is_some()).cloned().collect();
+    let streams: Vec<Arc<StreamMap>> = map.streams().filter(|map| map.min_shards().is_some()).cloned().collect();
     let loads = collect_loads(router, &streams, env.clock.monotonic() + timeout).await;
     let mut report = HotShards { shards: Vec::new(), unknown: 0 };
     for map in &streams {

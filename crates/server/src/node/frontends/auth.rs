@@ -3,8 +3,8 @@
 use crate::config::{Access, ConfigError, Credential, NodeConfig, User, UsersFile};
 use crate::file_watch;
 use crate::metrics;
-use anabranch_api::{Principal, Proof};
-use anabranch_gateway::{Everybody, Identities, Identity};
+use anabranch_api::{AuthMethod, Principal};
+use anabranch_gateway::{AllowAll, Identities, Identity};
 use anabranch_http::{Credentials, SecretKey, Verification};
 use anabranch_runtime::Env;
 use arc_swap::ArcSwap;
@@ -55,7 +55,7 @@ impl AuthConfig {
     pub fn of(config: &NodeConfig) -> Result<Self, ConfigError> {
         let own = match &config.access {
             Access::Anyone => {
-                let identities = Arc::new(Everybody);
+                let identities = Arc::new(AllowAll);
                 return Ok(AuthConfig { verification: Verification::FormOnly, identities, watched_users: None });
             }
             Access::Credentials(own) => own,
@@ -107,12 +107,12 @@ impl Identities for Callers {
     fn identify(&self, principal: &Principal) -> Option<Identity> {
         let (name, users) = (&principal.access_key, self.users.load());
         let unrestricted = || Identity { user: Arc::clone(name), policies: None };
-        match principal.proof {
-            Proof::Signature if self.own.contains_key(&**name) => Some(unrestricted()),
-            Proof::Signature => users.keys.get(&**name).map(|(_, identity)| identity.clone()),
-            Proof::Certificate if users.has_file => users.by_name.get(name).cloned(),
-            Proof::Certificate => Some(unrestricted()),
-            Proof::Nothing => None,
+        match principal.auth_method {
+            AuthMethod::Signature if self.own.contains_key(&**name) => Some(unrestricted()),
+            AuthMethod::Signature => users.keys.get(&**name).map(|(_, identity)| identity.clone()),
+            AuthMethod::Certificate if users.has_file => users.by_name.get(name).cloned(),
+            AuthMethod::Certificate => Some(unrestricted()),
+            AuthMethod::Anonymous => None,
         }
     }
 }
@@ -134,18 +134,18 @@ mod tests {
     }
 
     /// Returns the user's name and whether policies restrict it, or `None` for an unknown caller.
-    fn identify(identities: &dyn Identities, name: &str, proof: Proof) -> Option<(String, bool)> {
-        let principal = Principal { proof, ..Principal::of_access_key(name) };
+    fn identify(identities: &dyn Identities, name: &str, proof: AuthMethod) -> Option<(String, bool)> {
+        let principal = Principal { auth_method: proof, ..Principal::of_access_key(name) };
         identities.identify(&principal).map(|identity| (identity.user.to_string(), identity.policies.is_some()))
     }
 
     #[test]
     fn without_a_users_file_every_authenticated_caller_has_full_access() {
         let identities = auth_config(None).identities;
-        assert_eq!(identify(&*identities, "anabranch", Proof::Signature), Some(("anabranch".to_owned(), false)));
-        assert_eq!(identify(&*identities, "any name", Proof::Certificate), Some(("any name".to_owned(), false)));
-        assert_eq!(identify(&*identities, "other", Proof::Signature), None);
-        assert_eq!(identify(&*identities, "anabranch", Proof::Nothing), None);
+        assert_eq!(identify(&*identities, "anabranch", AuthMethod::Signature), Some(("anabranch".to_owned(), false)));
+        assert_eq!(identify(&*identities, "any name", AuthMethod::Certificate), Some(("any name".to_owned(), false)));
+        assert_eq!(identify(&*identities, "other", AuthMethod::Signature), None);
+        assert_eq!(identify(&*identities, "anabranch", AuthMethod::Anonymous), None);
     }
 
     #[test]
@@ -154,10 +154,10 @@ mod tests {
         let path = scratch.path().join("users.toml");
         std::fs::write(&path, USERS).expect("written");
         let AuthConfig { identities, watched_users, .. } = auth_config(Some(&path));
-        assert_eq!(identify(&*identities, "A1", Proof::Signature), Some(("alice".to_owned(), true)));
-        assert_eq!(identify(&*identities, "alice", Proof::Certificate), Some(("alice".to_owned(), true)));
-        assert_eq!(identify(&*identities, "alice", Proof::Signature), None, "a name is no access key");
-        assert_eq!(identify(&*identities, "A1", Proof::Certificate), None, "an access key is no name");
+        assert_eq!(identify(&*identities, "A1", AuthMethod::Signature), Some(("alice".to_owned(), true)));
+        assert_eq!(identify(&*identities, "alice", AuthMethod::Certificate), Some(("alice".to_owned(), true)));
+        assert_eq!(identify(&*identities, "alice", AuthMethod::Signature), None, "a name is no access key");
+        assert_eq!(identify(&*identities, "A1", AuthMethod::Certificate), None, "an access key is no name");
         let (callers, _) = watched_users.expect("a file");
         let operators = ["anabranch", "R1", "A1", "other"].map(|key| callers.is_operator(key));
         assert_eq!(operators, [true, true, false, false]);

@@ -21,18 +21,18 @@ pub fn policies(bytes: &[u8]) {
         account,
         user: ["a", "b", ""][chosen % 3],
         region: &region,
-        source: Source { address: Some([10, 0, 0, bytes.len() as u8].into()), by_tls: chosen > 127 },
+        source: Source { address: Some([10, 0, 0, bytes.len() as u8].into()), is_tls: chosen > 127 },
         now: Timestamp::from_millis(millis),
         tags: Some(&tags).filter(|_| chosen % 2 == 0),
     };
-    let kept = Policy::of_resource(text);
+    let kept = Policy::parse_resource(text);
     for actions in [STREAM_ACTIONS, CONSUMER_ACTIONS] {
-        match Policy::for_resource(text, ARN, actions) {
+        match Policy::validate_resource(text, ARN, actions) {
             Ok(new) => assert_eq!(kept.as_ref(), Ok(&new)),
             Err(refused) => assert!(!refused.to_string().is_empty()),
         }
     }
-    let identity = Policy::of_identity(text);
+    let identity = Policy::parse_identity(text);
     assert!(identity.is_err() || kept.is_err(), "nothing is a policy of both kinds");
     for policy in [identity, kept].into_iter().flatten() {
         let alone = decide(Some(std::slice::from_ref(&policy)), None, &request);

@@ -122,7 +122,7 @@ fn catalog() -> Catalog {
     catalog
 }
 
-fn applied<C: Command<Refused: std::fmt::Debug>>(catalog: &mut Catalog, index: u64, command: &C) -> C::Done {
+fn applied<C: Command<Error: std::fmt::Debug>>(catalog: &mut Catalog, index: u64, command: &C) -> C::Output {
     let outcome = catalog.apply(index, &command.encode(), &mut Vec::new()).expect("a command");
     C::decode_outcome(&outcome).expect("an outcome").expect("not refused")
 }

@@ -1,0 +1,115 @@
+//! The gateway, for those who may.
+
+use super::identity::{Identities, Identity};
+use super::policy_cache::PolicyCache;
+use crate::gateway::Gateway;
+use crate::target::{Found, Target};
+use anabranch_api::{ApiError, ErrorCode, Operation, RequestContext, messages};
+use anabranch_catalog::ResourcePolicy;
+use anabranch_policy::{Denial, Request, Resource, Source, decide, user_arn};
+use std::sync::Arc;
+
+/// Serves what its gateway serves, once policies allow it (`service.rs` has a line for each operation).
+pub struct AuthorizedGateway {
+    pub(super) gateway: Gateway,
+    identities: Arc<dyn Identities>,
+    policies: PolicyCache,
+}
+
+impl AuthorizedGateway {
+    /// A guard before `gateway`, to which `identities` are known.
+    pub fn new(gateway: Gateway, identities: Arc<dyn Identities>) -> Self {
+        AuthorizedGateway { gateway, identities, policies: PolicyCache::default() }
+    }
+
+    /// Lets a call pass. Where no policy speaks of it that costs two look-ups, without a lock or an allocation.
+    ///
+    /// Goes by this node's view of the catalog, which follows the leader's by a moment, as do policies
+    /// themselves. What the view does not have is asked for first, as the operation would: it may have come with
+    /// a policy or with tags.
+    ///
+    /// # Errors
+    /// `AccessDenied` in AWS's words; what the operation would answer to a request that names nothing.
+    pub(super) async fn authorize(
+        &self,
+        context: &RequestContext,
+        operation: Operation,
+        target: Target<'_>,
+    ) -> Result<(), ApiError> {
+        let identity = self.identities.identify(&context.principal).ok_or_else(messages::unrecognized_client)?;
+        if let Some(result) = self.evaluate_in_view(context, operation, &identity, target, false) {
+            return result;
+        }
+        self.gateway.refresh().await?;
+        self.evaluate_in_view(context, operation, &identity, target, true).expect("it judges whatever is there")
+    }
+
+    /// None when the view lacks what the call is about, unless it `is_fresh`.
+    fn evaluate_in_view(
+        &self,
+        context: &RequestContext,
+        operation: Operation,
+        identity: &Identity,
+        target: Target<'_>,
+        is_fresh: bool,
+    ) -> Option<Result<(), ApiError>> {
+        let view = self.gateway.view.load();
+        let found = match target.find(context, &view.map) {
+            Ok(found) if is_fresh || found.is_known() => found,
+            Ok(_) => return None,
+            Err(error) => return Some(Err(error)),
+        };
+        Some(match found.policy() {
+            None if identity.policies.is_none() => Ok(()),
+            policy => self.evaluate(context, operation, identity, &found, policy),
+        })
+    }
+
+    fn evaluate(
+        &self,
+        context: &RequestContext,
+        operation: Operation,
+        identity: &Identity,
+        found: &Found<'_>,
+        policy: Option<&ResourcePolicy>,
+    ) -> Result<(), ApiError> {
+        let (account, region, path) = (context.account, &context.region, found.path());
+        let action = format!("kinesis:{}", operation.name());
+        let policy = policy.map(|policy| self.policies.get(policy)).transpose().map_err(|error| {
+            tracing::error!(%error, "a resource policy cannot be read: upgrade this node");
+            ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)
+        })?;
+        let origin = context.principal.origin;
+        let request = Request {
+            action: &action,
+            resource: path.as_deref().map_or(Resource::Everything, |path| Resource::Named { account, path }),
+            account,
+            user: &identity.user,
+            region,
+            source: Source { address: origin.address, is_tls: origin.is_tls },
+            now: self.gateway.now(),
+            tags: found.tags(),
+        };
+        decide(identity.policies.as_deref(), policy.as_deref(), &request).map_err(|rejection| {
+            let user = user_arn(account, &identity.user);
+            let resource = path.map_or("*".to_owned(), |path| format!("arn:aws:kinesis:{region}:{account}:{path}"));
+            not_authorized(&user, &action, &resource, rejection)
+        })
+    }
+}
+
+/// Source of the reasons: recorded answers of Amazon Kinesis; IAM user guide, access denied messages.
+fn not_authorized(user: &str, action: &str, resource: &str, rejection: Denial) -> ApiError {
+    match rejection {
+        Denial::DeniedByIdentity => {
+            messages::not_authorized(user, action, resource, "with an explicit deny in an identity-based policy")
+        }
+        Denial::DeniedByResource => {
+            messages::not_authorized(user, action, resource, "with an explicit deny in a resource-based policy")
+        }
+        Denial::NotAllowed => {
+            let reason = format_args!("because no identity-based policy allows the {action} action");
+            messages::not_authorized(user, action, resource, reason)
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Resource policies as they were read, so that a call does not read them again.
+
+use anabranch_catalog::ResourcePolicy;
+use anabranch_policy::{InvalidPolicy, Policy};
+use anabranch_types::MapVersion;
+use arc_swap::ArcSwap;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// Policies kept at most, of 20 KB of text at most each. Beyond it all are dropped and read again.
+const CACHED_MAX: usize = 512;
+
+/// By id, which no two policies have in common. Looking one up takes no lock.
+#[derive(Default)]
+pub(super) struct PolicyCache(ArcSwap<HashMap<MapVersion, Arc<Policy>>>);
+
+impl PolicyCache {
+    /// The policy, read now or before.
+    ///
+    /// # Errors
+    /// [`InvalidPolicy`] for one that this build cannot read: a newer one has taken it.
+    pub fn get(&self, policy: &ResourcePolicy) -> Result<Arc<Policy>, InvalidPolicy> {
+        if let Some(parsed) = self.0.load().get(&policy.id) {
+            return Ok(Arc::clone(parsed));
+        }
+        let parsed = Arc::new(Policy::parse_resource(&policy.text)?);
+        self.0.rcu(|cache| {
+            let mut cache = if cache.len() < CACHED_MAX { HashMap::clone(cache) } else { HashMap::new() };
+            cache.insert(policy.id, Arc::clone(&parsed));
+            cache
+        });
+        Ok(parsed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn policies_are_read_once_and_never_fill_the_memory() {
+        let text = r#"{"Version": "2012-10-17", "Statement": {"Effect": "Deny", "Principal": {"AWS": "000000000000"},
+                       "Action": "kinesis:PutRecord", "Resource": "a"}}"#;
+        let policy = |id: usize| ResourcePolicy { id: MapVersion(id as u64), text: text.to_owned() };
+        let cache = PolicyCache::default();
+        let first = cache.get(&policy(0)).expect("a policy");
+        assert!(Arc::ptr_eq(&first, &cache.get(&policy(0)).expect("a policy")));
+        for id in 1..=CACHED_MAX {
+            cache.get(&policy(id)).expect("a policy");
+        }
+        assert_eq!(cache.0.load().len(), 1);
+        assert!(cache.get(&ResourcePolicy { id: MapVersion(7_000), text: "{}".to_owned() }).is_err());
+    }
+}

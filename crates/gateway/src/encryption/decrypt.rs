@@ -1,0 +1,203 @@
+//! Opens records on their way out.
+
+use super::data_keys::PlaintextKey;
+use super::encrypt::IN_PLACE_BYTES_MAX;
+use super::kms_errors::kms_failed;
+use super::record_format::{DecryptError, RecordKey, RecordKeyId, plaintext_bytes};
+use crate::gateway::Gateway;
+use crate::resolve::node_failed;
+use anabranch_api::{ApiError, Record, messages};
+use anabranch_catalog::{Shard, StreamKey};
+use anabranch_cluster::{NodeError, ReadReply, RecordOut};
+use anabranch_runtime::{BudgetSpent, MemoryBudget, answer_cost, blocking};
+use anabranch_types::{Counter, DataKeyId, SequenceNumber, StreamUid};
+use bytes::Bytes;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+/// Opened records share memory by so many bytes, so that few are charged and little is held twice.
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// The records of `reply`, which was read of `shard`, as readers get them: each as its client sent it (I2). Where one
+/// cannot be given the reply ends before it, and the next read begins with it.
+///
+/// # Errors
+/// When that is the first one: those of the key service, when the key that has sealed it is out of reach;
+/// `InternalFailure` when it is not what was sealed; `ServiceUnavailable` when there is no memory for it.
+pub(crate) async fn decrypt_records(
+    gateway: &Gateway,
+    stream: StreamUid,
+    shard: &Shard,
+    reply: &mut ReadReply,
+) -> Result<Vec<Record>, ApiError> {
+    let mut records = std::mem::take(&mut reply.records);
+    let (mut keys, mut key_error) = (BTreeMap::new(), None);
+    for (index, record) in records.iter().enumerate() {
+        if let Err(error) = find_key(gateway, stream, shard, record, &mut keys).await {
+            key_error = Some((index, error));
+            break;
+        }
+    }
+    let key_error = key_error.map(|(index, error)| {
+        records.truncate(index);
+        error
+    });
+    let (decrypted, failure) = if keys.is_empty() {
+        (records.into_iter().map(|record| to_record(shard, record, None)).collect(), None)
+    } else {
+        decrypt_all(gateway, shard, keys, records).await?
+    };
+    let failure = failure.map(|failure| match failure {
+        DecryptFailure::NoMemory(spent) => messages::not_yet(spent),
+        DecryptFailure::Corrupt { counter, reason } => corrupt(stream, shard, counter, reason),
+    });
+    let Some(error) = failure.or(key_error) else { return Ok(decrypted) };
+    let Some(last) = decrypted.last() else { return Err(error) };
+    reply.next = last.sequence_number.counter.next();
+    (reply.ended, reply.millis_behind_latest) = (false, reply.millis_behind_latest.max(1));
+    Ok(decrypted)
+}
+
+/// Sees to it that `keys` has the one that `record` was sealed with, if it was.
+async fn find_key(
+    gateway: &Gateway,
+    stream: StreamUid,
+    shard: &Shard,
+    record: &RecordOut,
+    keys: &mut BTreeMap<DataKeyId, Arc<PlaintextKey>>,
+) -> Result<(), ApiError> {
+    if record.partition_key.is_some() {
+        return Ok(());
+    }
+    let by = RecordKeyId::of(&record.data).map_err(|reason| corrupt(stream, shard, record.counter, reason))?;
+    if keys.contains_key(&by.data_key) {
+        return Ok(());
+    }
+    let stored = stored_key(gateway, stream, by.data_key).await?;
+    let stored = stored.ok_or_else(|| corrupt(stream, shard, record.counter, DecryptError::Corrupt))?;
+    let key = gateway.data_keys.open(&*gateway.options.kms, stream, &stored, &gateway.env).await;
+    keys.insert(by.data_key, key.map_err(|error| kms_failed(gateway, stream, &error))?);
+    Ok(())
+}
+
+/// Opens records up to the first that does not open, and tells why that one does not.
+async fn decrypt_all(
+    gateway: &Gateway,
+    shard: &Shard,
+    keys: BTreeMap<DataKeyId, Arc<PlaintextKey>>,
+    records: Vec<RecordOut>,
+) -> Result<(Vec<Record>, Option<DecryptFailure>), ApiError> {
+    let decryptor =
+        Decryptor { shard: *shard, keys, record_keys: HashMap::new(), memory: gateway.options.memory.clone() };
+    let encrypted = records.iter().filter(|record| record.partition_key.is_none());
+    if encrypted.map(|record| record.data.len()).sum::<usize>() <= IN_PLACE_BYTES_MAX {
+        return Ok(decryptor.all(records));
+    }
+    let work = blocking(move || decryptor.all(records)).await;
+    work.map_err(|error| node_failed(&NodeError::Corrupt { reason: error.to_string() }))
+}
+
+/// A data key as the catalog has it. One that this node does not know yet is asked for.
+async fn stored_key(gateway: &Gateway, stream: StreamUid, id: DataKeyId) -> Result<Option<StreamKey>, ApiError> {
+    let look = || gateway.view.load().map.stream(stream).and_then(|map| map.data_key(id).cloned());
+    match look() {
+        Some(key) => Ok(Some(key)),
+        None => gateway.refresh().await.map(|()| look()),
+    }
+}
+
+fn corrupt(stream: StreamUid, shard: &Shard, counter: Counter, reason: DecryptError) -> ApiError {
+    let reason = format!("stream {stream}, {}, record {}: {reason}", shard.id, counter.bits());
+    node_failed(&NodeError::Corrupt { reason })
+}
+
+/// Why a record is not given.
+enum DecryptFailure {
+    NoMemory(BudgetSpent),
+    Corrupt { counter: Counter, reason: DecryptError },
+}
+
+struct Decryptor {
+    shard: Shard,
+    keys: BTreeMap<DataKeyId, Arc<PlaintextKey>>,
+    /// Derived once for all records of a sealer.
+    record_keys: HashMap<RecordKeyId, RecordKey>,
+    memory: MemoryBudget,
+}
+
+impl Decryptor {
+    /// Opens stretch by stretch, up to the first record that does not open; what is opened is let go of.
+    fn all(mut self, records: Vec<RecordOut>) -> (Vec<Record>, Option<DecryptFailure>) {
+        let mut readable = Vec::with_capacity(records.len());
+        let mut records = records.into_iter();
+        while !records.as_slice().is_empty() {
+            let mut bytes = 0;
+            let chunk: Vec<RecordOut> = std::iter::from_fn(|| {
+                let record = if bytes < CHUNK_BYTES { records.next() } else { None };
+                bytes += record.as_ref().filter(|record| record.partition_key.is_none()).map_or(0, plaintext_len);
+                record
+            })
+            .collect();
+            if let Err(failure) = self.chunk(chunk, bytes, &mut readable) {
+                return (readable, Some(failure));
+            }
+        }
+        (readable, None)
+    }
+
+    fn chunk(
+        &mut self,
+        mut chunk: Vec<RecordOut>,
+        bytes: usize,
+        readable: &mut Vec<Record>,
+    ) -> Result<(), DecryptFailure> {
+        let charge = self.memory.charge(answer_cost(bytes)).map_err(DecryptFailure::NoMemory)?;
+        let (mut decrypted, mut ranges, mut start, mut corruption) = (vec![0; bytes], Vec::new(), 0, None);
+        for (index, record) in chunk.iter().enumerate().filter(|(_, record)| record.partition_key.is_none()) {
+            let end = start + plaintext_len(record);
+            match self.decrypt(&record.data, &mut decrypted[start..end]) {
+                Ok((data, key)) => ranges.push((start..start + data, start + data..start + data + key)),
+                Err(reason) => {
+                    corruption = Some((index, DecryptFailure::Corrupt { counter: record.counter, reason }));
+                    break;
+                }
+            }
+            start = end;
+        }
+        let corruption = corruption.map(|(index, failure)| {
+            chunk.truncate(index);
+            failure
+        });
+        let (decrypted, mut ranges) = (charge.hold(Bytes::from(decrypted)), ranges.into_iter());
+        readable.extend(chunk.into_iter().map(|record| {
+            let index = if record.partition_key.is_none() { ranges.next() } else { None };
+            let decrypted = index.map(|(data, key)| (decrypted.slice(data), decrypted.slice(key)));
+            to_record(&self.shard, record, decrypted)
+        }));
+        corruption.map_or(Ok(()), Err)
+    }
+
+    fn decrypt(&mut self, record: &[u8], out: &mut [u8]) -> Result<(usize, usize), DecryptError> {
+        let by = RecordKeyId::of(record)?;
+        let keys = &self.keys;
+        let record_key = self.record_keys.entry(by).or_insert_with(|| {
+            let key = keys.get(&by.data_key).expect("the key of every sealed record was asked for");
+            RecordKey::derive(&key.data_key, by, key.stream)
+        });
+        record_key.decrypt(record, out)
+    }
+}
+
+/// A record of `shard` as readers get it; of a sealed one, with the data and the partition key that were
+/// inside.
+fn to_record(shard: &Shard, record: RecordOut, decrypted: Option<(Bytes, Bytes)>) -> Record {
+    let is_encrypted = decrypted.is_some();
+    let plain = record.partition_key.map(|key| (record.data, key));
+    let (data, partition_key) = decrypted.or(plain).expect("what is sealed was opened");
+    let sequence_number = SequenceNumber::of_record(shard.epoch(), record.counter, record.arrival);
+    Record { sequence_number, arrival: record.arrival, data, partition_key, is_encrypted }
+}
+
+fn plaintext_len(record: &RecordOut) -> usize {
+    plaintext_bytes(&record.data)
+}

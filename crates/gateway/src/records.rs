@@ -1,0 +1,16 @@
+//! Operations on records.
+
+mod arrival;
+pub(crate) mod backlog;
+pub(crate) mod failure_log;
+pub(crate) mod get_records;
+pub(crate) mod get_shard_iterator;
+pub(crate) mod parking;
+mod put_record;
+pub(crate) mod put_records;
+pub(crate) mod route;
+
+pub(crate) use get_records::get_records;
+pub(crate) use get_shard_iterator::get_shard_iterator;
+pub(crate) use put_record::put_record;
+pub(crate) use put_records::put_records;
