@@ -73,10 +73,10 @@ def control_calls_are_counted_where_it_is_asked_for(start_node):
     refused = [answer.error() for answer in answers if answer.status != 200]
     assert refused and len(answers) - len(refused) >= 5
     assert {code for code, _ in refused} == {"LimitExceededException"}
-    assert refused[0][1].startswith("Rate exceeded for account 000000000000. ListStreams is taken 5 times a second;")
+    assert refused[0][1].startswith("Rate exceeded for account 000000000000. ListStreams is limited to 5 per second;")
     deletions = [clients.post(counting.api, "DeleteStream", {"StreamName": "absent"}) for _ in range(30)]
     # Terraform comes again by these words.
-    text = "Rate exceeded for stream absent under account 000000000000. DeleteStream is taken 5 times a second;"
+    text = "Rate exceeded for stream absent under account 000000000000. DeleteStream is limited to 5 per second;"
     assert any(answer.error()[1].startswith(text) for answer in deletions)
     # SDKs take the refusal for what it is, and come again.
     client = clients.kinesis(counting.api, attempts=10)

@@ -425,7 +425,7 @@ pub fn too_many_calls(
         None => format!("account {account}"),
     };
     let message = format!(
-        "Rate exceeded for {whose}. {operation} is taken {per_second} times a second; retry after {} ms.",
+        "Rate exceeded for {whose}. {operation} is limited to {per_second} per second; retry after {} ms.",
         retry_after.as_nanos().div_ceil(1_000_000)
     );
     ApiError::new(ErrorCode::LimitExceeded, message).with_retry_after(retry_after)
@@ -475,7 +475,7 @@ pub fn consumer_arn_differs(arn: &ConsumerArn, member: &str) -> ApiError {
 /// The call needs what some node of the cluster does not know yet.
 pub fn cluster_below_level() -> ApiError {
     let message =
-        "Some node of the cluster runs an older version that does not know this call. Retry after the upgrade.";
+        "A node of the cluster runs an older version that does not support this call. Retry after the upgrade.";
     ApiError::new(ErrorCode::ServiceUnavailable, message)
 }
 

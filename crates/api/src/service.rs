@@ -104,7 +104,7 @@ macro_rules! service_traits {
 }
 
 fn not_here(operation: &str) -> ApiError {
-    ApiError::new(ErrorCode::InternalFailure, format!("{operation} is not here"))
+    ApiError::new(ErrorCode::InternalFailure, format!("{operation} is not implemented"))
 }
 
 kinesis_operations!(service_traits);

@@ -52,7 +52,7 @@ impl Catalog {
         let command: C = command::decode(fields)?;
         let mut edit = Edit::new(self, rows);
         let outcome = command.apply(&mut edit);
-        assert!(outcome.is_ok() || edit.is_empty(), "a refused {:?} changed the catalog", C::KIND);
+        assert!(outcome.is_ok() || edit.is_empty(), "a rejected {:?} changed the catalog", C::KIND);
         edit.finish(log_index);
         Ok(command::encode_outcome::<C>(&outcome))
     }

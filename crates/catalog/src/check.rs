@@ -16,7 +16,7 @@ use crate::catalog::Catalog;
 
 /// An invariant does not hold: the catalog must not be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("catalog invariant broken: {rule}: {detail}")]
+#[error("catalog invariant violated: {rule}: {detail}")]
 pub struct Violation {
     /// What must hold.
     pub rule: &'static str,
@@ -64,7 +64,7 @@ impl Catalog {
         let token_key = self.token_keys.as_ref().map_or(1, |keys| keys.current.id);
         let has_room = wide.into_iter().all(|next| next <= WIDE_MAX)
             && [counters.next_group.0, token_key].into_iter().all(|next| next <= NARROW_MAX);
-        ensure(has_room, "numbers are left to hand out", || format!("{counters:?}, token key {token_key}"))
+        ensure(has_room, "no counter is near overflow", || format!("{counters:?}, token key {token_key}"))
     }
 }
 

@@ -225,7 +225,7 @@ impl Field for NonZeroU32 {
     }
 
     fn read(input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        NonZeroU32::new(u32::read(input)?).ok_or(DecodeError::Invalid { what: "count from 1" })
+        NonZeroU32::new(u32::read(input)?).ok_or(DecodeError::Invalid { what: "nonzero count" })
     }
 }
 
@@ -314,7 +314,7 @@ impl Field for KmsKeyId {
     }
 
     fn read(input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        KmsKeyId::new(&String::read(input)?).map_err(|_| DecodeError::Invalid { what: "id of a key" })
+        KmsKeyId::new(&String::read(input)?).map_err(|_| DecodeError::Invalid { what: "key id" })
     }
 }
 
@@ -326,7 +326,7 @@ impl Field for TagKey {
     }
 
     fn read(input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        TagKey::new(&String::read(input)?).map_err(|_| DecodeError::Invalid { what: "key of a tag" })
+        TagKey::new(&String::read(input)?).map_err(|_| DecodeError::Invalid { what: "tag key" })
     }
 }
 
@@ -336,7 +336,7 @@ impl Field for TagValue {
     }
 
     fn read(input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        TagValue::new(&String::read(input)?).map_err(|_| DecodeError::Invalid { what: "value of a tag" })
+        TagValue::new(&String::read(input)?).map_err(|_| DecodeError::Invalid { what: "tag value" })
     }
 }
 

@@ -143,7 +143,7 @@ impl<'a> Edit<'a> {
     /// # Panics
     /// When there is no cluster.
     pub fn raise_feature_level(&mut self) -> u16 {
-        let cluster = self.catalog.cluster.clone().expect("the command was not refused for want of a cluster");
+        let cluster = self.catalog.cluster.clone().expect("the command checked that the cluster is bootstrapped");
         let lowest = self.catalog.map.nodes().map(|node| node.feature_level).min();
         let feature_level = cluster.feature_level.max(lowest.expect("a bootstrapped cluster has nodes"));
         if feature_level > cluster.feature_level {

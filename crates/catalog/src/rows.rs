@@ -193,7 +193,7 @@ pub(crate) fn decode_value<V: RowValue>(bytes: &[u8]) -> Result<V, DecodeError> 
     let value = V::read_row(version, &mut input)?;
     input.end()?;
     if value.version() != version {
-        return Err(DecodeError::Invalid { what: "row of the lowest version that can say it" });
+        return Err(DecodeError::Invalid { what: "row: a lower version can represent it" });
     }
     Ok(value)
 }

@@ -18,7 +18,7 @@ pub struct CallsPerSecond {
 
 /// Calls of this operation are taken as they come.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("calls of {operation:?} are not counted")]
+#[error("{operation:?} is not a rate-limited operation")]
 pub struct NoCallRate {
     /// The name asked for.
     pub operation: String,

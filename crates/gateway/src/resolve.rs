@@ -134,7 +134,7 @@ pub(crate) fn node_failed(error: &NodeError) -> ApiError {
         | NodeError::Throttled { .. }
         | NodeError::SubscriptionInUse { .. }
         | NodeError::SubscriptionTakenOver => {
-            tracing::error!(%error, "call was answered with an error its caller handles");
+            tracing::error!(%error, "call failed with an unexpected internal error");
             ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)
         }
     }
@@ -143,8 +143,8 @@ pub(crate) fn node_failed(error: &NodeError) -> ApiError {
 /// The same of a call that changes nothing: one that was not answered may be made again (D16).
 pub(crate) fn read_failed(error: &NodeError) -> ApiError {
     if let NodeError::Unknown { .. } = error {
-        tracing::warn!(%error, "read not answered inside the cluster");
-        return messages::not_yet("the nodes that were asked did not answer");
+        tracing::warn!(%error, "read got no response inside the cluster");
+        return messages::not_yet("no node responded");
     }
     node_failed(error)
 }

@@ -56,7 +56,7 @@ pub enum InvalidPolicy {
     #[error("Condition key {0} is not supported")]
     Key(String),
     /// A value that cannot be compared by its operator.
-    #[error("{value:?} is no value for {operator}")]
+    #[error("{value:?} is not a valid value for {operator}")]
     Value {
         /// The operator, as it was written.
         operator: String,

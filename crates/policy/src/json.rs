@@ -100,7 +100,7 @@ impl<'de> Visitor<'de> for Members<'de> {
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
         while let Some((name, value)) = map.next_entry::<String, &'de RawValue>()? {
             if self.0.iter().any(|(other, _)| *other == name) {
-                return Err(A::Error::custom("two members of one name"));
+                return Err(A::Error::custom("duplicate member name"));
             }
             self.0.push((name, value));
         }

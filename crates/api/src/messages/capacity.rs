@@ -48,7 +48,7 @@ pub fn on_demand_stream_limit(account: AccountId, region: &Region, current: u32,
 /// Only on-demand streams are kept warm.
 pub fn warm_throughput_of_provisioned() -> ApiError {
     let message =
-        "WarmThroughputMiBps is for streams in ON_DEMAND mode; a stream in PROVISIONED mode has its ShardCount.";
+        "WarmThroughputMiBps is for streams in ON_DEMAND mode. Set ShardCount for a stream in PROVISIONED mode.";
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 

@@ -8,9 +8,11 @@ use crate::limits::RECENT_SETTING_CALLS_MAX;
 pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
     let lasts = |commitment: Commitment| commitment.ends.is_none_or(|ends| ends >= commitment.earliest_end());
     catalog.map.accounts().try_for_each(|account| {
-        ensure(account.commitment.is_none_or(lasts), "a commitment lasts for a while", || format!("{account:?}"))?;
+        ensure(account.commitment.is_none_or(lasts), "a commitment lasts for its minimum duration", || {
+            format!("{account:?}")
+        })?;
         let remembered = account.calls.len();
-        ensure(remembered <= RECENT_SETTING_CALLS_MAX, "what is remembered of accounts is bounded", || {
+        ensure(remembered <= RECENT_SETTING_CALLS_MAX, "an account's recent calls are bounded", || {
             format!("{account:?}")
         })
     })

@@ -12,7 +12,7 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     let is_bounded = capacity.changed.len() <= MODE_CHANGES_PER_DAY
         && capacity.changed.is_sorted()
         && capacity.calls.len() <= RECENT_SETTING_CALLS_MAX;
-    ensure(is_bounded, "what is remembered of changes of a mode is bounded and in order", detail)?;
+    ensure(is_bounded, "recent mode changes are bounded and sorted", detail)?;
     let warm_max = if capacity.mode == StreamMode::OnDemand { ON_DEMAND_SHARDS_MAX } else { 0 };
-    ensure(capacity.warm_mibps <= warm_max, "only on-demand streams are kept warm, and within their limit", detail)
+    ensure(capacity.warm_mibps <= warm_max, "warm throughput is within its limit, and zero unless on demand", detail)
 }

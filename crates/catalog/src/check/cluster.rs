@@ -38,15 +38,15 @@ fn nodes(catalog: &Catalog, feature_level: u16) -> Result<(), Violation> {
     let next = catalog.counters.next_node;
     let mut incarnations = BTreeSet::new();
     for node in catalog.map.nodes() {
-        ensure(node.id.0 > 0 && node.id < next, "node ids were handed out", || format!("{} of {next}", node.id))?;
+        ensure(node.id.0 > 0 && node.id < next, "node ids are below their counter", || {
+            format!("{} of {next}", node.id)
+        })?;
         ensure(incarnations.insert(node.incarnation), "each node has its own incarnation (D14)", || {
             format!("node {} has {}", node.id, node.incarnation)
         })?;
-        ensure(
-            node.feature_level >= feature_level,
-            "every node understands the cluster's feature level (D15)",
-            || format!("node {} has {}, the cluster {feature_level}", node.id, node.feature_level),
-        )?;
+        ensure(node.feature_level >= feature_level, "every node supports the cluster's feature level (D15)", || {
+            format!("node {} has {}, the cluster {feature_level}", node.id, node.feature_level)
+        })?;
     }
     ensure(feature_level > 0 && !incarnations.is_empty(), "a cluster has a node and a feature level", || {
         format!("{} nodes, feature level {feature_level}", incarnations.len())
@@ -57,18 +57,18 @@ fn groups(catalog: &Catalog) -> Result<(), Violation> {
     let counters = &catalog.counters;
     let mut replicas = BTreeSet::new();
     for group in catalog.map.groups() {
-        ensure(group.id < counters.next_group, "group ids were handed out", || {
+        ensure(group.id < counters.next_group, "group ids are below their counter", || {
             format!("{} of {}", group.id, counters.next_group)
         })?;
         ensure(group.members().next().is_some(), "a group has a member", || format!("group {}", group.id))?;
         let changing: Vec<_> = group.replicas.iter().filter(|replica| replica.state.is_changing()).collect();
-        ensure(changing.len() <= 1, "one replica of a group comes or goes at a time", || {
+        ensure(changing.len() <= 1, "at most one replica of a group is joining or leaving", || {
             format!("replicas {changing:?} of group {}", group.id)
         })?;
         let mut nodes = BTreeSet::new();
         for replica in &group.replicas {
             let fresh = replicas.insert(replica.id) && replica.id < counters.next_replica;
-            ensure(fresh, "replica ids were handed out and are used once", || {
+            ensure(fresh, "replica ids are unique and below their counter", || {
                 format!("replica {} of group {}, next {}", replica.id, group.id, counters.next_replica)
             })?;
             let placed = nodes.insert(replica.node) && catalog.map.node(replica.node).is_some();
@@ -76,7 +76,7 @@ fn groups(catalog: &Catalog) -> Result<(), Violation> {
                 format!("replica {} of group {} on node {}", replica.id, group.id, replica.node)
             })?;
             let may_be = replica.state != ReplicaState::Observer || group.id == GroupId::METADATA;
-            ensure(may_be, "only the metadata group is observed", || {
+            ensure(may_be, "only the metadata group has observers", || {
                 format!("replica {} of group {}", replica.id, group.id)
             })?;
         }
@@ -96,7 +96,7 @@ fn replacements(catalog: &Catalog) -> Result<(), Violation> {
         let state = |id| group.replica(id).map(|replica| replica.state);
         let joins = matches!(state(moved.new), Some(ReplicaState::Joining | ReplicaState::Member));
         let is_sound = joins && moved.new != moved.old && state(moved.old) == Some(ReplicaState::Member);
-        ensure(is_sound, "another replica joins for the member that is moved", || {
+        ensure(is_sound, "a moved replica is a member and has a replacement", || {
             format!("{moved:?} of group {}", group.id)
         })?;
     }
@@ -109,7 +109,7 @@ fn observers(catalog: &Catalog) -> Result<(), Violation> {
     for node in catalog.map.nodes().filter(|node| node.state.keeps_replicas()) {
         let own = metadata.replica_on(node.id).map(|replica| replica.state);
         let sees = own.is_some_and(|state| state != ReplicaState::Leaving);
-        ensure(sees, "a node that is to stay has a replica of the metadata group", || {
+        ensure(sees, "an active or draining node has a replica of the metadata group", || {
             format!("node {} is {:?}, its replica {own:?}", node.id, node.state)
         })?;
     }

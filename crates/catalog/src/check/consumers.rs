@@ -13,7 +13,7 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     ids.sort_unstable();
     let own = ids.windows(2).all(|pair| pair[0] < pair[1]);
     let old = ids.last().is_none_or(|latest| *latest <= stream.stream.version);
-    ensure(own && old, "consumers have ids of their own, as old as their stream's version", || {
+    ensure(own && old, "consumer ids are unique and at most the stream's version", || {
         format!("stream {uid} at {}: {ids:?}", stream.stream.version)
     })?;
     ensure(
@@ -22,9 +22,9 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
         || format!("stream {uid}: {ids:?}"),
     )?;
     let tagged = consumers.by_name.values().find_map(|consumer| too_many(&consumer.tags));
-    ensure(tagged.is_none(), "a consumer has no more tags than it may have", || format!("stream {uid}: {tagged:?}"))?;
+    ensure(tagged.is_none(), "a consumer's tags are within the limit", || format!("stream {uid}: {tagged:?}"))?;
     let remembered = consumers.calls.recent.len();
-    ensure(remembered <= RECENT_CONSUMER_CALLS_MAX, "what is remembered of consumers is bounded", || {
+    ensure(remembered <= RECENT_CONSUMER_CALLS_MAX, "recent consumer calls are bounded", || {
         format!("stream {uid}: {remembered} calls")
     })
 }

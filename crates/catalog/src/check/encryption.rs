@@ -12,7 +12,7 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
         format!("stream {uid}: {:?}", keys.keys())
     })?;
     let active_key = setting.active_key.as_ref().map(|active_key| active_key.key);
-    ensure(active_key.is_none_or(|key| keys.contains_key(&key)), "the data key that seals is there", || {
+    ensure(active_key.is_none_or(|key| keys.contains_key(&key)), "the active data key exists", || {
         format!("stream {uid}: {active_key:?} of {}", keys.len())
     })?;
     let (switched, recent) = (setting.switched.len(), setting.recent.len());
@@ -20,7 +20,7 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
         switched <= ENCRYPTION_SWITCHES_PER_DAY
             && recent <= RECENT_ENCRYPTION_CALLS_MAX
             && setting.switched.is_sorted(),
-        "what is remembered of a stream's encryption is bounded and in order",
+        "recent encryption changes are bounded and sorted",
         || format!("stream {uid}: {switched} changes, {recent} calls"),
     )
 }

@@ -32,7 +32,7 @@ fn parents(stream: &StreamMap, child: &Shard) -> Result<(), Violation> {
         let Some(parent) = stream.shard(id) else { continue };
         let taken_over = parent.closed.is_some_and(|closed| closed.at == child.opened);
         ensure(taken_over, "a child opens when its parents close (I4)", || describe(stream, child))?;
-        ensure(child.created_s > parent.created_s, "a child's create second is above its parents' (D5)", || {
+        ensure(child.created_s > parent.created_s, "a child's creation second is above its parents' (D5)", || {
             describe(stream, child)
         })?;
     }

@@ -8,18 +8,18 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     for (consumer, row) in stream.policy_rows() {
         let uid = stream.stream.uid;
         let is_attached = consumer.is_none_or(|id| stream.consumers().any(|consumer| consumer.id == id));
-        ensure(is_attached, "a policy hangs on the stream or a consumer of it", || {
+        ensure(is_attached, "a policy belongs to the stream or one of its consumers", || {
             format!("stream {uid}: {consumer:?}")
         })?;
         let (bytes, calls) = (row.policy.as_ref().map_or(0, |policy| policy.text.len()), row.recent.len());
         let bounded = bytes <= POLICY_BYTES_MAX && calls <= RECENT_POLICY_CALLS_MAX;
-        ensure(bounded, "policies and what is remembered of them are bounded", || {
+        ensure(bounded, "policies and their recent calls are bounded", || {
             format!("stream {uid}: {bytes} bytes, {calls} calls")
         })?;
         let id = row.policy.as_ref().map(|policy| policy.id);
         ensure(
             id.is_none_or(|id| id <= stream.stream.version),
-            "a policy is as old as its stream's version at most",
+            "a policy's id is at most the stream's version",
             || format!("stream {uid} at {}: {id:?}", stream.stream.version),
         )?;
     }

@@ -31,10 +31,10 @@ fn history(stream: &StreamMap) -> Result<(), Violation> {
     let (recent, scaled) = (history.recent.len(), history.scaled.len());
     ensure(
         recent <= RECENT_RESHARD_CALLS_MAX && scaled <= SCALINGS_PER_DAY && history.scaled.is_sorted(),
-        "what is remembered of reshards is bounded and in order",
+        "recent reshards are bounded and sorted",
         || format!("stream {}: {recent} calls, scaled at {:?}", stream.stream.uid, history.scaled),
     )?;
-    ensure(history.scaling.is_none_or(|scaling| scaling.target > 0), "a stream is scaled to a shard at least", || {
+    ensure(history.scaling.is_none_or(|scaling| scaling.target > 0), "a scaling target is at least one shard", || {
         format!("stream {}", stream.stream.uid)
     })
 }
@@ -42,7 +42,7 @@ fn history(stream: &StreamMap) -> Result<(), Violation> {
 /// What the commit would leave keeps every rule of streams.
 fn committable(catalog: &Catalog, stream: &StreamMap, round: &Round) -> Result<(), Violation> {
     let uid = stream.stream.uid;
-    ensure(round.id <= stream.stream.version, "a round is as old as its stream's version at most", || {
+    ensure(round.id <= stream.stream.version, "a round's id is at most the stream's version", || {
         format!("stream {uid}: round {} at {}", round.id, stream.stream.version)
     })?;
     let parents = round.parents();
@@ -51,7 +51,7 @@ fn committable(catalog: &Catalog, stream: &StreamMap, round: &Round) -> Result<(
     let last = stream.shards().last().map(|shard| shard.id);
     let made_by_it =
         round.children.iter().all(|child| child.parents.parent().is_some() && child.is_open() && Some(child.id) > last);
-    ensure(made_by_it && !parents.is_empty(), "a round has children, all of open shards, above them", || {
+    ensure(made_by_it && !parents.is_empty(), "a round has open children with parents and new ids", || {
         format!("stream {uid}: {:?}", round.children)
     })?;
     let opened = stream.shards().iter().map(|shard| shard.opened);

@@ -11,19 +11,17 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     let changes = &header.retention_changes;
     let known = changes.last <= header.version && changes.calls.len() <= RECENT_SETTING_CALLS_MAX;
     let begun = changes.last > MapVersion(0) || changes.pending.is_none();
-    ensure(known && begun, "a change of a retention is as old as its stream's version at most", || {
+    ensure(known && begun, "a retention change's id is at most the stream's version", || {
         format!("stream {uid} at {}: {changes:?}", header.version)
     })?;
     let few = header.record_size_calls.len() <= RECENT_SETTING_CALLS_MAX;
     let size = RECORD_BYTES_DEFAULT..=RECORD_BYTES_MAX;
-    ensure(
-        few && size.contains(&header.max_record_bytes),
-        "a stream's largest record is one that may be asked for",
-        || format!("stream {uid}: {} bytes by {} calls", header.max_record_bytes, header.record_size_calls.len()),
-    )?;
+    ensure(few && size.contains(&header.max_record_bytes), "the maximum record size is in range", || {
+        format!("stream {uid}: {} bytes by {} calls", header.max_record_bytes, header.record_size_calls.len())
+    })?;
     let allowed = RETENTION_DEFAULT..=RETENTION_MAX;
     let shown = changes.pending.is_none_or(|pending| allowed.contains(&pending) && header.retention <= pending);
-    ensure(shown, "a stream shows no longer retention than its groups keep", || {
+    ensure(shown, "the reported retention is at most the pending one", || {
         format!("stream {uid} shows {:?}: {changes:?}", header.retention)
     })
 }

@@ -17,11 +17,11 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
         tags(stream)?;
     }
     let floor = catalog.floors.iter().find(|(_, floor)| floor.created_s > CREATED_SECONDS_MAX);
-    ensure(floor.is_none(), "deleted streams had create seconds that fit a sequence number", || format!("{floor:?}"))?;
+    ensure(floor.is_none(), "creation seconds of deleted streams fit a sequence number", || format!("{floor:?}"))?;
     let (names, streams) = (catalog.map.names.len(), catalog.map.streams.len());
     ensure(names == streams, "each name has its own stream", || format!("{names} names, {streams} streams"))?;
     let counted = ShardCounts::of(&catalog.map);
-    ensure(counted == catalog.shard_counts, "the sums are those of the map", || {
+    ensure(counted == catalog.shard_counts, "the shard counts match the map", || {
         format!("{counted:?}, kept {:?}", catalog.shard_counts)
     })
 }
@@ -29,7 +29,7 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
 fn identity(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violation> {
     let (header, next) = (&stream.stream, catalog.counters.next_stream);
     let (uid, name) = (header.uid, &header.name);
-    ensure(uid.0 > 0 && uid < next, "stream uids were handed out", || format!("{uid} of {next}"))?;
+    ensure(uid.0 > 0 && uid < next, "stream uids are below their counter", || format!("{uid} of {next}"))?;
     let named = catalog.map.names.get(&(header.account, name.clone()));
     ensure(named == Some(&uid), "a stream is found under its name", || format!("{name} gives {named:?}, not {uid}"))?;
     let (version, latest) = (header.version, catalog.map.version);
@@ -43,7 +43,7 @@ fn tags(stream: &StreamMap) -> Result<(), Violation> {
     let (tags, recent) = (tagging.tags.len(), tagging.recent.len());
     ensure(
         tags <= TAGS_PER_STREAM_MAX && recent <= RECENT_TAG_CALLS_MAX,
-        "the tags of a stream and what is remembered of them are bounded",
+        "a stream's tags and their recent calls are bounded",
         || format!("stream {}: {tags} tags, {recent} calls", stream.stream.uid),
     )
 }
@@ -51,11 +51,11 @@ fn tags(stream: &StreamMap) -> Result<(), Violation> {
 pub(super) fn shards(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violation> {
     let (header, uid) = (&stream.stream, stream.stream.uid);
     let increasing = stream.shards().windows(2).all(|pair| pair[0].id < pair[1].id);
-    ensure(increasing, "a stream's shards have ids of their own", || format!("stream {uid}"))?;
+    ensure(increasing, "a stream's shard ids are unique", || format!("stream {uid}"))?;
     let floor = catalog.floors.get(&(header.account, header.name.clone()));
     for shard in stream.shards() {
         let id = shard.id;
-        ensure(id < header.next_shard, "shard ids were handed out", || {
+        ensure(id < header.next_shard, "shard ids are below their counter", || {
             format!("stream {uid}: {id} of {}", header.next_shard)
         })?;
         let placed = shard.group != GroupId::METADATA && catalog.map.group(shard.group).is_some();
@@ -63,7 +63,7 @@ pub(super) fn shards(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violat
         let above = floor.is_none_or(|floor| shard.created_s > floor.created_s);
         ensure(
             above && shard.created_s <= CREATED_SECONDS_MAX,
-            "create seconds exceed those of deleted streams",
+            "creation seconds exceed those of deleted streams",
             || format!("stream {uid}: {id} has {}, used {floor:?}", shard.created_s),
         )?;
     }

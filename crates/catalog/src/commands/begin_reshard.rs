@@ -38,7 +38,7 @@ command_errors! {
         3 => NoStream,
         4 => Status,
         /// The account would have too many shards.
-        #[error("{requested} more shards asked for, the account has {current} of {limit}")]
+        #[error("{requested} more shards requested, but the account already has {current} of {limit}")]
         5 => ShardLimit {
             /// Open shards of the account.
             current: u32,

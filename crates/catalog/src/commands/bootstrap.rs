@@ -69,7 +69,7 @@ pub enum BootstrapError {
         cluster: ClusterId,
     },
     /// Too few or too many data groups.
-    #[error("{requested} data groups asked for, 1 to {max} can be made")]
+    #[error("{requested} data groups requested, but the number must be 1 to {max}")]
     GroupCount {
         /// How many were asked for.
         requested: u32,

@@ -49,7 +49,7 @@ command_errors! {
         2 => FeatureLevel,
         3 => NoStream,
         /// The round is committed or aborted, or the stream is being deleted.
-        #[error("round {round} is not under way")]
+        #[error("round {round} is not in progress")]
         4 => NotUnderway {
             /// The round asked for.
             round: MapVersion,
@@ -73,7 +73,7 @@ command_errors! {
             shard: ShardId,
         },
         /// No sequence number can hold the moment: a clock is centuries off.
-        #[error("the moment {at} does not fit a sequence number")]
+        #[error("the time {at} does not fit a sequence number")]
         8 => Time {
             /// When the children would open.
             at: Timestamp,

@@ -51,7 +51,7 @@ command_errors! {
             request: RequestId,
         },
         /// One round at a time.
-        #[error("round {round} is under way")]
+        #[error("round {round} is in progress")]
         5 => Round {
             /// The round.
             round: MapVersion,

@@ -63,7 +63,7 @@ pub enum CreateStreamError {
         status: StreamStatus,
     },
     /// The account would have too many shards.
-    #[error("{requested} shards asked for, the account has {current} of {limit}")]
+    #[error("{requested} shards requested, but the account already has {current} of {limit}")]
     ShardLimit {
         /// Open shards of the account.
         current: u32,
@@ -73,7 +73,7 @@ pub enum CreateStreamError {
         requested: u32,
     },
     /// One stream would have too many shards.
-    #[error("{requested} shards asked for, a stream is created with at most {limit}")]
+    #[error("{requested} shards requested, but a new stream has at most {limit}")]
     StreamShardLimit {
         /// Shards asked for.
         requested: u32,
@@ -81,7 +81,7 @@ pub enum CreateStreamError {
         limit: u32,
     },
     /// No sequence number can hold the create second: the proposer's clock is centuries off.
-    #[error("the create second {created_s} does not fit a sequence number")]
+    #[error("the creation second {created_s} does not fit a sequence number: check the node's clock")]
     Time {
         /// The create second.
         created_s: u64,

@@ -80,7 +80,7 @@ macro_rules! command_errors {
         command_errors! { @next $head [$($done)* { Changing
             /// One replica of a group comes or goes at a time; this one does.
             $(#[$more])*
-            #[error("replica {replica} is on its way in or out")]
+            #[error("replica {replica} is still joining or leaving")]
             $tag => Changing {
                 /// The replica that is joining or leaving.
                 replica: anabranch_types::ReplicaId,

@@ -36,7 +36,7 @@ command_errors! {
             request: RequestId,
         },
         /// A round is to be carried out first.
-        #[error("round {round} is under way")]
+        #[error("round {round} is in progress")]
         5 => Round {
             /// The round.
             round: MapVersion,

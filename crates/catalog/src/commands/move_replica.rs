@@ -47,7 +47,7 @@ command_errors! {
         },
         9 => Changing,
         /// Groups have odd numbers of members: another replica is about to come or to go.
-        #[error("the group has {members} members, and is to get or to lose one first")]
+        #[error("the group has an even number of members ({members}): wait until it gains or loses one")]
         10 => Even {
             /// How many it has.
             members: u32,

@@ -47,7 +47,7 @@ command_errors! {
     RegisterNodeError {
         1 => NotBootstrapped,
         /// The build is too old for what the cluster uses already (D15).
-        #[error("the cluster is at feature level {cluster}, the node understands {node}")]
+        #[error("the cluster is at feature level {cluster}, but the node supports only {node}")]
         2 => FeatureLevel {
             /// The cluster's level.
             cluster: u16,
@@ -64,7 +64,7 @@ command_errors! {
         },
         /// The address is that of a node without which the metadata group could not have decided
         /// this: so it is well, and the claim is wrong.
-        #[error("node {node} has this peer address and is well")]
+        #[error("node {node} has this peer address and is still running")]
         4 => AddressTaken {
             /// The node that has the address.
             node: NodeId,

@@ -43,7 +43,7 @@ command_errors! {
         },
         /// A node that is to stay keeps its replica of the metadata group: it could not see the
         /// catalog without it.
-        #[error("node {node} sees the catalog by replica {replica}")]
+        #[error("node {node} needs replica {replica} to read the catalog")]
         6 => Observing {
             /// The replica's node.
             node: NodeId,

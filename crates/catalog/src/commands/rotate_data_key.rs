@@ -34,13 +34,13 @@ command_errors! {
         2 => FeatureLevel,
         3 => NoStream,
         /// The key does not seal (any more).
-        #[error("data key {key} is not the one that seals")]
+        #[error("data key {key} is not the active key")]
         4 => NotActiveKey {
             /// The key that was to be replaced.
             key: DataKeyId,
         },
         /// The stream has all the data keys that it may have.
-        #[error("the stream has {limit} data keys, and gets no more")]
+        #[error("the stream has reached its limit of {limit} data keys")]
         5 => KeyLimit {
             /// Data keys that a stream may have.
             limit: u32,

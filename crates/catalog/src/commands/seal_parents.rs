@@ -31,7 +31,7 @@ command_errors! {
         2 => FeatureLevel,
         3 => NoStream,
         /// The round is committed or aborted, or the stream is being deleted.
-        #[error("round {round} is not under way")]
+        #[error("round {round} is not in progress")]
         4 => NotUnderway {
             /// The round asked for.
             round: MapVersion,

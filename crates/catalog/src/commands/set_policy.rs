@@ -66,7 +66,7 @@ impl Gated for SetPolicy {
             return Err(SetPolicyError::NoConsumer { id });
         }
         if text.len() > POLICY_BYTES_MAX {
-            let number = |bytes: usize| u32::try_from(bytes).expect("a text of the log has 16 bits of length");
+            let number = |bytes: usize| u32::try_from(bytes).expect("an encoded string has a 16-bit length");
             return Err(SetPolicyError::Size { bytes: number(text.len()), limit: number(POLICY_BYTES_MAX) });
         }
         row.policy = Some(ResourcePolicy { id: edit.next_version(), text });

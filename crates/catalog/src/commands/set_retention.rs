@@ -55,7 +55,7 @@ command_errors! {
         3 => NoStream,
         4 => Status,
         /// No stream keeps its records so short or so long.
-        #[error("streams keep records for {min:?} to {max:?}")]
+        #[error("the retention period must be between {min:?} and {max:?}")]
         5 => Bounds {
             /// The shortest retention.
             min: Duration,
@@ -63,13 +63,13 @@ command_errors! {
             max: Duration,
         },
         /// An increase to less than what the stream has.
-        #[error("the stream keeps records for {current:?}, longer than asked for")]
+        #[error("the requested retention period is below the current {current:?}")]
         6 => BelowCurrent {
             /// The stream's retention.
             current: Duration,
         },
         /// A decrease to more than what the stream has.
-        #[error("the stream keeps records for {current:?}, less than asked for")]
+        #[error("the requested retention period is above the current {current:?}")]
         7 => AboveCurrent {
             /// The stream's retention.
             current: Duration,

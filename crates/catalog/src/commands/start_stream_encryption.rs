@@ -44,7 +44,7 @@ command_errors! {
             until: Timestamp,
         },
         /// The stream has all the data keys that it may have.
-        #[error("the stream has {limit} data keys, and gets no more")]
+        #[error("the stream has reached its limit of {limit} data keys")]
         6 => KeyLimit {
             /// Data keys that a stream may have.
             limit: u32,

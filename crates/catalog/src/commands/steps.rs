@@ -79,7 +79,7 @@ pub enum StepsError {
         next: ShardId,
     },
     /// No sequence number can hold the create second: the proposer's clock is centuries off.
-    #[error("the create second {created_s} does not fit a sequence number")]
+    #[error("the creation second {created_s} does not fit a sequence number: check the node's clock")]
     Time {
         /// The create second.
         created_s: u64,

@@ -35,7 +35,7 @@ command_errors! {
         3 => NoStream,
         4 => Status,
         /// No stream has so small or so large a limit.
-        #[error("a stream's largest record has {min} to {max} bytes")]
+        #[error("the maximum record size must be between {min} and {max} bytes")]
         5 => Bounds {
             /// The smallest limit.
             min: u64,

@@ -53,7 +53,7 @@ command_errors! {
         /// This one was made anew.
         3 => Incarnation,
         /// The build is too old for what the cluster uses already (D15).
-        #[error("the cluster is at feature level {cluster}, the node understands {node}")]
+        #[error("the cluster is at feature level {cluster}, but the node supports only {node}")]
         4 => FeatureLevel {
             /// The cluster's level.
             cluster: u16,

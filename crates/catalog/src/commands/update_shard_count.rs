@@ -47,7 +47,7 @@ command_errors! {
             current: u32,
         },
         /// Too many times what there is: more than double by AWS's rules.
-        #[error("{target} shards asked for, too many at once for a stream of {current}")]
+        #[error("cannot scale up from {current} to {target} shards in one call")]
         6 => Growth {
             /// Open shards of the stream.
             current: u32,
@@ -55,7 +55,7 @@ command_errors! {
             target: u32,
         },
         /// Too small a part of what there is: less than half by AWS's rules.
-        #[error("{target} shards asked for, too few at once for a stream of {current}")]
+        #[error("cannot scale down from {current} to {target} shards in one call")]
         7 => Shrinking {
             /// Open shards of the stream.
             current: u32,
@@ -63,7 +63,7 @@ command_errors! {
             target: u32,
         },
         /// More than any stream is scaled to.
-        #[error("{target} shards asked for, a stream is scaled to at most {limit}")]
+        #[error("the target of {target} shards exceeds the limit of {limit}")]
         8 => TargetLimit {
             /// Open shards asked for.
             target: u32,
@@ -71,7 +71,7 @@ command_errors! {
             limit: u32,
         },
         /// The account would have too many shards.
-        #[error("{requested} more shards asked for, the account has {current} of {limit}")]
+        #[error("{requested} more shards requested, but the account already has {current} of {limit}")]
         9 => ShardLimit {
             /// Open shards of the account.
             current: u32,

@@ -51,7 +51,7 @@ command_errors! {
             limit: u32,
         },
         /// No stream is kept so warm.
-        #[error("a stream is kept warm for at most {max} MiB per second")]
+        #[error("warm throughput is at most {max} MiB per second")]
         6 => WarmThroughput {
             /// The most that can be asked for.
             max: u32,

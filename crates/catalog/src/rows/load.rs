@@ -41,13 +41,13 @@ pub enum LoadError {
         reason: DecodeError,
     },
     /// A key that came twice.
-    #[error("catalog row {key:02x?} came twice")]
+    #[error("catalog row {key:02x?} appears twice")]
     Repeated {
         /// The key's bytes.
         key: Bytes,
     },
     /// Shards, reshards, consumers, tags, capacity, metrics, policies or encryption of a stream that has no row.
-    #[error("stream {uid} has rows about it but none of its own")]
+    #[error("rows refer to stream {uid}, which has no stream row")]
     Orphans {
         /// The stream that is missing.
         uid: StreamUid,

@@ -101,7 +101,7 @@ fn rows_of_consumers_with_tags_that_cannot_be_are_refused() {
     let mut rows = world.stored.clone();
     rows.insert(key.clone(), encode_value(&consumer));
     let many = Catalog::load(rows.into_iter()).expect_err("too many").to_string();
-    assert!(many.contains("a consumer has no more tags than it may have"), "{many}");
+    assert!(many.contains("a consumer's tags are within the limit"), "{many}");
 
     consumer.tags = Tags::new();
     let mut bytes = encode_value(&consumer).to_vec();

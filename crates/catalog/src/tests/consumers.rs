@@ -159,21 +159,21 @@ fn damaged_rows_of_consumers_are_refused() {
     });
     assert!(other_name.contains("row of this key"), "{other_name}");
     let no_stream = load(|rows, _| rows.retain(|key, _| key[0] < 7 || key[0] >= 32));
-    assert!(no_stream.contains("none of its own"), "{no_stream}");
+    assert!(no_stream.contains("has no stream row"), "{no_stream}");
     let future = load(|rows, uid| {
         let (id, name) = (MapVersion(999), consumer_name("audit"));
         let consumer = Consumer { id, name, created: START, tags: Tags::new() };
         let key = RowKey::Consumer(uid, consumer.name.clone()).encode();
         rows.insert(key, crate::rows::encode_value(&consumer));
     });
-    assert!(future.contains("as old as their stream's version"), "{future}");
+    assert!(future.contains("at most the stream's version"), "{future}");
     let many = load(|rows, uid| {
         let key = RowKey::ConsumerCalls(uid).encode();
         let mut calls: crate::stream::consumer::ConsumerCalls = crate::rows::decode_value(&rows[&key]).expect("stored");
         calls.recent = vec![calls.recent[0]; RECENT_CONSUMER_CALLS_MAX + 1];
         rows.insert(key, crate::rows::encode_value(&calls));
     });
-    assert!(many.contains("what is remembered of consumers is bounded"), "{many}");
+    assert!(many.contains("recent consumer calls are bounded"), "{many}");
 }
 
 proptest! {

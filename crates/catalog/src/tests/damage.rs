@@ -97,15 +97,15 @@ fn ids_that_were_never_handed_out_are_refused() {
     assert_eq!(
         rules,
         [
-            "node ids were handed out",
-            "group ids were handed out",
-            "replica ids were handed out and are used once",
-            "stream uids were handed out",
+            "node ids are below their counter",
+            "group ids are below their counter",
+            "replica ids are unique and below their counter",
+            "stream uids are below their counter",
         ]
     );
     let mut rows = rows();
     change(&mut rows, &RowKey::Stream(StreamUid(1)), |stream: &mut Stream| stream.next_shard = ShardId(3));
-    assert_eq!(broken_rule(rows), "shard ids were handed out");
+    assert_eq!(broken_rule(rows), "shard ids are below their counter");
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_shard_below_its_deleted_predecessor_is_refused() {
     let mut rows = rows();
     let floor = crate::rows::CreatedFloor { created_s: START.as_secs() };
     rows.insert(RowKey::CreatedFloor(ACCOUNT, stream_name("s")).encode(), encode_value(&floor));
-    assert_eq!(broken_rule(rows), "create seconds exceed those of deleted streams");
+    assert_eq!(broken_rule(rows), "creation seconds exceed those of deleted streams");
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn nodes_and_groups_that_contradict_each_other_are_refused() {
 
     let mut too_old = rows();
     change(&mut too_old, &RowKey::Cluster, |cluster: &mut Cluster| cluster.feature_level = FEATURE_LEVEL + 1);
-    assert_eq!(broken_rule(too_old), "every node understands the cluster's feature level (D15)");
+    assert_eq!(broken_rule(too_old), "every node supports the cluster's feature level (D15)");
 
     let group = RowKey::Group(GroupId(1));
     let mut empty = rows();
@@ -136,7 +136,7 @@ fn nodes_and_groups_that_contradict_each_other_are_refused() {
 
     let mut shared = rows();
     change(&mut shared, &group, |group: &mut Group| group.replicas[0].id = ReplicaId(1));
-    assert_eq!(broken_rule(shared), "replica ids were handed out and are used once");
+    assert_eq!(broken_rule(shared), "replica ids are unique and below their counter");
 
     let mut lost = rows();
     change(&mut lost, &group, |group: &mut Group| group.replicas[0].node = NodeId(5));
@@ -149,7 +149,7 @@ fn nodes_and_groups_that_contradict_each_other_are_refused() {
     });
     change(&mut observed, &RowKey::Group(GroupId::METADATA), |group: &mut Group| group.replicas[0].id = ReplicaId(4));
     change(&mut observed, &RowKey::Counters, |counters: &mut crate::cluster::Counters| counters.next_replica.0 = 9);
-    assert_eq!(broken_rule(observed), "only the metadata group is observed");
+    assert_eq!(broken_rule(observed), "only the metadata group has observers");
 
     let mut restless = rows();
     change(&mut restless, &group, |group: &mut Group| {
@@ -157,20 +157,20 @@ fn nodes_and_groups_that_contradict_each_other_are_refused() {
             group.replicas.push(Replica { id: ReplicaId(id), node: NodeId(id), state });
         }
     });
-    assert_eq!(broken_rule(restless), "one replica of a group comes or goes at a time");
+    assert_eq!(broken_rule(restless), "at most one replica of a group is joining or leaving");
 
     let mut moved = rows();
     change(&mut moved, &group, |group: &mut Group| {
         group.replacement = Some(Replacement { old: group.replicas[0].id, new: ReplicaId(9) });
     });
-    assert_eq!(broken_rule(moved), "another replica joins for the member that is moved");
+    assert_eq!(broken_rule(moved), "a moved replica is a member and has a replacement");
 
     let mut blind = rows();
     change(&mut blind, &RowKey::Counters, |counters: &mut crate::cluster::Counters| counters.next_node.0 = 9);
     let mut node: Node = decode_value(&blind[&RowKey::Node(NodeId(1)).encode()]).expect("written");
     (node.id, node.incarnation) = (NodeId(2), Incarnation(12));
     blind.insert(RowKey::Node(node.id).encode(), encode_value(&node));
-    assert_eq!(broken_rule(blind), "a node that is to stay has a replica of the metadata group");
+    assert_eq!(broken_rule(blind), "an active or draining node has a replica of the metadata group");
 
     let mut headless = rows();
     headless.remove(&RowKey::Group(GroupId::METADATA).encode());
@@ -234,7 +234,7 @@ fn tags_of_no_stream_are_refused() {
 
 #[test]
 fn more_tags_or_calls_than_a_stream_can_have_are_refused() {
-    let rule = "the tags of a stream and what is remembered of them are bounded";
+    let rule = "a stream's tags and their recent calls are bounded";
     let key = RowKey::Tagging(StreamUid(1));
     let mut rows = tagged();
     change(&mut rows, &key, |tagging: &mut Tagging| tagging.tags = tags(0..51));
@@ -269,7 +269,7 @@ fn rows_of_encryption_that_do_not_fit_together_are_refused() {
     assert_eq!(broken_rule(rows), "data keys count from 1 in their stream");
     let mut rows = encrypted();
     rows.remove(&key(2));
-    assert_eq!(broken_rule(rows), "the data key that seals is there");
+    assert_eq!(broken_rule(rows), "the active data key exists");
     let mut rows = encrypted();
     let other = rows[&key(1)].clone();
     rows.insert(key(2), other);
@@ -284,7 +284,7 @@ fn rows_of_encryption_that_do_not_fit_together_are_refused() {
     change(&mut rows, &setting, |setting: &mut EncryptionSetting| {
         setting.recent = (0..65).map(RequestId).collect();
     });
-    assert_eq!(broken_rule(rows), "what is remembered of a stream's encryption is bounded and in order");
+    assert_eq!(broken_rule(rows), "recent encryption changes are bounded and sorted");
 }
 
 /// One stream (uid 1) with a tag.
@@ -308,10 +308,10 @@ fn a_mode_that_cannot_be_is_refused() {
         change(&mut rows, &RowKey::Capacity(uid), edit);
         broken_rule(rows)
     };
-    let warm = "only on-demand streams are kept warm, and within their limit";
+    let warm = "warm throughput is within its limit, and zero unless on demand";
     assert_eq!(broken(|capacity| capacity.mode = StreamMode::Provisioned), warm);
     assert_eq!(broken(|capacity| capacity.warm_mibps = 10_241), warm);
-    let bounded = "what is remembered of changes of a mode is bounded and in order";
+    let bounded = "recent mode changes are bounded and sorted";
     assert_eq!(broken(|capacity| capacity.changed = vec![START; 3]), bounded);
     assert_eq!(broken(|capacity| capacity.changed = vec![START, Timestamp::EPOCH]), bounded);
     assert_eq!(broken(|capacity| capacity.calls = (0..17).map(RequestId).collect()), bounded);
@@ -347,20 +347,20 @@ fn a_round_that_could_not_be_committed_is_refused() {
     });
     assert_eq!(swapped, "I6: open ranges tile the hash key space");
     let not_above = change_round(|round| round.children[1].created_s -= 1);
-    assert_eq!(not_above, "a child's create second is above its parents' (D5)");
-    assert_eq!(change_round(|round| round.children[1].id = ShardId(9)), "shard ids were handed out");
-    assert_eq!(change_round(|round| round.children[1].id = ShardId(2)), "a stream's shards have ids of their own");
+    assert_eq!(not_above, "a child's creation second is above its parents' (D5)");
+    assert_eq!(change_round(|round| round.children[1].id = ShardId(9)), "shard ids are below their counter");
+    assert_eq!(change_round(|round| round.children[1].id = ShardId(2)), "a stream's shard ids are unique");
     assert_eq!(change_round(|round| round.children[0].group = GroupId(0)), "a shard lives in a data group");
     let parentless = change_round(|round| round.children[0].parents = Parents::None);
-    assert_eq!(parentless, "a round has children, all of open shards, above them");
+    assert_eq!(parentless, "a round has open children with parents and new ids");
     let nothing = change_round(|round| round.children.clear());
-    assert_eq!(nothing, "a round has children, all of open shards, above them");
+    assert_eq!(nothing, "a round has open children with parents and new ids");
     let known = change_round(|round| round.children[0].id = ShardId(1));
-    assert_eq!(known, "a round has children, all of open shards, above them");
+    assert_eq!(known, "a round has open children with parents and new ids");
     let absent = change_round(|round| round.children[0].parents = Parents::Split { parent: ShardId(7) });
     assert_eq!(absent, "the parents of a round are open");
     let future = change_round(|round| round.id = MapVersion(99));
-    assert_eq!(future, "a round is as old as its stream's version at most");
+    assert_eq!(future, "a round's id is at most the stream's version");
 }
 
 #[test]
@@ -380,12 +380,12 @@ fn a_history_without_bounds_or_order_is_refused() {
         change(&mut rows, &RowKey::ReshardHistory(StreamUid(1)), edit);
         broken_rule(rows)
     };
-    let rule = "what is remembered of reshards is bounded and in order";
+    let rule = "recent reshards are bounded and sorted";
     assert_eq!(history(|history| history.recent = vec![history.recent[0]; 65]), rule);
     assert_eq!(history(|history| history.scaled = vec![START; 11]), rule);
     assert_eq!(history(|history| history.scaled = vec![START, Timestamp::EPOCH]), rule);
     let nowhere = history(|history| history.scaling = Some(Scaling { request: RequestId(1), target: 0 }));
-    assert_eq!(nowhere, "a stream is scaled to a shard at least");
+    assert_eq!(nowhere, "a scaling target is at least one shard");
 }
 
 #[test]
@@ -413,7 +413,7 @@ fn a_row_of_a_higher_version_than_it_needs_is_refused() {
     // Active, and no zone: version 1 says that already, and equal catalogs have equal rows.
     *row = [&[2], &row[1..], &[1, 0, 0]].concat().into();
     let message = load(rows).expect_err("version 2").to_string();
-    assert!(message.ends_with("not a valid row of the lowest version that can say it"), "{message}");
+    assert!(message.ends_with("not a valid row: a lower version can represent it"), "{message}");
 }
 
 #[test]
@@ -432,7 +432,7 @@ fn a_row_that_comes_twice_is_refused() {
         let twice = stored.clone().into_iter().chain([(key.clone(), value.clone())]);
         match Catalog::load(twice) {
             Err(LoadError::Repeated { key: repeated }) => assert_eq!(&repeated, key),
-            Err(LoadError::Broken(violation)) => assert_eq!(violation.rule, "a stream's shards have ids of their own"),
+            Err(LoadError::Broken(violation)) => assert_eq!(violation.rule, "a stream's shard ids are unique"),
             other => panic!("{key:02x?} came twice: {other:?}"),
         }
     }
@@ -451,11 +451,11 @@ fn counters_without_room_for_a_cluster_s_life_are_refused() {
     for edit in edits {
         let mut rows = rows();
         change(&mut rows, &RowKey::Counters, edit);
-        assert_eq!(broken_rule(rows), "numbers are left to hand out");
+        assert_eq!(broken_rule(rows), "no counter is near overflow");
     }
     let mut rows = rows();
     change(&mut rows, &RowKey::TokenKeys, |keys: &mut TokenKeys| keys.current.id = u32::MAX);
-    assert_eq!(broken_rule(rows), "numbers are left to hand out");
+    assert_eq!(broken_rule(rows), "no counter is near overflow");
 }
 
 #[test]
@@ -473,7 +473,7 @@ fn token_keys_and_floors_that_nothing_made_are_refused() {
     let mut rows = rows();
     let floor = RowKey::CreatedFloor(ACCOUNT, stream_name("gone"));
     change(&mut rows, &floor, |floor: &mut crate::rows::CreatedFloor| floor.created_s = 1 << 36);
-    assert_eq!(broken_rule(rows), "deleted streams had create seconds that fit a sequence number");
+    assert_eq!(broken_rule(rows), "creation seconds of deleted streams fit a sequence number");
 }
 
 #[test]
@@ -494,11 +494,11 @@ fn changes_of_a_retention_that_nobody_made_are_refused() {
         self::change(&mut rows, &RowKey::Stream(uid), change);
         broken_rule(rows)
     };
-    let old = "a change of a retention is as old as its stream's version at most";
+    let old = "a retention change's id is at most the stream's version";
     assert_eq!(changed(|stream| stream.retention_changes.last.0 += 1), old);
     assert_eq!(changed(|stream| stream.retention_changes.last.0 = 0), old);
     assert_eq!(changed(|stream| stream.retention_changes.calls = vec![RequestId(1); 17]), old);
-    let shown = "a stream shows no longer retention than its groups keep";
+    let shown = "the reported retention is at most the pending one";
     assert_eq!(changed(|stream| stream.retention = RETENTION * 3), shown);
     assert_eq!(changed(|stream| stream.retention_changes.pending = Some(RETENTION * 366)), shown);
     let status = "a stream is updating while it is resharded or its retention changed";
@@ -530,12 +530,12 @@ fn metrics_and_accounts_that_no_command_leaves_are_refused() {
     change(&mut others, &RowKey::Monitoring(uid), |row: &mut crate::stream::monitoring::Monitoring| {
         row.metrics = ShardMetrics::NONE;
     });
-    assert_eq!(broken_rule(others), "the latest of few remembered calls has the metrics that there are");
+    assert_eq!(broken_rule(others), "recent monitoring calls are bounded and end with the current metrics");
     let mut short = world.stored.clone();
     change(&mut short, &RowKey::Account(ACCOUNT), |row: &mut Account| {
         row.commitment = Some(Commitment { started: START, ends: Some(START) });
     });
-    assert_eq!(broken_rule(short), "a commitment lasts for a while");
+    assert_eq!(broken_rule(short), "a commitment lasts for its minimum duration");
     let mut orphan = world.stored;
     orphan.retain(|key, _| ![7, 8].contains(&key[0]));
     assert_eq!(load(orphan), Err(LoadError::Orphans { uid }));

@@ -214,7 +214,7 @@ fn a_child_that_does_not_follow_its_parent_is_refused() {
     };
     assert_eq!(
         broken(&|shards| shards[2].created_s = START.as_secs()),
-        "a child's create second is above its parents' (D5)"
+        "a child's creation second is above its parents' (D5)"
     );
     assert_eq!(broken(&|shards| shards[4].opened = at(201)), "a child opens when its parents close (I4)");
     assert_eq!(broken(&|shards| shards[4].opened = at(50)), "shards open in the order of their ids");

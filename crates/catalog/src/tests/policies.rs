@@ -133,13 +133,13 @@ fn rows_of_policies_that_no_catalog_wrote_are_refused() {
             other => panic!("expected a broken invariant, not {other:?}"),
         }
     };
-    assert_eq!(broken(Some(MapVersion(1)), |_| {}), "a policy hangs on the stream or a consumer of it");
-    let bounded = "policies and what is remembered of them are bounded";
+    assert_eq!(broken(Some(MapVersion(1)), |_| {}), "a policy belongs to the stream or one of its consumers");
+    let bounded = "policies and their recent calls are bounded";
     assert_eq!(broken(None, |row| row.recent = (0..65).map(RequestId).collect()), bounded);
     let long = |row: &mut PolicyRow| row.policy.as_mut().expect("written").text = "x".repeat(20_001);
     assert_eq!(broken(None, long), bounded);
     let newer = |row: &mut PolicyRow| row.policy.as_mut().expect("written").id = MapVersion(999);
-    assert_eq!(broken(None, newer), "a policy is as old as its stream's version at most");
+    assert_eq!(broken(None, newer), "a policy's id is at most the stream's version");
 
     let mut orphans = rows;
     orphans.retain(|key, _| ![7, 8].contains(&key[0]));

@@ -41,7 +41,8 @@ impl AuthorizedGateway {
             return result;
         }
         self.gateway.refresh().await?;
-        self.evaluate_in_view(context, operation, &identity, target, true).expect("it judges whatever is there")
+        self.evaluate_in_view(context, operation, &identity, target, true)
+            .expect("a fresh view always yields a decision")
     }
 
     /// None when the view lacks what the call is about, unless it `is_fresh`.
@@ -76,7 +77,7 @@ impl AuthorizedGateway {
         let (account, region, path) = (context.account, &context.region, found.path());
         let action = format!("kinesis:{}", operation.name());
         let policy = policy.map(|policy| self.policies.get(policy)).transpose().map_err(|error| {
-            tracing::error!(%error, "a resource policy cannot be read: upgrade this node");
+            tracing::error!(%error, "cannot parse a resource policy: upgrade this node");
             ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)
         })?;
         let origin = context.principal.origin;

@@ -87,11 +87,11 @@ impl DataKeys {
             }
             // Nobody has taken the key away: a keeper that does not answer stops no stream.
             (Err(error @ KmsError::Unavailable { .. }), Some(open)) => {
-                tracing::warn!(%stream, key = %key.id, %error, "a data key is used for longer than it should be");
+                tracing::warn!(%stream, key = %key.id, %error, "key service unavailable: still using an expired cached data key");
                 (Ok(open), now + STALE_KEY_TTL)
             }
             (Err(error), _) => {
-                tracing::warn!(%stream, key = %key.id, %error, "records of an encrypted stream are out of reach");
+                tracing::warn!(%stream, key = %key.id, %error, "cannot unwrap a data key: reads and writes that need it fail");
                 (Err(error), now + ERROR_TTL)
             }
         };

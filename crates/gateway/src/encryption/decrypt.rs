@@ -181,7 +181,7 @@ impl Decryptor {
         let by = RecordKeyId::of(record)?;
         let keys = &self.keys;
         let record_key = self.record_keys.entry(by).or_insert_with(|| {
-            let key = keys.get(&by.data_key).expect("the key of every sealed record was asked for");
+            let key = keys.get(&by.data_key).expect("find_key ran for every encrypted record");
             RecordKey::derive(&key.data_key, by, key.stream)
         });
         record_key.decrypt(record, out)
@@ -193,7 +193,7 @@ impl Decryptor {
 fn to_record(shard: &Shard, record: RecordOut, decrypted: Option<(Bytes, Bytes)>) -> Record {
     let is_encrypted = decrypted.is_some();
     let plain = record.partition_key.map(|key| (record.data, key));
-    let (data, partition_key) = decrypted.or(plain).expect("what is sealed was opened");
+    let (data, partition_key) = decrypted.or(plain).expect("every encrypted record was decrypted");
     let sequence_number = SequenceNumber::of_record(shard.epoch(), record.counter, record.arrival);
     Record { sequence_number, arrival: record.arrival, data, partition_key, is_encrypted }
 }

@@ -34,7 +34,7 @@ pub(crate) async fn encrypt_records(
     deadline: Duration,
 ) -> Result<Vec<IndexedRecord>, ApiError> {
     let Some(active_key) = map.active_key() else { return Ok(records) };
-    let stored = map.data_key(active_key.key).expect("check(): the data key that seals is there");
+    let stored = map.data_key(active_key.key).expect("check(): the active data key exists");
     let (kms, random) = (&*gateway.options.kms, &*gateway.env.random);
     let key = gateway.data_keys.open(kms, map.stream.uid, stored, &gateway.env).await;
     let key: Arc<PlaintextKey> = key.map_err(|error| kms_failed(gateway, map.stream.uid, &error))?;
@@ -49,7 +49,7 @@ pub(crate) async fn encrypt_records(
     }
     let work = blocking(move || encrypt_all(&encryptor, first, charge, records));
     work.await.map_err(|error| {
-        tracing::error!(%error, "records were not sealed");
+        tracing::error!(%error, "failed to encrypt records");
         ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)
     })
 }

@@ -11,7 +11,7 @@ pub(super) fn kms_failed(gateway: &Gateway, stream: StreamUid, error: &KmsError)
         KmsError::NotFound { key, .. } => messages::kms_key_not_found(key),
         KmsError::Disabled { key } => messages::kms_key_disabled(&client_key_name(gateway, stream, key)),
         KmsError::AccessDenied { key, .. } => messages::kms_key_out_of_reach(key),
-        KmsError::Unavailable { .. } => messages::not_yet("the keys of the stream cannot be asked for"),
+        KmsError::Unavailable { .. } => messages::not_yet("the key service is unavailable"),
     }
 }
 

@@ -29,7 +29,7 @@ const PURPOSE: &[u8] = b"anabranch record";
 /// grows weak. Source: NIST SP 800-38D, 2^32 invocations and 2^64 blocks at most.
 pub(crate) const RECORDS_MAX: u32 = 1 << 24;
 
-const _: () = assert!(HEAD + LENGTH + TAG == SEAL_BYTES, "limits count the bytes of the client");
+const _: () = assert!(HEAD + LENGTH + TAG == SEAL_BYTES, "limits subtract exactly the encryption overhead");
 
 /// What a record says of how to open it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -43,10 +43,10 @@ pub(crate) struct RecordKeyId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DecryptError {
     /// A node of a later version has sealed it.
-    #[error("a sealed record has version {found}, this node reads version {VERSION}")]
+    #[error("an encrypted record has version {found}, but this node supports version {VERSION}: upgrade this node")]
     Version { found: u8 },
     /// Some of its bytes are not those that were sealed, or it was sealed for another stream.
-    #[error("a sealed record does not open")]
+    #[error("an encrypted record failed authentication")]
     Corrupt,
 }
 
@@ -137,7 +137,7 @@ impl Encryptor {
         let (encrypted, trailer_and_tag) = rest.split_at_mut(data.len());
         let (nonce, aad) = (nonce(number.to_be_bytes()), Aad::from(&*head));
         let result = self.key.0.seal_out_of_place_scatter(nonce, aad, data, encrypted, &trailer, trailer_and_tag);
-        result.expect("a record is far below the cipher's limit, and its room was measured");
+        result.expect("a record is far below the cipher's limit, and its buffer has the exact size");
     }
 }
 

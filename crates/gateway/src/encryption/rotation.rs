@@ -29,15 +29,17 @@ pub(super) fn replace_when_old(gateway: &Gateway, key: &Arc<PlaintextKey>, store
         let wrapped = match kms.make_data_key(&master, uid).await {
             Ok(wrapped) => wrapped,
             Err(error) => {
-                tracing::warn!(stream = %uid, %error, "an old data key was not replaced");
+                tracing::warn!(stream = %uid, %error, "failed to rotate a data key");
                 return;
             }
         };
         match propose(&*metadata, &RotateDataKey { uid, replaced, wrapped, now }).await {
-            Ok(Ok(_)) => tracing::info!(stream = %uid, %replaced, "a data key was replaced"),
+            Ok(Ok(_)) => tracing::info!(stream = %uid, %replaced, "rotated a data key"),
             // Most often another gateway was first.
-            Ok(Err(rejection)) => tracing::debug!(stream = %uid, %rejection, "a data key was not replaced"),
-            Err(error) => tracing::warn!(stream = %uid, %error, "an old data key was not replaced"),
+            Ok(Err(rejection)) => {
+                tracing::debug!(stream = %uid, %rejection, "the catalog rejected a data key rotation")
+            }
+            Err(error) => tracing::warn!(stream = %uid, %error, "failed to rotate a data key"),
         }
     });
 }

@@ -18,7 +18,7 @@ pub(crate) async fn start_stream_encryption(
     let uid = map.stream.uid;
     let wrapped = gateway.options.kms.make_data_key(&request.key, uid).await;
     let wrapped = wrapped.map_err(|error| {
-        tracing::warn!(stream = %map.stream.name, %error, "a stream was not encrypted");
+        tracing::warn!(stream = %map.stream.name, %error, "cannot start stream encryption: no data key was created");
         match error {
             // Only readers and writers are told of the key itself.
             KmsError::Disabled { .. } => messages::kms_key_not_enabled(),

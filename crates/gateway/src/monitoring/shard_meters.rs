@@ -191,17 +191,15 @@ fn exposed(metric: ShardMetric) -> Exposed {
         ShardMetric::WriteProvisionedThroughputExceeded => (
             "anabranch_shard_write_throughput_exceeded_total",
             "counter",
-            "Records refused because the shard's write limits were used up.",
+            "Records throttled by the shard's write limits.",
         ),
-        ShardMetric::ReadProvisionedThroughputExceeded => (
-            "anabranch_shard_read_throughput_exceeded_total",
-            "counter",
-            "Reads refused because the shard's read limits were used up.",
-        ),
+        ShardMetric::ReadProvisionedThroughputExceeded => {
+            ("anabranch_shard_read_throughput_exceeded_total", "counter", "Reads throttled by the shard's read limits.")
+        }
         ShardMetric::IteratorAgeMilliseconds => (
             "anabranch_shard_iterator_age_seconds",
             "gauge",
-            "How far reads of the shard ended behind its newest record at the most, in the last minute or two.",
+            "Maximum lag of a read behind the shard's newest record, over the last one to two minutes.",
         ),
     };
     Exposed { name, kind, help }

@@ -97,7 +97,7 @@ pub(crate) fn split(
             positions.push(Vec::new());
         }
         request.items.last_mut().expect("pushed when there was none").records.push(record);
-        positions.last_mut().expect("one list of places per item").push(position);
+        positions.last_mut().expect("one list of positions per item").push(position);
     }
     parts.into_iter().map(|(request, positions)| Part { request: Arc::new(request), positions }).collect()
 }

@@ -17,7 +17,7 @@ use std::num::NonZeroU32;
 /// Open shards that a stream kept warm for so many MiB per second begins with: a shard takes one.
 fn initial_shards(warm_mibps: u32) -> NonZeroU32 {
     let count = warm_mibps.clamp(ON_DEMAND_SHARDS_AT_FIRST, ON_DEMAND_SHARDS_MAX);
-    NonZeroU32::new(count).expect("at least those at first")
+    NonZeroU32::new(count).expect("the minimum shard count is not zero")
 }
 
 /// Creates the stream and waits until it can be written to.
@@ -54,7 +54,7 @@ pub(super) async fn create(
     }
     // It is made, whether this node sees it yet or not.
     if let Err(error) = gateway.refresh().await {
-        tracing::warn!(stream = %name, %error, "the new stream may be unknown to this node for a moment");
+        tracing::warn!(stream = %name, %error, "view refresh failed: this node may not see the new stream yet");
     }
     Ok(())
 }

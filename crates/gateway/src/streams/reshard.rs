@@ -69,7 +69,7 @@ pub(crate) async fn begin(
 /// Waits until this node's view is as new as `version`, so that its clients see what they have done.
 pub(crate) async fn wait_for_version(gateway: &Gateway, version: MapVersion) {
     if gateway.view.wait_within(VIEW_TIMEOUT, |view| view.map.version() >= version).await.is_none() {
-        tracing::warn!(%version, "this node's view of the catalog lags behind what was recorded");
+        tracing::warn!(%version, "this node's view of the catalog lags behind the leader's");
     }
 }
 

@@ -76,6 +76,6 @@ async fn wait_until_applied(gateway: &Gateway, context: &RequestContext, uid: St
     };
     let (applied, timeout) = (pin!(gateway.view.wait(is_applied)), pin!(gateway.env.sleep(wait)));
     if let Either::Right(_) = select(applied, timeout).await {
-        tracing::info!(stream_uid = %uid, "retention is recorded, some group does not know it yet");
+        tracing::info!(stream_uid = %uid, "retention change committed, but not yet applied by every group");
     }
 }

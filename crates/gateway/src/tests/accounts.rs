@@ -64,7 +64,7 @@ async fn too_many_calls_are_refused_with_when_to_come_back() {
     }
     let refused = list(&counting).await.expect_err("the sixth");
     assert_eq!(refused.code, ErrorCode::LimitExceeded);
-    let text = "Rate exceeded for account 000000000000. ListStreams is taken 5 times a second; retry after 1 ms.";
+    let text = "Rate exceeded for account 000000000000. ListStreams is limited to 5 per second; retry after 1 ms.";
     assert_eq!(refused.message, text);
     let delete = async || {
         let request = DeleteStream { stream: named("orders"), enforce_consumer_deletion: true };
@@ -73,7 +73,7 @@ async fn too_many_calls_are_refused_with_when_to_come_back() {
     for _ in 0..5 {
         assert_eq!(delete().await.code, ErrorCode::ResourceNotFound);
     }
-    let text = "Rate exceeded for stream orders under account 000000000000. DeleteStream is taken 5 times a second;";
+    let text = "Rate exceeded for stream orders under account 000000000000. DeleteStream is limited to 5 per second;";
     assert!(delete().await.message.starts_with(text));
     world.pass(refused.retry_after.expect("told")).await;
     list(&counting).await.expect("its turn");

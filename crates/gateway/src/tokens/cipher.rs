@@ -31,7 +31,7 @@ pub(crate) struct InvalidToken;
 
 /// The token names a key that is past, and with it every token of that key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a token of a key that sealed until {issued_until}")]
+#[error("the token was issued before {issued_until} and its key has expired")]
 pub(crate) struct KeyExpired {
     /// The token was issued before then.
     pub issued_until: Timestamp,
@@ -89,7 +89,7 @@ pub(crate) fn decrypt(purpose: Purpose, text: &str, keys: &TokenKeys, now: Times
 }
 
 fn cipher(key: &TokenKey) -> LessSafeKey {
-    LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key.secret.bytes()).expect("a sealing key has 32 bytes"))
+    LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key.secret.bytes()).expect("a token key has 32 bytes"))
 }
 
 fn associated(purpose: Purpose, head: &[u8]) -> [u8; HEAD + 1] {

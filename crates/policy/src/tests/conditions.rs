@@ -126,11 +126,11 @@ fn what_cannot_be_compared_here_is_refused_and_not_passed_over() {
         (r#""StringEquals": {"aws:UserAgent": "a"}"#, "Condition key aws:UserAgent is not supported"),
         (r#""StringEquals": {"aws:RequestTag/team": "a"}"#, "Condition key aws:RequestTag/team is not supported"),
         (r#""StringEquals": {"aws:username": "${aws:userid}"}"#, "Policy variables are not supported: ${aws:userid}"),
-        (r#""IpAddress": {"aws:SourceIp": "10.0.0.0/33"}"#, "\"10.0.0.0/33\" is no value for IpAddress"),
-        (r#""Bool": {"aws:SecureTransport": "yes"}"#, "\"yes\" is no value for Bool"),
-        (r#""DateLessThan": {"aws:CurrentTime": "soon"}"#, "\"soon\" is no value for DateLessThan"),
-        (r#""NumericEquals": {"aws:EpochTime": "NaN"}"#, "\"NaN\" is no value for NumericEquals"),
-        (r#""ArnLike": {"aws:PrincipalArn": "alice"}"#, "\"alice\" is no value for ArnLike"),
+        (r#""IpAddress": {"aws:SourceIp": "10.0.0.0/33"}"#, "\"10.0.0.0/33\" is not a valid value for IpAddress"),
+        (r#""Bool": {"aws:SecureTransport": "yes"}"#, "\"yes\" is not a valid value for Bool"),
+        (r#""DateLessThan": {"aws:CurrentTime": "soon"}"#, "\"soon\" is not a valid value for DateLessThan"),
+        (r#""NumericEquals": {"aws:EpochTime": "NaN"}"#, "\"NaN\" is not a valid value for NumericEquals"),
+        (r#""ArnLike": {"aws:PrincipalArn": "alice"}"#, "\"alice\" is not a valid value for ArnLike"),
     ] {
         assert_eq!(refused(condition), text);
     }

@@ -104,7 +104,7 @@ fn the_rate_of_a_limited_operation_is_configurable() {
     expected.set("CreateStream", std::num::NonZeroU32::new(50).expect("from 1")).expect("counted");
     assert_eq!(other.calls_per_second, expected);
     let message = rejection("CreateStream", "PutRecord = 5");
-    assert!(message.contains("calls of \"PutRecord\" are not counted"), "{message}");
+    assert!(message.contains("\"PutRecord\" is not a rate-limited operation"), "{message}");
     let message = rejection("CreateStream", "CreateStream = 0");
     assert!(message.starts_with("HERE CreateStream: invalid value"), "{message}");
 }

@@ -102,7 +102,7 @@ fn keys_and_values_of_no_tag_are_refused() {
         let text = |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();
         reason(read([&[0, 0, 0, 1][..], &text(key), &text(value)].concat().as_slice()))
     };
-    assert_eq!(tag("", ""), DecodeError::Invalid { what: "key of a tag" });
-    assert_eq!(tag(&"k".repeat(129), ""), DecodeError::Invalid { what: "key of a tag" });
-    assert_eq!(tag("k", &"v".repeat(257)), DecodeError::Invalid { what: "value of a tag" });
+    assert_eq!(tag("", ""), DecodeError::Invalid { what: "tag key" });
+    assert_eq!(tag(&"k".repeat(129), ""), DecodeError::Invalid { what: "tag key" });
+    assert_eq!(tag("k", &"v".repeat(257)), DecodeError::Invalid { what: "tag value" });
 }
