@@ -2,54 +2,54 @@
 
 use anabranch_types::Timestamp;
 
-/// What an account has settled for all of its streams.
+/// An account's settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AccountSettings {
-    /// Whether it pays for a minimum of throughput.
+    /// The minimum throughput billing commitment.
     pub commitment: BillingCommitment,
 }
 
-/// Whether an account pays for a minimum of throughput, for which AWS gives on-demand streams warm
-/// throughput and more consumers. Source: AWS API model, shape MinimumThroughputBillingCommitmentOutput.
+/// A commitment to pay for a minimum throughput. AWS ties warm throughput and a higher consumer limit to it. Source:
+/// AWS API model, shape MinimumThroughputBillingCommitmentOutput.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BillingCommitment {
-    /// It does not.
+    /// No commitment is in force.
     Disabled {
-        /// When the last commitment ended, where there was one.
+        /// When the last commitment ended, if there was one.
         ended: Option<Timestamp>,
     },
-    /// It does.
+    /// A commitment is in force.
     Enabled {
-        /// Since when.
+        /// When it started.
         started: Timestamp,
-        /// When it may end, at the earliest.
+        /// The earliest time at which it can end.
         earliest_end: Timestamp,
     },
-    /// It does, and has asked for the end.
+    /// A commitment is in force, and the account has requested its end.
     Ending {
-        /// Since when.
+        /// When it started.
         started: Timestamp,
-        /// When it ends: as early as it may.
+        /// When it ends.
         earliest_end: Timestamp,
     },
 }
 
-/// What an account has of what it may have.
+/// An account's quotas and their usage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AccountLimits {
-    /// Open shards of its streams, those being created or deleted included.
+    /// Open shards, including those of streams that are being created or deleted.
     pub open_shards: u32,
-    /// Open shards that it may have.
+    /// The quota of open shards.
     pub shard_limit: u32,
-    /// Its on-demand streams.
+    /// On-demand streams.
     pub on_demand_streams: u32,
-    /// On-demand streams that it may have.
+    /// The quota of on-demand streams.
     pub on_demand_stream_limit: u32,
 }
 
-/// Changes what an account has settled for all of its streams.
+/// Changes an account's settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateAccountSettings {
-    /// Whether it is to pay for a minimum of throughput.
+    /// Whether to enable the minimum throughput billing commitment.
     pub is_committed: bool,
 }

@@ -3,16 +3,16 @@
 use crate::records::{ChildShard, IteratorStart, Record};
 use anabranch_types::{ConsumerArn, ConsumerName, SequenceNumber, StreamArn, StreamName, Tags, Timestamp};
 
-/// Where a consumer stands in its life. Source: AWS API model, shape ConsumerStatus.
+/// A consumer's status. Source: AWS API model, shape ConsumerStatus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConsumerStatus {
-    /// It can subscribe to shards. Consumers here have no other status: they are registered, and
-    /// gone, when the call returns.
+    /// It can subscribe to shards. There is no other status, because registration and deregistration complete within
+    /// the call.
     Active,
 }
 
 impl ConsumerStatus {
-    /// As the protocol spells it.
+    /// The protocol name.
     pub const fn as_str(self) -> &'static str {
         match self {
             ConsumerStatus::Active => "ACTIVE",
@@ -23,15 +23,15 @@ impl ConsumerStatus {
 /// One consumer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Consumer {
-    /// Its stream, its name, and the second of its creation.
+    /// Contains its stream, its name and its creation second.
     pub arn: ConsumerArn,
-    /// Where it stands in its life.
+    /// The current status.
     pub status: ConsumerStatus,
     /// When it was registered.
     pub created: Timestamp,
 }
 
-/// By ARN, by the ARN of its stream and its name, or by all, which must then agree.
+/// Names a consumer by ARN, or by stream ARN and name. If both are given, they must agree.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerSelector {
     /// `ConsumerARN`
@@ -43,50 +43,50 @@ pub struct ConsumerSelector {
 }
 
 impl ConsumerSelector {
-    /// The name of the consumer's stream, wherever the request says it.
+    /// The name of the consumer's stream, from either ARN.
     pub fn stream_name(&self) -> Option<&StreamName> {
         let stream = self.arn.as_ref().map(|arn| &arn.stream).or(self.stream.as_ref());
         stream.map(|stream| &stream.name)
     }
 }
 
-/// Forgets a consumer of a stream; its subscriptions end.
+/// Deregisters a consumer and ends its subscriptions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeregisterStreamConsumer {
-    /// Which consumer.
+    /// The consumer.
     pub consumer: ConsumerSelector,
 }
 
-/// Asks for one consumer.
+/// Describes a consumer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeStreamConsumer {
-    /// Which consumer.
+    /// The consumer.
     pub consumer: ConsumerSelector,
 }
 
-/// The first page, or where the last page ended.
+/// The page of consumers to list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConsumerPage {
     /// The first page.
     First {
-        /// Tells streams of one name apart by their creation (whole seconds count).
+        /// Distinguishes streams of the same name by their creation time, compared in whole seconds.
         created: Option<Timestamp>,
     },
     /// A later page.
     Next {
-        /// From the page before.
+        /// The previous page's token.
         token: String,
     },
 }
 
-/// Asks for a page of a stream's consumers.
+/// Lists a stream's consumers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListStreamConsumers {
-    /// The stream; that of the token where there is one.
+    /// The stream. It must match the token, if there is one.
     pub stream: StreamArn,
-    /// Which page.
+    /// The page to list.
     pub page: ConsumerPage,
-    /// Consumers on the page, 1..=10,000, 100 when absent.
+    /// The page size, 1 to 10,000. Defaults to 100.
     pub max_results: Option<usize>,
 }
 
@@ -95,7 +95,7 @@ pub struct ListStreamConsumers {
 pub struct ListStreamConsumersOutput {
     /// The page.
     pub consumers: Vec<Consumer>,
-    /// Present when consumers follow the page; valid for 300 s.
+    /// Present if more consumers follow. Valid for 300 s.
     pub next_token: Option<String>,
 }
 
@@ -106,7 +106,7 @@ pub struct RegisterStreamConsumer {
     pub stream: StreamArn,
     /// Unique in the stream.
     pub name: ConsumerName,
-    /// What is written on it.
+    /// The initial tags.
     pub tags: Tags,
 }
 
@@ -115,22 +115,21 @@ pub struct RegisterStreamConsumer {
 pub struct SubscribeToShard {
     /// The consumer.
     pub consumer: ConsumerArn,
-    /// The shard id as the caller wrote it; an unknown one is the service's error to print.
+    /// The unparsed shard id. The service reports an invalid one.
     pub shard: String,
-    /// Where to begin.
+    /// The starting position.
     pub start: IteratorStart,
 }
 
-/// A slice of the shard, without gaps (I5); without records when there was none for a while.
+/// Consecutive records of the shard (I5). An idle subscription gets empty events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubscribeToShardEvent {
     /// By sequence number.
     pub records: Vec<Record>,
-    /// After it the next event begins, and so a new subscription may; absent when a closed shard was
-    /// read to its end, with this event.
+    /// The next event, or a new subscription, continues after this number. Absent in the last event of a closed shard.
     pub continuation: Option<SequenceNumber>,
-    /// How far the end of this event is behind the newest record; 0 at the tip.
+    /// How far the end of this event is behind the newest record. 0 at the tip.
     pub millis_behind_latest: u64,
-    /// The children, once `continuation` is absent.
+    /// The child shards, if `continuation` is absent.
     pub child_shards: Vec<ChildShard>,
 }

@@ -1,66 +1,66 @@
-//! What accompanies every request through the house.
+//! The caller and the parameters that accompany every request.
 
 use anabranch_types::{AccountId, Region, RequestId};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Who makes a request, as the door has found out. What they may do is not said here.
+/// The caller, as authenticated by the API frontend. It implies no permissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Principal {
-    /// The access key id, never the secret; of a client with a certificate, the name in it.
+    /// The access key id, or the name in the client certificate. Never the secret.
     pub access_key: Arc<str>,
-    /// How that was proved.
+    /// How the caller was authenticated.
     pub auth_method: AuthMethod,
     /// Where the request comes from.
     pub origin: Origin,
 }
 
-/// How a client has shown who it is.
+/// How a client was authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AuthMethod {
-    /// By a signature with the access key.
+    /// By a SigV4 signature.
     Signature,
-    /// By a certificate of an authority that the server trusts.
+    /// By a certificate from a trusted authority.
     Certificate,
-    /// It has not, and did not have to: any credentials pass, or none.
+    /// Not at all, because the server accepts any credentials or none.
     Anonymous,
 }
 
 /// The connection that a request came on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Origin {
-    /// Its other end, where that is known: a client's, or that of a proxy before it.
+    /// The peer's address, if known. It may be a proxy's.
     pub address: Option<IpAddr>,
-    /// Whether it is encrypted.
+    /// Whether the connection uses TLS.
     pub is_tls: bool,
 }
 
 impl Principal {
-    /// Who signs with `access_key`, from nowhere in particular.
+    /// A caller that signed with `access_key`, with an unknown origin.
     pub fn of_access_key(access_key: impl Into<Arc<str>>) -> Self {
         Principal { access_key: access_key.into(), auth_method: AuthMethod::Signature, origin: Origin::default() }
     }
 }
 
-/// One request's identity and limits. Passed to every call down the walk.
+/// A request's id, caller and deadline. It is passed to every operation.
 #[derive(Debug, Clone)]
 pub struct RequestContext {
-    /// Printed as `x-amzn-RequestId`; stays the same through internal retries (I12).
+    /// Returned as `x-amzn-RequestId`. Internal retries keep it (I12).
     pub request_id: RequestId,
-    /// Who asks.
+    /// The caller.
     pub principal: Principal,
-    /// The account whose streams are meant.
+    /// The account whose resources the request addresses.
     pub account: AccountId,
-    /// The region of the signature's scope; it is part of printed ARNs.
+    /// The region in the signature's scope. Returned ARNs contain it.
     pub region: Region,
-    /// Time since node start (`Clock::monotonic`) after which the answer is of no use.
+    /// The time since node start (`Clock::monotonic`) after which the response is useless.
     pub deadline: Duration,
 }
 
 impl RequestContext {
-    /// The account that is meant by `written`, the one of an ARN in the request. Who did not have to prove who they are
-    /// mean this context's: producers and consumers of AWS write the account of whatever credentials they find.
+    /// The account that an ARN with the account `written` refers to. For an anonymous caller this is always the
+    /// context's account, because AWS client libraries fill in the account of whichever credentials they find.
     pub fn account_of(&self, written: AccountId) -> AccountId {
         if self.principal.auth_method == AuthMethod::Anonymous { self.account } else { written }
     }

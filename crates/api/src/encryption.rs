@@ -3,19 +3,19 @@
 use crate::stream_selector::StreamSelector;
 use anabranch_types::KmsKeyId;
 
-/// Encrypts the records that a stream gets from now on; those that it has stay as they are.
+/// Encrypts a stream's new records. Existing records are unchanged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartStreamEncryption {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// The key; another one than the stream's takes its place.
+    /// The master key. It replaces the stream's current key.
     pub key: KmsKeyId,
 }
 
-/// Ends the encryption of the records that a stream gets; those that are encrypted stay so.
+/// Stops encrypting a stream's new records. Encrypted records stay encrypted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StopStreamEncryption {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
     /// The key that the stream is encrypted with.
     pub key: KmsKeyId,

@@ -1,4 +1,4 @@
-//! The one table of errors: the AWS vocabulary, mapped once to each wire by the doors.
+//! AWS's error codes. Each API frontend maps them to its wire format.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 macro_rules! error_codes {
     ($($(#[$doc:meta])* $code:ident = ($name:literal, $status:literal);)*) => {
-        /// What went wrong, in the words that AWS clients know.
+        /// An error code that AWS clients recognize.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub enum ErrorCode { $($(#[$doc])* $code,)* }
 
@@ -16,7 +16,7 @@ macro_rules! error_codes {
                 match self { $(ErrorCode::$code => $name,)* }
             }
 
-            /// The HTTP status of the AWS wire.
+            /// The HTTP status in the AWS protocol.
             pub const fn http_status(self) -> u16 {
                 match self { $(ErrorCode::$code => $status,)* }
             }
@@ -27,78 +27,78 @@ macro_rules! error_codes {
     };
 }
 
-// Source: AWS API model (exceptions, all 400 unless noted) and the recorded front end.
+// Source: AWS API model (exceptions, all 400 unless noted) and recorded responses.
 error_codes! {
-    /// The caller may not do this.
+    /// The caller is not authorized.
     AccessDenied = ("AccessDeniedException", 400);
     /// The iterator is older than five minutes.
     ExpiredIterator = ("ExpiredIteratorException", 400);
     /// The page token is older than five minutes.
     ExpiredNextToken = ("ExpiredNextTokenException", 400);
-    /// A session token's time is over.
+    /// The session token has expired.
     ExpiredToken = ("ExpiredTokenException", 400);
-    /// Something here failed; the call may be repeated.
+    /// The call failed internally and can be retried.
     InternalFailure = ("InternalFailure", 500);
-    /// The signature's header lacks parts.
+    /// The signature header is incomplete.
     IncompleteSignature = ("IncompleteSignatureException", 400);
     /// A value breaks a rule that only the service can check.
     InvalidArgument = ("InvalidArgumentException", 400);
-    /// The signature does not match, or its date or scope is off.
+    /// The signature does not match, or has the wrong date or scope.
     InvalidSignature = ("InvalidSignatureException", 400);
-    /// The key's owner does not let the service use it.
+    /// The service has no access to the key.
     KmsAccessDenied = ("KMSAccessDeniedException", 400);
-    /// The key is switched off.
+    /// The key is disabled.
     KmsDisabled = ("KMSDisabledException", 400);
-    /// The key cannot be used in the state that it is in.
+    /// The key's state does not allow its use.
     KmsInvalidState = ("KMSInvalidStateException", 400);
     /// There is no such key.
     KmsNotFound = ("KMSNotFoundException", 400);
     /// The account has not subscribed to the key service.
     KmsOptInRequired = ("KMSOptInRequired", 400);
-    /// The key service takes no more calls for now.
+    /// The key service is throttling calls.
     KmsThrottling = ("KMSThrottlingException", 400);
-    /// A quota of the account is used up.
+    /// An account quota is exceeded.
     LimitExceeded = ("LimitExceededException", 400);
-    /// No signature at all.
+    /// The request is unsigned.
     MissingAuthenticationToken = ("MissingAuthenticationTokenException", 400);
-    /// A shard's rate is used up; the message says which and when to retry.
+    /// A shard's rate is exceeded. The message names the rate and the retry delay.
     ProvisionedThroughputExceeded = ("ProvisionedThroughputExceededException", 400);
-    /// The body is larger than the door takes.
+    /// The body exceeds the server's limit.
     RequestEntityTooLarge = ("RequestEntityTooLargeException", 413);
     /// The stream exists already, or is not in a state that allows the call.
     ResourceInUse = ("ResourceInUseException", 400);
     /// The stream or shard does not exist.
     ResourceNotFound = ("ResourceNotFoundException", 400);
-    /// The body or a type in it cannot be read.
+    /// The body cannot be decoded, or a member has the wrong type.
     Serialization = ("SerializationException", 400);
-    /// Nothing is wrong with the call; this node cannot serve it now.
+    /// The call is valid, but this node cannot serve it now.
     ServiceUnavailable = ("ServiceUnavailable", 503);
     /// The access key is not known.
     UnrecognizedClient = ("UnrecognizedClientException", 400);
-    /// No operation of this name is built.
+    /// The operation is not implemented.
     UnknownOperation = ("UnknownOperationException", 400);
     /// A value breaks a constraint of the API model.
     Validation = ("ValidationException", 400);
 }
 
-/// A refused or failed call. Messages never carry record data or secrets.
+/// A rejected or failed call. Messages never contain record data or secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiError {
-    /// The kind, as clients compare it.
+    /// The code that clients compare.
     pub code: ErrorCode,
     /// The text, byte-exact where clients or test suites compare it.
     pub message: Cow<'static, str>,
-    /// When the same request fits again, where that is known.
+    /// The delay after which a retry can succeed, if known.
     pub retry_after: Option<Duration>,
 }
 
 impl ApiError {
-    /// An error of `code` that says `message`.
+    /// An error without a retry delay.
     pub fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
         ApiError { code, message: message.into(), retry_after: None }
     }
 
-    /// The same, with the time after which the request fits.
+    /// Sets the retry delay.
     pub fn with_retry_after(self, retry_after: Duration) -> Self {
         ApiError { retry_after: Some(retry_after), ..self }
     }

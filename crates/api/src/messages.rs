@@ -1,6 +1,6 @@
-//! The texts of errors that the service itself decides, byte-exact, in one place.
+//! The service's error messages.
 //!
-//! Source: answers of Amazon Kinesis as public conformance tests recorded them. Where none was
+//! Source: responses of Amazon Kinesis, as recorded by public conformance tests. These are byte-exact. Where none was
 //! recorded, the text is ours.
 
 mod capacity;
@@ -23,7 +23,7 @@ pub fn stream_not_found(stream: &StreamName, account: AccountId) -> ApiError {
     ApiError::new(ErrorCode::ResourceNotFound, format!("Stream {stream} under account {account} not found."))
 }
 
-/// The stream of the name is not the one that was created then.
+/// The stream of this name has a different creation time.
 pub fn stream_of_other_creation(stream: &StreamName, account: AccountId, created: Timestamp) -> ApiError {
     let created = iso_date(created);
     let message = format!("Stream {stream} under account {account} with creation time {created} not found.");
@@ -41,19 +41,19 @@ pub fn stream_not_active(stream: &StreamName, account: AccountId, state: &str) -
     ApiError::new(ErrorCode::ResourceInUse, message)
 }
 
-/// The shard id cannot be read, or no such shard was ever created.
+/// The shard id is malformed, or the shard never existed.
 pub fn shard_not_found(shard: &str, stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!("Could not find shard {shard} in stream {stream} under account {account}.");
     ApiError::new(ErrorCode::ResourceNotFound, message)
 }
 
-/// The shard id can be read, but the stream has no such shard.
+/// The shard id is well-formed, but the stream has no such shard.
 pub fn shard_absent(shard: ShardId, stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!("Shard {shard} in stream {stream} under account {account} does not exist");
     ApiError::new(ErrorCode::ResourceNotFound, message)
 }
 
-/// The shard was split or merged before.
+/// The shard was already split or merged.
 pub fn shard_closed(shard: ShardId, stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!(
         "Shard {shard} in stream {stream} under account {account} has already been merged or split, and thus is not \
@@ -62,7 +62,7 @@ pub fn shard_closed(shard: ShardId, stream: &StreamName, account: AccountId) -> 
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// No stream keeps its records so short.
+/// The retention period is below the minimum.
 pub fn retention_too_short(hours: i64, min: u64) -> ApiError {
     let message = format!(
         "Minimum allowed retention period is {min} hours. Requested retention period ({hours} hours) is too short."
@@ -70,7 +70,7 @@ pub fn retention_too_short(hours: i64, min: u64) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// Two shards to be merged are not neighbours.
+/// The shards to merge are not adjacent.
 pub fn shards_not_adjacent(parent: ShardId, adjacent: ShardId, stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!(
         "Shards {parent} and {adjacent} in stream {stream} under account {account} are not an adjacent pair of shards \
@@ -79,7 +79,7 @@ pub fn shards_not_adjacent(parent: ShardId, adjacent: ShardId, stream: &StreamNa
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// No stream keeps its records so long.
+/// The retention period is above the maximum.
 pub fn retention_too_long(hours: u64, max: u64) -> ApiError {
     let message = format!(
         "Maximum allowed retention period is {max} hours. Requested retention period ({hours} hours) is too long."
@@ -87,7 +87,7 @@ pub fn retention_too_long(hours: u64, max: u64) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// Both halves of a split would not have a hash key. `requested` as the caller wrote it.
+/// The split point is not inside the shard's range. `requested` is the caller's text.
 pub fn split_hash_key(
     requested: &str,
     shard: ShardId,
@@ -103,7 +103,7 @@ pub fn split_hash_key(
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// IncreaseStreamRetentionPeriod asks for less than there is.
+/// IncreaseStreamRetentionPeriod requests less than the current period.
 pub fn retention_below_existing(hours: i64, stream: &StreamName, existing: u64) -> ApiError {
     let message = format!(
         "Requested retention period ({hours} hours) for stream {stream} can not be shorter than existing retention \
@@ -112,19 +112,19 @@ pub fn retention_below_existing(hours: i64, stream: &StreamName, existing: u64) 
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// The target of UpdateShardCount breaks the rule that `rule` states.
+/// The target of UpdateShardCount violates `rule`.
 pub fn target_shard_count(target: u32, stream: &StreamName, account: AccountId, rule: &str) -> ApiError {
     let message = format!("TargetShardCount {target} for stream {stream} under account {account} is invalid: {rule}");
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// A limit of one stream that passes, or that needs others to go first.
+/// A per-stream limit is reached. `rule` describes it.
 pub fn stream_limit(stream: &StreamName, account: AccountId, rule: &str) -> ApiError {
     let message = format!("Stream {stream} under account {account}: {rule}");
     ApiError::new(ErrorCode::LimitExceeded, message)
 }
 
-/// DecreaseStreamRetentionPeriod asks for more than there is.
+/// DecreaseStreamRetentionPeriod requests more than the current period.
 pub fn retention_above_existing(hours: i64, stream: &StreamName, existing: u64) -> ApiError {
     let message = format!(
         "Requested retention period ({hours} hours) for stream {stream} can not be longer than existing retention \
@@ -133,18 +133,18 @@ pub fn retention_above_existing(hours: i64, stream: &StreamName, existing: u64) 
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// No stream takes records so small or so large. No text of the service was recorded.
+/// The maximum record size is out of range. The text is ours.
 pub fn record_size_out_of_bounds(requested: u32, min: u64, max: u64) -> ApiError {
     let message = format!("MaxRecordSizeInKiB {requested} is not between {min} and {max}.");
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// Nothing is wrong with the call; it cannot be served now.
+/// The call is valid, but cannot be served now.
 pub fn not_yet(reason: impl fmt::Display) -> ApiError {
     ApiError::new(ErrorCode::ServiceUnavailable, format!("Service temporarily unavailable: {reason}. Retry."))
 }
 
-/// More shards than the account may have.
+/// The account's shard limit would be exceeded.
 pub fn shard_limit(account: AccountId, region: &Region, current: u64, limit: u64, requested: u64) -> ApiError {
     let message = format!(
         "This request would exceed the shard limit for the account {account} in {region}. Current shard count for \
@@ -156,30 +156,30 @@ pub fn shard_limit(account: AccountId, region: &Region, current: u64, limit: u64
     ApiError::new(ErrorCode::LimitExceeded, message)
 }
 
-/// The resource is not there. No text was recorded.
+/// The resource does not exist. The text is ours.
 pub fn resource_not_found(resource: &str, account: AccountId) -> ApiError {
     let message = format!("Resource {resource} under account {account} not found.");
     ApiError::new(ErrorCode::ResourceNotFound, message)
 }
 
-/// The ARN has the form that the API model asks for, but names nothing that the service has.
+/// The ARN matches the API model's pattern, but is not a Kinesis resource.
 pub fn invalid_resource_arn() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "ResourceARN is not the ARN of a stream, consumer, channel or queue.")
 }
 
-/// A tag has a character that no tag of the service has.
+/// A tag contains an invalid character.
 pub fn invalid_tag_characters() -> ApiError {
     let message = "Some tags contain invalid characters. Valid characters: Unicode letters, digits, white space, _ . / \
                    = + - % @ :.";
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// A tag has a `%`, which the first check of the service passes and the second one does not.
+/// A tag contains `%`, which passes AWS's first check and fails its second.
 pub fn illegal_tag_characters(stream: &StreamName, account: AccountId) -> ApiError {
     illegal_characters("add tags to", stream, account)
 }
 
-/// A key of a tag that is to be removed has a `%`.
+/// A tag key to remove contains `%`.
 pub fn illegal_tag_key_characters(stream: &StreamName, account: AccountId) -> ApiError {
     illegal_characters("remove tags from", stream, account)
 }
@@ -192,7 +192,7 @@ fn illegal_characters(failed_to: &str, stream: &StreamName, account: AccountId) 
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// A tag has a key that only AWS gives.
+/// A tag key has the reserved prefix.
 pub fn reserved_tag_key() -> ApiError {
     let message = "Some tag keys in the request started with 'aws:'. System tags cannot be modified.";
     ApiError::new(ErrorCode::InvalidArgument, message)
@@ -207,8 +207,8 @@ pub fn too_many_tags(stream: &StreamName, account: AccountId, limit: usize) -> A
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// `Rate exceeded for shard <id> in stream <s> under account <A>.`, then which bucket is empty
-/// and when the same request fits: whole milliseconds, rounded up.
+/// `Rate exceeded for shard <id> in stream <s> under account <A>.`, followed by the exhausted rate and the retry delay,
+/// rounded up to milliseconds.
 pub fn rate_exceeded(
     shard: ShardId,
     stream: &StreamName,
@@ -224,13 +224,12 @@ pub fn rate_exceeded(
     ApiError::new(ErrorCode::ProvisionedThroughputExceeded, message).with_retry_after(retry_after)
 }
 
-/// The iterator's five minutes are over.
+/// The iterator is older than five minutes.
 pub fn iterator_expired(created: Timestamp, now: Timestamp, tolerated: Duration) -> ApiError {
     iterator_expired_since(&java_date(created), now, tolerated)
 }
 
-/// The iterator is so old that it cannot be read any more: when it was created is known only as
-/// `latest` or earlier.
+/// The iterator's key has expired, so its creation time is known only to be `latest` or earlier.
 pub fn iterator_expired_long_ago(latest: Timestamp, now: Timestamp, tolerated: Duration) -> ApiError {
     iterator_expired_since(&format!("{} or earlier", java_date(latest)), now, tolerated)
 }
@@ -245,7 +244,7 @@ fn iterator_expired_since(created: &str, now: Timestamp, tolerated: Duration) ->
     ApiError::new(ErrorCode::ExpiredIterator, message)
 }
 
-/// The text is no iterator of this cluster.
+/// The text is not an iterator of this cluster.
 pub fn invalid_iterator() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "Invalid ShardIterator.")
 }
@@ -258,7 +257,7 @@ pub fn invalid_explicit_hash_key(value: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// PutRecord's `SequenceNumberForOrdering` is no sequence number.
+/// PutRecord's `SequenceNumberForOrdering` is invalid.
 pub fn invalid_minimum_sequence_number(value: &str, stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!(
         "ExclusiveMinimumSequenceNumber {value} used in PutRecord on stream {stream} under account {account} is \
@@ -267,8 +266,8 @@ pub fn invalid_minimum_sequence_number(value: &str, stream: &StreamName, account
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// `StartingSequenceNumber` is no sequence number. `shard` as the service prints it, or as the caller
-/// wrote it when it names no shard. SubscribeToShard's text is not recorded; it has GetShardIterator's.
+/// `StartingSequenceNumber` is invalid. `shard` is the canonical id, or the caller's text if that is not a shard id.
+/// SubscribeToShard reuses this text, because its own was not recorded.
 pub fn invalid_starting_sequence_number(value: &str, shard: &str, stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!(
         "StartingSequenceNumber {value} used in GetShardIterator on shard {shard} in stream {stream} under account \
@@ -277,8 +276,7 @@ pub fn invalid_starting_sequence_number(value: &str, shard: &str, stream: &Strea
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// Iterator type and starting sequence number do not go together: there is one where there must
-/// be none (`given`), or none where there must be one.
+/// A starting sequence number is `given` for an iterator type that allows none, or is missing for one that requires it.
 pub fn starting_sequence_number_rule(iterator_type: &str, given: bool) -> ApiError {
     let what = if given { "also a" } else { "no" };
     let message = format!(
@@ -296,71 +294,70 @@ pub fn iterator_timestamp_missing() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// ListShards names neither a stream nor a page.
+/// ListShards has neither a stream nor a token.
 pub fn neither_token_nor_stream() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "Either NextToken or StreamName should be provided.")
 }
 
-/// ListShards names a page and also `member`, which the page decides.
+/// ListShards has both a token and `member`, which the token already determines.
 pub fn token_together_with(member: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, format!("NextToken and {member} cannot be provided together."))
 }
 
-/// Members that contradict each other, where no text of the service was recorded.
+/// Members contradict each other. The text is ours.
 pub fn contradiction(rule: &'static str) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, rule)
 }
 
-/// The ARN has the form that the API model asks for, but names no stream.
+/// The ARN matches the API model's pattern, but is not a stream's.
 pub fn invalid_stream_arn(member: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, format!("{member} is not the ARN of a stream."))
 }
 
-/// Name and ARN are both given and differ. The text is recorded from the service.
+/// The stream name and the ARN disagree.
 pub fn stream_name_and_arn_differ(name: &StreamName, arn: &StreamArn) -> ApiError {
     let message = format!("Input stream name {name} doesn't match the inferred name in stream arn {}", arn.name);
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// A page token and a name are both given and do not belong together.
+/// The page token belongs to another stream than the name.
 pub fn next_token_and_name_differ() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "NextToken does not match the provided StreamName.")
 }
 
-/// A page token and an ARN are both given and do not belong together. No text was recorded.
+/// The page token belongs to another stream than the ARN. The text is ours.
 pub fn next_token_and_arn_differ(arn: &StreamArn) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, format!("NextToken and StreamARN {arn} do not name the same stream."))
 }
 
-/// The caller may not do this. `reason` in the words of AWS, such as "with an explicit deny in an identity-based
-/// policy".
+/// The caller is not authorized. `reason` is AWS's phrase, such as "with an explicit deny in an identity-based policy".
 pub fn not_authorized(user: &str, action: &str, resource: &str, reason: impl fmt::Display) -> ApiError {
     let message = format!("User: {user} is not authorized to perform: {action} on resource: {resource} {reason}");
     ApiError::new(ErrorCode::AccessDenied, message)
 }
 
-/// Whoever had these credentials or this certificate is nobody any more.
+/// The credentials or the certificate no longer belong to a user.
 pub fn unrecognized_client() -> ApiError {
     ApiError::new(ErrorCode::UnrecognizedClient, "The security token included in the request is invalid.")
 }
 
-/// The text is no policy, or none for this resource.
+/// The policy is malformed, or invalid for this resource.
 pub fn invalid_policy(reason: impl fmt::Display) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, format!("Policy validation error: {reason}"))
 }
 
-/// A policy names somebody who cannot be.
+/// The policy names an invalid principal.
 pub fn invalid_policy_principal() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "Invalid principal in policy document.")
 }
 
-/// There is no policy to be taken off.
+/// There is no policy to delete.
 pub fn no_resource_policy(resource: impl fmt::Display) -> ApiError {
     let message = format!("No resource policy found for resource ARN {resource}.");
     ApiError::new(ErrorCode::ResourceNotFound, message)
 }
 
-/// The API model has this, the server does not.
+/// A feature of the API model is not implemented.
 pub fn not_supported(what: &'static str) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, what)
 }
@@ -368,40 +365,39 @@ pub fn not_supported(what: &'static str) -> ApiError {
 /// The text of every InternalFailure.
 pub const INTERNAL_FAILURE: &str = "Internal Service Failure";
 
-/// Nothing names the stream.
+/// The request names no stream.
 pub fn no_stream_named() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "Either StreamARN or StreamName must be specified.")
 }
 
-/// The page token's five minutes are over.
+/// The page token is older than five minutes.
 pub fn next_token_expired() -> ApiError {
     ApiError::new(ErrorCode::ExpiredNextToken, "The NextToken is older than 300 seconds. List again from the start.")
 }
 
-/// The text is no page token of this operation.
+/// The text is not a page token of this operation.
 pub fn invalid_next_token() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "Invalid NextToken.")
 }
 
-/// The stream has no consumer of the name.
+/// The stream has no consumer of this name.
 pub fn consumer_not_found(consumer: &ConsumerName, stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!("Consumer {consumer} under stream: {stream}, account {account} not found.");
     ApiError::new(ErrorCode::ResourceNotFound, message)
 }
 
-/// The stream has no consumer of the ARN: none of the name, or one that was registered at another time. No text
-/// was recorded.
+/// No consumer matches the ARN's name and creation time. The text is ours.
 pub fn consumer_arn_not_found(arn: &ConsumerArn) -> ApiError {
     ApiError::new(ErrorCode::ResourceNotFound, format!("Consumer {arn} not found."))
 }
 
-/// The stream has a consumer of the name.
+/// The stream already has a consumer of this name.
 pub fn consumer_exists(consumer: &ConsumerName, stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!("Consumer {consumer} under stream {stream} already exists for account {account}.");
     ApiError::new(ErrorCode::ResourceInUse, message)
 }
 
-/// The stream has as many consumers as it may have. No text was recorded.
+/// The stream's consumer limit is reached. The text is ours.
 pub fn consumer_limit(stream: &StreamName, account: AccountId, current: u32, limit: u32) -> ApiError {
     let message = format!(
         "This request would exceed the limit of registered consumers for stream {stream} under account {account}. \
@@ -410,9 +406,9 @@ pub fn consumer_limit(stream: &StreamName, account: AccountId, current: u32, lim
     ApiError::new(ErrorCode::LimitExceeded, message)
 }
 
-/// The account makes more calls of an operation than it may: `Rate exceeded for stream <s> under account <A>.`, by which
-/// Terraform tells it from a quota, or `Rate exceeded for account <A>.` where no stream is named; then which calls, and
-/// when the next one fits.
+/// The account exceeds an operation's call rate. The text starts with `Rate exceeded for stream <s> under account
+/// <A>.`, by which Terraform distinguishes it from a quota, or with `Rate exceeded for account <A>.` if no stream is
+/// named.
 pub fn too_many_calls(
     operation: &str,
     stream: Option<&StreamName>,
@@ -431,7 +427,7 @@ pub fn too_many_calls(
     ApiError::new(ErrorCode::LimitExceeded, message).with_retry_after(retry_after)
 }
 
-/// The stream has consumers, and its deletion was not asked to take them along.
+/// The stream has consumers, and `EnforceConsumerDeletion` is not set.
 pub fn stream_has_consumers(stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!(
         "DeleteStream can’t delete {account}:{stream} because there are consumers associated with this data stream. \
@@ -441,12 +437,12 @@ pub fn stream_has_consumers(stream: &StreamName, account: AccountId) -> ApiError
     ApiError::new(ErrorCode::ResourceInUse, message)
 }
 
-/// The consumer has a subscription at the shard that is too young to be taken over.
+/// The consumer's subscription to the shard is too recent to be taken over.
 pub fn subscription_in_use(consumer: &ConsumerArn, shard: ShardId, retry_after: Duration) -> ApiError {
     subscription_taken_over(consumer, shard).with_retry_after(retry_after)
 }
 
-/// The subscription is over: another one of the consumer has begun at the shard.
+/// A newer subscription of the consumer to the shard has taken over.
 pub fn subscription_taken_over(consumer: &ConsumerArn, shard: ShardId) -> ApiError {
     let message = format!(
         "Another active subscription exists for this consumer: {}:{}:{shard}:{}",
@@ -455,38 +451,38 @@ pub fn subscription_taken_over(consumer: &ConsumerArn, shard: ShardId) -> ApiErr
     ApiError::new(ErrorCode::ResourceInUse, message)
 }
 
-/// The ARN has the form that the API model asks for, but names no consumer.
+/// The ARN matches the API model's pattern, but is not a consumer's.
 pub fn invalid_consumer_arn() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "ConsumerARN is not the ARN of a consumer.")
 }
 
-/// Nothing names the consumer.
+/// The request names no consumer.
 pub fn no_consumer_named() -> ApiError {
     let message = "Either ConsumerARN, or both StreamARN and ConsumerName must be specified.";
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// The consumer's ARN is given beside `member`, and they differ.
+/// The consumer's ARN and `member` disagree.
 pub fn consumer_arn_differs(arn: &ConsumerArn, member: &str) -> ApiError {
     let message = format!("ConsumerARN {arn} and {member} do not name the same consumer.");
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// The call needs what some node of the cluster does not know yet.
+/// A node of the cluster does not support the call yet.
 pub fn cluster_below_level() -> ApiError {
     let message =
         "A node of the cluster runs an older version that does not support this call. Retry after the upgrade.";
     ApiError::new(ErrorCode::ServiceUnavailable, message)
 }
 
-/// A ShardFilter's timestamp has not come yet.
+/// A ShardFilter's timestamp is in the future.
 pub fn shard_filter_in_future(moment: Timestamp, now: Timestamp) -> ApiError {
     let message = format!("ShardFilter.Timestamp {moment} is after the current time {now}.");
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// A record's data and partition key exceed what its stream takes. `path` is the data's, as
-/// constraint errors print paths.
+/// A record's data and partition key exceed its stream's limit. `path` locates the data member, as in constraint
+/// errors.
 pub fn record_too_large(path: &str, limit_bytes: u64) -> ApiError {
     let message = format!(
         "1 validation error detected: Value at '{path}' failed to satisfy constraint: Member must have length less \
@@ -495,7 +491,7 @@ pub fn record_too_large(path: &str, limit_bytes: u64) -> ApiError {
     ApiError::new(ErrorCode::Validation, message)
 }
 
-/// All records of one call exceed what a call may carry.
+/// The records together exceed the limit of one call.
 pub fn records_too_large(limit_bytes: u64) -> ApiError {
     let message = format!("Records size exceeds {} MB limit", limit_bytes / 1024 / 1024);
     ApiError::new(ErrorCode::InvalidArgument, message)
@@ -523,7 +519,7 @@ pub fn starting_number_of_other_shard(encoded: ShardId, used: ShardId) -> ApiErr
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// An AT_TIMESTAMP iterator's time has not come yet.
+/// An AT_TIMESTAMP iterator's time is in the future.
 pub fn timestamp_in_future(requested: Timestamp, now: Timestamp) -> ApiError {
     let message = format!(
         "The timestampInMillis parameter cannot be greater than the currentTimestampInMillis. timestampInMillis: {}, \

@@ -3,31 +3,31 @@
 use crate::stream_selector::StreamSelector;
 use anabranch_types::{ShardMetrics, StreamArn};
 
-/// Has fewer metrics measured of each shard of a stream.
+/// Disables shard-level metrics of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DisableEnhancedMonitoring {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// Those that are not to be measured any more; at least one.
+    /// The metrics to disable, at least one.
     pub metrics: ShardMetrics,
 }
 
-/// Has more metrics measured of each shard of a stream.
+/// Enables shard-level metrics of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnableEnhancedMonitoring {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// Those that are to be measured beside those that are; at least one.
+    /// The metrics to enable in addition to the current ones, at least one.
     pub metrics: ShardMetrics,
 }
 
-/// What a change of the metrics has changed.
+/// The enabled metrics before and after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnhancedMonitoringOutput {
     /// The stream.
     pub arn: StreamArn,
-    /// Measured before.
+    /// The metrics enabled before the call.
     pub before: ShardMetrics,
-    /// Measured from now on.
+    /// The metrics enabled after the call.
     pub after: ShardMetrics,
 }

@@ -2,24 +2,24 @@
 
 use crate::resource_arn::ResourceArn;
 
-/// Takes the policy off a resource, so that nobody but its owner may use it.
+/// Deletes a resource's policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteResourcePolicy {
-    /// Which resource.
+    /// The stream or consumer.
     pub resource: ResourceArn,
 }
 
-/// Asks for the policy of a resource; the answer is its JSON, `{}` when it has none.
+/// Returns a resource's policy as JSON, or `{}` if it has none.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GetResourcePolicy {
-    /// Which resource.
+    /// The stream or consumer.
     pub resource: ResourceArn,
 }
 
-/// Says who else may do what with a resource, in place of what was said before.
+/// Attaches a policy to a resource, and replaces any previous one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PutResourcePolicy {
-    /// Which resource.
+    /// The stream or consumer.
     pub resource: ResourceArn,
     /// The policy, JSON as the client wrote it.
     pub policy: String,

@@ -6,19 +6,19 @@ use anabranch_types::{HashKey, HashKeyRange, PartitionKey, SequenceNumber, Shard
 use bytes::Bytes;
 use std::time::Duration;
 
-/// Reads on from an iterator.
+/// Reads records at an iterator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GetRecords {
     /// Where to read.
     pub iterator: ShardIterator,
-    /// Records at the most, 1..=10,000, 10,000 when absent.
+    /// The maximum number of records, 1 to 10,000. Defaults to 10,000.
     pub limit: Option<usize>,
     /// When given, it must be the iterator's stream.
     pub stream_arn: Option<StreamArn>,
-    /// Data and key bytes at the most, one record aside that is larger; 10 MiB when absent.
+    /// The limit of data and key bytes. A single larger record is still returned. Defaults to 10 MiB.
     pub bytes_max: Option<u64>,
-    /// Zero answers at once, and the answer costs one of the shard's read calls. Longer is a
-    /// follower's read: at the tip it waits so long for a record, and it costs bytes only.
+    /// How long to wait at the tip for a record. Zero returns at once and counts against the shard's read calls. A read
+    /// that may wait counts only against its read bytes.
     pub wait_max: Duration,
 }
 
@@ -29,7 +29,7 @@ pub struct Record {
     pub sequence_number: SequenceNumber,
     /// When it arrived.
     pub arrival: Timestamp,
-    /// Its bytes.
+    /// The data.
     pub data: Bytes,
     /// Its partition key, UTF-8.
     pub partition_key: Bytes,
@@ -53,15 +53,15 @@ pub struct ChildShard {
 pub struct GetRecordsOutput {
     /// At most 10,000 records and 10 MiB, by sequence number.
     pub records: Vec<Record>,
-    /// Where to read on; absent when a closed shard was read to its end.
+    /// The next iterator. Absent at the end of a closed shard.
     pub next: Option<ShardIterator>,
-    /// How far the end of this answer is behind the newest record; 0 at the tip.
+    /// How far the end of this response is behind the newest record. 0 at the tip.
     pub millis_behind_latest: u64,
-    /// The children, once `next` is absent.
+    /// The child shards, if `next` is absent.
     pub child_shards: Vec<ChildShard>,
 }
 
-/// Where a shard is to be read from. Source: AWS GetShardIterator, ShardIteratorType.
+/// A starting position in a shard. Source: AWS GetShardIterator, ShardIteratorType.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IteratorStart {
     /// At the record of this number.
@@ -76,25 +76,25 @@ pub enum IteratorStart {
     AtTimestamp(Timestamp),
 }
 
-/// Asks for a place to read a shard from.
+/// Returns an iterator for a position in a shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GetShardIterator {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// The shard id as the caller wrote it; an unknown one is the service's error to print.
+    /// The unparsed shard id. The service reports an invalid one.
     pub shard: String,
-    /// Where to begin.
+    /// The starting position.
     pub start: IteratorStart,
 }
 
-/// A sealed position in a shard, at most 512 characters, valid for five minutes.
+/// An encrypted position in a shard. It has at most 512 characters and is valid for five minutes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardIterator(pub String);
 
 /// Writes one record.
 #[derive(Debug, Clone)]
 pub struct PutRecord {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
     /// The record.
     pub entry: PutEntry,
@@ -102,43 +102,42 @@ pub struct PutRecord {
     pub above: Option<SequenceNumber>,
 }
 
-/// Where the record stands. It is durable on a majority of its group's disks (D2, I1).
+/// The location of a written record. It is durable on a majority of its group's disks (D2, I1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PutRecordOutput {
     /// Its shard.
     pub shard: ShardId,
-    /// Its number.
+    /// Its sequence number.
     pub sequence_number: SequenceNumber,
     /// Whether it is stored encrypted.
     pub is_encrypted: bool,
 }
 
-/// One record to write. Data and key together hold at most the stream's record limit.
+/// A record to write. Data and key together must fit the stream's maximum record size.
 #[derive(Debug, Clone)]
 pub struct PutEntry {
     /// The record's bytes, decoded.
     pub data: Bytes,
-    /// Kept with the record.
+    /// Stored with the record. Its hash selects the shard.
     pub partition_key: PartitionKey,
-    /// Routes instead of the key's hash.
+    /// Selects the shard instead of the partition key's hash.
     pub explicit_hash_key: Option<HashKey>,
 }
 
-/// Writes 1 to 500 records, each for itself: some may fail. A shard takes its records of one call in
-/// their order, and a limit of its that is used up stays so to the end of the call: behind a refused
-/// record of a shard none is written.
+/// Writes 1 to 500 records, of which some may fail. Each shard accepts its records in order. Once it throttles one, it
+/// writes none of its later records of the same call.
 #[derive(Debug, Clone)]
 pub struct PutRecords {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
     /// The records.
     pub entries: Vec<PutEntry>,
 }
 
-/// One record's fate.
+/// The result for one record.
 pub type PutResult = Result<PutRecordOutput, ApiError>;
 
-/// Every record's fate, in the order of the request.
+/// The result for each record, in request order.
 #[derive(Debug, Clone)]
 pub struct PutRecordsOutput {
     /// One per entry. Errors are ProvisionedThroughputExceeded or InternalFailure.

@@ -1,4 +1,4 @@
-//! How a request names what may be a stream or something else.
+//! Parses `ResourceARN`.
 
 use anabranch_types::{ConsumerArn, InvalidArn, StreamArn};
 
@@ -9,15 +9,15 @@ pub enum ResourceArn {
     Stream(StreamArn),
     /// `<arn of the stream>/consumer/<name>:<creation, seconds>`
     Consumer(ConsumerArn),
-    /// Of a channel, a queue, or a consumer that cannot be, as it was written.
+    /// The unparsed ARN of a channel, a queue or an invalid consumer.
     Other(String),
 }
 
 impl ResourceArn {
-    /// Reads the ARN of a stream; tells those of the other resources of the service by their form.
+    /// Parses the ARN of a stream or consumer, and recognizes those of other Kinesis resources by their form.
     ///
     /// # Errors
-    /// [`InvalidArn`] for what is neither.
+    /// [`InvalidArn`] for anything else.
     pub fn parse(text: &str) -> Result<Self, InvalidArn> {
         if let Ok(stream) = StreamArn::parse(text) {
             return Ok(ResourceArn::Stream(stream));

@@ -1,23 +1,22 @@
-//! The trait behind both doors, one line per operation.
+//! The service traits, derived from the table of operations.
 
 use crate::*;
 use anabranch_types::Tags;
 use std::future::{Future, ready};
 
-/// Makes [`Kinesis`] of the list of operations below, and [`PartialKinesis`] with the same methods.
+/// Defines [`Kinesis`] and [`PartialKinesis`].
 macro_rules! service_traits {
     ($(
         $(#[$doc:meta])*
         $name:ident $attributes:tt $subject:ident::$method:ident($($request:ident)?) -> $output:ty;
     )*) => {
-        /// Amazon Kinesis Data Streams as the gateway serves it. Cancelling a call's future leaves its
-        /// outcome unknown to the caller, never half done.
+        /// The Kinesis Data Streams service. Cancelling a call leaves its outcome unknown, but never partial.
         ///
         /// # Errors
-        /// Every method fails with [`ApiError`]; which codes it can carry is what AWS documents for the
-        /// operation, and `InternalFailure` or `ServiceUnavailable` when nothing is wrong with the call.
+        /// Each method returns the codes that AWS documents for its operation. A valid call can also fail with
+        /// `InternalFailure` or `ServiceUnavailable`.
         pub trait Kinesis: Send + Sync + 'static {
-            /// An open subscription of a consumer. Dropping it ends it.
+            /// An open subscription. Dropping it ends the subscription.
             type Subscription: Send + 'static;
 
             $(
@@ -29,20 +28,20 @@ macro_rules! service_traits {
                 ) -> impl Future<Output = Result<$output, ApiError>> + Send;
             )*
 
-            /// The next event of a subscription, as soon as there is one; none at its end. An error is the
-            /// end as well. Cancel-safe: the event that was not given is given next time.
+            /// Waits for a subscription's next event. `None` or an error ends the subscription. Cancel-safe: an
+            /// undelivered event is returned by the next call.
             fn next_event(
                 &self,
                 subscription: &mut Self::Subscription,
             ) -> impl Future<Output = Result<Option<SubscribeToShardEvent>, ApiError>> + Send;
 
-            /// Bytes of data and partition key that a record of the stream may have now, as far as this node
-            /// knows without asking anybody; none when it does not know the stream.
+            /// The stream's limit on the data and partition key of a record, if the stream is in this node's view. Does
+            /// no I/O.
             fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64>;
         }
 
-        /// Some operations of the service, for tests of what calls it: the others answer that they are
-        /// not here. What serves clients implements [`Kinesis`] and can forget none.
+        /// [`Kinesis`] for test doubles: an operation that is not overridden fails with `InternalFailure`. Production
+        /// code implements [`Kinesis`], so that the compiler reports a missing operation.
         pub trait PartialKinesis: Send + Sync + 'static {
             /// An open subscription of a consumer.
             type Subscription: Send + 'static;
@@ -69,7 +68,7 @@ macro_rules! service_traits {
                 ready(Err(not_here("next_event")))
             }
 
-            /// How large a record of a stream may be; not known here.
+            /// The stream's maximum record size. Unknown by default.
             fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64> {
                 let _ = (context, stream);
                 None

@@ -2,7 +2,7 @@
 
 use anabranch_types::{StreamArn, StreamName};
 
-/// By name, by ARN, or by both, which must then agree. At least one is given.
+/// Names a stream by name or by ARN. At least one is required. If both are given, they must agree.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamSelector {
     /// `StreamName`
@@ -17,7 +17,7 @@ impl StreamSelector {
         StreamSelector { name: Some(name), arn: None }
     }
 
-    /// The name, wherever the request says it.
+    /// The stream's name, from either field.
     pub fn stream_name(&self) -> Option<&StreamName> {
         self.name.as_ref().or(self.arn.as_ref().map(|arn| &arn.name))
     }

@@ -12,41 +12,40 @@ use std::time::Duration;
 pub struct Shard {
     /// The shard's id.
     pub id: ShardId,
-    /// The shard that was split or merged to make this one.
+    /// The shard that was split or merged to create this one.
     pub parent: Option<ShardId>,
     /// The second parent of a merge.
     pub adjacent_parent: Option<ShardId>,
-    /// The part of the hash key space it takes or took.
+    /// Its range of the hash key space.
     pub range: HashKeyRange,
-    /// Below every record's number.
+    /// Lower than the sequence number of every record.
     pub starting: SequenceNumber,
-    /// Above every record's number; absent while the shard is open.
+    /// Higher than the sequence number of every record. Absent while the shard is open.
     pub ending: Option<SequenceNumber>,
 }
 
-/// Creates a stream. When the call has answered, the stream is ACTIVE.
+/// Creates a stream, which is ACTIVE when the call returns.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateStream {
     /// The new stream's name.
     pub name: StreamName,
-    /// How many shards tile the hash key space. Of no meaning for an on-demand stream. Source: AWS API
-    /// reference.
+    /// The number of shards. Ignored for an on-demand stream. Source: AWS API reference.
     pub shard_count: NonZeroU32,
-    /// Who decides how many there are later.
+    /// The capacity mode.
     pub mode: StreamMode,
-    /// What an on-demand stream is to take without having to grow first, MiB per second.
+    /// The warm throughput of an on-demand stream, in MiB/s.
     pub warm_throughput_mibps: Option<u32>,
-    /// Data and partition key of one record at most, KiB; 1,024 to 10,240. Source: AWS API reference.
+    /// The limit on a record's data and partition key, 1,024 to 10,240 KiB. Source: AWS API reference.
     pub max_record_kib: u32,
-    /// What is written on it.
+    /// The initial tags.
     pub tags: Tags,
 }
 
 impl CreateStream {
-    /// The largest record of a stream whose creator did not say. Source: AWS CreateStream.
+    /// The default maximum record size. Source: AWS CreateStream.
     pub const MAX_RECORD_KIB_DEFAULT: u32 = 1_024;
 
-    /// A provisioned stream with nothing out of the ordinary.
+    /// A provisioned stream with default settings.
     pub fn provisioned(name: StreamName, shard_count: NonZeroU32) -> Self {
         CreateStream {
             name,
@@ -59,50 +58,50 @@ impl CreateStream {
     }
 }
 
-/// Makes a stream keep its records for a shorter time. What is older is gone at once.
+/// Shortens a stream's retention period. Older records expire at once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DecreaseStreamRetentionPeriod {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// How long records are to be kept, in hours; 24 to 8,760. Source: AWS API reference.
+    /// The retention period, 24 to 8,760 hours. Source: AWS API reference.
     pub hours: i64,
 }
 
 /// Deletes a stream and its records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteStream {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// Whether its registered consumers go with it; else a stream that has some stays.
+    /// Whether to delete registered consumers too. Otherwise a stream with consumers is not deleted.
     pub enforce_consumer_deletion: bool,
 }
 
-/// Asks for a stream and a page of its shards.
+/// Describes a stream and a page of its shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeStream {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// Shards on the page, 1..=10,000; a page never holds more than 100.
+    /// The page size, 1 to 10,000. A page holds at most 100 shards regardless.
     pub limit: Option<usize>,
     /// The page starts after this shard.
     pub after: Option<ShardId>,
 }
 
-/// A stream's life. Source: AWS API model, shape StreamStatus.
+/// A stream's status. Source: AWS API model, shape StreamStatus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamStatus {
-    /// Its shards are being made.
+    /// Its shards are being created.
     Creating,
-    /// It takes reads and writes.
+    /// It accepts reads and writes.
     Active,
     /// Its records are being dropped.
     Deleting,
-    /// It is being resharded or reconfigured and takes reads and writes.
+    /// It is being resharded or reconfigured, and accepts reads and writes.
     Updating,
 }
 
 impl StreamStatus {
-    /// As the protocol prints it.
+    /// The protocol name.
     pub const fn as_str(self) -> &'static str {
         match self {
             StreamStatus::Creating => "CREATING",
@@ -118,7 +117,7 @@ impl StreamStatus {
 pub struct StreamDescription {
     /// Name, account and region.
     pub arn: StreamArn,
-    /// Where it stands in its life.
+    /// The current status.
     pub status: StreamStatus,
     /// The page, by shard id; open and closed shards.
     pub shards: Vec<Shard>,
@@ -128,18 +127,18 @@ pub struct StreamDescription {
     pub retention: Duration,
     /// When it was created.
     pub created: Timestamp,
-    /// Who decides how many shards it has.
+    /// The capacity mode.
     pub mode: StreamMode,
-    /// What is measured of each of its shards.
+    /// The enabled shard-level metrics.
     pub shard_metrics: ShardMetrics,
-    /// The key that it encrypts its records with; none when it does not.
+    /// The master key, if the stream is encrypted.
     pub encryption_key: Option<KmsKeyId>,
 }
 
-/// Asks for a stream without its shards.
+/// Describes a stream without its shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeStreamSummary {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
 }
 
@@ -148,34 +147,34 @@ pub struct DescribeStreamSummary {
 pub struct StreamDescriptionSummary {
     /// Name, account and region.
     pub arn: StreamArn,
-    /// Where it stands in its life.
+    /// The current status.
     pub status: StreamStatus,
     /// How long records are kept.
     pub retention: Duration,
     /// When it was created.
     pub created: Timestamp,
-    /// Who decides how many shards it has.
+    /// The capacity mode.
     pub mode: StreamMode,
-    /// What is measured of each of its shards.
+    /// The enabled shard-level metrics.
     pub shard_metrics: ShardMetrics,
-    /// The key that it encrypts its records with; none when it does not.
+    /// The master key, if the stream is encrypted.
     pub encryption_key: Option<KmsKeyId>,
-    /// Shards that take records.
+    /// The number of open shards.
     pub open_shard_count: u32,
     /// Registered consumers.
     pub consumer_count: u32,
-    /// The largest record it takes, KiB.
+    /// The maximum record size in KiB.
     pub max_record_kib: u32,
-    /// What it takes without having to grow first, where that was settled.
+    /// The warm throughput, if it was set.
     pub warm_throughput: Option<WarmThroughput>,
 }
 
-/// Makes a stream keep its records longer. What has expired does not come back.
+/// Extends a stream's retention period. Expired records do not return.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IncreaseStreamRetentionPeriod {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// How long records are to be kept, in hours; 24 to 8,760. Source: AWS API reference.
+    /// The retention period, 24 to 8,760 hours. Source: AWS API reference.
     pub hours: i64,
 }
 
@@ -186,47 +185,47 @@ pub enum ShardFilter {
     AfterShardId(ShardId),
     /// Open at the trim horizon.
     AtTrimHorizon,
-    /// Everything from the trim horizon on: every shard that still holds records, or is open.
+    /// Every shard that is open or still holds records.
     FromTrimHorizon,
     /// Open now.
     AtLatest,
-    /// Open at the moment.
+    /// Open at the timestamp.
     AtTimestamp(Timestamp),
-    /// Open at the moment, or started later.
+    /// Open at the timestamp, or opened later.
     FromTimestamp(Timestamp),
 }
 
-/// The first page's stream and filter, or where the last page ended.
+/// The page of shards to list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ShardPage {
     /// The first page.
     First {
-        /// Which stream.
+        /// The stream.
         stream: StreamSelector,
         /// The page starts after this shard.
         after: Option<ShardId>,
-        /// Which shards.
+        /// The shards to include.
         filter: ShardFilter,
-        /// Tells streams of one name apart by their creation (whole seconds count).
+        /// Distinguishes streams of the same name by their creation time, compared in whole seconds.
         created: Option<Timestamp>,
     },
     /// A later page; the token names stream and filter.
     Next {
-        /// From the page before.
+        /// The previous page's token.
         token: String,
-        /// When given, it must be the token's stream: paginators send it with every call.
+        /// Must match the token, if given. Paginators send it with every call.
         stream_name: Option<StreamName>,
-        /// Likewise: producers send it with every call.
+        /// Must match the token, if given. Producers send it with every call.
         stream_arn: Option<StreamArn>,
     },
 }
 
-/// Asks for a page of a stream's shards.
+/// Lists a stream's shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListShards {
-    /// Which page.
+    /// The page to list.
     pub page: ShardPage,
-    /// Shards on the page, 1..=10,000, 1,000 when absent.
+    /// The page size, 1 to 10,000. Defaults to 1,000.
     pub max_results: Option<usize>,
 }
 
@@ -235,18 +234,18 @@ pub struct ListShards {
 pub struct ListShardsOutput {
     /// The page.
     pub shards: Vec<Shard>,
-    /// Present when shards follow the page; valid for 300 s.
+    /// Present if more shards follow. Valid for 300 s.
     pub next_token: Option<String>,
 }
 
-/// Asks for a page of the account's streams, by name.
+/// Lists the account's streams by name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListStreams {
-    /// Names on the page, 1..=10,000, 100 when absent.
+    /// The page size, 1 to 10,000. Defaults to 100.
     pub limit: Option<usize>,
     /// The page starts after this name.
     pub after: Option<StreamName>,
-    /// The page starts where this token says, or after `after` when that is later.
+    /// The page starts at this token or after `after`, whichever is later.
     pub next_token: Option<String>,
 }
 
@@ -255,9 +254,9 @@ pub struct ListStreams {
 pub struct StreamSummary {
     /// Name, account and region.
     pub arn: StreamArn,
-    /// Where it stands in its life.
+    /// The current status.
     pub status: StreamStatus,
-    /// Who decides how many shards it has.
+    /// The capacity mode.
     pub mode: StreamMode,
     /// When it was created.
     pub created: Timestamp,
@@ -272,51 +271,51 @@ pub struct ListStreamsOutput {
     pub next_token: Option<String>,
 }
 
-/// Replaces two adjacent open shards by one. When the call has answered, the merge is recorded, and the
-/// stream is UPDATING until its shards are what was asked for.
+/// Merges two adjacent open shards. The call returns once the merge is committed to the catalog. The stream is UPDATING
+/// until it completes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MergeShards {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// The shard that the merge is asked for, as the caller wrote it; it is the child's parent.
+    /// The unparsed id of the shard that becomes the child's parent.
     pub shard: String,
-    /// Its neighbour on either side, likewise; it is the child's adjacent parent.
+    /// The unparsed id of a neighbour on either side, which becomes the adjacent parent.
     pub adjacent: String,
 }
 
-/// Replaces an open shard by two. When the call has answered, the split is recorded, and the stream is
-/// UPDATING until its shards are what was asked for.
+/// Splits an open shard in two. The call returns once the split is committed to the catalog. The stream is UPDATING
+/// until it completes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SplitShard {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// The shard, as the caller wrote it.
+    /// The unparsed shard id.
     pub shard: String,
-    /// `NewStartingHashKey`, where the upper child begins: more than one above the shard's first hash key
-    /// and below its last. As the caller wrote it, a decimal number.
+    /// `NewStartingHashKey`, an unparsed decimal number: the first key of the upper child. It must exceed the shard's
+    /// first key by more than one, and be below its last key.
     pub at: String,
 }
 
-/// Changes the largest record that a stream takes; records that are there stay.
+/// Changes a stream's maximum record size. Existing records are unaffected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateMaxRecordSize {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// Data and partition key of one record at most, KiB; 1,024 to 10,240. Source: AWS API reference.
+    /// The limit on a record's data and partition key, 1,024 to 10,240 KiB. Source: AWS API reference.
     pub max_record_kib: u32,
 }
 
-/// Brings a stream to another number of open shards, of equal ranges. When the call has answered, it is
-/// recorded, and the stream is UPDATING until its shards are what was asked for.
+/// Scales a stream to a number of open shards with equal ranges. The call returns once the target is committed to the
+/// catalog. The stream is UPDATING until it is reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateShardCount {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// Open shards that it is to have: at most twice and at least half of those that it has.
+    /// The target number of open shards. By default it must be between half and twice the current number.
     pub target: NonZeroU32,
 }
 
-/// What is under way.
+/// The change that the call started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateShardCountOutput {
     /// The stream.
@@ -327,40 +326,40 @@ pub struct UpdateShardCountOutput {
     pub target: u32,
 }
 
-/// Changes who decides how many shards a stream has; its shards stay as they are at that moment.
+/// Changes a stream's capacity mode. This does not itself change any shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateStreamMode {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// The mode that it is to have.
+    /// The new mode.
     pub mode: StreamMode,
-    /// What an on-demand stream is to take without having to grow first, MiB per second.
+    /// The warm throughput of an on-demand stream, in MiB/s.
     pub warm_throughput_mibps: Option<u32>,
 }
 
-/// Changes what an on-demand stream takes without having to grow first.
+/// Changes the warm throughput of an on-demand stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateStreamWarmThroughput {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// What it is to take, MiB per second; 0 for nothing of the kind.
+    /// The warm throughput in MiB/s, or 0 for none.
     pub warm_throughput_mibps: u32,
 }
 
-/// What an on-demand stream takes without having to grow first.
+/// The write throughput that an on-demand stream accepts without having to scale first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WarmThroughput {
-    /// What was asked for, MiB per second.
+    /// The requested throughput in MiB/s.
     pub target_mibps: u32,
-    /// What its shards are enough for so far, MiB per second.
+    /// The throughput of the current shards in MiB/s, up to the target.
     pub current_mibps: u32,
 }
 
-/// What is under way.
+/// The change that the call started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateStreamWarmThroughputOutput {
     /// The stream.
     pub arn: StreamArn,
-    /// How far it is.
+    /// The target and the current throughput.
     pub warm_throughput: WarmThroughput,
 }

@@ -5,30 +5,30 @@ use crate::stream_selector::StreamSelector;
 use anabranch_types::{TagKey, TagValue, Tags};
 use std::collections::BTreeSet;
 
-/// Writes tags on a stream; one whose key the stream has replaces it.
+/// Adds tags to a stream. Existing keys are overwritten.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddTagsToStream {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// What it gets, at least one.
+    /// The tags to add, at least one.
     pub tags: Tags,
 }
 
-/// Asks for all tags of a resource, by key.
+/// Lists all tags of a resource by key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListTagsForResource {
-    /// Which resource.
+    /// The stream or consumer.
     pub resource: ResourceArn,
 }
 
-/// Asks for a page of a stream's tags, by key.
+/// Lists a stream's tags by key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListTagsForStream {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
     /// The page starts after this key, whether the stream has it or not.
     pub after: Option<TagKey>,
-    /// Tags on the page, 1..=50, all when absent.
+    /// The page size, 1 to 50. Defaults to all tags.
     pub limit: Option<usize>,
 }
 
@@ -41,29 +41,29 @@ pub struct ListTagsForStreamOutput {
     pub has_more_tags: bool,
 }
 
-/// Takes tags off a stream. Keys that it does not have are passed over.
+/// Removes tags from a stream. Unknown keys are ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoveTagsFromStream {
-    /// Which stream.
+    /// The stream.
     pub stream: StreamSelector,
-    /// Of the tags that go, at least one.
+    /// The keys to remove, at least one.
     pub keys: BTreeSet<TagKey>,
 }
 
-/// Writes tags on a resource; one whose key the resource has replaces it.
+/// Adds tags to a resource. Existing keys are overwritten.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagResource {
-    /// Which resource.
+    /// The stream or consumer.
     pub resource: ResourceArn,
-    /// What it gets, at least one.
+    /// The tags to add, at least one.
     pub tags: Tags,
 }
 
-/// Takes tags off a resource. Keys that it does not have are passed over.
+/// Removes tags from a resource. Unknown keys are ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UntagResource {
-    /// Which resource.
+    /// The stream or consumer.
     pub resource: ResourceArn,
-    /// Of the tags that go, at least one.
+    /// The keys to remove, at least one.
     pub keys: BTreeSet<TagKey>,
 }

@@ -1,21 +1,20 @@
-//! What an account has settled for all of its streams.
+//! Account settings.
 
 use crate::codec::fields;
 use anabranch_types::{AccountId, RequestId, Timestamp};
 use std::time::Duration;
 
-/// How long a commitment lasts at least. Source: AWS, announcement of On-demand Advantage: 24 hours.
+/// The minimum duration of a commitment. Source: AWS, announcement of On-demand Advantage: 24 hours.
 pub const COMMITMENT_DURATION_MIN: Duration = Duration::from_secs(24 * 3_600);
 
-/// An account that has settled something at least once.
+/// An account whose settings were changed at least once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
     /// The account.
     pub id: AccountId,
-    /// Its last commitment to pay for a minimum of throughput, which may be over.
+    /// Its latest minimum throughput commitment, which may have ended.
     pub commitment: Option<Commitment>,
-    /// The last calls that changed it, oldest first; at most
-    /// [`RECENT_SETTING_CALLS_MAX`](crate::limits::RECENT_SETTING_CALLS_MAX). Repeated, they change nothing (I12).
+    /// The latest calls, oldest first, for deduplication (I12). At most [`crate::limits::RECENT_SETTING_CALLS_MAX`].
     pub(crate) calls: Vec<RequestId>,
 }
 
@@ -24,16 +23,16 @@ fields!(Account { id, commitment, calls });
 /// A commitment to pay for a minimum of throughput. `ends >= started + COMMITMENT_DURATION_MIN`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Commitment {
-    /// Since when.
+    /// When it started.
     pub started: Timestamp,
-    /// When it ends or has ended; none while nobody has asked for that.
+    /// When it ends or ended. `None` until the account requests its end.
     pub ends: Option<Timestamp>,
 }
 
 fields!(Commitment { started, ends });
 
 impl Commitment {
-    /// When it may end, at the earliest.
+    /// The earliest time at which it can end.
     pub fn earliest_end(&self) -> Timestamp {
         self.started.plus(COMMITMENT_DURATION_MIN)
     }
@@ -45,12 +44,12 @@ impl Commitment {
 }
 
 impl Account {
-    /// One that has settled nothing.
+    /// An account with default settings.
     pub(crate) fn new(id: AccountId) -> Self {
         Account { id, commitment: None, calls: Vec::new() }
     }
 
-    /// Whether it pays for a minimum of throughput at `now`.
+    /// Whether a commitment is in force at `now`.
     pub fn is_committed(&self, now: Timestamp) -> bool {
         self.commitment.is_some_and(|commitment| commitment.is_in_force(now))
     }

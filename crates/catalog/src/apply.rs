@@ -6,8 +6,8 @@ use crate::edit::Edit;
 use crate::rows::RowMutation;
 use bytes::Bytes;
 
-/// A command's rule. It decides from the catalog alone, then changes it through `edit`; a
-/// refusal changes nothing.
+/// A command's effect. It validates against the catalog alone, then changes it through `edit`. A rejected command
+/// changes nothing.
 pub(crate) trait Apply: Command {
     fn apply(self, edit: &mut Edit<'_>) -> Result<Self::Output, Self::Error>;
 }
@@ -16,19 +16,14 @@ pub(crate) trait Apply: Command {
 pub(crate) type Handler = fn(&mut Catalog, u64, &[u8], &mut Vec<RowMutation>) -> Result<Bytes, UnknownCommand>;
 
 impl Catalog {
-    /// Applies the entry at `log_index` and appends what must be stored to `rows`. The outcome
-    /// is read with [`Command::decode_outcome`]. A refused command changes nothing and appends
-    /// nothing.
+    /// Applies the entry at `log_index` and appends its row changes to `rows`. [`Command::decode_outcome`] decodes the
+    /// result. A rejected command changes nothing.
     ///
-    /// Hidden contract: the caller stores `rows` and the applied log index in one step, and
-    /// applies no entry twice.
+    /// The caller must store `rows` and the applied log index atomically, and must not apply an entry twice.
     ///
     /// # Errors
-    /// [`UnknownCommand`] when this build cannot read the command; nothing is changed and the
-    /// node must stop.
-    ///
-    /// # Panics
-    /// When an entry that changed the catalog is applied again.
+    /// [`UnknownCommand`] if this build cannot decode the command. Nothing is changed, and the node must stop. #P If an
+    /// entry that changed the catalog is applied again.
     pub fn apply(
         &mut self,
         log_index: u64,

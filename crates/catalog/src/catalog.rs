@@ -1,4 +1,4 @@
-//! The state of the metadata group, and what can be asked of it.
+//! The state of the metadata group, and its queries.
 
 use crate::cluster::token_key::TokenKeys;
 use crate::cluster::{Cluster, Counters};
@@ -11,66 +11,62 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Nodes, groups, streams and shards: everything the cluster agrees on that is not a record.
+/// The cluster's replicated metadata: nodes, groups, streams and shards.
 ///
-/// A pure function of the commands applied to it; equal commands give equal catalogs on every
-/// replica, and [`Catalog::hash`] compares them (I9).
+/// It is a pure function of the applied commands, so all replicas are equal. [`Catalog::hash`] compares them (I9).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Catalog {
     pub(crate) cluster: Option<Cluster>,
     pub(crate) counters: Counters,
     pub(crate) token_keys: Option<TokenKeys>,
-    /// The create seconds that deleted streams used up, by name.
+    /// The highest creation second that deleted streams used, by name.
     pub(crate) floors: BTreeMap<(AccountId, StreamName), CreatedFloor>,
     pub(crate) map: Arc<ShardMap>,
     pub(crate) shard_counts: ShardCounts,
 }
 
-/// Sums over the shard map, kept with it and never stored.
+/// Shard counts derived from the map. They are not stored.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct ShardCounts {
-    /// Open shards of each data group, as they will be when the rounds under way are committed;
-    /// every data group has an entry.
+    /// Open shards per data group, counting pending rounds as committed. Every data group has an entry.
     pub open_by_group: BTreeMap<GroupId, u32>,
-    /// Of each account that has streams: see [`StreamMap::counted_shards`].
+    /// [`StreamMap::counted_shards`], summed for each account that has streams.
     pub open_by_account: BTreeMap<AccountId, u32>,
 }
 
-/// A stream on its way from one lasting status to another: a controller carries it through.
+/// A stream with a pending change that a controller must complete.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Unfinished {
-    /// Its shards must be made known to their groups, then `ActivateStream`.
+    /// Create its shards in their groups, then propose `ActivateStream`.
     Create(Arc<StreamMap>),
-    /// Its shards must be dropped by their groups, then `FinishDeleteStream`.
+    /// Drop its shards from their groups, then propose `FinishDeleteStream`.
     Delete(Arc<StreamMap>),
-    /// Its round, or the next one to its target, must be carried out.
+    /// Run its current round, or the next round towards its target.
     Reshard(Arc<StreamMap>),
-    /// Its groups must be told the pending retention, then `FinishRetention`.
+    /// Send the pending retention to its groups, then propose `FinishRetention`.
     Retain(Arc<StreamMap>),
 }
 
 impl Catalog {
-    /// The metadata group's first replica, on the node that bootstraps: it exists before the
-    /// catalog can say so.
+    /// The id of the metadata group's first replica, which exists before the catalog does.
     pub const FIRST_METADATA_REPLICA: ReplicaId = ReplicaId(1);
 
-    /// Streams, shards, groups and nodes as they stand. The snapshot does not change with the
-    /// catalog.
+    /// An immutable snapshot of the streams, shards, groups and nodes.
     pub fn shard_map(&self) -> Arc<ShardMap> {
         Arc::clone(&self.map)
     }
 
-    /// The cluster's identity; none before the bootstrap.
+    /// The cluster's identity, once it is bootstrapped.
     pub fn cluster(&self) -> Option<&Cluster> {
         self.cluster.as_ref()
     }
 
-    /// What every node understands (D15); 0 before the bootstrap.
+    /// The cluster's feature level (D15), or 0 before the bootstrap.
     pub(crate) fn feature_level(&self) -> u16 {
         self.cluster.as_ref().map_or(0, |cluster| cluster.feature_level)
     }
 
-    /// The keys that seal tokens; none before the bootstrap.
+    /// The keys that encrypt tokens, once the cluster is bootstrapped.
     pub fn token_keys(&self) -> Option<&TokenKeys> {
         self.token_keys.as_ref()
     }
@@ -80,13 +76,13 @@ impl Catalog {
         self.counters.changed_at
     }
 
-    /// Open shards of an account's streams, those being created or deleted included, and those that
-    /// reshards under way will add. AWS counts them against the account's quota.
+    /// The shards that count against an account's quota. As in AWS, this includes streams that are being created or
+    /// deleted, and shards that pending reshards will add.
     pub fn open_shard_count(&self, account: AccountId) -> u32 {
         self.shard_counts.open_by_account.get(&account).copied().unwrap_or(0)
     }
 
-    /// The node of a directory; none when it is not a member (D14).
+    /// The member with this data directory (D14).
     pub fn node_of(&self, incarnation: Incarnation) -> Option<NodeId> {
         self.map.nodes().find(|node| node.incarnation == incarnation).map(|node| node.id)
     }
@@ -96,7 +92,7 @@ impl Catalog {
         self.cluster.as_ref().is_some_and(|own| own.id == cluster)
     }
 
-    /// What controllers must carry on with, by stream uid: after a crash it is all here.
+    /// The pending work of the controllers, by stream uid. They need no other state to resume after a crash.
     pub fn unfinished(&self) -> Vec<Unfinished> {
         let work = self.map.streams().filter_map(|stream| match stream.stream.status {
             StreamStatus::Creating => Some(Unfinished::Create(Arc::clone(stream))),
@@ -110,7 +106,7 @@ impl Catalog {
         work.collect()
     }
 
-    /// Every row, in the order of keys: [`Catalog::load`] of them gives an equal catalog.
+    /// Every row in key order. [`Catalog::load`] rebuilds an equal catalog from them.
     pub fn rows(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
         let cluster = self.cluster.iter().map(|row| (RowKey::Cluster.encode(), encode_value(row)));
         let counters = (self.counters.changed_at > 0).then_some(&self.counters).into_iter();
@@ -196,7 +192,7 @@ impl Catalog {
 }
 
 impl ShardCounts {
-    /// The sums of a map, counted anew.
+    /// Counts from scratch.
     pub fn of(map: &ShardMap) -> Self {
         let mut shard_counts = ShardCounts::default();
         for group in map.groups().filter(|group| group.id != GroupId::METADATA) {
@@ -216,10 +212,7 @@ impl ShardCounts {
         *self.open_by_account.entry(stream.stream.account).or_insert(0) += stream.counted_shards();
     }
 
-    /// Forgets a stream's open shards.
-    ///
-    /// # Panics
-    /// When they were not counted.
+    /// Subtracts a stream's open shards. #P If they were not counted.
     pub fn remove(&mut self, stream: &StreamMap) {
         for shard in stream.open_after_round() {
             let open = self.open_by_group.get_mut(&shard.group).expect("every data group has an entry");

@@ -1,4 +1,4 @@
-//! The catalog's invariants, each verified from the whole state.
+//! Checks the catalog's invariants.
 
 mod accounts;
 mod capacity;
@@ -18,18 +18,17 @@ use crate::catalog::Catalog;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("catalog invariant violated: {rule}: {detail}")]
 pub struct Violation {
-    /// What must hold.
+    /// The invariant.
     pub rule: &'static str,
     /// The values that break it.
     pub detail: String,
 }
 
 impl Catalog {
-    /// Verifies every invariant; costs time in proportion to the whole catalog. Nothing in it
-    /// panics, whatever the state.
+    /// Checks every invariant, in time proportional to the catalog's size. Never panics.
     ///
     /// # Errors
-    /// [`Violation`] for the first invariant that does not hold.
+    /// The first [`Violation`].
     pub fn check(&self) -> Result<(), Violation> {
         cluster::check(self)?;
         streams::check(self)?;
@@ -48,10 +47,10 @@ impl Catalog {
 }
 
 impl Catalog {
-    /// Verifies that what counts up has room for what a cluster does in its life, so that apply never lacks a number.
+    /// Checks that no counter is near overflow, so that applying a command never runs out of ids.
     ///
     /// # Errors
-    /// [`Violation`] for a counter that no history brings so far.
+    /// [`Violation`] for a counter that is implausibly high.
     pub(crate) fn check_counter_headroom(&self) -> Result<(), Violation> {
         let counters = &self.counters;
         let wide = [
@@ -68,12 +67,12 @@ impl Catalog {
     }
 }
 
-/// Node ids of a bootstrap go to 2^63; the rest counts from 1.
+/// A bootstrap's node id can be as high as 2^63. All other counters start at 1.
 const WIDE_MAX: u64 = u64::MAX - (1 << 32);
-/// As [`WIDE_MAX`], of numbers of 32 bits.
+/// [`WIDE_MAX`] for 32-bit counters.
 const NARROW_MAX: u32 = u32::MAX - (1 << 16);
 
-/// Refuses with `detail` unless `holds`.
+/// Fails with `detail` unless `holds`.
 fn ensure(holds: bool, rule: &'static str, detail: impl FnOnce() -> String) -> Result<(), Violation> {
     if holds { Ok(()) } else { Err(Violation { rule, detail: detail() }) }
 }

@@ -1,4 +1,4 @@
-//! The cluster's identity and the ids it will hand out next.
+//! The cluster's identity and its id counters.
 
 pub(crate) mod group;
 pub(crate) mod node;
@@ -7,23 +7,23 @@ pub(crate) mod token_key;
 use crate::codec::fields;
 use anabranch_types::{ClusterId, GroupId, MapVersion, NodeId, ReplicaId, StreamUid, Timestamp};
 
-/// Exists from the bootstrap on.
+/// The cluster's identity, created by the bootstrap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
-    /// Made once.
+    /// Never changes.
     pub id: ClusterId,
     /// When the cluster was bootstrapped.
     pub bootstrapped: Timestamp,
-    /// Gates new commands: at most the level of every node, and never lowered (D15).
+    /// Gates new commands. It is at most the level of every node, and never decreases (D15).
     pub feature_level: u16,
 }
 
 fields!(Cluster { id, bootstrapped, feature_level });
 
-/// What is handed out next. Every id below has been given away and never returns.
+/// The next ids to assign. Ids are never reused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Counters {
-    /// Version of the shard map as it stands.
+    /// The current version of the shard map.
     pub map_version: MapVersion,
     /// Log index of the command that last changed the catalog.
     pub changed_at: u64,

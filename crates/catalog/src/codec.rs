@@ -1,9 +1,8 @@
-//! The bytes of commands, outcomes and rows: fixed-width big-endian numbers, lengths before
-//! texts and lists, a tag before alternatives.
+//! The encoding of commands, outcomes and rows. Numbers are fixed-width big-endian, strings and lists have a length
+//! prefix, and enums have a tag.
 //!
-//! Nothing here knows a command or a row. The layouts are written out in
-//! `docs/internals/formats/catalog.md`; a field added to a type changes its layout and needs a new
-//! version.
+//! `docs/internals/formats/catalog.md` lists the layouts. Adding a field to a type changes its layout and requires a
+//! new version.
 
 use anabranch_types::{
     AccountId, ClusterId, ConsumerName, Counter, DataKeyId, GroupId, HashKey, HashKeyRange, Incarnation, KmsKeyId,
@@ -14,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// Bytes that are no value of the expected layout.
+/// The bytes do not have the expected layout.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The bytes end within a field.
@@ -26,16 +25,16 @@ pub enum DecodeError {
     /// Bytes follow the last field.
     #[error("{bytes} bytes follow the last field")]
     Trailing {
-        /// How many.
+        /// The number of bytes.
         bytes: usize,
     },
-    /// A field holds what no writer of this version writes.
+    /// A field has an invalid value.
     #[error("not a valid {what}")]
     Invalid {
         /// The field's type.
         what: &'static str,
     },
-    /// A newer (or damaged) version.
+    /// The version is newer than this build's, or corrupt.
     #[error("{what} has version {found}, this build knows version {known}")]
     Version {
         /// What carries the version.
@@ -97,8 +96,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A value with a byte layout: `read` of what `write` wrote gives the value back and refuses
-/// every shorter input.
+/// A value with a byte layout. `read` inverts `write`, and rejects every truncated input.
 pub trait Field: Sized {
     fn write(&self, out: &mut Vec<u8>);
     fn read(input: &mut Reader<'_>) -> Result<Self, DecodeError>;
@@ -110,8 +108,8 @@ pub(crate) trait RowValue: Field {
     /// The newest version this build writes and reads; its layout is that of [`Field`].
     const VERSION: u8;
 
-    /// The lowest version that can say this value. A value has one row, whichever build wrote
-    /// it, so that nodes of neighbouring feature levels have equal rows (I9, D15).
+    /// The lowest version that can represent this value. Every build must write that version, so that nodes of
+    /// neighbouring feature levels have equal rows (I9, D15).
     fn version(&self) -> u8 {
         Self::VERSION
     }
@@ -239,7 +237,7 @@ impl Field for Timestamp {
     }
 }
 
-/// Whole milliseconds; the catalog keeps no finer spans.
+/// Whole milliseconds.
 impl Field for Duration {
     fn write(&self, out: &mut Vec<u8>) {
         u64::try_from(self.as_millis()).expect("retention is read from 64 bits").write(out);
@@ -409,8 +407,8 @@ impl<T: Field> Field for Option<T> {
     }
 }
 
-/// A count of four bytes, then the values; every value has at least one byte, so a count
-/// beyond the input ends in [`DecodeError::Truncated`] before it costs memory.
+/// A four-byte count, then the values. Nothing is preallocated, so an excessive count fails with
+/// [`DecodeError::Truncated`] in bounded memory.
 impl<T: Field> Field for Vec<T> {
     fn write(&self, out: &mut Vec<u8>) {
         u32::try_from(self.len()).expect("lists of the catalog are limited far below 2^32").write(out);
@@ -440,7 +438,7 @@ impl<A: Field, B: Field> Field for (A, B) {
     }
 }
 
-/// A list in ascending order, each value once: a set has one layout.
+/// A strictly ascending list, so that each set has one encoding.
 impl<T: Field + Ord + Clone> Field for BTreeSet<T> {
     fn write(&self, out: &mut Vec<u8>) {
         self.iter().cloned().collect::<Vec<T>>().write(out);

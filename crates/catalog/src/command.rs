@@ -1,17 +1,17 @@
-//! How a command and its outcome travel through the log: a version, a kind, the fields.
+//! The log encoding of a command and its outcome: version, kind, fields.
 //!
-//! What each command means is in `commands`, one file per command.
+//! `commands` defines the commands.
 
 use crate::codec::{DecodeError, Field, Reader};
 use crate::commands::CommandKind;
 use bytes::Bytes;
 
-/// The version of every command and outcome this build writes. A new kind of command is gated
-/// by the feature level and keeps the version; a changed layout raises it.
+/// The version of every command and outcome that this build writes. A changed layout raises it. A new kind of command
+/// does not, because the feature level gates it.
 pub const COMMAND_VERSION: u8 = 1;
 
-/// A log entry this build cannot apply. The node stops: skipping it would make this replica
-/// differ from the others (D15).
+/// A log entry that this build cannot apply. The node must stop, because skipping it would make the replicas diverge
+/// (D15).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UnknownCommand {
     /// Written by a newer build.
@@ -22,7 +22,7 @@ pub enum UnknownCommand {
         /// [`COMMAND_VERSION`].
         known: u8,
     },
-    /// A kind that this build has no rule for.
+    /// A kind that this build does not know.
     #[error("catalog command of version {version} has kind {found}, this build knows kinds up to {known}")]
     Kind {
         /// The command's version.
@@ -45,21 +45,20 @@ pub enum UnknownCommand {
     /// Fewer than the two bytes of version and kind.
     #[error("catalog command has {bytes} bytes, too few for version {known}")]
     Short {
-        /// How many there are.
+        /// The number of bytes.
         bytes: usize,
         /// [`COMMAND_VERSION`].
         known: u8,
     },
 }
 
-/// A change of the catalog that the metadata group replicates. The types that implement it are
-/// all in this crate.
+/// A replicated change of the catalog. Only this crate implements it.
 pub trait Command: Field {
-    /// Tells the commands apart.
+    /// Identifies the command in the log.
     const KIND: CommandKind;
-    /// What a carried out command answers.
+    /// The result of a successful command.
     type Output: Field;
-    /// Why a command was refused; the catalog is unchanged.
+    /// Why the command was rejected. The catalog is then unchanged.
     type Error: Field;
 
     /// The command as a log entry's bytes.
@@ -69,11 +68,10 @@ pub trait Command: Field {
         out.into()
     }
 
-    /// Reads what [`crate::Catalog::apply`] returned for a command of this type.
+    /// Decodes the result of [`crate::Catalog::apply`] for a command of this type.
     ///
     /// # Errors
-    /// [`DecodeError`] when the bytes are the outcome of another command, of another version,
-    /// or damaged.
+    /// [`DecodeError`] if the bytes are corrupt, or belong to another command or version.
     fn decode_outcome(outcome: &[u8]) -> Result<Result<Self::Output, Self::Error>, DecodeError> {
         let mut input = Reader::new(outcome);
         input.version("catalog outcome", COMMAND_VERSION)?;
@@ -90,11 +88,11 @@ pub trait Command: Field {
     }
 }
 
-/// Refuses a command that a build of `level` does not know: what a node does that is started at a
-/// lower level than its build's.
+/// Rejects a command above `level`. A node that is started below its build's feature level uses this to behave like an
+/// older build.
 ///
 /// # Errors
-/// [`UnknownCommand`]; the node must stop.
+/// [`UnknownCommand`]. The node must stop.
 pub fn check_level(command: &[u8], level: u16) -> Result<(), UnknownCommand> {
     let (kind, _) = open(command)?;
     if kind.level() <= level {
@@ -104,10 +102,10 @@ pub fn check_level(command: &[u8], level: u16) -> Result<(), UnknownCommand> {
     Err(UnknownCommand::Kind { version: COMMAND_VERSION, found: kind as u8, known: known.unwrap_or(0) })
 }
 
-/// What kind a command is of.
+/// The kind of an encoded command.
 ///
 /// # Errors
-/// [`UnknownCommand`] for one that this build does not know.
+/// [`UnknownCommand`] if this build does not know it.
 pub fn kind_of(command: &[u8]) -> Result<CommandKind, UnknownCommand> {
     open(command).map(|(kind, _)| kind)
 }

@@ -1,6 +1,6 @@
 //! The table of commands. Each command has a file with its fields, its errors and its effect.
 //!
-//! `membership` has the checks that commands share, and `variants` the error variants that those checks produce.
+//! `checks` has the checks that commands share, and `errors` the error variants that those checks produce.
 
 mod abort_reshard;
 mod activate_stream;

@@ -1,4 +1,4 @@
-//! The only way commands change the catalog: each change goes to memory and to the rows.
+//! The only way for commands to change the catalog. Each change updates both memory and the rows.
 
 use crate::account::Account;
 use crate::catalog::Catalog;
@@ -16,7 +16,7 @@ use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, ReplicaId, StreamName, StreamUid};
 use std::sync::Arc;
 
-/// The changes of one command. A command decides first and changes then: there is no undo.
+/// The changes of one command. There is no undo, so a command must validate before it changes anything.
 pub(crate) struct Edit<'a> {
     catalog: &'a mut Catalog,
     rows: &'a mut Vec<RowMutation>,
@@ -63,7 +63,7 @@ impl<'a> Edit<'a> {
         id
     }
 
-    /// Takes an id that the node chose before there was a catalog.
+    /// Reserves the id that the first node chose before the catalog existed.
     pub fn reserve_node_id(&mut self, node: NodeId) {
         let next = &mut self.catalog.counters.next_node;
         *next = (*next).max(NodeId(node.0 + 1));
@@ -103,8 +103,8 @@ impl<'a> Edit<'a> {
         Arc::make_mut(&mut self.map().accounts).insert(account.id, account);
     }
 
-    /// Gives a replica that is there another state. A move ends, done or given up, once a replica leaves,
-    /// or the group has an odd number of members and so none to spare.
+    /// Changes a replica's state. A move ends when any replica starts to leave, or when the group has an odd number of
+    /// members and thus none to spare.
     pub fn set_replica_state(&mut self, group: &Group, replica: ReplicaId, state: ReplicaState) {
         let mut group = group.clone();
         for own in group.replicas.iter_mut().filter(|own| own.id == replica) {
@@ -116,7 +116,7 @@ impl<'a> Edit<'a> {
         self.put_group(group);
     }
 
-    /// Adds a replica with an id of its own.
+    /// Adds a replica with a new id.
     pub fn add_replica(&mut self, group: &Group, node: NodeId, state: ReplicaState) -> ReplicaId {
         let id = self.take_replica_id();
         let mut group = group.clone();
@@ -125,7 +125,7 @@ impl<'a> Edit<'a> {
         id
     }
 
-    /// Forgets the replicas of `group` that are not to be kept.
+    /// Removes the replicas of `group` for which `keep` is false.
     pub fn forget_replicas(&mut self, group: &Group, keep: impl Fn(&Replica) -> bool) {
         let mut group = group.clone();
         group.replicas.retain(keep);
@@ -137,11 +137,8 @@ impl<'a> Edit<'a> {
         Arc::make_mut(&mut self.map().nodes).remove(&node);
     }
 
-    /// Raises the cluster's feature level to the lowest of its nodes; never lowers it (D15).
-    /// Returns the level.
-    ///
-    /// # Panics
-    /// When there is no cluster.
+    /// Raises the cluster's feature level to the lowest level of its nodes, and returns it. Never lowers it (D15). #P
+    /// If the cluster is not bootstrapped.
     pub fn raise_feature_level(&mut self) -> u16 {
         let cluster = self.catalog.cluster.clone().expect("the command checked that the cluster is bootstrapped");
         let lowest = self.catalog.map.nodes().map(|node| node.feature_level).min();
@@ -152,8 +149,7 @@ impl<'a> Edit<'a> {
         feature_level
     }
 
-    /// What a membership command answers: the map version that has its change, or that had it
-    /// already.
+    /// The map version that contains this command's change, or that already contained it.
     pub fn recorded(&self) -> Recorded {
         Recorded { version: if self.map_changed { self.next_version() } else { self.catalog.map.version } }
     }
@@ -163,7 +159,7 @@ impl<'a> Edit<'a> {
         self.catalog.floors.insert((account, name), floor);
     }
 
-    /// Adds a stream that is not there yet.
+    /// Adds a new stream.
     pub fn add_stream(&mut self, stream: Stream, shards: Vec<Shard>) {
         self.put(RowKey::Stream(stream.uid), &stream);
         for shard in &shards {
@@ -177,7 +173,7 @@ impl<'a> Edit<'a> {
         Arc::make_mut(&mut map.streams).insert(uid, Arc::new(stream));
     }
 
-    /// Gives a stream another status; one row, whatever the number of shards.
+    /// Changes a stream's status. Writes one row, regardless of the number of shards.
     pub fn set_status(&mut self, current: &StreamMap, status: StreamStatus) {
         let stream = Stream { status, version: self.next_version(), ..current.stream.clone() };
         self.put(RowKey::Stream(stream.uid), &stream);
@@ -185,8 +181,7 @@ impl<'a> Edit<'a> {
         Arc::make_mut(&mut self.map().streams).insert(uid, changed);
     }
 
-    /// Puts a changed stream in the place of `before`: its own row, and those of shards, reshards,
-    /// consumers, tags, capacity, metrics, policies and encryption that differ.
+    /// Replaces `before` with `after`. Writes the stream's row and every dependent row that differs.
     pub fn replace_stream(&mut self, before: &StreamMap, after: StreamMap) {
         let version = self.next_version();
         let after = after.with_stream(Stream { version, ..after.stream.clone() });
@@ -242,7 +237,7 @@ impl<'a> Edit<'a> {
         }
     }
 
-    /// Data keys come and never go.
+    /// Data keys are only ever appended.
     fn replace_encryption(&mut self, before: &StreamMap, after: &StreamMap) {
         let uid = after.stream.uid;
         let setting = &after.encryption().setting;
@@ -267,7 +262,7 @@ impl<'a> Edit<'a> {
         }
     }
 
-    /// Removes a stream with its shards and all that is recorded of it.
+    /// Removes a stream and all of its dependent rows.
     pub fn remove_stream(&mut self, gone: &StreamMap) {
         let uid = gone.stream.uid;
         self.delete(RowKey::Stream(uid));
@@ -310,7 +305,7 @@ impl<'a> Edit<'a> {
         Arc::make_mut(&mut map.streams).remove(&uid);
     }
 
-    /// Completes the command at `log_index`: one counters row if anything changed.
+    /// Completes the command at `log_index`, and writes the counters row if anything changed.
     pub fn finish(self, log_index: u64) {
         if self.is_empty() {
             return;

@@ -1,12 +1,12 @@
-//! The metadata state machine: who belongs to the cluster, which groups exist, which streams
-//! and shards there are and which group holds each (D5, D11).
+//! The metadata state machine: the cluster's nodes, groups, streams and shards, and their placement (D5, D11).
 //!
-//! Pure: no I/O, clock or randomness. The metadata group replicates commands; every replica
-//! applies them with [`Catalog::apply`], stores the [`RowMutation`]s that come back, and finds
-//! the same state again with [`Catalog::load`]. Gateways route by a [`ShardMap`] snapshot.
-//! Walking a stream through its life (making shards known to groups, splitting and merging them,
-//! dropping them) is the controllers' work, which [`Catalog::unfinished`] tells them; so is walking a replica in or
-//! out of its group, which its [`ReplicaState`] tells them.
+//! The metadata group replicates commands. Each replica applies them with [`Catalog::apply`], stores the resulting
+//! [`RowMutation`]s, and restores its state with [`Catalog::load`]. Gateways route by a [`ShardMap`] snapshot.
+//!
+//! The crate is pure: it has no I/O, clock or randomness. It only records pending work, in [`Catalog::unfinished`] and
+//! [`ReplicaState`]. The controllers in `anabranch-metadata` perform that work.
+//!
+//! Start with the table in `commands.rs`, then `commands/create_stream.rs`.
 
 mod account;
 mod apply;

@@ -1,11 +1,9 @@
-//! Where replicas, votes, leaders and shards should be (D11).
+//! Plans the placement of replicas, voters, leaders and shards (D11).
 //!
-//! Pure: from the shard map, and from who does not answer, to the next steps that may be
-//! proposed. The consistent hash ring proposes an order of nodes, zones and load correct it,
-//! and what the catalog stores of it is never computed again. A plan is made anew from the map
-//! each time and remembers nothing: whoever carries it out may stop at any point.
+//! A plan is a pure function of the shard map and the unresponsive nodes, so its executor may stop at any point. Zones
+//! and load rank the nodes, and a consistent hash ring breaks ties. A stored placement is never recomputed.
 //!
-//! How many replicas a group gets, and why: docs/internals/adr/0007-membership.md.
+//! docs/internals/adr/0007-membership.md explains the number of replicas.
 
 mod balance;
 mod leaders;
@@ -25,15 +23,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use survey::Survey;
 
-/// How many of each are wanted where there are nodes enough.
+/// The targets of placement, given enough nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PlacementOptions {
-    /// Members of a data group. An even number counts as the odd one below it, which bears as
-    /// many failures with one replica less.
+    /// Members per data group. An even number is rounded down, since the odd number below it tolerates as many
+    /// failures.
     pub replication_factor: u32,
-    /// Members of the metadata group; odd likewise.
+    /// Members of the metadata group, also rounded down to an odd number.
     pub metadata_voters: u32,
-    /// Data groups for each active node: more are made when nodes join, none is ever taken away.
+    /// Data groups per active node. Groups are added when nodes join, and never removed.
     pub groups_per_node: u32,
 }
 
@@ -43,7 +41,7 @@ impl Default for PlacementOptions {
     }
 }
 
-/// A command that may be proposed now; the fields are those of the command of its name.
+/// A command to propose. Each variant has the fields of the command of its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(missing_docs, reason = "each variant is a command of the same name, documented there")]
 pub enum Step {
@@ -54,21 +52,21 @@ pub enum Step {
     CreateGroup { node: NodeId, known: u32 },
 }
 
-/// Replicas that one node receives at a time: each may be a copy of gigabytes.
+/// Concurrent incoming replicas per node. Each may be a copy of gigabytes.
 pub(crate) const JOINING_PER_NODE_MAX: usize = 2;
-/// A replica that joins waits for so long for its node, which may be restarting and have most of a large copy. Its
-/// group gets no other replica meanwhile. Source: the time until CockroachDB takes a store that is silent for dead.
+/// How long a joining replica waits for its node, which may be restarting with most of a large copy. The group gets no
+/// other replica meanwhile. Source: the time after which CockroachDB considers a store dead.
 pub(crate) const JOINING_DOWN_MAX: Duration = Duration::from_secs(300);
 
-/// The steps that may be proposed now, in this order: the metadata group's, one at most for
-/// each data group, the removal of nodes, a new group when all else is done. Equal maps give equal
-/// steps, and no steps come once the cluster is as it should be.
+/// Returns the steps to propose now, in this order: one for the metadata group, at most one per data group, node
+/// removals, and a new group if nothing else remains. The result is deterministic, and empty once the cluster has
+/// converged.
 ///
-/// `down` are nodes that do not answer now and are expected back, and for how long they have not: they
-/// get nothing new, and what they hold is not replaced. A group without a healthy majority gets no step:
-/// what the catalog wrote could not be carried out, and must not be decided without its members.
+/// `down` gives the unresponsive nodes that are expected back, and for how long each has been down. They receive
+/// nothing new, and their replicas are not replaced. A group without a healthy majority gets no step, because it could
+/// not execute one.
 ///
-/// Costs time in proportion to all shards, and to replicas times nodes.
+/// The cost is proportional to the number of shards, plus replicas times nodes.
 pub fn plan(map: &ShardMap, options: &PlacementOptions, down: &BTreeMap<NodeId, Duration>) -> Vec<Step> {
     let mut survey = Survey::new(map, options, down);
     let mut steps: Vec<Step> = survey.metadata_step().into_iter().collect();
@@ -81,7 +79,7 @@ pub fn plan(map: &ShardMap, options: &PlacementOptions, down: &BTreeMap<NodeId, 
     }
     steps.extend(survey.balance_steps(settled));
     steps.extend(survey.removable_nodes().map(|node| Step::RemoveNode { node }));
-    // Only then: a new group begins with one copy and should get the others soon.
+    // Wait until nothing else is pending, because a new group starts with one copy and needs the others soon.
     if steps.is_empty() {
         steps.extend(survey.new_group(options.groups_per_node));
     }

@@ -1,4 +1,4 @@
-//! What commands of membership answer when they have nothing else to say.
+//! The result of commands that return nothing else.
 
 use crate::codec::fields;
 use anabranch_types::MapVersion;

@@ -1,8 +1,8 @@
-//! The catalog as rows of a store: one row per fact that changes alone, so that a small
-//! change of a stream of 10,000 shards rewrites one or two rows.
+//! The catalog's storage layout. Facts that change independently have separate rows, so a small change to a stream of
+//! 10,000 shards rewrites only one or two.
 //!
-//! Keys are one byte for the kind, then the identity in an order that sorts as the catalog
-//! does. Values are one byte for the version of the kind's layout, then the fields.
+//! A key is a kind byte followed by an identity, and sorts in catalog order. A value is a layout version followed by
+//! the fields.
 
 pub(crate) mod load;
 
@@ -23,11 +23,10 @@ use anabranch_types::{
 };
 use bytes::Bytes;
 
-/// One change of the stored rows. The changes of one command are stored together or not at
-/// all, and in the order given.
+/// A change of one stored row. A command's mutations must be stored atomically and in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RowMutation {
-    /// Writes a row, over the one of the same key if there is one.
+    /// Inserts or overwrites a row.
     Put {
         /// The row's key.
         key: Bytes,
@@ -41,7 +40,7 @@ pub enum RowMutation {
     },
 }
 
-/// Which row.
+/// A row's decoded key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RowKey {
     Cluster,
@@ -60,7 +59,7 @@ pub(crate) enum RowKey {
     Capacity(StreamUid),
     Monitoring(StreamUid),
     Account(AccountId),
-    /// The stream's own, or that of a consumer.
+    /// The policy of the stream, or of one of its consumers.
     Policy(StreamUid, Option<MapVersion>),
     Encryption(StreamUid),
     DataKey(StreamUid, DataKeyId),
@@ -134,7 +133,6 @@ impl RowKey {
     }
 }
 
-/// The key of a row of `kind`, which is one of many.
 fn key_of(kind: u8, identity: &impl Field) -> Vec<u8> {
     followed_by(vec![kind], identity)
 }
@@ -144,8 +142,7 @@ fn followed_by(mut key: Vec<u8>, identity: &impl Field) -> Vec<u8> {
     key
 }
 
-/// The create second that shards of a new stream must exceed: the highest of the deleted
-/// streams of the same name.
+/// The highest creation second of deleted streams with one name. A new stream's shards must exceed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CreatedFloor {
     pub created_s: u64,

@@ -1,8 +1,7 @@
-//! The shard map: a snapshot of the catalog that gateways route by, without locks.
+//! The shard map: an immutable snapshot of the catalog, by which gateways route without locks.
 //!
-//! It holds no secrets; token keys are asked of the catalog. Taking a snapshot costs one
-//! reference count; the next change copies only the table it touches, by pointers, and the
-//! one stream it changes.
+//! It holds no token keys. Taking a snapshot costs one reference count. The next change copies only the pointers of the
+//! table that it touches, and the stream that it changes.
 
 use crate::account::Account;
 use crate::cluster::group::Group;
@@ -51,17 +50,17 @@ impl Default for ShardMap {
 }
 
 impl ShardMap {
-    /// Grows by one with each change of anything in the map.
+    /// Increases by one with each change of the map.
     pub fn version(&self) -> MapVersion {
         self.version
     }
 
-    /// The stream of a uid; none once it is deleted.
+    /// Finds a stream by uid.
     pub fn stream(&self, uid: StreamUid) -> Option<&Arc<StreamMap>> {
         self.streams.get(&uid)
     }
 
-    /// The stream of a name, whatever its status.
+    /// Finds a stream by name, in any status.
     pub fn stream_named(&self, account: AccountId, name: &StreamName) -> Option<&Arc<StreamMap>> {
         let uid = self.names.get(&(account, name.clone()))?;
         self.streams.get(uid)
@@ -85,7 +84,7 @@ impl ShardMap {
         StreamPage { streams, has_more: uids.next().is_some() }
     }
 
-    /// Open shards of an account's streams, whatever the status of these.
+    /// The open shards of an account's streams, in any status.
     pub fn open_shard_count(&self, account: AccountId) -> u32 {
         let own = self.streams().filter(|stream| stream.stream.account == account);
         own.map(|stream| stream.open_count()).sum()
@@ -98,8 +97,7 @@ impl ShardMap {
         u32::try_from(self.streams().filter(is_one).count()).expect("their limit has 32 bits")
     }
 
-    /// The open shard of a stream that takes records of `key`; none when there is no such
-    /// stream.
+    /// The open shard that owns `key`, if the stream exists.
     pub fn route(&self, uid: StreamUid, key: HashKey) -> Option<&Shard> {
         self.stream(uid).map(|stream| stream.route(key))
     }
@@ -109,7 +107,7 @@ impl ShardMap {
         self.groups.values()
     }
 
-    /// The group of an id.
+    /// Finds a group.
     pub fn group(&self, id: GroupId) -> Option<&Group> {
         self.groups.get(&id)
     }
@@ -119,22 +117,22 @@ impl ShardMap {
         self.nodes.values()
     }
 
-    /// Every account that has settled something, by id.
+    /// Every account whose settings were ever changed, by id.
     pub fn accounts(&self) -> impl Iterator<Item = &Account> {
         self.accounts.values()
     }
 
-    /// What an account has settled; none when it never did.
+    /// An account's settings, if they were ever changed.
     pub fn account(&self, id: AccountId) -> Option<&Account> {
         self.accounts.get(&id)
     }
 
-    /// The lowest id that no node has had: each below it has been given away and never returns.
+    /// The next node id. Lower ids are never reused.
     pub fn next_node(&self) -> NodeId {
         self.next_node
     }
 
-    /// The node of an id.
+    /// Finds a node.
     pub fn node(&self, id: NodeId) -> Option<&Node> {
         self.nodes.get(&id)
     }

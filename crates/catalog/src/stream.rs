@@ -33,14 +33,14 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A stream's life. Source: AWS API model, shape StreamStatus.
+/// A stream's status. Source: AWS API model, shape StreamStatus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamStatus {
-    /// Its shards are not yet known to their groups.
+    /// Its groups have not created its shards yet.
     Creating,
-    /// It takes reads and writes.
+    /// It accepts reads and writes.
     Active,
-    /// It is being resharded, or its retention changed, and takes reads and writes.
+    /// A reshard or a retention change is in progress. It accepts reads and writes.
     Updating,
     /// Its records are being dropped.
     Deleting,
@@ -48,7 +48,7 @@ pub enum StreamStatus {
 
 variants!(StreamStatus { 1 => Creating {}, 2 => Active {}, 3 => Updating {}, 4 => Deleting {} });
 
-/// What a stream's shards may carry.
+/// The throughput limits of a stream's shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamLimits {
     /// The quotas of the service (`anabranch_types::limits`).
@@ -60,7 +60,7 @@ variants!(StreamLimits { 1 => AwsDefaults {} });
 /// A stream without its shards: one row, rewritten when anything here changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stream {
-    /// This stream, from creation to deletion; a stream created again has another.
+    /// Never reused, even for a new stream of the same name.
     pub uid: StreamUid,
     /// The owner.
     pub account: AccountId,
@@ -68,21 +68,21 @@ pub struct Stream {
     pub name: StreamName,
     /// When it was created.
     pub created: Timestamp,
-    /// Where it stands in its life.
+    /// The current status.
     pub status: StreamStatus,
-    /// How long records are kept at least: while a longer retention is pending, the one before it.
+    /// The guaranteed retention period. A pending increase is not included.
     pub retention: Duration,
-    /// Data and partition key of one record, at most.
+    /// The limit on a record's data and partition key.
     pub max_record_bytes: u64,
-    /// What its shards may carry.
+    /// The throughput limits of a stream's shards.
     pub limits: StreamLimits,
-    /// The call that created it; the same call repeated gets the same answer (I12).
+    /// The request id that created it, for deduplication (I12).
     pub request: RequestId,
-    /// Above every shard id it ever had.
+    /// The next shard id to assign.
     pub next_shard: ShardId,
     /// The map version that last changed this stream or one of its shards.
     pub version: MapVersion,
-    /// What is recorded of changes of its retention.
+    /// The state of retention changes.
     pub retention_changes: RetentionChanges,
     /// The last calls about `max_record_bytes`, oldest first; at most
     /// [`RECENT_SETTING_CALLS_MAX`](crate::limits::RECENT_SETTING_CALLS_MAX).
@@ -106,13 +106,12 @@ fields!(Stream {
 });
 
 impl Stream {
-    /// The longest that one of its groups may keep its records: a longer retention that is pending
-    /// is in force where it is known.
+    /// The longest retention period that any of its groups may be using, including a pending increase.
     pub fn max_retention(&self) -> Duration {
         self.retention_changes.pending.map_or(self.retention, |pending| pending.max(self.retention))
     }
 
-    /// How long a group that learns of the stream now is to keep its records.
+    /// The retention period for a group that receives a shard of the stream now.
     pub fn target_retention(&self) -> Duration {
         self.retention_changes.pending.unwrap_or(self.retention)
     }
@@ -168,17 +167,16 @@ impl RowValue for Stream {
     }
 }
 
-/// An open shard in the order of hash keys.
+/// An entry in the index of open shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OpenShard {
     /// The highest hash key of its range.
     pub end: HashKey,
-    /// Its place in the list of shards.
+    /// Its index in the list of shards.
     pub place: usize,
 }
 
-/// A stream with its shards. Shared and never changed; a change makes a new one, and one that
-/// leaves the shards alone shares them.
+/// An immutable stream with its shards. A changed copy shares all unchanged parts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamMap {
     /// The stream without its shards.
@@ -187,7 +185,7 @@ pub struct StreamMap {
     shards: Arc<Vec<Shard>>,
     /// The open ones by range; they tile the hash key space (I6).
     pub(crate) open: Arc<Vec<OpenShard>>,
-    /// Splits and merges under way.
+    /// The reshard round in progress.
     round: Option<Arc<Round>>,
     history: Option<Arc<ReshardHistory>>,
     consumers: Arc<Consumers>,
@@ -202,7 +200,7 @@ pub struct StreamMap {
 static NO_TAGS: Tags = Tags::new();
 
 impl StreamMap {
-    /// Indexes `shards`, in any order. Whether they tile is for `check`.
+    /// Indexes `shards`, given in any order. `check` verifies that they tile.
     pub(crate) fn new(stream: Stream, mut shards: Vec<Shard>) -> Self {
         shards.sort_unstable_by_key(|shard| shard.id);
         let mut open: Vec<OpenShard> = (shards.iter().enumerate())
@@ -226,12 +224,12 @@ impl StreamMap {
         }
     }
 
-    /// The same shards under another header.
+    /// A copy with another header.
     pub(crate) fn with_stream(&self, stream: Stream) -> Self {
         StreamMap { stream, ..self.clone() }
     }
 
-    /// Other shards of the same stream, in any order.
+    /// A copy with other shards, given in any order.
     pub(crate) fn with_shards(&self, shards: Vec<Shard>) -> Self {
         let StreamMap { shards, open, .. } = StreamMap::new(self.stream.clone(), shards);
         StreamMap { shards, open, ..self.clone() }
@@ -254,7 +252,7 @@ impl StreamMap {
         StreamMap { policies: Arc::new(policies), ..self.clone() }
     }
 
-    /// Its policies and those of its consumers, and what is remembered of calls about them.
+    /// The policy rows of the stream and its consumers.
     pub(crate) fn policy_rows(&self) -> &Policies {
         &self.policies
     }
@@ -264,7 +262,7 @@ impl StreamMap {
         self.policies.get(&consumer)?.policy.as_ref()
     }
 
-    /// Its consumers, and what is remembered of calls about them.
+    /// Its consumers and their recent calls.
     pub(crate) fn consumer_rows(&self) -> &Consumers {
         &self.consumers
     }
@@ -274,7 +272,7 @@ impl StreamMap {
         self.consumers.by_name.values()
     }
 
-    /// The registered consumer of a name.
+    /// Finds a consumer by name.
     pub fn consumer(&self, name: &ConsumerName) -> Option<&Consumer> {
         self.consumers.by_name.get(name)
     }
@@ -300,22 +298,22 @@ impl StreamMap {
         StreamMap { capacity: capacity.map(Arc::new), ..self.clone() }
     }
 
-    /// What is kept of its mode; none of a stream that was always provisioned.
+    /// Its capacity row. `None` if it was always provisioned.
     pub(crate) fn capacity(&self) -> Option<&Capacity> {
         self.capacity.as_deref()
     }
 
-    /// Who decides how many shards it has.
+    /// The capacity mode.
     pub fn mode(&self) -> StreamMode {
         self.capacity.as_ref().map_or(StreamMode::Provisioned, |capacity| capacity.mode)
     }
 
-    /// What it takes without having to grow first, MiB per second; 0 where that was not settled.
+    /// The warm throughput in MiB/s, or 0 if it is not set.
     pub fn warm_throughput_mibps(&self) -> u32 {
         self.capacity.as_ref().map_or(0, |capacity| capacity.warm_mibps)
     }
 
-    /// Open shards that it has at least, when the service decides that.
+    /// The minimum number of open shards, if the stream is on demand.
     pub fn min_shards(&self) -> Option<u32> {
         self.capacity.as_ref().filter(|capacity| capacity.mode == StreamMode::OnDemand).map(|own| own.min_shards())
     }
@@ -324,12 +322,12 @@ impl StreamMap {
         StreamMap { monitoring: monitoring.map(Arc::new), ..self.clone() }
     }
 
-    /// What is kept of its metrics and of the calls that changed them.
+    /// Its monitoring row.
     pub(crate) fn monitoring(&self) -> Option<&Monitoring> {
         self.monitoring.as_deref()
     }
 
-    /// What is measured of each of its shards.
+    /// The enabled shard-level metrics.
     pub fn shard_metrics(&self) -> ShardMetrics {
         self.monitoring.as_ref().map_or(ShardMetrics::NONE, |monitoring| monitoring.metrics)
     }
@@ -338,18 +336,17 @@ impl StreamMap {
         StreamMap { encryption: Arc::new(encryption), ..self.clone() }
     }
 
-    /// Its data keys, and what is kept of the calls that changed its encryption.
+    /// Its encryption setting and data keys.
     pub(crate) fn encryption(&self) -> &Encryption {
         &self.encryption
     }
 
-    /// How its new records are sealed; none when they are written as they are.
+    /// The key for new records, if the stream is encrypted.
     pub fn active_key(&self) -> Option<&ActiveKey> {
         self.encryption.setting.active_key.as_ref()
     }
 
-    /// Whether the call was one of the last that changed how its new records are sealed: repeated, it is answered
-    /// as it was (I12).
+    /// Whether `request` is a recent encryption call, which the catalog deduplicates (I12).
     pub fn is_recent_encryption_call(&self, request: RequestId) -> bool {
         self.encryption.setting.recent.contains(&request)
     }
@@ -359,28 +356,27 @@ impl StreamMap {
         self.encryption.keys.values()
     }
 
-    /// The data key of an id.
+    /// Finds a data key.
     pub fn data_key(&self, id: DataKeyId) -> Option<&StreamKey> {
         self.encryption.keys.get(&id)
     }
 
-    /// Whether both have the very same list of shards.
+    /// Whether both share one list of shards, by pointer.
     pub(crate) fn shares_shards_of(&self, other: &StreamMap) -> bool {
         Arc::ptr_eq(&self.shards, &other.shards)
     }
 
-    /// The splits and merges under way: what controllers carry out. None of its children is among
-    /// the stream's shards.
+    /// The reshard round in progress. Its children are not among the stream's shards yet.
     pub fn round(&self) -> Option<&Arc<Round>> {
         self.round.as_ref()
     }
 
-    /// What is kept of its reshards.
+    /// Its reshard history row.
     pub(crate) fn history(&self) -> Option<&ReshardHistory> {
         self.history.as_deref()
     }
 
-    /// The UpdateShardCount under way.
+    /// The UpdateShardCount in progress.
     pub fn scaling(&self) -> Option<Scaling> {
         self.history.as_ref().and_then(|history| history.scaling)
     }
@@ -390,12 +386,12 @@ impl StreamMap {
         self.tagging.as_ref().map_or(&NO_TAGS, |tagging| &tagging.tags)
     }
 
-    /// What is kept of its tags and of the calls that changed them.
+    /// Its tagging row.
     pub(crate) fn tagging(&self) -> Option<&Tagging> {
         self.tagging.as_deref()
     }
 
-    /// When the latest of the shards ended that were removed since their records had expired.
+    /// The latest end time of the expired shards that were removed.
     pub(crate) fn removed_until(&self) -> Timestamp {
         self.history.as_ref().map_or(Timestamp::EPOCH, |history| history.removed_until)
     }
@@ -405,13 +401,12 @@ impl StreamMap {
         &self.shards
     }
 
-    /// The shard of an id; none when the stream has none such.
+    /// Finds a shard by id.
     pub fn shard(&self, id: ShardId) -> Option<&Shard> {
         self.shards.binary_search_by_key(&id, |shard| shard.id).ok().map(|place| &self.shards[place])
     }
 
-    /// The open shard whose range holds `key`. What the stream's status allows is for the
-    /// caller to say.
+    /// The open shard that owns `key`. The caller must check the stream's status.
     pub fn route(&self, key: HashKey) -> &Shard {
         let place = self.open.partition_point(|open| open.end < key);
         let open = self.open.get(place).expect("I6: the open ranges end at the highest hash key");
@@ -423,42 +418,41 @@ impl StreamMap {
         self.open.iter().map(|open| &self.shards[open.place])
     }
 
-    /// How many shards take records.
+    /// The number of open shards.
     pub fn open_count(&self) -> u32 {
         u32::try_from(self.open.len()).expect("shard ids have 31 bits")
     }
 
-    /// The shards made by splitting or merging `parent`.
+    /// The shards created by splitting or merging `parent`.
     pub fn children(&self, parent: ShardId) -> impl Iterator<Item = &Shard> {
         let first = self.shards.partition_point(|shard| shard.id <= parent);
         self.shards[first..].iter().filter(move |shard| shard.parents.contain(parent))
     }
 
-    /// Whether it had shards that the catalog does not name any more: closed ones whose records had expired, and
-    /// children of rounds that were given up. A group may hold rows of them that [`StreamMap::groups`] does not
-    /// name.
+    /// Whether the stream had shards that are no longer in the catalog: expired ones, or children of aborted rounds.
+    /// Groups outside [`StreamMap::groups`] may still hold their rows.
     pub fn has_forgotten_shards(&self) -> bool {
         let children = self.round.as_ref().map_or(0, |round| round.children.len());
-        // Ids are given one after the other, and never again.
+        // Ids are consecutive and never reused.
         self.shards.len() + children < self.stream.next_shard.0 as usize
     }
 
-    /// The groups that hold its shards or those in preparation, each once, by id.
+    /// The groups that hold its shards or pending children, sorted and distinct.
     pub fn groups(&self) -> Vec<GroupId> {
         let children = self.round.iter().flat_map(|round| &round.children);
         let groups: BTreeSet<GroupId> = self.shards.iter().chain(children).map(|shard| shard.group).collect();
         groups.into_iter().collect()
     }
 
-    /// The open shards as they will be when the round under way is committed, in no order.
+    /// The shards that will be open once the current round commits, in no order.
     pub(crate) fn open_after_round(&self) -> impl Iterator<Item = &Shard> {
         let closing = self.round.as_ref().map(|round| round.parents()).unwrap_or_default();
         let staying = self.open_shards().filter(move |shard| !closing.contains(&shard.id));
         staying.chain(self.round.iter().flat_map(|round| &round.children))
     }
 
-    /// What counts against the account's limit: the open shards, or those that a reshard under way
-    /// ends with if they are more.
+    /// The shards that count against the account's limit: the larger of the open shards now and after the pending
+    /// reshard.
     pub(crate) fn counted_shards(&self) -> u32 {
         let after = u32::try_from(self.open_after_round().count()).expect("shard ids have 31 bits");
         let target = self.scaling().map_or(0, |scaling| scaling.target);

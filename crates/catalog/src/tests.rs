@@ -1,4 +1,4 @@
-//! Proofs of the catalog's rules. `world` drives a catalog the way a replica does.
+//! Tests of the catalog. `world` drives a catalog as a replica does.
 
 mod accounts;
 mod cluster;

@@ -1,4 +1,4 @@
-//! Operations on what an account has settled for all of its streams.
+//! Operations on an account's settings and limits.
 
 mod describe_account_settings;
 mod describe_limits;

@@ -1,7 +1,7 @@
-//! Who may do what: every call of both doors passes here, once, before it is carried out.
+//! Authorizes each call once, before it runs, for both API frontends.
 //!
-//! What policies mean is `anabranch-policy`'s. Here is said who a caller is, what a request is about, and which
-//! policies speak of that.
+//! `anabranch-policy` evaluates policies. This module identifies the caller and the resource, and selects the policies
+//! that apply.
 
 mod authorized_gateway;
 mod identity;

@@ -1,7 +1,7 @@
-//! How often an account may make each call of the control plane (LimitExceededException).
+//! Per-account rate limits of control-plane operations (LimitExceededException).
 //!
-//! Every gateway counts by itself: through N nodes an account makes up to N times as many calls. What these
-//! rates protect is a node, not a bill.
+//! Each gateway counts separately, so an account can make N times as many calls through N nodes. The limits exist to
+//! protect a node.
 
 use anabranch_api::Operation;
 use anabranch_limiter::{RateExceeded, TokenBucket};
@@ -9,33 +9,33 @@ use parking_lot::Mutex;
 use std::num::{NonZeroU32, NonZeroU64};
 use std::time::Duration;
 
-/// How many calls of each operation an account may make per second, and as many at once.
+/// The calls per second that an account may make of each operation. The burst size equals the rate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CallsPerSecond {
     /// Indexed by operation. `None` if the operation has no rate limit.
     rates: Vec<Option<NonZeroU32>>,
 }
 
-/// Calls of this operation are taken as they come.
+/// The operation is unknown or has no rate limit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{operation:?} is not a rate-limited operation")]
 pub struct NoCallRate {
-    /// The name asked for.
+    /// The requested operation name.
     pub operation: String,
 }
 
 impl Default for CallsPerSecond {
-    /// Those of AWS.
+    /// AWS's default quotas.
     fn default() -> Self {
         CallsPerSecond { rates: Operation::ALL.iter().map(|operation| operation.default_calls_per_second()).collect() }
     }
 }
 
 impl CallsPerSecond {
-    /// Changes the rate of one operation, by the name that the protocol has for it.
+    /// Sets the rate of the operation with this protocol name.
     ///
     /// # Errors
-    /// [`NoCallRate`].
+    /// [`NoCallRate`] if there is no such rate.
     pub fn set(&mut self, operation: &str, per_second: NonZeroU32) -> Result<(), NoCallRate> {
         let rate = Operation::from_name(operation).and_then(|operation| self.rates[operation as usize].as_mut());
         *rate.ok_or_else(|| NoCallRate { operation: operation.to_owned() })? = per_second;
@@ -47,23 +47,23 @@ impl CallsPerSecond {
     }
 }
 
-/// What is left of each call's rate.
+/// One token bucket per rate-limited operation.
 pub(crate) struct CallRates {
     /// Indexed by operation. `None` if the operation is not limited.
     buckets: Vec<Option<Mutex<TokenBucket>>>,
 }
 
 impl CallRates {
-    /// Full buckets at `now`, time since node start; or none, which takes every call.
+    /// Starts with full buckets at `now` (monotonic time). If not enabled, admits every call.
     pub fn new(is_enabled: bool, per_second: &CallsPerSecond, now: Duration) -> Self {
         let bucket = |rate: NonZeroU32| Mutex::new(TokenBucket::new(NonZeroU64::from(rate), now));
         CallRates { buckets: per_second.rates.iter().map(|rate| rate.filter(|_| is_enabled).map(bucket)).collect() }
     }
 
-    /// Takes one call at `now`.
+    /// Admits one call at `now`.
     ///
     /// # Errors
-    /// [`RateExceeded`] when there were too many within the last second.
+    /// [`RateExceeded`] if the operation's bucket is empty.
     pub fn admit(&self, operation: Operation, now: Duration) -> Result<(), RateExceeded> {
         match &self.buckets[operation as usize] {
             Some(bucket) => bucket.lock().admit(1, now),

@@ -1,4 +1,4 @@
-//! The operations about registered consumers, one file each.
+//! Operations on registered consumers, and their subscriptions.
 
 mod deregister_stream_consumer;
 mod describe_stream_consumer;

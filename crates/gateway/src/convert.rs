@@ -1,4 +1,4 @@
-//! From the catalog's words to the service's.
+//! Converts catalog types to API types.
 
 use anabranch_api::{Consumer, ConsumerStatus, RequestContext, Shard, StreamStatus, WarmThroughput};
 use anabranch_catalog::{StreamMap, StreamStatus as CatalogStatus};
@@ -24,12 +24,12 @@ pub(crate) fn shard(shard: &anabranch_catalog::Shard) -> Shard {
     }
 }
 
-/// The stream's ARN as this caller sees it: in the region of its signature.
+/// The stream's ARN, in the region of the caller's signature.
 pub(crate) fn arn(context: &RequestContext, map: &StreamMap) -> StreamArn {
     StreamArn { region: context.region.clone(), account: map.stream.account, name: map.stream.name.clone() }
 }
 
-/// What so many open shards are of the MiB per second that a stream is kept warm for.
+/// Each open shard provides 1 MiB/s of the target.
 pub(crate) fn warm_throughput(target_mibps: u32, open_shards: u32) -> WarmThroughput {
     WarmThroughput { target_mibps, current_mibps: target_mibps.min(open_shards) }
 }

@@ -1,8 +1,7 @@
-//! The encryption of streams: the operations that switch it, and how records are sealed on their way in
-//! and opened on their way out.
+//! Server-side encryption: the operations that switch it, and the encryption and decryption of records.
 //!
-//! Everything below the gateway has sealed records only. What that means for switches, retries and limits:
-//! docs/internals/adr/0013-encryption.md.
+//! The layers below the gateway see only ciphertext. docs/internals/adr/0013-encryption.md covers switching, retries
+//! and limits.
 
 mod data_keys;
 mod decrypt;

@@ -1,4 +1,4 @@
-//! What the operations are served with: the view of the catalog, the way to storage, and time.
+//! The gateway's state and options, and the helpers that all operations use.
 
 use crate::call_rates::{CallRates, CallsPerSecond};
 use crate::encryption::DataKeys;
@@ -18,46 +18,44 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long what is done waits to be seen in this node's view. The view follows within milliseconds.
+/// How long a call waits for its change to appear in this node's view. That normally takes milliseconds.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What a gateway decides by itself.
+/// The gateway's configuration.
 #[derive(Debug, Clone)]
 pub struct GatewayOptions {
-    /// How long a put whose outcome is unknown is asked again, before its records are answered
-    /// with InternalFailure (D7).
+    /// How long a put with an unknown outcome is retried before its records fail with InternalFailure (D7).
     pub put_timeout: Duration,
     /// How long a read looks for the group's leader.
     pub read_timeout: Duration,
-    /// Bytes of records that puts to one group may hold while it does not answer (D16).
+    /// The record bytes that may be in flight to one stalled group (D16).
     pub group_bytes_max: usize,
-    /// Consumers that a stream may have.
+    /// Consumers per stream.
     pub consumers_max: u32,
-    /// Open shards that an account may have.
+    /// Open shards per account.
     pub shards_max: u32,
-    /// On-demand streams that an account may have.
+    /// On-demand streams per account.
     pub on_demand_streams_max: u32,
-    /// Changes of a stream's mode within a day, up to two; 0 for as many as come.
+    /// Mode changes per stream and day, at most two. 0 means unlimited.
     pub mode_changes_per_day: u32,
-    /// How far a call of UpdateShardCount may go, and how often a day.
+    /// The limits of UpdateShardCount.
     pub scaling: ScalingRules,
-    /// Whether calls that make, change and describe streams are counted by the second, as AWS does.
+    /// Whether control-plane calls are rate-limited, as in AWS.
     pub limits_call_rates: bool,
-    /// How many of them are taken then.
+    /// The rates that apply if `limits_call_rates` is set.
     pub calls_per_second: CallsPerSecond,
     /// How long a subscription lasts.
     pub subscription_duration: Duration,
-    /// How long a subscription without records keeps quiet. Source: what clients see of AWS; SDKs give up
-    /// after 10 s.
+    /// The interval of empty events on an idle subscription. Source: observed in AWS. SDKs time out after 10 s.
     pub subscription_idle: Duration,
-    /// Data and key bytes of one event, one record aside that is larger.
+    /// The limit of data and key bytes per event. A single larger record is still delivered.
     pub event_bytes_max: u64,
-    /// Keeps the master keys of encrypted streams.
+    /// The key service that holds the master keys.
     pub kms: Arc<dyn Kms>,
-    /// What records are charged to that are opened for readers (D16).
+    /// The budget for decrypted records (D16).
     pub memory: MemoryBudget,
-    /// What records are charged to that are sealed for storage, and nothing else: puts wait for it while they hold
-    /// what their requests take of another budget. The largest call has to fit.
+    /// The budget for records that are being encrypted. It must be separate, because puts wait for it while they hold
+    /// request memory. The largest call must fit.
     pub encryption_memory: MemoryBudget,
 }
 
@@ -116,8 +114,8 @@ impl Gateway {
         Gateway { view, router, metadata, refresh, backlogs, failures, meters, rates, data_keys, env, options }
     }
 
-    /// What renders the metrics of single shards that this gateway counts, as Prometheus text; it may outlive
-    /// the gateway.
+    /// Returns a function that renders this gateway's shard-level metrics as Prometheus text. It may outlive the
+    /// gateway.
     pub fn shard_metrics(&self) -> impl Fn() -> String + Send + Sync + use<> {
         let (meters, view, clock) = (self.meters.clone(), self.view.clone(), Arc::clone(&self.env.clock));
         move || meters.render(&view.load().map, clock.monotonic())
@@ -152,35 +150,35 @@ impl Gateway {
         anabranch_cluster::propose(&*self.metadata, command).await.map_err(|error| node_failed(&error))
     }
 
-    /// Whether an account has committed itself to a minimum of throughput, as far as this node knows.
+    /// Whether the account has a minimum throughput commitment in this node's view.
     fn is_committed(&self, account: AccountId) -> bool {
         self.view.load().map.account(account).is_some_and(|own| own.is_committed(self.now()))
     }
 
-    /// Consumers that each stream of an account may have: more for one that has committed itself.
+    /// The consumer limit per stream, which is higher for an account with a commitment.
     pub(crate) fn consumers_max(&self, account: AccountId) -> u32 {
         let committed = if self.is_committed(account) { limits::CONSUMERS_PER_COMMITTED_STREAM_MAX } else { 0 };
         self.options.consumers_max.max(committed)
     }
 
-    /// Called after a refresh, before a stream is made or kept warm.
+    /// Checks that the account may use warm throughput. Refresh the view first.
     ///
     /// # Errors
-    /// `Validation` when the account has not committed itself to a minimum of throughput.
+    /// `Validation` if the account has no minimum throughput commitment.
     pub(crate) fn check_committed(&self, account: AccountId) -> Result<(), ApiError> {
         if self.is_committed(account) { Ok(()) } else { Err(messages::not_committed(account)) }
     }
 
-    /// Returns once this node's view shows everything acknowledged before this call.
+    /// Waits until this node's view includes every change acknowledged before this call.
     ///
     /// # Errors
-    /// `ServiceUnavailable` when the metadata service does not answer.
+    /// `ServiceUnavailable` if the metadata service does not respond.
     pub(crate) async fn refresh(&self) -> Result<(), ApiError> {
         let refreshed = self.refresh.refresh(&*self.metadata, &*self.env.clock).await;
         refreshed.map_err(|error| read_failed(&error))
     }
 
-    /// Waits for a moment until this node's view shows what was done: the caller looks for it next.
+    /// Waits briefly for this node's view to reach `version`, so that the client reads its own write.
     pub(crate) async fn wait_for_version(&self, version: MapVersion) {
         let seen = pin!(self.view.wait(|view| view.map.version() >= version));
         let timeout = pin!(self.env.sleep(VIEW_TIMEOUT));
@@ -189,24 +187,24 @@ impl Gateway {
         }
     }
 
-    /// Whether every node knows the command (D15).
+    /// Whether every node supports the command (D15).
     pub(crate) fn has_level(&self, view: &ClusterView, command: CommandKind) -> bool {
         view.feature_level >= command.level()
     }
 
     /// # Errors
-    /// `ServiceUnavailable` while some node of the cluster does not know the command (D15).
+    /// `ServiceUnavailable` until every node supports the command (D15).
     pub(crate) fn check_level(&self, command: CommandKind) -> Result<(), ApiError> {
         if self.has_level(&self.view.load(), command) { Ok(()) } else { Err(messages::cluster_below_level()) }
     }
 
-    /// The earlier of the request's deadline and `timeout` from now, as time since node start.
+    /// The earlier of the request's deadline and `timeout` from now, in monotonic time.
     pub(crate) fn deadline(&self, context: &RequestContext, timeout: Duration) -> Duration {
         context.deadline.min(self.env.clock.monotonic() + timeout)
     }
 }
 
-/// The keys of tokens.
+/// The keys that encrypt tokens.
 ///
 /// # Errors
 /// `ServiceUnavailable` before the cluster is bootstrapped.

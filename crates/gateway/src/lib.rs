@@ -1,7 +1,9 @@
-//! Serves the service trait by routing: names to streams, hash keys to shards, shards to the
-//! groups that hold them. It keeps no state of its own.
+//! Implements the Kinesis service by routing: names to streams, hash keys to shards, and shards to replication groups.
+//! It also authorizes calls and encrypts records.
 //!
-//! Rules of single shards are the storage role's; rules of the catalog the metadata role's.
+//! The gateway keeps no durable state. Storage nodes enforce the rules of a shard, and the catalog those of streams.
+//!
+//! Start with `service.rs`, which maps operations to handlers, then `records/put_records.rs` for the write path.
 
 mod account;
 mod authorization;

@@ -1,4 +1,4 @@
-//! Operations on what is measured of each shard of a stream, and the measuring.
+//! Enhanced monitoring: its operations and its shard-level metrics.
 
 mod change;
 mod disable_enhanced_monitoring;

@@ -1,4 +1,4 @@
-//! Operations on the policies of resources.
+//! Operations on resource policies.
 
 mod delete_resource_policy;
 mod get_resource_policy;

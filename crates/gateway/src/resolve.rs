@@ -1,4 +1,4 @@
-//! From what a request names to what the map holds.
+//! Resolves the streams and shards that requests name, and maps node errors to API errors.
 
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, ErrorCode, RequestContext, StreamSelector, messages};
@@ -7,11 +7,10 @@ use anabranch_cluster::NodeError;
 use anabranch_types::{ShardId, StreamName};
 use std::sync::Arc;
 
-/// The name a request means.
+/// The stream name in `selector`.
 ///
 /// # Errors
-/// `InvalidArgument` when neither name nor ARN is given or they disagree; an ARN of another
-/// account names nothing here.
+/// `InvalidArgument` if name and ARN are both missing or disagree. `ResourceNotFound` for an ARN of another account.
 pub(crate) fn stream_name(context: &RequestContext, selector: &StreamSelector) -> Result<StreamName, ApiError> {
     let name = match (&selector.name, &selector.arn) {
         (None, None) => return Err(messages::no_stream_named()),
@@ -28,19 +27,18 @@ pub(crate) fn stream_name(context: &RequestContext, selector: &StreamSelector) -
     }
 }
 
-/// The shard that `text` names, whether `stream` has it or not: the service looks at the text before it looks for
-/// the stream.
+/// Parses a shard id. AWS does this before it looks up the stream.
 ///
 /// # Errors
-/// `ResourceNotFound` when no shard can be called so.
+/// `ResourceNotFound` if `text` is not a shard id.
 pub(crate) fn shard_id(context: &RequestContext, stream: &StreamName, text: &str) -> Result<ShardId, ApiError> {
     ShardId::parse(text).map_err(|_| messages::shard_not_found(text, stream, context.account))
 }
 
-/// The stream a request means, in any status. One that this node does not know yet is asked for.
+/// Finds a stream in any status, and refreshes the view on a miss.
 ///
 /// # Errors
-/// Those of [`stream_name`]; `ResourceNotFound` when there is no such stream.
+/// Those of [`stream_name`]. `ResourceNotFound` if there is no such stream.
 pub(crate) async fn stream(
     gateway: &Gateway,
     context: &RequestContext,
@@ -63,8 +61,7 @@ pub(crate) async fn latest_stream(
     stream(gateway, context, selector).await
 }
 
-/// The stream a request means, once it is as `wanted` here or the leader of the catalog has been
-/// asked whether it is.
+/// Finds a stream, and refreshes the view if it is missing or not as `wanted`.
 async fn find(
     gateway: &Gateway,
     context: &RequestContext,
@@ -80,12 +77,11 @@ async fn find(
     look().ok_or_else(|| messages::stream_not_found(&name, context.account))
 }
 
-/// The stream a request means, if it takes reads and writes.
+/// Finds a stream that accepts reads and writes.
 ///
 /// # Errors
-/// Those of [`stream`]; `ResourceNotFound` as well while it is being created or deleted: reads and
-/// writes know no `ResourceInUse`. Source: AWS API model, the errors of PutRecord, PutRecords and
-/// GetShardIterator.
+/// Those of [`stream`]. A stream that is being created or deleted is also `ResourceNotFound`, because reads and writes
+/// have no `ResourceInUse`. Source: AWS API model, the errors of PutRecord, PutRecords and GetShardIterator.
 pub(crate) async fn served_stream(
     gateway: &Gateway,
     context: &RequestContext,
@@ -100,11 +96,10 @@ pub(crate) async fn served_stream(
     }
 }
 
-/// The stream's map once it shows `shard`, or the leader of the catalog has been asked: a child of a reshard
-/// may be known to other nodes first.
+/// Refreshes `map` if it lacks `shard`. Other nodes may learn of a child shard first.
 ///
 /// # Errors
-/// As the metadata service fails.
+/// Those of [`Gateway::refresh`].
 pub(crate) async fn with_shard(
     gateway: &Gateway,
     map: Arc<StreamMap>,
@@ -117,11 +112,11 @@ pub(crate) async fn with_shard(
     Ok(gateway.view.load().map.stream(map.stream.uid).cloned().unwrap_or(map))
 }
 
-/// A failure below, in the words of the service. What nobody expects is logged here, once.
+/// Maps an internal failure to an API error, and logs it if it is unexpected.
 pub(crate) fn node_failed(error: &NodeError) -> ApiError {
     match error {
         NodeError::Unavailable { reason } => messages::not_yet(reason),
-        // Not done by anybody, but for a stream that was recorded and whose shards are still to be made.
+        // The call had no effect, except that a stream may be recorded whose shards are yet to be created.
         NodeError::NotLeader { group, .. } => {
             tracing::warn!(%error, "no leader was found for a call");
             messages::not_yet(format!("group {group} has no leader"))
@@ -140,7 +135,7 @@ pub(crate) fn node_failed(error: &NodeError) -> ApiError {
     }
 }
 
-/// The same of a call that changes nothing: one that was not answered may be made again (D16).
+/// Like [`node_failed`], for a call that changes nothing and so can be retried after a timeout (D16).
 pub(crate) fn read_failed(error: &NodeError) -> ApiError {
     if let NodeError::Unknown { .. } = error {
         tracing::warn!(%error, "read got no response inside the cluster");

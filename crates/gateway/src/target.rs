@@ -1,4 +1,4 @@
-//! What a request is about, by the name that it has for it.
+//! The resource that a request acts on.
 
 use crate::resolve;
 use anabranch_api::{ApiError, ConsumerSelector, RequestContext, ResourceArn, StreamSelector, messages};
@@ -6,7 +6,7 @@ use anabranch_catalog::{Consumer, ResourcePolicy, ShardMap, StreamMap};
 use anabranch_types::{ConsumerArn, ConsumerName, StreamArn, StreamName, StreamUid, Tags};
 use std::sync::Arc;
 
-/// What a request names.
+/// A resource as the request names it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Target<'a> {
     /// The account as a whole.
@@ -14,14 +14,14 @@ pub(crate) enum Target<'a> {
     Stream(&'a StreamSelector),
     StreamName(&'a StreamName),
     StreamArn(&'a StreamArn),
-    /// Of a token that was sealed here.
+    /// From a decrypted page token.
     StreamUid(StreamUid),
     Consumer(&'a ConsumerSelector),
     ConsumerArn(&'a ConsumerArn),
     Resource(&'a ResourceArn),
 }
 
-/// What that is, as far as this node knows. It need not be there: who may not use it is not told.
+/// A target resolved in this node's view. It may not exist, which an unauthorized caller must not learn.
 #[derive(Debug, Clone)]
 pub(crate) enum Found<'a> {
     Account,
@@ -33,7 +33,7 @@ pub(crate) enum Found<'a> {
         arn: ConsumerArn,
         map: Option<&'a Arc<StreamMap>>,
     },
-    /// A resource of another kind, as its ARN has it after the account.
+    /// Another kind of resource. Holds the part of its ARN after the account.
     Other(&'a str),
 }
 
@@ -50,10 +50,10 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// Looks for it in `map`, without asking anybody.
+    /// Resolves the target in `map`, without a refresh.
     ///
     /// # Errors
-    /// What the operation itself would answer: nothing is named, or what is named disagrees.
+    /// The operation's own error if the request's names are missing or inconsistent.
     pub fn find(self, context: &RequestContext, map: &'a ShardMap) -> Result<Found<'a>, ApiError> {
         let named = |name: StreamName| Found::Stream { map: map.stream_named(context.account, &name), name };
         let of_arn = |arn: &StreamArn| map.stream_named(context.account_of(arn.account), &arn.name);
@@ -84,20 +84,20 @@ impl<'a> Target<'a> {
     }
 }
 
-/// The ARN of a consumer that is called by its name; of one that is not there, with no second of creation.
+/// The ARN of a consumer given by name. Its creation time is 0 if it does not exist.
 fn consumer_named(stream: &StreamArn, name: &ConsumerName, map: Option<&Arc<StreamMap>>) -> ConsumerArn {
     let consumer = map.and_then(|map| map.consumer(name));
     let created_s = consumer.map_or(0, |consumer| consumer.created.as_secs());
     ConsumerArn { stream: stream.clone(), name: name.clone(), created_s }
 }
 
-/// The consumer that `arn` means: a namesake that was registered at another time is another one.
+/// The consumer that `arn` denotes. Both the name and the creation time must match.
 fn consumer_of<'a>(arn: &ConsumerArn, map: Option<&'a Arc<StreamMap>>) -> Option<&'a Consumer> {
     map?.consumer(&arn.name).filter(|consumer| consumer.created.as_secs() == arn.created_s)
 }
 
 impl Found<'_> {
-    /// Its tags, where it is known.
+    /// The resource's tags, if it exists.
     pub fn tags(&self) -> Option<&Tags> {
         match self {
             Found::Stream { map, .. } => map.map(|map| map.tags()),
@@ -106,7 +106,7 @@ impl Found<'_> {
         }
     }
 
-    /// Whether all is known that policies could look at.
+    /// Whether the view has everything that policy evaluation needs.
     pub fn is_known(&self) -> bool {
         match self {
             Found::Stream { map, .. } => map.is_some(),
@@ -115,7 +115,7 @@ impl Found<'_> {
         }
     }
 
-    /// The policy that hangs on it.
+    /// The resource's policy.
     pub fn policy(&self) -> Option<&ResourcePolicy> {
         match self {
             Found::Stream { map, .. } => (*map)?.policy(None),
@@ -124,7 +124,7 @@ impl Found<'_> {
         }
     }
 
-    /// What follows the account in its ARN; none for the account itself.
+    /// The part of the ARN after the account, or `None` for the account itself.
     pub fn path(&self) -> Option<String> {
         match self {
             Found::Account => None,

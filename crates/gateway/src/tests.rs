@@ -1,4 +1,4 @@
-//! The service trait, served over a catalog and storage of the tests' own.
+//! Tests of the service trait over an in-memory catalog and fake storage.
 
 mod accounts;
 mod authorization;

@@ -1,6 +1,6 @@
-//! Sealed tokens: shard iterators and page tokens that clients carry and cannot read or forge.
+//! Shard iterators and page tokens. They are encrypted, so clients can neither read nor forge them.
 //!
-//! The keys are the catalog's (D17), so a token opens on every gateway, and after a restart.
+//! The keys are in the catalog (D17), so a token is valid on every gateway and across restarts.
 
 pub(crate) mod cipher;
 pub(crate) mod iterator;

@@ -1,17 +1,16 @@
-//! Patterns for Amazon resource names: `arn:partition:service:region:account:resource`, each part for
-//! itself.
+//! ARN patterns. Each part of `arn:partition:service:region:account:resource` is matched separately.
 
 use crate::glob::Glob;
 use crate::request::Resource;
 
 const PARTS: usize = 6;
 
-/// A pattern for any ARN, as the conditions `ArnLike` and `ArnEquals` compare it.
+/// An operand of the conditions `ArnLike` and `ArnEquals`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ArnPattern([Glob; PARTS]);
 
 impl ArnPattern {
-    /// Reads a pattern of six parts, or `*`; none for anything else.
+    /// Parses `*` or a pattern of six parts.
     pub fn parse(text: &str) -> Option<Self> {
         if text == "*" {
             return Some(ArnPattern(std::array::from_fn(|_| Glob::any())));
@@ -26,13 +25,13 @@ impl ArnPattern {
     }
 }
 
-/// A pattern for what may be asked for.
+/// A pattern of the `Resource` element.
 ///
-/// The partition and the region are not compared: a stream here is the same one in all of them, and who
-/// calls chooses the region, so that a `Deny` for one of them would be no barrier.
+/// The partition and the region are ignored. A stream is the same in all of them, and the caller chooses the region, so
+/// a regional `Deny` would be trivial to bypass.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ResourcePattern {
-    /// `*`, which alone means calls that are about no stream.
+    /// `*`, the only pattern that matches calls without a resource.
     Everything,
     Named {
         service: Glob,
@@ -42,8 +41,8 @@ pub(crate) enum ResourcePattern {
 }
 
 impl ResourcePattern {
-    /// Reads `*`, a pattern of six parts, or one whose last part is `*` and stands for those after it. None for
-    /// anything else, also for a wildcard that would have to reach over a colon.
+    /// Parses `*`, a pattern of six parts, or a shorter one that ends in `:*`. Rejects any other wildcard that would
+    /// have to span a colon.
     pub fn parse(text: &str) -> Option<Self> {
         if text == "*" {
             return Some(ResourcePattern::Everything);

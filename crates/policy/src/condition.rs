@@ -1,4 +1,4 @@
-//! One key of a statement's `Condition`, and when it holds.
+//! Parses and evaluates one key of a statement's `Condition`.
 
 use crate::arn::ArnPattern;
 use crate::error::InvalidPolicy;
@@ -10,7 +10,7 @@ use crate::request::Request;
 use crate::time;
 use std::net::IpAddr;
 
-/// Holds when the value of `key` fits one of the listed ones; negated, when it fits none.
+/// Holds if the value of `key` matches any operand or, if negated, none.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Condition {
     key: Key,
@@ -18,7 +18,7 @@ pub(crate) struct Condition {
     operand: Vec<Operand>,
 }
 
-/// A value of a policy, read as its operator wants it.
+/// A value from a policy, parsed for its operator.
 #[derive(Debug, Clone, PartialEq)]
 enum Operand {
     Text(String),
@@ -33,10 +33,10 @@ enum Operand {
 }
 
 impl Condition {
-    /// The condition that the operator `name` holds for `key` and `values`.
+    /// Builds the condition for the operator `name`.
     ///
     /// # Errors
-    /// [`InvalidPolicy`] for what there is none of, what is not known here, and what the operator cannot compare.
+    /// [`InvalidPolicy`] for an unknown or unsupported operator or key, or a value that the operator cannot compare.
     pub fn new(name: &str, key: &str, values: Vec<String>) -> Result<Self, InvalidPolicy> {
         let operator = Operator::parse(name).ok_or_else(|| InvalidPolicy::Operator(name.to_owned()))?;
         let key = Key::parse(key).ok_or_else(|| InvalidPolicy::Key(key.to_owned()))?;
@@ -78,7 +78,7 @@ impl Operand {
         })
     }
 
-    /// A value of another kind fits nothing.
+    /// A value of another type never matches.
     fn matches(&self, value: &str) -> bool {
         match self {
             Operand::Text(text) => text == value,

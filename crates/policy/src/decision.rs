@@ -1,28 +1,29 @@
-//! What policies say together.
+//! Combines identity and resource policies into a decision.
 
 use crate::policy::{Policy, Verdict};
 use crate::request::Request;
 use std::borrow::Borrow;
 
-/// Why a call is refused.
+/// Why a call is denied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denial {
     /// An identity policy denies it.
     DeniedByIdentity,
-    /// The policy of the resource denies it.
+    /// The resource policy denies it.
     DeniedByResource,
     /// Nothing denies it, and nothing allows it.
     NotAllowed,
 }
 
-/// Whether a call may be carried out.
+/// Decides whether a call is allowed.
 ///
-/// `identity` are the policies of the caller; none for a caller who has none and may do everything that is not
-/// denied. `resource` is the policy of what the call is about. Both are of one account, so that either may
-/// allow it. Source: IAM user guide, policy evaluation within a single account.
+/// `identity` holds the caller's policies. `None` allows everything that is not denied. `resource` is the resource's
+/// policy. Both belong to one account, so either can allow the call. Source: IAM user guide, policy evaluation within a
+/// single account.
 ///
 /// # Errors
-/// [`Denial`]: a `Deny` wins over everything, and an identity's is told first; what nobody speaks of is refused.
+/// [`Denial`] if a policy denies the call or none allows it. A `Deny` always wins, and an identity policy's is reported
+/// first.
 pub fn decide<P: Borrow<Policy>>(
     identity: Option<&[P]>,
     resource: Option<&Policy>,

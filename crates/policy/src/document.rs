@@ -1,18 +1,18 @@
-//! From a document to its statements, as they were written: fields, kinds of values, words.
+//! Parses a policy document into statements, and checks its fields and their types.
 //!
-//! The order of checks decides which of several mistakes is told. Source: recorded answers of
-//! PutResourcePolicy; identity policies, which the service itself never reads, are read in the same order.
+//! The order of the checks decides which of several errors is reported. It follows recorded responses of
+//! PutResourcePolicy. Identity policies use the same order.
 
 use crate::condition::Condition;
 use crate::error::InvalidPolicy;
 use crate::json::{Node, Position};
 
-/// Which kind of policy a text is to be.
+/// The kind of policy to parse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Says what its holder may do.
+    /// Grants or denies actions to its holder.
     Identity,
-    /// Says who may use what it hangs on.
+    /// Grants or denies access to the resource that it is attached to.
     Resource,
 }
 
@@ -22,19 +22,19 @@ pub(crate) enum Effect {
     Deny,
 }
 
-/// A statement whose fields are there and have the right kinds of values.
+/// A statement whose required fields are present and well-typed.
 pub(crate) struct RawStatement {
     pub at: Position,
     pub sid: Option<String>,
     pub effect: Effect,
-    /// Names by kind; `*` alone is of the kind `*`. Empty in identity policies.
+    /// Principal names by type. A bare `*` has the type `*`. Empty in identity policies.
     pub principals: Vec<(String, Vec<String>)>,
     pub actions: Names,
     pub resources: Names,
     pub conditions: Vec<Condition>,
 }
 
-/// What is listed, or all but that.
+/// A list of names, or its complement.
 pub(crate) struct Names {
     pub is_negated: bool,
     pub names: Vec<String>,
@@ -45,7 +45,7 @@ const STATEMENT_FIELDS: [&str; 9] =
     ["Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "NotResource", "Condition"];
 
 impl Kind {
-    /// The fields that every statement has, each with the one that may stand in its place.
+    /// The required fields of a statement, each with its alternative.
     fn required(self) -> &'static [(&'static str, &'static str)] {
         match self {
             Kind::Identity => &[("Effect", "Effect"), ("Action", "NotAction"), ("Resource", "NotResource")],
@@ -63,11 +63,11 @@ impl Kind {
     }
 }
 
-/// The statements of a policy.
+/// Parses the statements of a policy.
 pub(crate) fn parse(text: &str, kind: Kind) -> Result<Vec<RawStatement>, InvalidPolicy> {
     let fields = Fields(Node::document(text).and_then(Node::members).ok_or(InvalidPolicy::Json)?);
     match fields.get("Version").map(Node::text) {
-        // Source: IAM user guide, Version: without it, the older one is meant.
+        // The version defaults to the older one. Source: IAM user guide, Version.
         None if kind == Kind::Identity => {}
         None => return Err(InvalidPolicy::Missing("Version")),
         Some(version) if version.as_deref().is_some_and(|version| VERSIONS.contains(&version)) => {}
@@ -153,7 +153,7 @@ fn text(value: Node<'_>) -> Result<String, InvalidPolicy> {
     value.text().ok_or_else(|| InvalidPolicy::Syntax(value.position_after()))
 }
 
-/// One text or several.
+/// Parses a string or a list of strings.
 fn texts(value: Node<'_>) -> Result<Vec<String>, InvalidPolicy> {
     match value.items() {
         Some(items) => items.into_iter().map(text).collect(),
@@ -177,7 +177,7 @@ impl<'a> Fields<'a> {
         self.get(name).ok_or(InvalidPolicy::Missing(name))
     }
 
-    /// The names of one of two fields, of which there must be one and not both.
+    /// The names in `name` or in `negation`. Exactly one of the two must be present.
     fn either(&self, name: &'static str, negation: &'static str) -> Result<Names, InvalidPolicy> {
         let (value, is_negated) = match (self.get(name), self.get(negation)) {
             (Some(_), Some(_)) => return Err(InvalidPolicy::Prohibited(negation.to_owned())),

@@ -1,40 +1,39 @@
-//! Why a text is no policy. Where the service's words were recorded, these are they; they do not follow
-//! our rules for messages.
+//! Policy parse errors. Texts that were recorded from AWS are kept exactly.
 
 use crate::json::Position;
 use std::fmt;
 
-/// Nothing can be judged by this text.
+/// The text is not a valid policy.
 ///
-/// Source of the texts: answers of Amazon Kinesis to PutResourcePolicy as public conformance tests recorded
-/// them. Those of `Key`, `Value`, `Variable` and `Resource` are ours.
+/// Source of the texts: responses of Amazon Kinesis to PutResourcePolicy, as recorded by public conformance tests.
+/// Those of `Key`, `Value`, `Variable` and `Resource` are ours.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidPolicy {
-    /// Too long, or nothing.
+    /// The text is empty or too long.
     #[error("Resource policy size should be greater than 0 and less than 20000 bytes")]
     Size,
-    /// No JSON, or no object.
+    /// The text is not a JSON object.
     #[error("This policy contains invalid Json")]
     Json,
-    /// A field that has to be there.
+    /// A required field is missing.
     #[error("Missing required field {0}")]
     Missing(&'static str),
-    /// Another language than this.
+    /// The policy language version is unknown.
     #[error("The policy must contain a valid version string")]
     Version,
-    /// A field of the document that there is none of.
+    /// The document has an unknown field.
     #[error("Unknown field {0}")]
     UnknownField(String),
     /// No statements.
     #[error("Could not parse the policy: Statement is empty!")]
     NoStatements,
-    /// A statement that is no object, or that says something twice.
+    /// A statement is not an object, or repeats a field.
     #[error("Could not parse the policy: Statement is not well formatted.")]
     Statement,
-    /// A value of another kind than its field has, or a field of a statement that there is none of.
+    /// A value has the wrong type, or a statement has an unknown field.
     #[error("Syntax error at position ({},{})", .0.line, .0.column)]
     Syntax(Position),
-    /// A field that this kind of policy has not.
+    /// This kind of policy does not allow the field.
     #[error("Has prohibited field {0}")]
     Prohibited(String),
     /// Neither `Allow` nor `Deny`.
@@ -43,16 +42,16 @@ pub enum InvalidPolicy {
     /// An empty list of actions.
     #[error("Missing required field Action cannot be empty!")]
     NoActions,
-    /// An empty list of resources: it would deny nothing, or allow everything but nothing.
+    /// An empty list of resources, which would match either nothing or everything.
     #[error("Policy statement must contain resources")]
     NoResources,
-    /// An action without the service that it belongs to.
+    /// An action has no service prefix.
     #[error("Could not parse vendor in action")]
     Vendor,
-    /// A condition operator that there is none of, or that is not known here.
+    /// A condition operator is unknown or unsupported.
     #[error("Invalid Condition type : {0}")]
     Operator(String),
-    /// A condition key whose value is not known here.
+    /// A condition key is unsupported.
     #[error("Condition key {0} is not supported")]
     Key(String),
     /// A value that cannot be compared by its operator.
@@ -63,58 +62,58 @@ pub enum InvalidPolicy {
         /// The value.
         value: String,
     },
-    /// Something that stands for a value of the request.
+    /// Policy variables are unsupported.
     #[error("Policy variables are not supported: {0}")]
     Variable(String),
-    /// A resource that is neither everything nor an ARN.
+    /// A resource is neither `*` nor an ARN.
     #[error("Resource {0} is neither * nor an ARN of six parts")]
     Resource(String),
-    /// Nobody, or somebody who cannot be.
+    /// A principal is missing or malformed.
     #[error("Invalid principal in policy document.")]
     Principal,
-    /// A statement that is one, but not for a resource policy.
+    /// A well-formed statement is not allowed in a resource policy.
     #[error("Resource policy contains invalid statement at line {}, column {}: {rule}", .at.line, .at.column)]
     Rule {
         /// Where the statement begins.
         at: Position,
-        /// What it breaks.
+        /// The rule that it violates.
         rule: BrokenRule,
     },
 }
 
-/// What a statement of a resource policy breaks. Source of the texts: as [`InvalidPolicy`].
+/// A rule for the statements of a resource policy. Source of the texts: as for [`InvalidPolicy`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BrokenRule {
-    /// A statement's name with other characters than letters and digits.
+    /// A statement id is not alphanumeric.
     #[error("The following Statement Ids are invalid: {0}, ")]
     Sid(String),
-    /// Two statements of one name.
+    /// Two statements have the same id.
     #[error("The Statement Ids in the policy are not unique")]
     RepeatedSid,
     /// An action of another service.
     #[error("Action field includes AWS services that are inconsistent with specified vendor")]
     OtherService,
-    /// Patterns in the place of actions.
+    /// Actions contain wildcards.
     #[error("The resource policy cannot contain invalid actions: [{}].", .0.join(", "))]
     Wildcards(Vec<String>),
-    /// Actions that cannot be shared, or not those of such a resource.
+    /// Actions cannot be shared, or do not apply to this type of resource.
     #[error("The following action names are invalid: {}", Quoted(.0))]
     Actions(Vec<String>),
-    /// Everybody.
+    /// The principal is `*`.
     #[error("The resource policy cannot contain the wildcard principal.")]
     WildcardPrincipal,
-    /// Principals that are no accounts, users or roles.
+    /// A principal is not an account, user or role.
     #[error("The resource policy cannot contain {0} principals.")]
     PrincipalKind(String),
     /// None or several resources.
     #[error("The resource policy must contain exactly one resource.")]
     Resources,
-    /// Another resource than the one that the policy hangs on.
+    /// The resource is not the one that the policy is attached to.
     #[error("The resource policy's resource must be the same as the resource ARN.")]
     OtherResource,
 }
 
-/// A list of texts in quotes.
+/// Displays strings quoted and comma-separated.
 struct Quoted<'a>(&'a [String]);
 
 impl fmt::Display for Quoted<'_> {

@@ -1,6 +1,5 @@
-//! Patterns with wildcards: `*` stands for any characters, also none, `?` for one.
+//! Wildcard patterns: `*` matches zero or more characters, and `?` exactly one.
 
-/// A pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Glob(String);
 
@@ -9,7 +8,7 @@ impl Glob {
         Glob(pattern.to_owned())
     }
 
-    /// What every text fits.
+    /// Matches every text.
     pub fn any() -> Self {
         Glob::new("*")
     }
@@ -18,14 +17,13 @@ impl Glob {
         matches(&self.0, text, |wanted, found| wanted == found)
     }
 
-    /// The same, with `A` for `a`.
+    /// Ignores ASCII case.
     pub fn matches_ignore_case(&self, text: &str) -> bool {
         matches(&self.0, text, |wanted, found| wanted.eq_ignore_ascii_case(&found))
     }
 }
 
-/// Takes at most as many steps as the pattern's length times the text's: what follows the last `*` is tried
-/// at one place after the other, and what was before it never again.
+/// Runs in O(pattern × text) steps, because it backtracks only to the last `*`.
 fn matches(pattern: &str, text: &str, same: impl Fn(char, char) -> bool) -> bool {
     let (mut pattern, mut text) = (pattern.chars(), text.chars());
     let mut after_star = None;
@@ -79,7 +77,7 @@ mod tests {
         assert!(Glob::new("kinesis:put*").matches_ignore_case("kinesis:PutRecords"));
     }
 
-    /// The definition, which may take exponential time.
+    /// The reference implementation, which may take exponential time.
     fn defined(pattern: &[char], text: &[char]) -> bool {
         match (pattern, text) {
             ([], []) => true,

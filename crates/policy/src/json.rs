@@ -1,29 +1,28 @@
-//! A JSON document whose values know where they stand, because refusals name the place.
+//! JSON values that know their position, for error messages.
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use std::fmt;
 
-/// A place in a document; both count from 1, columns in characters.
+/// A position in a document. Lines and columns count from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
     /// The line.
     pub line: usize,
-    /// The character in it.
+    /// The column, in characters.
     pub column: usize,
 }
 
-/// A value of a document, as it was written. What is in it is read when it is asked for, so that no
-/// nesting of a document makes the reader nest.
+/// An unparsed JSON value. Its children are parsed on demand, so deep nesting causes no recursion.
 #[derive(Clone, Copy)]
 pub(crate) struct Node<'a> {
     document: &'a str,
-    /// The value's part of `document`, without space around it.
+    /// The value's slice of `document`, without surrounding whitespace.
     raw: &'a str,
 }
 
 impl<'a> Node<'a> {
-    /// The value that `document` is; none when it is no JSON.
+    /// The root value, or `None` if `document` is not JSON.
     pub fn document(document: &'a str) -> Option<Self> {
         let value: &RawValue = serde_json::from_str(document).ok()?;
         Some(Node { document, raw: value.get() })
@@ -33,14 +32,13 @@ impl<'a> Node<'a> {
         Node { raw: value.get(), ..self }
     }
 
-    /// The members of an object in their order; none when this is no object, or when two members have one
-    /// name, of which readers take this one or that.
+    /// The members in order. `None` if this is not an object or has duplicate names, on which parsers disagree.
     pub fn members(self) -> Option<Vec<(String, Node<'a>)>> {
         let Members(members) = serde_json::from_str(self.raw).ok()?;
         Some(members.into_iter().map(|(name, value)| (name, self.child(value))).collect())
     }
 
-    /// The values of a list; none when this is no list.
+    /// The elements, or `None` if this is not an array.
     pub fn items(self) -> Option<Vec<Node<'a>>> {
         let items: Vec<&'a RawValue> = serde_json::from_str(self.raw).ok()?;
         Some(items.into_iter().map(|value| self.child(value)).collect())
@@ -50,7 +48,7 @@ impl<'a> Node<'a> {
         serde_json::from_str(self.raw).ok()
     }
 
-    /// A text, or a number or truth value as it was written.
+    /// A string's contents, or the source text of a number or boolean.
     pub fn scalar(self) -> Option<String> {
         let is_plain = !matches!(self.raw.as_bytes().first(), Some(b'"' | b'[' | b'{' | b'n') | None);
         if is_plain { Some(self.raw.to_owned()) } else { self.text() }
@@ -60,14 +58,15 @@ impl<'a> Node<'a> {
         self.raw.as_ptr().addr() - self.document.as_ptr().addr()
     }
 
-    /// Where a reader is that has just read this value; at the first of its values, where it has some.
-    /// Source: recorded answers of the service.
+    /// The position after a scalar, or after the opening bracket of an object or array. Source: recorded responses of
+    /// AWS.
     pub fn position_after(self) -> Position {
         let is_nested = self.raw.starts_with(['{', '[']);
         self.at(self.start() + if is_nested { 1 } else { self.raw.len() })
     }
 
-    /// Where a reader is before this value, behind what came before it. Source: as [`Node::position_after`].
+    /// The position after the token that precedes this value, not counting a comma. Source: as for
+    /// [`Node::position_after`].
     pub fn position_before(self) -> Position {
         let before = &self.document[..self.start()];
         let before = before.trim_end();
@@ -81,7 +80,7 @@ impl<'a> Node<'a> {
     }
 }
 
-/// The members of an object, each name once.
+/// The members of an object, with unique names.
 struct Members<'a>(Vec<(String, &'a RawValue)>);
 
 impl<'de> Deserialize<'de> for Members<'de> {

@@ -1,4 +1,4 @@
-//! What a condition compares: a key, and its value in a request.
+//! Condition keys and their values in a request.
 //!
 //! Source: IAM user guide, global condition context keys.
 
@@ -7,7 +7,7 @@ use crate::time;
 use anabranch_types::TagKey;
 use std::borrow::Cow;
 
-/// A key whose value is known here, or known to be absent.
+/// A supported condition key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Key {
     PrincipalArn,
@@ -21,14 +21,13 @@ pub(crate) enum Key {
     RequestedRegion,
     ResourceAccount,
     ResourceTag(TagKey),
-    /// Said of calls that a service of AWS makes for somebody. There are none.
+    /// Whether an AWS service makes the call. Always false.
     ByService,
-    /// Said of sessions, networks and organisations, which no call here has: as in a call that a user of AWS
-    /// makes with an access key.
+    /// A key about sessions, VPCs or organisations. It is always absent, as in an AWS call with a user's access key.
     Absent,
 }
 
-/// Keys of one name, in small letters.
+/// Keys with a fixed name, in lower case.
 const NAMED: [(&str, Key); 12] = [
     ("aws:principalarn", Key::PrincipalArn),
     ("aws:principalaccount", Key::PrincipalAccount),
@@ -44,7 +43,7 @@ const NAMED: [(&str, Key); 12] = [
     ("aws:principalisawsservice", Key::ByService),
 ];
 
-/// What keys begin with that no call here has, in small letters.
+/// The prefixes of keys that are always absent, in lower case.
 const ABSENT: [&str; 15] = [
     "aws:calledvia",
     "aws:federatedprovider",
@@ -64,7 +63,7 @@ const ABSENT: [&str; 15] = [
 ];
 
 impl Key {
-    /// Reads a key, in whatever case; none when its value would have to be known here and is not.
+    /// Parses a key, ignoring case. Returns `None` if it is unsupported.
     pub fn parse(text: &str) -> Option<Self> {
         let name = text.to_ascii_lowercase();
         if let Some((_, key)) = NAMED.into_iter().find(|(named, _)| *named == name) {
@@ -77,7 +76,7 @@ impl Key {
         ABSENT.into_iter().any(|absent| name.starts_with(absent)).then_some(Key::Absent)
     }
 
-    /// The key's value in a request; none where the request has none.
+    /// The key's value in `request`, if it has one.
     pub fn value<'a>(&self, request: &'a Request<'_>) -> Option<Cow<'a, str>> {
         Some(match self {
             Key::PrincipalArn => user_arn(request.account, request.user).into(),

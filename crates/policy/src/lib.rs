@@ -1,11 +1,10 @@
-//! Policies in the language of AWS IAM: read, refused where they cannot mean anything, and judged.
+//! Parses and evaluates AWS IAM policies.
 //!
-//! Pure: the caller says what is asked, by whom and when. Where policies are kept and whose they are is
-//! not decided here. There are two kinds. An *identity policy* says what its holder may do; a *resource
-//! policy* says who may use the resource that it hangs on, and may say much less (`resource_rules.rs`).
+//! An *identity policy* grants or denies actions to its holder. A *resource policy* is attached to a stream or
+//! consumer, and is much more restricted (`resource_rules.rs`). Unsupported features are rejected when a policy is
+//! parsed, because an ignored condition could silently disable a `Deny`.
 //!
-//! What a policy cannot mean here is refused when it is read, never passed over: a condition that is
-//! never true would make an `Allow` useless, but a `Deny` a hole.
+//! The crate is pure. It does not store policies or identify callers. Start with [`decide`] and [`Policy`].
 
 mod arn;
 mod condition;

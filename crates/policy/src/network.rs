@@ -2,16 +2,16 @@
 
 use std::net::IpAddr;
 
-/// Addresses that begin with the same bits.
+/// The addresses with a common prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Network {
     address: IpAddr,
-    /// How many bits are the same.
+    /// The prefix length in bits.
     prefix: u32,
 }
 
 impl Network {
-    /// Reads `203.0.113.0/24`, `2001:db8::/32`, or an address for itself alone; none for anything else.
+    /// Parses `203.0.113.0/24`, `2001:db8::/32` or a single address.
     pub fn parse(text: &str) -> Option<Self> {
         let (address, prefix) = text.split_once('/').map_or((text, None), |(address, prefix)| (address, Some(prefix)));
         let address: IpAddr = address.parse().ok()?;
@@ -20,7 +20,7 @@ impl Network {
         Some(Network { address, prefix })
     }
 
-    /// Whether it has the address; an address of the other protocol never.
+    /// An address of the other IP version is never contained.
     pub fn contains(self, address: IpAddr) -> bool {
         let differing = match (self.address, address) {
             (IpAddr::V4(own), IpAddr::V4(other)) => u128::from(own.to_bits() ^ other.to_bits()) << 96,

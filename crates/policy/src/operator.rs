@@ -1,9 +1,9 @@
-//! Condition operators by name.
+//! Condition operators.
 //!
-//! Source: IAM user guide, condition operators. Left out are `BinaryEquals`, since no key here is binary, and
-//! the qualifiers `ForAllValues` and `ForAnyValue`, since no key here has several values.
+//! Source: IAM user guide, condition operators. `BinaryEquals`, `ForAllValues` and `ForAnyValue` are unsupported,
+//! because no supported key is binary or multi-valued.
 
-/// How a value is compared with those that a policy lists.
+/// How a request's value is compared with the operands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Comparison {
     Text,
@@ -14,11 +14,11 @@ pub(crate) enum Comparison {
     Bool,
     Network,
     Arn,
-    /// Whether there is no value at all.
+    /// Tests whether the value is absent.
     Null,
 }
 
-/// How the value of a request has to stand to a listed one.
+/// The required relation of a request's value to an operand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Order {
     Same,
@@ -29,7 +29,7 @@ pub(crate) enum Order {
 }
 
 impl Order {
-    /// Neither holds for what cannot be compared.
+    /// False for values that cannot be compared.
     pub fn holds<T: PartialOrd>(self, value: T, operand: T) -> bool {
         match self {
             Order::Same => value == operand,
@@ -45,7 +45,7 @@ impl Order {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Operator {
     pub comparison: Comparison,
-    /// Whether it holds when no listed value fits.
+    /// Whether it holds when no operand matches.
     pub is_negated: bool,
     /// Whether it holds when the request has no value.
     pub if_exists: bool,
@@ -81,13 +81,13 @@ const OPERATORS: [(&str, Comparison, bool); 26] = [
 ];
 
 impl Operator {
-    /// Reads a name, with `IfExists` behind it or not; none when there is no such operator.
+    /// Parses an operator name with an optional `IfExists` suffix.
     pub fn parse(text: &str) -> Option<Self> {
         let name = text.strip_suffix("IfExists").unwrap_or(text);
         let if_exists = name.len() < text.len();
         let found = OPERATORS.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(name));
         let (_, comparison, is_negated) = found?;
-        // Whether there is a value is the question itself.
+        // `Null` already tests for existence.
         let makes_sense = !(if_exists && comparison == Comparison::Null);
         makes_sense.then_some(Operator { comparison, is_negated, if_exists })
     }

@@ -1,4 +1,4 @@
-//! A policy that can be judged by.
+//! A parsed policy and its evaluation.
 
 use crate::arn::ResourcePattern;
 use crate::condition::Condition;
@@ -9,57 +9,56 @@ use crate::principal::Principal;
 use crate::request::Request;
 use crate::resource_rules::{self, RESOURCE_POLICY_BYTES_MAX};
 
-/// Statements, in no order that matters.
+/// A parsed policy. The order of its statements is irrelevant.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Policy {
     statements: Vec<Statement>,
 }
 
-/// Speaks of a request that fits all of its parts.
+/// Applies to a request that matches all of its elements.
 #[derive(Debug, Clone, PartialEq)]
 struct Statement {
     effect: Effect,
-    /// None in an identity policy, which speaks of its holder.
+    /// `None` in an identity policy, which applies to its holder.
     principals: Option<Vec<Principal>>,
     actions: PatternSet<Glob>,
-    /// None in a resource policy, which speaks of what it hangs on.
+    /// `None` in a resource policy, which applies to its resource.
     resources: Option<PatternSet<ResourcePattern>>,
     conditions: Vec<Condition>,
 }
 
-/// What fits one of the patterns; negated, what fits none.
+/// Matches if any pattern does or, if negated, none.
 #[derive(Debug, Clone, PartialEq)]
 struct PatternSet<P> {
     is_negated: bool,
     patterns: Vec<P>,
 }
 
-/// What one policy says of a request.
+/// The result of evaluating one policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// A statement denies it, whatever others say.
+    /// A statement denies the request, which overrides all others.
     Denied,
     /// A statement allows it and none denies it.
     Allowed,
-    /// No statement speaks of it.
+    /// No statement applies.
     NotApplicable,
 }
 
 impl Policy {
-    /// Reads an identity policy.
+    /// Parses an identity policy.
     ///
     /// # Errors
-    /// [`InvalidPolicy`] for what cannot be judged by, or only in part.
+    /// [`InvalidPolicy`] if any part is malformed or unsupported.
     pub fn parse_identity(text: &str) -> Result<Self, InvalidPolicy> {
         let statements = document::parse(text, Kind::Identity)?;
         Ok(Policy { statements: statements.into_iter().map(Statement::from_identity).collect::<Result<_, _>>()? })
     }
 
-    /// Reads a new resource policy for the resource `arn`, which speaks of `actions`: those of a stream or of a
-    /// consumer.
+    /// Parses and validates a new policy for the resource `arn`. `actions` are those that the resource can share.
     ///
     /// # Errors
-    /// [`InvalidPolicy`] for everything that the service refuses, and for what is not known here.
+    /// [`InvalidPolicy`] for everything that AWS rejects, and for unsupported features.
     pub fn validate_resource(text: &str, arn: &str, actions: &[&str]) -> Result<Self, InvalidPolicy> {
         if text.is_empty() || text.len() > RESOURCE_POLICY_BYTES_MAX {
             return Err(InvalidPolicy::Size);
@@ -69,10 +68,10 @@ impl Policy {
         Policy::of_statements(statements)
     }
 
-    /// Reads a resource policy that hangs on its resource already.
+    /// Parses a resource policy that is already attached.
     ///
     /// # Errors
-    /// [`InvalidPolicy`] for a text that [`Policy::validate_resource`] never took.
+    /// [`InvalidPolicy`] only for a text that [`Policy::validate_resource`] would reject.
     pub fn parse_resource(text: &str) -> Result<Self, InvalidPolicy> {
         Policy::of_statements(document::parse(text, Kind::Resource)?)
     }

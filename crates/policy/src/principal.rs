@@ -1,23 +1,23 @@
-//! Whom a resource policy means.
+//! The principals of a resource policy.
 
 use crate::document::Effect;
 use crate::request::Request;
 use anabranch_types::AccountId;
 
-/// One who is named by a statement.
+/// A principal that a statement names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Principal {
     /// An account as a whole.
     Account(AccountId),
     /// A user of an account.
     User(AccountId, String),
-    /// A role or a session, which nobody here is.
+    /// A role or a session. No caller is one.
     Role,
 }
 
 impl Principal {
-    /// Reads an account's number or the ARN of an account, a user or a role; none for anything else, also for
-    /// patterns. Source: IAM user guide, Principal.
+    /// Parses an account id, or the ARN of an account, user or role. Wildcards are rejected. Source: IAM user guide,
+    /// Principal.
     pub fn parse(text: &str) -> Option<Self> {
         if let Some(account) = AccountId::parse(text) {
             return Some(Principal::Account(account));
@@ -35,9 +35,8 @@ impl Principal {
         }
     }
 
-    /// Whether the statement is about the caller. To allow something to an account leaves it to the account
-    /// whom to allow it, by identity policies; to deny it takes it from all of its users. Source: IAM user guide,
-    /// Principal, on account principals.
+    /// An `Allow` for an account only delegates the decision to its identity policies, so it matches no caller. A
+    /// `Deny` for an account matches all of its users. Source: IAM user guide, Principal, on account principals.
     pub fn applies_to_caller(&self, effect: Effect, request: &Request<'_>) -> bool {
         match self {
             Principal::Account(account) => effect == Effect::Deny && *account == request.account,

@@ -1,30 +1,30 @@
-//! What is asked, by whom and how: everything that a policy can look at.
+//! The request context that policies are evaluated against.
 
 use anabranch_types::{AccountId, Region, TagKey, TagValue, Tags, Timestamp};
 use std::net::IpAddr;
 
-/// One call before it is carried out.
+/// A call to authorize.
 #[derive(Debug, Clone, Copy)]
 pub struct Request<'a> {
     /// Such as `kinesis:PutRecords`.
     pub action: &'a str,
-    /// What it is about.
+    /// The resource that it acts on.
     pub resource: Resource<'a>,
     /// The account of the caller.
     pub account: AccountId,
-    /// The caller's name in it.
+    /// The caller's user name.
     pub user: &'a str,
-    /// The region that the caller has signed for.
+    /// The region in the caller's signature.
     pub region: &'a Region,
     /// Where the call comes from.
     pub source: Source,
-    /// When it came.
+    /// The current time.
     pub now: Timestamp,
-    /// The tags of the stream or the consumer that it is about; none where there is none such.
+    /// The resource's tags, if the resource exists.
     pub tags: Option<&'a Tags>,
 }
 
-/// What a call is about.
+/// The resource that a call acts on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resource<'a> {
     /// No stream in particular.
@@ -33,18 +33,18 @@ pub enum Resource<'a> {
     Named {
         /// The owner.
         account: AccountId,
-        /// What follows the account in its ARN: `stream/<name>`, for a consumer with
-        /// `/consumer/<name>:<creation, seconds>`.
+        /// The part of the ARN after the account: `stream/<name>`, followed for a consumer by
+        /// `/consumer/<name>:<creation second>`.
         path: &'a str,
     },
 }
 
-/// Where a call comes from, as far as is known.
+/// Where a call comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Source {
-    /// The other end of the connection.
+    /// The peer's address, if known.
     pub address: Option<IpAddr>,
-    /// Whether the connection is encrypted.
+    /// Whether the connection uses TLS.
     pub is_tls: bool,
 }
 
@@ -54,8 +54,8 @@ pub fn user_arn(account: AccountId, user: &str) -> String {
 }
 
 impl Request<'_> {
-    /// The value of the tag that a condition calls `key`: IAM does not tell small letters from capitals there. Of
-    /// several such tags, the one that is spelled alike. Source: IAM user guide, aws:ResourceTag.
+    /// The value of the tag `key`, ignoring case as IAM does. An exact match takes precedence. Source: IAM user guide,
+    /// aws:ResourceTag.
     pub(crate) fn tag(&self, key: &TagKey) -> Option<&str> {
         let tags = self.tags?;
         let alike = || tags.iter().find(|(own, _)| own.as_str().eq_ignore_ascii_case(key.as_str()));

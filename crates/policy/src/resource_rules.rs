@@ -1,16 +1,16 @@
-//! What PutResourcePolicy asks of a statement beyond its form.
+//! The rules that PutResourcePolicy applies to well-formed statements.
 //!
-//! Source: recorded answers of the service, which give texts and order; developer guide of Amazon Kinesis Data
-//! Streams, "Controlling access", for the actions that can be shared.
+//! Source of the texts and their order: recorded responses of AWS. Source of the shareable actions: developer guide of
+//! Amazon Kinesis Data Streams, "Controlling access".
 
 use crate::document::RawStatement;
 use crate::error::{BrokenRule, InvalidPolicy};
 use std::collections::BTreeSet;
 
-/// Bytes of the longest resource policy.
+/// The maximum size of a resource policy.
 pub const RESOURCE_POLICY_BYTES_MAX: usize = 20_000;
 
-/// What the policy of a stream can speak of.
+/// The actions that a stream's policy may name.
 pub const STREAM_ACTIONS: &[&str] = &[
     "kinesis:DescribeStream",
     "kinesis:DescribeStreamSummary",
@@ -21,10 +21,10 @@ pub const STREAM_ACTIONS: &[&str] = &[
     "kinesis:PutRecords",
 ];
 
-/// What the policy of a consumer can speak of.
+/// The actions that a consumer's policy may name.
 pub const CONSUMER_ACTIONS: &[&str] = &["kinesis:DescribeStreamConsumer", "kinesis:SubscribeToShard"];
 
-/// Whether `statements` may hang on the resource `arn`, whose policy speaks of `actions`.
+/// Checks `statements` for the resource `arn`, which can share `actions`.
 pub(crate) fn check(statements: &[RawStatement], arn: &str, actions: &[&str]) -> Result<(), InvalidPolicy> {
     for statement in statements {
         let at = statement.at;

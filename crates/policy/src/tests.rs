@@ -1,4 +1,4 @@
-//! What policies say, as tables of whole documents.
+//! Table-driven tests on whole policy documents.
 
 mod conditions;
 mod evaluation;
@@ -8,17 +8,17 @@ mod resource_policies;
 use crate::*;
 use anabranch_types::{AccountId, Region, TagKey, TagValue, Tags, Timestamp};
 
-/// The account of everybody here.
+/// The account of every caller.
 const ACCOUNT: &str = "000000000042";
 /// 2026-12-18T01:07:00Z.
 const NOW: Timestamp = Timestamp::from_millis(1_797_556_020_000);
 
-/// A request's parts: Alice puts records into `orders`, from 203.0.113.7 by TLS.
+/// The parts of a request. By default Alice puts records into `orders`, from 203.0.113.7 over TLS.
 #[derive(Debug)]
 struct Call {
     action: &'static str,
     user: String,
-    /// None for a call that is about no stream.
+    /// `None` for a call without a resource.
     path: Option<&'static str>,
     region: Region,
     source: Source,
@@ -58,7 +58,7 @@ impl Call {
         }
     }
 
-    /// What becomes of the call when its caller has these policies, and its resource that one.
+    /// The decision for this call under the given policies.
     fn decide(&self, identity: Option<&[&str]>, resource: Option<&str>) -> Result<(), Denial> {
         let read = |text: &&str| Policy::parse_identity(text).unwrap_or_else(|error| panic!("{text}: {error}"));
         let identity: Option<Vec<Policy>> = identity.map(|texts| texts.iter().map(read).collect());

@@ -1,6 +1,6 @@
-//! Instants as policies write them: ISO 8601, or seconds since 1970.
+//! Timestamps in policies: ISO 8601, or Unix seconds.
 //!
-//! Source: IAM user guide, date condition operators. Pure arithmetic on the Gregorian calendar.
+//! Source: IAM user guide, date condition operators.
 
 use anabranch_types::Timestamp;
 
@@ -14,8 +14,8 @@ pub(crate) fn print(instant: Timestamp) -> String {
     format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z", of_day / 3600, of_day / 60 % 60, of_day % 60)
 }
 
-/// Seconds since 1970 of `2026-12-18`, `2026-12-18T01:07Z`, `2026-12-18T01:07:00.5+01:00` or `1797556020`; none for
-/// anything else. Fractions of a second are not counted.
+/// Parses `2026-12-18`, `2026-12-18T01:07Z`, `2026-12-18T01:07:00.5+01:00` or `1797556020` into Unix seconds. Fractions
+/// are truncated.
 pub(crate) fn parse(text: &str) -> Option<i64> {
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().ok();
@@ -28,7 +28,7 @@ pub(crate) fn parse(text: &str) -> Option<i64> {
     Some(days_until(year, month, day) * SECONDS_PER_DAY + time.map_or(Some(0), read_time)?)
 }
 
-/// Seconds of a day, with those by which its zone differs from UTC.
+/// Parses a time and its zone into seconds after midnight UTC.
 fn read_time(text: &str) -> Option<i64> {
     let (time, ahead) = match text.strip_suffix('Z') {
         Some(time) => (time, 0),
@@ -48,7 +48,7 @@ fn read_time(text: &str) -> Option<i64> {
     matches.then_some(hour * 3600 + minute * 60 + second - ahead)
 }
 
-/// Numbers of so many digits each, between separators.
+/// Parses separated numbers with the given digit counts.
 fn numbers<const N: usize>(text: &str, separator: char, digits: [usize; N]) -> Option<[i64; N]> {
     let mut parts = text.split(separator);
     let mut numbers = [0; N];
@@ -73,14 +73,14 @@ fn days_in(year: i64, month: i64) -> i64 {
     }
 }
 
-/// Days from 1970-01-01 to this one, of a year from 0 on. Years begin in March here, so that a leap day ends one.
+/// Days since 1970-01-01, for a year from 0 on. Years start in March here, so that a leap day is the last day.
 fn days_until(year: i64, month: i64, day: i64) -> i64 {
     let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
     let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
     year * 365 + leap_days + (month * 153 + 2) / 5 + day - 719_469
 }
 
-/// Year, month and day, so many days after 1970-01-01.
+/// The year, month and day that lie `days` after 1970-01-01.
 fn date_of(days: i64) -> (i64, i64, i64) {
     let mut year = 1970 + days / 366;
     while days_until(year + 1, 1, 1) <= days {

@@ -1,22 +1,21 @@
-//! Texts about the number of a stream's shards, its mode and its warm throughput. Where it is not said that one of
-//! the service's was recorded, they are ours.
+//! Messages about shard counts, capacity modes and warm throughput. They are ours unless marked as recorded from AWS.
 
 use crate::{ApiError, ErrorCode};
 use anabranch_types::{AccountId, Region, StreamName};
 
-/// The owner of an on-demand stream does not split and merge its shards. Recorded.
+/// Clients cannot reshard an on-demand stream. Recorded.
 pub fn shards_on_demand(stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!("Request is invalid. Stream {stream} under account {account} is in On-Demand mode.");
     ApiError::new(ErrorCode::Validation, message)
 }
 
-/// UpdateShardCount asks for more than `times` the open shards. Recorded for double.
+/// The target is more than `times` the open shards. Recorded for double.
 pub fn scaled_up_too_far(current: u32, target: u32, times: u32) -> ApiError {
     let max = if times == 2 { "double".to_owned() } else { format!("{times} times") };
     scaled_too_far(&format!("up over {max}"), current, target)
 }
 
-/// UpdateShardCount asks for less than one in `times` of the open shards. Recorded for half.
+/// The target is less than 1/`times` of the open shards. Recorded for half.
 pub fn scaled_down_too_far(current: u32, target: u32, times: u32) -> ApiError {
     let min = if times == 2 { "half".to_owned() } else { format!("1/{times} of") };
     scaled_too_far(&format!("down below {min}"), current, target)
@@ -30,13 +29,13 @@ fn scaled_too_far(bound: &str, current: u32, target: u32) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// Only an account that has committed itself to a minimum of throughput has warm streams. Recorded.
+/// Warm throughput requires a minimum throughput commitment. Recorded.
 pub fn not_committed(account: AccountId) -> ApiError {
     let message = format!("Account {account} is not enabled for minimum throughput billing commitment");
     ApiError::new(ErrorCode::Validation, message)
 }
 
-/// The account has as many on-demand streams as it may have.
+/// The account's limit of on-demand streams is reached.
 pub fn on_demand_stream_limit(account: AccountId, region: &Region, current: u32, limit: u32) -> ApiError {
     let message = format!(
         "This request would exceed the limit of on-demand streams for the account {account} in {region}. Current \
@@ -45,14 +44,14 @@ pub fn on_demand_stream_limit(account: AccountId, region: &Region, current: u32,
     ApiError::new(ErrorCode::LimitExceeded, message)
 }
 
-/// Only on-demand streams are kept warm.
+/// Only on-demand streams have warm throughput.
 pub fn warm_throughput_of_provisioned() -> ApiError {
     let message =
         "WarmThroughputMiBps is for streams in ON_DEMAND mode. Set ShardCount for a stream in PROVISIONED mode.";
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// More than a stream is kept warm for.
+/// The warm throughput is above the maximum.
 pub fn warm_throughput_too_high(max: u32) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, format!("WarmThroughputMiBps can be at most {max}."))
 }

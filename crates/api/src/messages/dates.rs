@@ -1,4 +1,4 @@
-//! Moments as the service's texts have them.
+//! The date formats in AWS's messages.
 
 use anabranch_types::Timestamp;
 
@@ -31,7 +31,7 @@ pub(super) fn iso_date(at: Timestamp) -> String {
 
 /// Year, month (from 1) and day (from 1) of the day `days` after 1970-01-01.
 fn civil_from_days(mut days: u64) -> (u64, usize, u64) {
-    // The calendar repeats itself every 400 years. Clients name moments of any year.
+    // The calendar repeats every 400 years. Skip whole cycles, since clients can send any year.
     let mut year = 1970 + days / 146_097 * 400;
     days %= 146_097;
     loop {

@@ -1,4 +1,4 @@
-//! Accounts: that no commitment ends too early, and that what is remembered is bounded.
+//! Invariants of accounts.
 
 use super::{Violation, ensure};
 use crate::account::Commitment;

@@ -1,4 +1,4 @@
-//! What is recorded of streams that are on demand, or were.
+//! Invariants of capacity modes.
 
 use super::{Violation, ensure};
 use crate::limits::{MODE_CHANGES_PER_DAY, RECENT_SETTING_CALLS_MAX};

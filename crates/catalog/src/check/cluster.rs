@@ -1,4 +1,4 @@
-//! Identity, nodes, groups and token keys.
+//! Invariants of nodes, groups and token keys.
 
 use super::{Violation, ensure};
 use crate::catalog::Catalog;
@@ -89,7 +89,7 @@ fn groups(catalog: &Catalog) -> Result<(), Violation> {
     })
 }
 
-/// A move is of a member, for which another replica is there or on its way.
+/// A replica that is being moved is a member, and its replacement is joining or has joined.
 fn replacements(catalog: &Catalog) -> Result<(), Violation> {
     for group in catalog.map.groups() {
         let Some(moved) = group.replacement else { continue };
@@ -103,7 +103,7 @@ fn replacements(catalog: &Catalog) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Each node that is to stay sees the catalog by a replica of its own.
+/// Every node that stays in the cluster has a replica of the metadata group.
 fn observers(catalog: &Catalog) -> Result<(), Violation> {
     let Some(metadata) = catalog.map.group(GroupId::METADATA) else { return Ok(()) };
     for node in catalog.map.nodes().filter(|node| node.state.keeps_replicas()) {

@@ -1,4 +1,4 @@
-//! Consumers of streams: that each is found by its name, and that what is remembered is bounded.
+//! Invariants of consumers.
 
 use super::{Violation, ensure};
 use crate::limits::RECENT_CONSUMER_CALLS_MAX;

@@ -1,4 +1,4 @@
-//! Encryption of streams: that the key that seals is there, and that what is remembered is bounded.
+//! Invariants of stream encryption.
 
 use super::{Violation, ensure};
 use crate::limits::{DATA_KEYS_MAX, ENCRYPTION_SWITCHES_PER_DAY, RECENT_ENCRYPTION_CALLS_MAX};

@@ -1,4 +1,4 @@
-//! Parents and children: a closed shard ends where its children begin.
+//! Invariants of parent and child shards.
 
 use super::{Violation, ensure};
 use crate::stream::StreamMap;
@@ -23,7 +23,7 @@ fn ending(stream: &StreamMap, shard: &Shard, closed: &Closed) -> Result<(), Viol
     })
 }
 
-/// Parents may be gone, when all their records have expired; those still here must fit.
+/// Checks the parents that still exist. A parent is removed once its records have expired.
 fn parents(stream: &StreamMap, child: &Shard) -> Result<(), Violation> {
     let ids = [child.parents.parent(), child.parents.adjacent()];
     ensure(ids[0].is_none() || ids[0] != ids[1], "a merge takes two shards", || describe(stream, child))?;

@@ -1,4 +1,4 @@
-//! Metrics of shards: that what is remembered of them is bounded and ends with what there is.
+//! Invariants of enhanced monitoring.
 
 use super::{Violation, ensure};
 use crate::limits::RECENT_SETTING_CALLS_MAX;

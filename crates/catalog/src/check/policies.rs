@@ -1,4 +1,4 @@
-//! Policies: that each hangs on something that is there, and that they are bounded.
+//! Invariants of resource policies.
 
 use super::{Violation, ensure};
 use crate::limits::{POLICY_BYTES_MAX, RECENT_POLICY_CALLS_MAX};

@@ -1,4 +1,4 @@
-//! Rounds of splits and merges: that they can be committed, and that the stream's status says so.
+//! Invariants of pending reshards.
 
 use super::{Violation, ensure, lineage, streams};
 use crate::catalog::Catalog;
@@ -15,7 +15,7 @@ pub(super) fn check(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violati
     let (status, busy) = (stream.stream.status, stream.round().is_some() || stream.scaling().is_some());
     let status_matches = match status {
         StreamStatus::Creating | StreamStatus::Active => !busy && !pending,
-        // Never both: each begins with an active stream only.
+        // Never both, because each starts only on an active stream.
         StreamStatus::Updating => busy != pending,
         StreamStatus::Deleting => !(busy && pending),
     };
@@ -39,7 +39,7 @@ fn history(stream: &StreamMap) -> Result<(), Violation> {
     })
 }
 
-/// What the commit would leave keeps every rule of streams.
+/// Checks that committing the round would keep the invariants of streams.
 fn committable(catalog: &Catalog, stream: &StreamMap, round: &Round) -> Result<(), Violation> {
     let uid = stream.stream.uid;
     ensure(round.id <= stream.stream.version, "a round's id is at most the stream's version", || {

@@ -1,4 +1,4 @@
-//! Changes of a stream's settings: the retention that it shows is what its groups keep at least.
+//! Invariants of the retention period and the maximum record size.
 
 use super::{Violation, ensure};
 use crate::limits::RECENT_SETTING_CALLS_MAX;

@@ -1,4 +1,4 @@
-//! Streams, their names, and that their open shards tile the hash key space (I6).
+//! Invariants of streams, including that their open shards tile the hash key space (I6).
 
 use super::{Violation, ensure};
 use crate::catalog::{Catalog, ShardCounts};
@@ -70,7 +70,7 @@ pub(super) fn shards(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violat
     Ok(())
 }
 
-/// I6, and that the index of open shards is what the shards say.
+/// Checks I6 and the index of open shards.
 pub(super) fn tiling(stream: &StreamMap) -> Result<(), Violation> {
     let uid = stream.stream.uid;
     let open = stream.shards().iter().filter(|shard| shard.is_open()).count();

@@ -1,25 +1,24 @@
-//! Replication groups, where their replicas live, and how far each is in or out.
+//! Replication groups and their replicas.
 
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields, variants};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
-/// How far a replica is in its group. What the catalog says here, the group's leader and the
-/// replica's node carry out; both may repeat their part after any crash.
+/// A replica's membership state. The group's leader and the replica's node act on it, and can repeat their steps after
+/// a crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ReplicaState {
-    /// Applies the log and never votes; only in the metadata group, so that each node's view
-    /// of the catalog is its own.
+    /// Applies the log but never votes. Only the metadata group has observers, which give every node a local copy of
+    /// the catalog.
     Observer,
-    /// On its way in: its node starts it empty, the leader adds it and lets it vote once it
-    /// has caught up. It may vote already.
+    /// Being added. Its node starts it empty, and the leader makes it a voter once it has caught up. It may already
+    /// vote.
     Joining,
-    /// Votes.
+    /// A voter.
     Member,
-    /// On its way out: the leader takes it out of the group, its node still runs it. It may
-    /// vote still.
+    /// Being removed by the leader. Its node still runs it, and it may still vote.
     Leaving,
-    /// Out of the group for good: its node deletes its data and reports that (D8: this is the
-    /// only word upon which a node deletes a replica).
+    /// Permanently removed. Its node deletes its data and reports that. No other state lets a node delete a replica
+    /// (D8).
     Retired,
 }
 
@@ -32,8 +31,7 @@ variants!(ReplicaState {
 });
 
 impl ReplicaState {
-    /// Whether the group's voters are being changed for this replica. A group has at most one
-    /// such replica.
+    /// Whether a membership change is in progress for this replica. A group has at most one at a time.
     pub fn is_changing(self) -> bool {
         match self {
             ReplicaState::Joining | ReplicaState::Leaving => true,
@@ -41,7 +39,7 @@ impl ReplicaState {
         }
     }
 
-    /// Whether the replica may have a vote, and so may lead.
+    /// Whether the replica may be a voter, and thus the leader.
     pub fn may_vote(self) -> bool {
         match self {
             ReplicaState::Joining | ReplicaState::Member | ReplicaState::Leaving => true,
@@ -62,16 +60,16 @@ pub struct Replica {
     pub id: ReplicaId,
     /// The node that holds it.
     pub node: NodeId,
-    /// How far it is in its group.
+    /// Its membership state.
     pub state: ReplicaState,
 }
 
 fields!(Replica { id, node, state });
 
-/// A replica that an operator moves, and the one that comes for it.
+/// A replica move that an operator requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replacement {
-    /// A [`ReplicaState::Member`], which is to go once the new one is one too and the group has one too many.
+    /// A [`ReplicaState::Member`]. It is removed once the new replica is a member and the group has one too many.
     pub old: ReplicaId,
     /// Joining, or a member already.
     pub new: ReplicaId,
@@ -79,43 +77,42 @@ pub struct Replacement {
 
 fields!(Replacement { old, new });
 
-/// A replication group; group 0 replicates the catalog, all others hold shards.
+/// A replication group. Group 0 replicates the catalog, and all others hold shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
     /// Never used again.
     pub id: GroupId,
-    /// In the order in which they were added: on different nodes, at least one of them a
-    /// [`ReplicaState::Member`], at most one of them changing.
+    /// In order of addition, each on a different node. At least one is a [`ReplicaState::Member`], and at most one is
+    /// changing.
     pub replicas: Vec<Replica>,
-    /// The move under way; none once a replica leaves, which is the old one where all goes well.
+    /// The move in progress. It is cleared when any replica starts to leave, normally the old one.
     pub replacement: Option<Replacement>,
 }
 
 fields!(Group { id, replicas, replacement });
 
 impl Group {
-    /// The replica of an id, whatever its state.
+    /// Finds a replica in any state.
     pub fn replica(&self, id: ReplicaId) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.id == id)
     }
 
-    /// The replica that a node runs; none when it has none, or has one that is retired.
+    /// The replica that `node` runs. A retired replica does not count.
     pub fn replica_on(&self, node: NodeId) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.node == node && replica.state.is_running())
     }
 
-    /// The replicas that vote and are to stay.
+    /// The voters that are neither joining nor leaving.
     pub fn members(&self) -> impl Iterator<Item = &Replica> {
         self.replicas.iter().filter(|replica| replica.state == ReplicaState::Member)
     }
 
-    /// The replicas that may have a vote: a leader is one of these. More than the members
-    /// while the group is changing.
+    /// The replicas that may be voters, including a joining or leaving one. The leader is among them.
     pub fn voters(&self) -> impl Iterator<Item = &Replica> {
         self.replicas.iter().filter(|replica| replica.state.may_vote())
     }
 
-    /// The replica for which the group's voters are being changed.
+    /// The replica that is joining or leaving.
     pub fn changing(&self) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.state.is_changing())
     }

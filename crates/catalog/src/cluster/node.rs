@@ -1,11 +1,10 @@
-//! Nodes: who belongs to the cluster, where it is reached, and whether it is to stay.
+//! The nodes of the cluster, with their addresses and states.
 
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields, variants};
 use crate::limits::{ADDRESS_BYTES_MAX, ZONE_BYTES_MAX};
 use anabranch_types::{Incarnation, NodeId, Timestamp};
 
-/// Where a node listens, as `host:port` texts. An address may be empty: a node without that
-/// listener.
+/// A node's `host:port` addresses. An address is empty if the node has no such listener.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeAddresses {
     peer: String,
@@ -18,11 +17,10 @@ pub struct NodeAddresses {
 pub struct InvalidAddress;
 
 impl NodeAddresses {
-    /// `peer` is the listener for other nodes, `client` the public one.
+    /// `peer` is the listener for other nodes, and `client` the public one. Neither is checked for reachability.
     ///
     /// # Errors
-    /// [`InvalidAddress`] when one is too long or has other characters. Whether anything
-    /// listens there is not checked.
+    /// [`InvalidAddress`] if one is too long or has invalid characters.
     pub fn new(peer: &str, client: &str) -> Result<Self, InvalidAddress> {
         for text in [peer, client] {
             if text.len() > ADDRESS_BYTES_MAX || !text.bytes().all(|b| b.is_ascii_graphic()) {
@@ -55,8 +53,7 @@ impl Field for NodeAddresses {
     }
 }
 
-/// Where a node stands: a rack, a building, whatever fails together. Empty: nobody said, and
-/// the node counts as a zone of its own.
+/// A node's failure domain, such as a rack or a building. A node with an empty zone is its own failure domain.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Zone(String);
 
@@ -66,10 +63,10 @@ pub struct Zone(String);
 pub struct InvalidZone;
 
 impl Zone {
-    /// The zone of a name; an empty name is no zone.
+    /// An empty name means no zone.
     ///
     /// # Errors
-    /// [`InvalidZone`] when it is too long or has other characters.
+    /// [`InvalidZone`] if the name is too long or has invalid characters.
     pub fn new(name: &str) -> Result<Self, InvalidZone> {
         if name.len() > ZONE_BYTES_MAX || !name.bytes().all(|b| b.is_ascii_graphic()) {
             return Err(InvalidZone);
@@ -82,7 +79,7 @@ impl Zone {
         &self.0
     }
 
-    /// Whether nobody said.
+    /// Whether no zone is set.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -98,18 +95,18 @@ impl Field for Zone {
     }
 }
 
-/// What is to become of a node.
+/// A node's lifecycle state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum NodeState {
-    /// Leads, holds replicas and gets new ones.
+    /// Leads groups, holds replicas and receives new ones.
     Active,
-    /// To be stopped for a while: leaders move away, replicas stay, no new ones come.
+    /// About to be stopped temporarily. It gives up leadership and keeps its replicas, but receives no new ones.
     Draining,
-    /// To be taken out of the cluster: its replicas move away, then it is removed. May be
-    /// taken back until its replica of the metadata group leaves.
+    /// Being removed: its replicas move away first. This can be cancelled until its replica of the metadata group
+    /// leaves.
     Decommissioning,
-    /// Its directory is gone for good: its replicas are replaced without waiting for it. Only
-    /// the directory itself can take that back, by `UpdateNode`.
+    /// Its data directory is permanently gone, so its replicas are replaced without waiting for it. Only an
+    /// `UpdateNode` from that directory reverses this.
     Lost,
 }
 
@@ -130,22 +127,22 @@ impl NodeState {
     }
 }
 
-/// A member of the cluster. A node that comes with another incarnation is another node (D14).
+/// A member of the cluster. A different incarnation is a different node (D14).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
     /// Never used again, not even after the node is gone.
     pub id: NodeId,
-    /// Of its data directory; unique in the cluster.
+    /// Identifies its data directory. Unique in the cluster.
     pub incarnation: Incarnation,
     /// Where it listens.
     pub addresses: NodeAddresses,
-    /// The highest feature level its build understands; at least the cluster's.
+    /// The highest feature level that its build supports. Never below the cluster's.
     pub feature_level: u16,
     /// When it joined.
     pub registered: Timestamp,
-    /// What is to become of it.
+    /// The node's lifecycle state.
     pub state: NodeState,
-    /// Where it stands.
+    /// The node's zone.
     pub zone: Zone,
 }
 

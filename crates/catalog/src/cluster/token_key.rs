@@ -1,7 +1,7 @@
-//! The keys that seal iterators and page tokens (D17).
+//! The keys that encrypt iterators and page tokens (D17).
 //!
-//! Every gateway opens every other gateway's tokens, so the keys live in the catalog. Their
-//! bytes come with the command: nothing here makes randomness.
+//! They are in the catalog because every gateway must decrypt the tokens of every other. The proposer supplies the
+//! random bytes.
 
 use crate::codec::fields;
 use crate::limits::{PREVIOUS_TOKEN_KEY_VALID, TOKEN_KEY_PROPAGATION};
@@ -37,9 +37,9 @@ fields!(TokenSecret { bytes });
 /// One key; tokens name it by its id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenKey {
-    /// Counts from 1; each rotation makes the next.
+    /// Starts at 1 and increases with each rotation.
     pub id: u32,
-    /// What seals and opens.
+    /// The key material.
     pub secret: TokenSecret,
     /// When it came into use.
     pub created: Timestamp,
@@ -47,52 +47,47 @@ pub struct TokenKey {
 
 fields!(TokenKey { id, secret, created });
 
-/// What became of the key of an id.
+/// The result of looking up a key id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyLookup<'k> {
-    /// It opens tokens.
+    /// The key can decrypt tokens.
     Valid(&'k TokenKey),
-    /// It was replaced and its time is over; it sealed its last token before `issued_until`.
+    /// The key was replaced and has expired.
     Expired {
-        /// The latest moment at which it may have sealed.
+        /// The latest time at which it can have issued a token.
         issued_until: Timestamp,
     },
-    /// No key of this id was made.
+    /// No key ever had this id.
     Unknown,
 }
 
-/// The newest key, and the one before it that still opens for ten minutes.
+/// The newest key, and its predecessor, which stays valid for ten minutes after a rotation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenKeys {
-    /// Opens tokens, and seals them once it has spread; `current.id = previous.id + 1`.
+    /// Decrypts tokens at once, and issues them once it has propagated. Its id is `previous.id + 1`.
     pub current: TokenKey,
-    /// The key before; none until the first rotation.
+    /// `None` until the first rotation.
     pub previous: Option<TokenKey>,
 }
 
 fields!(TokenKeys { current, previous });
 
 impl TokenKeys {
-    /// The end of the previous key's time: ten minutes after the current key was made. None
-    /// when there is no previous key.
+    /// When the previous key expires, if there is one: ten minutes after the current key was created.
     pub fn previous_valid_until(&self) -> Option<Timestamp> {
         self.previous.as_ref().map(|_| self.current.created.plus(PREVIOUS_TOKEN_KEY_VALID))
     }
 
-    /// The key that seals tokens as of `now`: the previous one in the first minute after a
-    /// rotation, then the current one.
-    ///
-    /// A gateway whose catalog lags by less than that minute therefore opens every token that
-    /// the others seal.
+    /// The key that issues tokens at `now`. For one minute after a rotation this is still the previous key, so a
+    /// gateway whose catalog lags by less than that can decrypt every token.
     pub fn issuing_key(&self, now: Timestamp) -> &TokenKey {
         let spread = now >= self.current.created.plus(TOKEN_KEY_PROPAGATION);
         self.previous.as_ref().filter(|_| !spread).unwrap_or(&self.current)
     }
 
-    /// What is known at `now` of the key that tokens name by `id`.
+    /// Looks up the key `id` at `now`.
     ///
-    /// Tokens live for less than a key opens after its rotation, so whoever holds a token of a key
-    /// that is past holds an expired one, whatever is in it.
+    /// A replaced key outlives its tokens, so every token of an expired key has expired too.
     pub fn find(&self, id: u32, now: Timestamp) -> KeyLookup<'_> {
         if id == 0 || id > self.current.id {
             return KeyLookup::Unknown;
@@ -105,7 +100,7 @@ impl TokenKeys {
                 }
                 self.current.created
             }
-            // Older ones were replaced when the previous key was made, or before.
+            // Older keys were replaced no later than when the previous key was created.
             Some(previous) => previous.created,
             None => self.current.created,
         };

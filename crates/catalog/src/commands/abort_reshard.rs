@@ -1,4 +1,4 @@
-//! Gives up a reshard that cannot be prepared.
+//! Aborts a reshard that cannot be prepared.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -11,32 +11,31 @@ use crate::stream::reshard::RoundStage;
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
-/// Proposed by the reshard controller when a group does not take its children, before any parent
-/// may be sealed, or between two rounds. The stream is active with the shards that are open then;
-/// the ids of the children are used up.
+/// Proposed by the reshard controller when a group rejects its child shards. It is allowed before sealing starts, and
+/// between rounds. The stream becomes active with its current open shards. The children's ids are not reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AbortReshard {
     /// The stream.
     pub uid: StreamUid,
-    /// The client's call that began it.
+    /// The client call that started the reshard.
     pub request: RequestId,
 }
 
 fields!(AbortReshard { uid, request });
 
 command_errors! {
-    /// Nothing was given up.
+    /// Why the command was rejected.
     AbortReshardError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
-        /// The call is carried out or given up, or the stream is being deleted.
+        /// The reshard has finished or was aborted, or the stream is being deleted.
         #[error("the stream is not being resharded by call {request}")]
         4 => NotUnderway {
             /// The call.
             request: RequestId,
         },
-        /// Parents may be sealed: it goes forward only.
+        /// Parents may already be sealed, so the round must complete.
         #[error("round {round} is sealing its parents")]
         5 => Sealing {
             /// The round.

@@ -1,4 +1,4 @@
-//! Opens a created stream for traffic.
+//! Activates a new stream.
 
 use crate::apply::Apply;
 use crate::codec::{fields, variants};
@@ -8,7 +8,7 @@ use crate::edit::Edit;
 use crate::stream::StreamStatus;
 use anabranch_types::{MapVersion, StreamUid};
 
-/// Proposed when every group of the stream knows its shards; may be repeated.
+/// Proposed once all groups of the stream have created its shards. Idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ActivateStream {
     /// The stream.
@@ -17,22 +17,22 @@ pub struct ActivateStream {
 
 fields!(ActivateStream { uid });
 
-/// The stream takes traffic.
+/// The stream is active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamActivated {
-    /// The first map version that has the stream as it is now.
+    /// The first map version with the stream's current state.
     pub version: MapVersion,
 }
 
 fields!(StreamActivated { version });
 
-/// The stream takes no traffic.
+/// Why the command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ActivateStreamError {
-    /// No stream has this uid (any more).
+    /// The stream does not exist.
     #[error("there is no stream {uid}")]
     NotFound {
-        /// The uid asked for.
+        /// The stream.
         uid: StreamUid,
     },
     /// Its deletion began before it was active.

@@ -1,4 +1,4 @@
-//! Begins to add a replica to a group.
+//! Starts to add a replica to a group.
 
 use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
@@ -9,14 +9,13 @@ use crate::commands::errors::command_errors;
 use crate::edit::Edit;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
-/// Proposed by the placement controller. The new replica is [`ReplicaState::Joining`]: its
-/// node starts it empty, the group's leader adds it, then `ReplicaJoined`.
+/// Proposed by the placement controller. The new replica is [`ReplicaState::Joining`] until the group's leader reports
+/// `ReplicaJoined`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AddReplica {
-    /// The group that gets a replica. The metadata group has one on every node already; there,
-    /// `PromoteReplica` gives one a vote.
+    /// A data group. The metadata group already has a replica on every node, and uses `PromoteReplica`.
     pub group: GroupId,
-    /// Where; an active node.
+    /// The target node, which must be active.
     pub node: NodeId,
 }
 
@@ -32,7 +31,7 @@ pub struct ReplicaAdded {
 fields!(ReplicaAdded { replica });
 
 command_errors! {
-    /// The group stays as it is.
+    /// Why the command was rejected.
     AddReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -40,15 +39,15 @@ command_errors! {
         4 => NoNode,
         /// New replicas go to active nodes only.
         5 => NodeState,
-        /// The node has a replica of the group, perhaps from an earlier try. One that is retired
-        /// counts: a node keeps a group's data under the group's id, so it deletes first.
+        /// The node already has a replica of the group, perhaps from an earlier attempt. A retired replica counts,
+        /// because a node stores data by group id and must delete it first.
         #[error("node {node} has replica {replica} of the group, which is {state:?}")]
         6 => AlreadyThere {
-            /// The node asked for.
+            /// The node.
             node: NodeId,
-            /// The replica that is there.
+            /// The existing replica.
             replica: ReplicaId,
-            /// How far it is in its group.
+            /// Its membership state.
             state: ReplicaState,
         },
         7 => Changing,

@@ -1,4 +1,4 @@
-//! Begins a stream's deletion: no more traffic, records to be dropped.
+//! Starts to delete a stream, which stops its traffic.
 
 use crate::apply::Apply;
 use crate::codec::{fields, variants};
@@ -8,8 +8,8 @@ use crate::edit::Edit;
 use crate::stream::StreamStatus;
 use anabranch_types::{AccountId, GroupId, MapVersion, StreamName, StreamUid};
 
-/// Proposed for a client's DeleteStream, whatever the stream's status; may be repeated. A
-/// stream that is still being created is deleted too (Source: kinesalite; AWS is silent).
+/// Proposed for DeleteStream. Idempotent. It applies in any status, even to a stream that is still being created
+/// (source: kinesalite; AWS does not specify this).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BeginDeleteStream {
     /// The owner.
@@ -28,13 +28,13 @@ pub struct StreamDeleting {
     pub uid: StreamUid,
     /// The groups that hold its shards, by id.
     pub groups: Vec<GroupId>,
-    /// The first map version that has the stream as it is now.
+    /// The first map version with the stream's current state.
     pub version: MapVersion,
 }
 
 fields!(StreamDeleting { uid, groups, version });
 
-/// Nothing was deleted.
+/// Why the command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BeginDeleteStreamError {
     /// The account has no stream of this name.

@@ -1,4 +1,4 @@
-//! Begins to split and merge shards of a stream (D7).
+//! Starts to split and merge shards of a stream (D7).
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -12,26 +12,26 @@ use crate::stream::reshard::{ReshardBegun, ReshardStep, Round, RoundStage};
 use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{RequestId, ShardId, StreamUid, Timestamp};
 
-/// Proposed for a client's SplitShard or MergeShards: one step each. The stream is `Updating` until
-/// controllers have carried out all steps at one map version.
+/// Proposed for SplitShard and MergeShards, with one step each. The stream is `Updating` until controllers have
+/// committed all steps at one map version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BeginReshard {
     /// The stream.
     pub uid: StreamUid,
-    /// What is to become of which shards; disjoint, at least one.
+    /// The splits and merges. They must be disjoint, and there must be at least one.
     pub steps: Vec<ReshardStep>,
     /// The proposer's time.
     pub now: Timestamp,
-    /// Open shards that the account may have in all.
+    /// The account's limit of open shards.
     pub shard_limit: u32,
-    /// The client's call; repeated, it finds the reshard that it began (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(BeginReshard { uid, steps, now, shard_limit, request });
 
 command_errors! {
-    /// Nothing was begun. Of several reasons the first is told, as AWS does.
+    /// Why the command was rejected. The checks run in AWS's order.
     BeginReshardError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -42,15 +42,15 @@ command_errors! {
         5 => ShardLimit {
             /// Open shards of the account.
             current: u32,
-            /// Open shards it may have.
+            /// The limit.
             limit: u32,
-            /// Additional shards asked for.
+            /// Additional shards requested.
             requested: u32,
         },
-        /// The steps cannot be carried out.
+        /// The steps are invalid.
         #[error("{reason}")]
         6 => Steps {
-            /// Which, and why.
+            /// The cause.
             reason: StepsError,
         },
     }
@@ -92,7 +92,7 @@ impl Gated for BeginReshard {
     }
 }
 
-/// The stream with a round, whose children's ids are used up from now on.
+/// Returns the stream with `round` pending, and reserves the children's ids.
 pub(crate) fn begin_round(stream: &StreamMap, round: Round) -> StreamMap {
     let last = round.children.last().expect("a round has children");
     let (status, next_shard) = (StreamStatus::Updating, ShardId(last.id.0 + 1));

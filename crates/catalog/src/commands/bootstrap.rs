@@ -1,4 +1,4 @@
-//! Makes the cluster, once: its identity, its first node, its groups, its first token key.
+//! Creates the cluster: its identity, first node, groups and first token key.
 
 use crate::apply::Apply;
 use crate::catalog::Catalog;
@@ -18,15 +18,15 @@ use anabranch_types::{ClusterId, GroupId, Incarnation, NodeId, Timestamp};
 pub struct Bootstrap {
     /// The new cluster's id, from the node's random source.
     pub cluster: ClusterId,
-    /// The first node; from 1.
+    /// The first node's id, at least 1.
     pub node: NodeId,
-    /// Of the first node's directory.
+    /// Identifies the node's data directory.
     pub incarnation: Incarnation,
     /// Where the first node listens.
     pub addresses: NodeAddresses,
-    /// The first node's, from 1; the cluster starts with it.
+    /// The first node's feature level, at least 1. The cluster starts at this level.
     pub feature_level: u16,
-    /// Data groups to make, 1 to 4,096, each with one replica on the first node.
+    /// The number of data groups, 1 to 4,096. Each gets one replica on the first node.
     pub data_groups: u32,
     /// The first token key, from the node's random source.
     pub token_secret: TokenSecret,
@@ -43,7 +43,7 @@ pub struct Bootstrapped {
     pub groups: Vec<Group>,
 }
 
-/// The groups as in version 1 of their rows: every replica of a new cluster is a member.
+/// Uses version 1 of the group row, since every replica of a new cluster is a member.
 impl Field for Bootstrapped {
     fn write(&self, out: &mut Vec<u8>) {
         u32::try_from(self.groups.len()).expect("at most BOOTSTRAP_GROUPS_MAX").write(out);
@@ -59,27 +59,27 @@ impl Field for Bootstrapped {
     }
 }
 
-/// The cluster was not made.
+/// Why the command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BootstrapError {
-    /// There is a cluster already; it stays as it is.
+    /// The cluster already exists.
     #[error("this catalog belongs to cluster {cluster} already")]
     AlreadyBootstrapped {
-        /// Whose catalog this is.
+        /// The existing cluster.
         cluster: ClusterId,
     },
     /// Too few or too many data groups.
     #[error("{requested} data groups requested, but the number must be 1 to {max}")]
     GroupCount {
-        /// How many were asked for.
+        /// The requested number.
         requested: u32,
-        /// How many can be made.
+        /// The maximum.
         max: u32,
     },
-    /// Node ids and feature levels count from 1, node ids to 2^63.
+    /// The node id is not between 1 and 2^63, or the feature level is 0.
     #[error("node {node} with feature level {feature_level} cannot be the first node")]
     Node {
-        /// The refused node.
+        /// The rejected node.
         node: NodeId,
         /// Its feature level.
         feature_level: u16,

@@ -1,8 +1,7 @@
-//! What membership commands share: the gate that they pass, how they find what they name, and how
-//! a replica goes from one state to another. What each of them demands is in its own file.
+//! The lookups and checks that commands share.
 //!
-//! What fails here is a fact, which becomes a refusal of the command's own in `variants`; there is
-//! said what each means.
+//! Each failure is a small struct, which `?` converts to a variant of the command's own error. `errors` defines and
+//! documents those variants.
 
 use crate::apply::Apply;
 use crate::catalog::Catalog;
@@ -62,10 +61,9 @@ pub(crate) struct Changing {
     pub replica: ReplicaId,
 }
 
-/// A command that is refused until there is a cluster and every node of it understands the
-/// command (D15).
+/// A command that is rejected until the cluster is bootstrapped and every node supports it (D15).
 pub(crate) trait Gated: Command<Error: From<NotBootstrapped> + From<BelowLevel>> {
-    /// The command's rule, as [`Apply::apply`].
+    /// The command's effect, as in [`Apply::apply`].
     fn change(self, edit: &mut Edit<'_>) -> Result<Self::Output, Self::Error>;
 }
 
@@ -108,33 +106,31 @@ pub(crate) fn find_node(map: &ShardMap, node: NodeId) -> Result<&Node, NoNode> {
     map.node(node).ok_or(NoNode { node })
 }
 
-/// Whether the command means this node, and not another that had or has its id.
+/// Checks that the command refers to this node, and not to another with the same id.
 pub(crate) fn check_incarnation(node: &Node, expected: Incarnation) -> Result<(), WrongIncarnation> {
     let registered = node.incarnation;
     if registered == expected { Ok(()) } else { Err(WrongIncarnation { node: node.id, registered }) }
 }
 
-/// Whether the node gets anything new.
+/// Checks that the node may receive new replicas or votes.
 pub(crate) fn check_active(node: &Node) -> Result<(), NotActive> {
     let state = node.state;
     if state == NodeState::Active { Ok(()) } else { Err(NotActive { node: node.id, state }) }
 }
 
-/// Whether a replica of the group may begin to come or go.
+/// Checks that no membership change of the group is in progress.
 pub(crate) fn check_settled(group: &Group) -> Result<(), Changing> {
     group.changing().map_or(Ok(()), |changing| Err(Changing { replica: changing.id }))
 }
 
-/// A replica as a command finds it.
+/// A replica with its group and node.
 pub(crate) struct Found<'a> {
     pub group: &'a Group,
     pub replica: &'a Replica,
-    /// The replica's.
     pub node: &'a Node,
 }
 
-/// Takes a replica to the state that `next` answers: a command that came before answers the state
-/// that the replica has.
+/// Moves a replica to the state that `next` returns. For a repeated command, `next` returns the current state.
 pub(crate) fn transition_replica<E: From<NoGroup> + From<NoReplica>>(
     edit: &mut Edit<'_>,
     group: GroupId,

@@ -15,26 +15,26 @@ use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{MapVersion, SequenceNumber, ShardEpoch, ShardId, StreamUid, Timestamp};
 use std::collections::BTreeMap;
 
-/// How a parent's group sealed it.
+/// The result of sealing a parent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ending {
     /// The shard that was sealed.
     pub epoch: ShardEpoch,
-    /// When, by its group: not before any of its records arrived.
+    /// The group's time of the seal. No record of the shard arrived later.
     pub closed: Timestamp,
 }
 
 fields!(Ending { epoch, closed });
 
-/// Proposed by the reshard controller when every parent is sealed. The stream is active again,
-/// unless it is being scaled: then the next round follows, or `FinishScaling`.
+/// Proposed by the reshard controller once every parent is sealed. The stream becomes active, unless it is being
+/// scaled. In that case another round or `FinishScaling` follows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommitReshard {
     /// The stream.
     pub uid: StreamUid,
     /// The round.
     pub round: MapVersion,
-    /// Of every parent, in any order.
+    /// One for each parent, in any order.
     pub endings: Vec<Ending>,
     /// The proposer's time.
     pub now: Timestamp,
@@ -43,7 +43,7 @@ pub struct CommitReshard {
 fields!(CommitReshard { uid, round, endings, now });
 
 command_errors! {
-    /// The parents stay open, as far as the catalog knows.
+    /// Why the command was rejected.
     CommitReshardError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -51,13 +51,13 @@ command_errors! {
         /// The round is committed or aborted, or the stream is being deleted.
         #[error("round {round} is not in progress")]
         4 => NotUnderway {
-            /// The round asked for.
+            /// The round.
             round: MapVersion,
         },
-        /// Nobody could seal parents yet.
+        /// Sealing has not started.
         #[error("round {round} is in preparation")]
         5 => Preparing {
-            /// The round asked for.
+            /// The round.
             round: MapVersion,
         },
         /// A parent may still be open.
@@ -66,13 +66,13 @@ command_errors! {
             /// The parent.
             shard: ShardId,
         },
-        /// An ending that is no parent's, or comes twice.
+        /// An ending is repeated, or is not a parent's.
         #[error("shard {shard} is not a parent of the round, or ends twice")]
         7 => NotAParent {
             /// The shard that it names.
             shard: ShardId,
         },
-        /// No sequence number can hold the moment: a clock is centuries off.
+        /// The time does not fit a sequence number, so a clock is centuries off.
         #[error("the time {at} does not fit a sequence number")]
         8 => Time {
             /// When the children would open.
@@ -88,7 +88,7 @@ impl Command for CommitReshard {
 }
 
 impl CommitReshard {
-    /// The endings by parent: of each one, and of no other shard.
+    /// Checks that there is exactly one ending per parent, and indexes them.
     fn endings(&self, stream: &StreamMap, round: &Round) -> Result<BTreeMap<ShardId, Ending>, CommitReshardError> {
         let parents = round.parents();
         let mut endings = BTreeMap::new();
@@ -106,8 +106,7 @@ impl CommitReshard {
         }
     }
 
-    /// When the children take over: not before any parent was sealed (I4), and in the order of ids,
-    /// which is that of the stream's shards.
+    /// When the children open. This is not before any parent was sealed (I4), and not before any older shard opened.
     fn moment(&self, stream: &StreamMap) -> Timestamp {
         let opened = stream.shards().iter().map(|shard| shard.opened);
         opened.chain(self.endings.iter().map(|ending| ending.closed)).fold(self.now, Timestamp::max)

@@ -1,4 +1,4 @@
-//! Begins the next round on the way to a target of UpdateShardCount.
+//! Starts the next round of an UpdateShardCount.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -13,15 +13,15 @@ use crate::limits::SCALING_SHARDS_MAX;
 use crate::stream::reshard::{ReshardStep, Round, RoundStage};
 use anabranch_types::{MapVersion, RequestId, StreamUid, Timestamp};
 
-/// Proposed by the reshard controller with the steps of [`crate::scaling_steps`], or those of them
-/// that can be carried out now. Repeated, it finds a round under way or its shards closed.
+/// Proposed by the reshard controller with the steps from [`crate::scaling_steps`], or the subset that can run now. A
+/// retry is rejected, because its round is in progress or its shards are closed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContinueScaling {
     /// The stream.
     pub uid: StreamUid,
-    /// The call of UpdateShardCount.
+    /// The request id of the UpdateShardCount call.
     pub request: RequestId,
-    /// What is to become of which shards; disjoint, at least one.
+    /// The splits and merges. They must be disjoint, and there must be at least one.
     pub steps: Vec<ReshardStep>,
     /// The proposer's time.
     pub now: Timestamp,
@@ -32,19 +32,19 @@ fields!(ContinueScaling { uid, request, steps, now });
 /// The round is recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RoundBegun {
-    /// It, and the first map version that has it.
+    /// The round's id, which is the first map version that contains it.
     pub round: MapVersion,
 }
 
 fields!(RoundBegun { round });
 
 command_errors! {
-    /// No round was begun.
+    /// Why the command was rejected.
     ContinueScalingError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
-        /// The call is carried out or given up, or the stream is being deleted.
+        /// The reshard has finished or was aborted, or the stream is being deleted.
         #[error("the stream is not being scaled by call {request}")]
         4 => NotUnderway {
             /// The call.
@@ -56,10 +56,10 @@ command_errors! {
             /// The round.
             round: MapVersion,
         },
-        /// The steps cannot be carried out.
+        /// The steps are invalid.
         #[error("{reason}")]
         6 => Steps {
-            /// Which, and why.
+            /// The cause.
             reason: StepsError,
         },
     }

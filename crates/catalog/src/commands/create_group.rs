@@ -1,4 +1,4 @@
-//! Makes a data group.
+//! Creates a data group.
 
 use crate::cluster::group::{Group, Replica, ReplicaState};
 use crate::codec::fields;
@@ -9,14 +9,13 @@ use crate::commands::errors::command_errors;
 use crate::edit::Edit;
 use anabranch_types::{GroupId, NodeId};
 
-/// Proposed by the placement controller when nodes have joined. The group begins with one member,
-/// which its node starts, and then gets more as every group does. Streams that are created later
-/// get shards in it.
+/// Proposed by the placement controller after nodes have joined. The group starts with one member, and gains more
+/// through placement. Streams that are created later get shards in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CreateGroup {
-    /// Where it begins; an active node.
+    /// The target node, which must be active.
     pub node: NodeId,
-    /// Data groups that there are: the command makes the next one, once.
+    /// The number of data groups that the proposer saw. This makes a retry fail instead of creating a second group.
     pub known: u32,
 }
 
@@ -32,19 +31,19 @@ pub struct GroupCreated {
 fields!(GroupCreated { group });
 
 command_errors! {
-    /// There is no new group.
+    /// Why the command was rejected.
     CreateGroupError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoNode,
         /// New replicas go to active nodes only.
         4 => NodeState,
-        /// Groups were made since the proposer looked, perhaps by an earlier try.
+        /// The number of groups has changed, perhaps through an earlier attempt.
         #[error("there are {there} data groups, not {known}")]
         5 => Count {
-            /// How many the proposer knew.
+            /// The number that the proposer saw.
             known: u32,
-            /// How many there are.
+            /// The number of bytes.
             there: u32,
         },
     }

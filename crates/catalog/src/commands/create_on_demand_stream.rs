@@ -1,4 +1,4 @@
-//! Records a new stream that is on demand from its beginning.
+//! Creates a stream in on-demand mode.
 
 use crate::apply::Apply;
 use crate::codec::fields;
@@ -12,43 +12,43 @@ use crate::stream::capacity::Capacity;
 use anabranch_types::StreamMode;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
 
-/// Proposed for a client's CreateStream with `StreamMode` `ON_DEMAND`. Everything else is as after
-/// [`CreateStream`], which finds the stream as its own when it comes with the same request.
+/// Proposed for CreateStream with `StreamMode` `ON_DEMAND`. The rest proceeds as for [`CreateStream`], which treats a
+/// later command with the same request id as a retry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateOnDemandStream {
-    /// The stream, with the shards that it has at first.
+    /// The stream and its initial shard count.
     pub stream: CreateStream,
-    /// What it takes without having to grow first, MiB per second; 0 for nothing of the kind.
+    /// The warm throughput in MiB/s, or 0 for none.
     pub warm_mibps: u32,
-    /// On-demand streams that the account may have.
+    /// The account's limit of on-demand streams.
     pub stream_limit: u32,
 }
 
 fields!(CreateOnDemandStream { stream, warm_mibps, stream_limit });
 
 command_errors! {
-    /// Nothing was created.
+    /// Why the command was rejected.
     CreateOnDemandStreamError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// No stream of any mode can be created so.
+        /// [`CreateStream`] rejects the stream.
         #[error("{reason}")]
         3 => Stream {
-            /// Why not.
+            /// The cause.
             reason: CreateStreamError,
         },
-        /// The account has as many on-demand streams as it may have.
+        /// The account's limit of on-demand streams is reached.
         #[error("the account has {current} on-demand streams of {limit}")]
         4 => StreamLimit {
             /// On-demand streams of the account.
             current: u32,
-            /// On-demand streams it may have.
+            /// The limit.
             limit: u32,
         },
-        /// No stream is kept so warm.
+        /// The warm throughput is too high.
         #[error("warm throughput is at most {max} MiB per second")]
         5 => WarmThroughput {
-            /// The most that can be asked for.
+            /// The maximum.
             max: u32,
         },
     }
@@ -67,7 +67,8 @@ impl Gated for CreateOnDemandStream {
             return Err(CreateOnDemandStreamError::WarmThroughput { max: ON_DEMAND_SHARDS_MAX });
         }
         let map = &edit.catalog().map;
-        // A name that is taken is told first, and a call that is repeated finds its own stream among them.
+        // Skip the limit for an existing name. A name conflict is reported first, and a retry must not count its own
+        // stream.
         let is_new = map.stream_named(stream.account, &stream.name).is_none();
         let current = map.on_demand_count(stream.account);
         if is_new && current >= limit {

@@ -15,12 +15,11 @@ use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RETENTION_DEFAULT};
 use anabranch_types::{AccountId, HashKeyRange, MapVersion, RequestId, ShardId, StreamName, StreamUid, Timestamp};
 use std::num::NonZeroU32;
 
-/// The stream is `Creating` until its groups know its shards; then `ActivateStream`.
+/// The stream is `Creating` until its groups have created its shards. `ActivateStream` follows.
 ///
-/// AWS dates a stream two seconds before its shards (Source: kinesalite). Here the stream's
-/// creation, the opening of its shards and, unless a deleted stream of the same name used up
-/// that second, their create second are all `now`: no client compares them, and a stream that
-/// claims to be older than the call that made it would confuse people who do.
+/// AWS dates a stream two seconds before its shards (source: kinesalite). Here both get `now`: no client compares them,
+/// and a backdated stream would confuse people. The shards' creation second is later only if a deleted stream of the
+/// same name used that second.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateStream {
     /// The owner.
@@ -31,9 +30,9 @@ pub struct CreateStream {
     pub shard_count: NonZeroU32,
     /// The proposer's time.
     pub now: Timestamp,
-    /// Open shards that the account may have in all.
+    /// The account's limit of open shards.
     pub shard_limit: u32,
-    /// The client's call; repeated, it finds the stream it made (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
@@ -44,22 +43,22 @@ fields!(CreateStream { account, name, shard_count, now, shard_limit, request });
 pub struct StreamCreated {
     /// The new stream.
     pub uid: StreamUid,
-    /// The first map version that has it as it is now.
+    /// The first map version with the stream's current state.
     pub version: MapVersion,
 }
 
 fields!(StreamCreated { uid, version });
 
-/// The stream was not created.
+/// Why the command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CreateStreamError {
     /// There is no cluster yet.
     #[error("the cluster is not bootstrapped")]
     NotBootstrapped,
-    /// The name is taken, by a stream that may be on its way out.
+    /// The name is taken, possibly by a stream that is being deleted.
     #[error("the stream exists and is {status:?}")]
     Exists {
-        /// Where the stream of that name stands.
+        /// The existing stream's status.
         status: StreamStatus,
     },
     /// The account would have too many shards.
@@ -67,23 +66,23 @@ pub enum CreateStreamError {
     ShardLimit {
         /// Open shards of the account.
         current: u32,
-        /// Open shards it may have.
+        /// The limit.
         limit: u32,
-        /// Shards asked for.
+        /// Shards requested.
         requested: u32,
     },
     /// One stream would have too many shards.
     #[error("{requested} shards requested, but a new stream has at most {limit}")]
     StreamShardLimit {
-        /// Shards asked for.
+        /// Shards requested.
         requested: u32,
-        /// Shards of one new stream.
+        /// The limit for a new stream.
         limit: u32,
     },
-    /// No sequence number can hold the create second: the proposer's clock is centuries off.
+    /// The creation second does not fit a sequence number, so the proposer's clock is centuries off.
     #[error("the creation second {created_s} does not fit a sequence number: check the node's clock")]
     Time {
-        /// The create second.
+        /// The creation second.
         created_s: u64,
     },
 }
@@ -103,7 +102,7 @@ impl Command for CreateStream {
 }
 
 impl CreateStream {
-    /// The create second of the new shards, when they may be made.
+    /// Returns the creation second for the new shards.
     fn validate(&self, catalog: &Catalog) -> Result<u64, CreateStreamError> {
         if catalog.cluster().is_none() {
             return Err(CreateStreamError::NotBootstrapped);
@@ -127,7 +126,7 @@ impl CreateStream {
         Ok(created_s)
     }
 
-    /// What the same call answered before, if it created the stream.
+    /// The earlier result, if this call has already created the stream.
     fn previous_outcome(&self, catalog: &Catalog) -> Option<StreamCreated> {
         let stream = &catalog.map.stream_named(self.account, &self.name)?.stream;
         let same = stream.request == self.request && stream.status != StreamStatus::Deleting;

@@ -1,4 +1,4 @@
-//! Forgets a consumer of a stream.
+//! Deregisters a consumer.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -9,24 +9,24 @@ use crate::edit::Edit;
 use crate::stream::consumer::ConsumerChanged;
 use anabranch_types::{ConsumerName, MapVersion, RequestId, StreamUid};
 
-/// Proposed for a client's DeregisterStreamConsumer. The consumer is gone at once; its subscriptions
-/// end as gateways see it.
+/// Proposed for DeregisterStreamConsumer. The consumer is removed at once. Gateways end its subscriptions when they see
+/// that.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeregisterConsumer {
     /// The stream.
     pub uid: StreamUid,
     /// The consumer's name.
     pub name: ConsumerName,
-    /// The consumer that is meant, and not another that had or has its name.
+    /// The consumer's id, which distinguishes it from others of the same name.
     pub id: MapVersion,
-    /// The client's call; repeated, it finds what it did (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(DeregisterConsumer { uid, name, id, request });
 
 command_errors! {
-    /// Nothing was changed.
+    /// Why the command was rejected.
     DeregisterConsumerError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

@@ -1,4 +1,4 @@
-//! Records where a member stands.
+//! Records a member's zone.
 
 use crate::cluster::node::{Node, Zone};
 use crate::codec::fields;
@@ -10,22 +10,21 @@ use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{Incarnation, NodeId};
 
-/// Asked for by a member at each start, after `RegisterNode` or `UpdateNode`, whose layouts are
-/// older than zones. May be repeated.
+/// Sent by a member at each start, after `RegisterNode` or `UpdateNode`, whose layouts have no zone. Idempotent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeNode {
     /// The member.
     pub node: NodeId,
-    /// Of its directory, as registered.
+    /// Identifies the node's data directory.
     pub incarnation: Incarnation,
-    /// Where it stands, from its configuration.
+    /// The zone from its configuration.
     pub zone: Zone,
 }
 
 fields!(DescribeNode { node, incarnation, zone });
 
 command_errors! {
-    /// The member stays as it was recorded.
+    /// Why the command was rejected.
     DescribeNodeError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

@@ -1,10 +1,10 @@
-//! How commands that are about nodes and replicas declare why they are refused.
+//! The macro that declares a command's errors.
 
-/// Declares the enum of a command's refusals, their texts and their bytes.
+/// Declares a command's error enum, with its messages and its encoding.
 ///
-/// A name alone is a refusal that commands share: its arm here has the fields and the text, a line
-/// above the name is added to what the arm says, and the fact of `membership` that the arm begins
-/// with becomes it by `?`. All others are written out where they are declared.
+/// A bare name such as `3 => NoStream` selects a shared variant. Its arm below gives the fields and the message, and a
+/// doc comment on the name is appended to the arm's. If the arm starts with a struct from `checks`, `?` converts that
+/// struct to the variant. Other variants are written out in full.
 macro_rules! command_errors {
     ($(#[$doc:meta])* $type:ident { 1 => NotBootstrapped, $($variants:tt)* }) => {
         command_errors! { @next [$(#[$doc])* $type] [] $($variants)* }
@@ -12,7 +12,7 @@ macro_rules! command_errors {
 
     (@next $head:tt [$($done:tt)*] $(#[$more:meta])* $tag:literal => FeatureLevel, $($rest:tt)*) => {
         command_errors! { @next $head [$($done)* { BelowLevel
-            /// Some node does not understand the command (D15).
+            /// A node does not support the command (D15).
             $(#[$more])*
             #[error("the cluster is at feature level {cluster}, the command needs level {needed}")]
             $tag => FeatureLevel {
@@ -30,7 +30,7 @@ macro_rules! command_errors {
             $(#[$more])*
             #[error("there is no group {group}")]
             $tag => NoGroup {
-                /// The group asked for.
+                /// The group.
                 group: anabranch_types::GroupId,
             }
         }] $($rest)* }
@@ -38,13 +38,13 @@ macro_rules! command_errors {
 
     (@next $head:tt [$($done:tt)*] $(#[$more:meta])* $tag:literal => NoReplica, $($rest:tt)*) => {
         command_errors! { @next $head [$($done)* { NoReplica
-            /// The group has no such replica, or has it no more.
+            /// The group has no such replica.
             $(#[$more])*
             #[error("group {group} has no replica {replica}")]
             $tag => NoReplica {
-                /// The group asked for.
+                /// The group.
                 group: anabranch_types::GroupId,
-                /// The replica asked for.
+                /// The replica.
                 replica: anabranch_types::ReplicaId,
             }
         }] $($rest)* }
@@ -56,7 +56,7 @@ macro_rules! command_errors {
             $(#[$more])*
             #[error("node {node} is not a member")]
             $tag => NoNode {
-                /// The id asked for.
+                /// The node.
                 node: anabranch_types::NodeId,
             }
         }] $($rest)* }
@@ -64,13 +64,13 @@ macro_rules! command_errors {
 
     (@next $head:tt [$($done:tt)*] $(#[$more:meta])* $tag:literal => Incarnation, $($rest:tt)*) => {
         command_errors! { @next $head [$($done)* { WrongIncarnation
-            /// The id belongs to another directory (D14).
+            /// The id belongs to another data directory (D14).
             $(#[$more])*
             #[error("node {node} has incarnation {registered}")]
             $tag => Incarnation {
-                /// The id asked for.
+                /// The node.
                 node: anabranch_types::NodeId,
-                /// The incarnation that has the id.
+                /// The registered incarnation.
                 registered: anabranch_types::Incarnation,
             }
         }] $($rest)* }
@@ -78,7 +78,7 @@ macro_rules! command_errors {
 
     (@next $head:tt [$($done:tt)*] $(#[$more:meta])* $tag:literal => Changing, $($rest:tt)*) => {
         command_errors! { @next $head [$($done)* { Changing
-            /// One replica of a group comes or goes at a time; this one does.
+            /// Another membership change of the group is in progress.
             $(#[$more])*
             #[error("replica {replica} is still joining or leaving")]
             $tag => Changing {
@@ -132,7 +132,7 @@ macro_rules! command_errors {
             }
         }] $($rest)* }
     };
-    // Which states are refused, and why, each command says.
+    // Each command documents which states it rejects.
     (@next $head:tt [$($done:tt)*] $(#[$more:meta])+ $tag:literal => NodeState, $($rest:tt)*) => {
         command_errors! { @next $head [$($done)* { NotActive
             $(#[$more])+
@@ -140,7 +140,7 @@ macro_rules! command_errors {
             $tag => NodeState {
                 /// The node that the command is about.
                 node: anabranch_types::NodeId,
-                /// What is to become of it.
+                /// The node's lifecycle state.
                 state: crate::cluster::node::NodeState,
             }
         }] $($rest)* }
@@ -151,20 +151,20 @@ macro_rules! command_errors {
             $(#[$more])+
             #[error("replica {replica} is {state:?}")]
             $tag => State {
-                /// The replica asked for.
+                /// The replica.
                 replica: anabranch_types::ReplicaId,
-                /// How far it is in its group.
+                /// Its membership state.
                 state: crate::cluster::group::ReplicaState,
             }
         }] $($rest)* }
     };
 
-    // One of the command's own.
+    // A variant of the command's own.
     (@next $head:tt [$($done:tt)*] $(#[$own:meta])+ $tag:literal => $variant:ident $fields:tt, $($rest:tt)*) => {
         command_errors! { @next $head [$($done)* { $(#[$own])+ $tag => $variant $fields }] $($rest)* }
     };
 
-    // Every refusal is written out: the enum, its bytes, and which facts become it.
+    // All variants are expanded. Emit the enum, its encoding and the conversions.
     (@next [$(#[$doc:meta])* $type:ident] [$({
         $($failure:ident)? $(#[$about:meta])+ $tag:literal => $variant:ident {
             $($(#[$field_doc:meta])+ $field:ident: $field_type:ty,)+

@@ -1,4 +1,4 @@
-//! Forgets a stream whose records are dropped.
+//! Removes a stream whose records have been dropped.
 
 use crate::apply::Apply;
 use crate::codec::{fields, variants};
@@ -9,9 +9,8 @@ use crate::rows::CreatedFloor;
 use crate::stream::StreamStatus;
 use anabranch_types::{MapVersion, StreamUid};
 
-/// Proposed when every group of the stream has dropped its shards; may be repeated. What stays
-/// is the highest create second of its shards: a stream created again under the name gets
-/// sequence numbers above all of this one's (D5).
+/// Proposed once every group has dropped the stream's shards. Idempotent. The shards' highest creation second is kept,
+/// so that a new stream of the same name gets higher sequence numbers (D5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FinishDeleteStream {
     /// The stream.
@@ -20,7 +19,7 @@ pub struct FinishDeleteStream {
 
 fields!(FinishDeleteStream { uid });
 
-/// The stream is gone, now or since before.
+/// The stream is gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamDeleted {
     /// A map version without the stream.
@@ -29,7 +28,7 @@ pub struct StreamDeleted {
 
 fields!(StreamDeleted { version });
 
-/// The stream stays.
+/// Why the command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FinishDeleteStreamError {
     /// Its deletion has not begun.
@@ -37,13 +36,13 @@ pub enum FinishDeleteStreamError {
     NotDeleting {
         /// The stream.
         uid: StreamUid,
-        /// Where it stands.
+        /// The node's zone.
         status: StreamStatus,
     },
     /// No stream ever had this uid.
     #[error("there never was a stream {uid}")]
     NeverExisted {
-        /// The uid asked for.
+        /// The stream.
         uid: StreamUid,
     },
 }

@@ -1,4 +1,4 @@
-//! Ends a change of a stream's retention that all of its groups know.
+//! Completes a retention change.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -11,8 +11,8 @@ use crate::stream::retention::RetentionChanges;
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::{MapVersion, StreamUid};
 
-/// Proposed by the retention controller when every group of the stream keeps its records as the
-/// change says; may be repeated. The stream is active, unless it is being deleted.
+/// Proposed by the retention controller once every group of the stream has applied the change. Idempotent. The stream
+/// becomes active, unless it is being deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FinishRetention {
     /// The stream.
@@ -24,15 +24,15 @@ pub struct FinishRetention {
 fields!(FinishRetention { uid, change });
 
 command_errors! {
-    /// The stream stays as it is.
+    /// Why the command was rejected.
     FinishRetentionError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
-        /// The stream's retention was never changed so.
+        /// The stream never had this change.
         #[error("the stream's retention has no change {change}")]
         4 => NotUnderway {
-            /// The change asked for.
+            /// The change.
             change: MapVersion,
         },
     }
@@ -53,7 +53,7 @@ impl Gated for FinishRetention {
             return Err(FinishRetentionError::NotUnderway { change });
         }
         let pending = stream.retention_changes.pending.filter(|_| change == stream.retention_changes.last);
-        // An earlier change is over; so is this one when nothing is pending.
+        // An older change, or one with nothing pending, has already finished.
         let Some(retention) = pending else { return Ok(edit.recorded()) };
         let status = match stream.status {
             StreamStatus::Deleting => StreamStatus::Deleting,

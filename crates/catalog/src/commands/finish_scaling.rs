@@ -1,4 +1,4 @@
-//! Ends an UpdateShardCount whose ranges are there.
+//! Completes an UpdateShardCount.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -11,42 +11,41 @@ use crate::recorded::Recorded;
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
-/// Proposed by the reshard controller when [`crate::scaling_steps`] has none left. The stream is
-/// active.
+/// Proposed by the reshard controller when [`crate::scaling_steps`] returns no more steps. The stream becomes active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FinishScaling {
     /// The stream.
     pub uid: StreamUid,
-    /// The call of UpdateShardCount.
+    /// The request id of the UpdateShardCount call.
     pub request: RequestId,
 }
 
 fields!(FinishScaling { uid, request });
 
 command_errors! {
-    /// The stream is not there, or was before.
+    /// Why the command was rejected.
     FinishScalingError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
-        /// The call is carried out or given up, or the stream is being deleted.
+        /// The reshard has finished or was aborted, or the stream is being deleted.
         #[error("the stream is not being scaled by call {request}")]
         4 => NotUnderway {
             /// The call.
             request: RequestId,
         },
-        /// A round is to be carried out first.
+        /// A round is still in progress.
         #[error("round {round} is in progress")]
         5 => Round {
             /// The round.
             round: MapVersion,
         },
-        /// Rounds are to follow.
+        /// The target is not reached yet.
         #[error("the stream has {open} open shards, not {target}")]
         6 => NotThere {
             /// Open shards of the stream.
             open: u32,
-            /// Open shards asked for.
+            /// The target number of open shards.
             target: u32,
         },
     }

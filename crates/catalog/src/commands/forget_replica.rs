@@ -1,4 +1,4 @@
-//! Forgets a replica whose data is deleted.
+//! Removes a replica whose data has been deleted.
 
 use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
@@ -10,7 +10,7 @@ use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
-/// Reported by the replica's node once nothing of the replica is left on it. May be repeated.
+/// Reported by the replica's node once it has deleted all of the replica's data. Idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ForgetReplica {
     /// The replica's group.
@@ -22,7 +22,7 @@ pub struct ForgetReplica {
 fields!(ForgetReplica { group, replica });
 
 command_errors! {
-    /// The replica stays what it is.
+    /// Why the command was rejected.
     ForgetReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -30,12 +30,12 @@ command_errors! {
         /// No group ever had such a replica.
         #[error("group {group} never had a replica {replica}")]
         4 => NoReplica {
-            /// The group asked for.
+            /// The group.
             group: GroupId,
-            /// The replica asked for.
+            /// The replica.
             replica: ReplicaId,
         },
-        /// The replica belongs to its group: its data must not have been deleted.
+        /// The replica is not retired, so its data must still exist.
         5 => State,
     }
 }
@@ -51,7 +51,7 @@ impl Gated for ForgetReplica {
         let (map, replica) = (edit.catalog().shard_map(), self.replica);
         let group = find_group(&map, self.group)?;
         match group.replica(replica).map(|replica| replica.state) {
-            // Ids never return, so one below the next was forgotten.
+            // Ids are never reused, so an id below the counter was already removed.
             None if replica < edit.catalog().counters.next_replica => {}
             None => return Err(ForgetReplicaError::NoReplica { group: group.id, replica }),
             Some(ReplicaState::Retired) => edit.forget_replicas(group, |kept| kept.id != replica),

@@ -1,4 +1,4 @@
-//! Begins to move a replica of a data group to another node.
+//! Starts to move a replica of a data group to another node.
 
 use crate::cluster::group::{Group, Replacement, Replica, ReplicaState};
 use crate::codec::fields;
@@ -10,46 +10,46 @@ use crate::commands::errors::command_errors;
 use crate::edit::Edit;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
-/// Proposed for an operator. The new replica joins as by `AddReplica`; the group remembers which one it
-/// replaces ([`Replacement`]), and the placement controller removes that one once the new one votes.
-/// The move is given up when another replica leaves first, the new one say. May be repeated until then.
+/// Proposed for an operator. The new replica joins as with `AddReplica`, and the group records a [`Replacement`]. The
+/// placement controller removes the old replica once the new one votes. The move is abandoned if another replica, such
+/// as the new one, leaves first. Idempotent until then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MoveReplica {
-    /// The group. Every node has a replica of the metadata group, so that none of it moves.
+    /// A data group. The metadata group has a replica on every node, so none can move.
     pub group: GroupId,
     /// The replica that is replaced.
     pub replica: ReplicaId,
-    /// Where the new one comes; an active node.
+    /// The target node, which must be active.
     pub node: NodeId,
 }
 
 fields!(MoveReplica { group, replica, node });
 
 command_errors! {
-    /// The group stays as it is.
+    /// Why the command was rejected.
     MoveReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoGroup,
         4 => NoReplica,
-        /// The replica is on its way in or out itself.
+        /// The replica is not a member.
         5 => State,
         6 => NoNode,
         /// New replicas go to active nodes only.
         7 => NodeState,
-        /// The node has a replica of the group, which does not replace this one.
+        /// The node already has a replica of the group, which is not this one's replacement.
         #[error("node {node} has replica {there} of the group")]
         8 => AlreadyThere {
-            /// The node asked for.
+            /// The node.
             node: NodeId,
-            /// The replica that is there.
+            /// The existing replica.
             there: ReplicaId,
         },
         9 => Changing,
-        /// Groups have odd numbers of members: another replica is about to come or to go.
+        /// The group has an even number of members, so it must first gain or lose one.
         #[error("the group has an even number of members ({members}): wait until it gains or loses one")]
         10 => Even {
-            /// How many it has.
+            /// The number of members.
             members: u32,
         },
     }

@@ -1,4 +1,4 @@
-//! Begins to give an observer of the metadata group a vote.
+//! Starts to make an observer of the metadata group a voter.
 
 use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
@@ -10,8 +10,8 @@ use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
-/// Proposed by the placement controller. The observer is [`ReplicaState::Joining`] until the
-/// group's leader lets it vote and reports `ReplicaJoined`. May be repeated.
+/// Proposed by the placement controller. The observer is [`ReplicaState::Joining`] until the group's leader reports
+/// `ReplicaJoined`. Idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PromoteReplica {
     /// The replica's group.
@@ -23,7 +23,7 @@ pub struct PromoteReplica {
 fields!(PromoteReplica { group, replica });
 
 command_errors! {
-    /// The replica stays what it is.
+    /// Why the command was rejected.
     PromoteReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -31,7 +31,7 @@ command_errors! {
         4 => NoReplica,
         /// The replica is leaving or has left.
         5 => State,
-        /// Votes go to active nodes only.
+        /// Only replicas on active nodes become voters.
         6 => NodeState,
         7 => Changing,
     }

@@ -11,10 +11,10 @@ use crate::stream::consumer::{Consumer, ConsumerChanged};
 use crate::stream::tagging::too_many;
 use anabranch_types::{ConsumerName, RequestId, StreamUid, Tags, Timestamp};
 
-/// Proposed for a client's RegisterStreamConsumer. The consumer is there, and ACTIVE, at once.
+/// Proposed for RegisterStreamConsumer. The consumer is ACTIVE at once.
 ///
-/// A stream that is being resharded registers consumers: they have nothing to do with its shards,
-/// and consumers that start just then would otherwise have to wait.
+/// Registration is allowed during a reshard, because it does not involve the shards and a starting consumer should not
+/// have to wait.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterConsumer {
     /// The stream.
@@ -23,16 +23,16 @@ pub struct RegisterConsumer {
     pub name: ConsumerName,
     /// The proposer's time.
     pub now: Timestamp,
-    /// Consumers that the stream may have.
+    /// The stream's consumer limit.
     pub consumer_limit: u32,
-    /// The client's call; repeated, it finds what it registered (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(RegisterConsumer { uid, name, now, consumer_limit, request });
 
 command_errors! {
-    /// Nothing was registered. Source of the rules: AWS API reference, RegisterStreamConsumer.
+    /// Why the command was rejected. Source of the rules: AWS API reference, RegisterStreamConsumer.
     RegisterConsumerError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -44,20 +44,20 @@ command_errors! {
             /// When the consumer of that name was registered.
             created: Timestamp,
         },
-        /// The stream has as many consumers as it may have.
+        /// The stream's consumer limit is reached.
         #[error("the stream has {current} consumers of {limit}")]
         6 => Limit {
             /// Consumers of the stream.
             current: u32,
-            /// Consumers that it may have.
+            /// The limit.
             limit: u32,
         },
-        /// More than a consumer can have; only a command that has tags is refused so.
+        /// The consumer would have too many tags.
         #[error("the consumer would have {requested} tags of {limit}")]
         7 => TagLimit {
-            /// Tags that it would have.
+            /// The resulting number of tags.
             requested: u32,
-            /// Tags that it may have.
+            /// The limit.
             limit: u32,
         },
     }

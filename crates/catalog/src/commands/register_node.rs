@@ -1,4 +1,4 @@
-//! Makes a directory a member of the cluster.
+//! Adds a node to the cluster.
 
 use crate::apply::Apply;
 use crate::cluster::group::{Group, ReplicaState};
@@ -12,16 +12,15 @@ use crate::feature_level::MEMBERSHIP_LEVEL;
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, Incarnation, NodeId, Timestamp};
 
-/// Asked for by a node whose directory has no node id yet. A directory that is a member
-/// already keeps its id, so the command may be repeated.
+/// Sent by a node whose data directory has no node id yet. A directory that is already a member keeps its id, so the
+/// command is idempotent.
 ///
-/// The node gets a replica of the metadata group that observes: it sees the catalog by its own
-/// machine. A member that has the same peer address is [`NodeState::Lost`] from then on: its
-/// address is served by another directory now. Whoever proposes this has been called from
-/// there, so it is no mere claim.
+/// The node gets an observer replica of the metadata group. A member with the same peer address becomes
+/// [`NodeState::Lost`], because another directory now serves that address. The proposer has been called from that
+/// address, so this is more than a claim.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterNode {
-    /// Of the node's directory.
+    /// Identifies the node's data directory.
     pub incarnation: Incarnation,
     /// Where the node listens.
     pub addresses: NodeAddresses,
@@ -33,20 +32,20 @@ pub struct RegisterNode {
 
 fields!(RegisterNode { incarnation, addresses, feature_level, now });
 
-/// The directory is a member.
+/// The node is a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeRegistered {
-    /// Its node id, new or from before.
+    /// Its new or existing id.
     pub node: NodeId,
 }
 
 fields!(NodeRegistered { node });
 
 command_errors! {
-    /// The directory was not made a member.
+    /// Why the command was rejected.
     RegisterNodeError {
         1 => NotBootstrapped,
-        /// The build is too old for what the cluster uses already (D15).
+        /// The node's build is too old for the cluster's feature level (D15).
         #[error("the cluster is at feature level {cluster}, but the node supports only {node}")]
         2 => FeatureLevel {
             /// The cluster's level.
@@ -54,7 +53,7 @@ command_errors! {
             /// The node's level.
             node: u16,
         },
-        /// Some member does not understand clusters of several nodes (D15).
+        /// A member does not support multi-node clusters (D15).
         #[error("the cluster is at feature level {cluster}, nodes join from level {needed}")]
         3 => ClusterLevel {
             /// The cluster's level.
@@ -62,8 +61,8 @@ command_errors! {
             /// The lowest level at which nodes join.
             needed: u16,
         },
-        /// The address is that of a node without which the metadata group could not have decided
-        /// this: so it is well, and the claim is wrong.
+        /// The address belongs to a node without which the metadata group has no quorum. Since this command was
+        /// committed, that node is alive and the address is wrong.
         #[error("node {node} has this peer address and is still running")]
         4 => AddressTaken {
             /// The node that has the address.
@@ -115,7 +114,7 @@ impl Apply for RegisterNode {
 }
 
 impl RegisterNode {
-    /// The members whose peer address this directory serves now.
+    /// The members that have this node's peer address.
     fn predecessors(&self, map: &ShardMap) -> Vec<Node> {
         let peer = self.addresses.peer();
         let nodes = map.nodes().filter(|node| node.state != NodeState::Lost && !peer.is_empty());
@@ -123,8 +122,8 @@ impl RegisterNode {
     }
 }
 
-/// One of `nodes` that voted for whatever the metadata group decides now, because the members
-/// elsewhere are no majority; none when they are.
+/// Returns one of `nodes` if the other members are not a majority, which means that one of `nodes` voted for this
+/// command.
 fn indispensable(metadata: &Group, nodes: &[Node]) -> Option<NodeId> {
     let is_among = |node: NodeId| nodes.iter().any(|among| among.id == node);
     let among: Vec<NodeId> = metadata.members().map(|member| member.node).filter(|node| is_among(*node)).collect();

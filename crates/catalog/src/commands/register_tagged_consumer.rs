@@ -9,13 +9,13 @@ use crate::edit::Edit;
 use crate::stream::consumer::ConsumerChanged;
 use anabranch_types::Tags;
 
-/// Proposed for a client's RegisterStreamConsumer that has tags; without any it is [`RegisterConsumer`], which
-/// older nodes know.
+/// Proposed for RegisterStreamConsumer with tags. Without tags the gateway uses [`RegisterConsumer`], which older nodes
+/// support.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterTaggedConsumer {
     /// The consumer.
     pub consumer: RegisterConsumer,
-    /// What is written on it.
+    /// The initial tags.
     pub tags: Tags,
 }
 

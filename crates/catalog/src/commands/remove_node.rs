@@ -1,4 +1,4 @@
-//! Forgets a node that holds nothing any more.
+//! Removes a node that holds no more replicas.
 
 use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
@@ -10,8 +10,8 @@ use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
-/// Proposed by the placement controller. The node's retired replicas are forgotten with it,
-/// deleted or not: nobody will ask for them again. Its id never returns. May be repeated.
+/// Proposed by the placement controller. Idempotent. The node's retired replicas are removed with it, whether or not
+/// their data was deleted. Its id is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RemoveNode {
     /// The node.
@@ -21,22 +21,22 @@ pub struct RemoveNode {
 fields!(RemoveNode { node });
 
 command_errors! {
-    /// The node stays a member.
+    /// Why the command was rejected.
     RemoveNodeError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         /// No member ever had this id.
         #[error("there never was a node {node}")]
         3 => NoNode {
-            /// The id asked for.
+            /// The node.
             node: NodeId,
         },
-        /// Nobody said that the node is to go.
+        /// The node is neither decommissioning nor lost.
         4 => NodeState,
-        /// A group counts on the node still.
+        /// The node still has a replica of a group.
         #[error("node {node} holds replica {replica} of group {group}")]
         5 => Holds {
-            /// The node asked for.
+            /// The node.
             node: NodeId,
             /// The first such group.
             group: GroupId,
@@ -57,7 +57,7 @@ impl Gated for RemoveNode {
         let (map, node) = (edit.catalog().shard_map(), self.node);
         let state = match map.node(node) {
             Some(current) => current.state,
-            // Ids never return, so one below the next was removed.
+            // Ids are never reused, so an id below the counter was already removed.
             None if (NodeId(1)..edit.catalog().counters.next_node).contains(&node) => return Ok(edit.recorded()),
             None => return Err(RemoveNodeError::NoNode { node }),
         };
@@ -73,7 +73,7 @@ impl Gated for RemoveNode {
             edit.forget_replicas(group, |kept| kept.node != node);
         }
         edit.remove_node(node);
-        // The node may have been the last of an older build.
+        // The node may have been the last one with an older build.
         edit.raise_feature_level();
         Ok(edit.recorded())
     }

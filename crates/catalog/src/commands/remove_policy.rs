@@ -1,4 +1,4 @@
-//! Takes the policy off a stream or one of its consumers.
+//! Deletes the policy of a stream or consumer.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -9,31 +9,31 @@ use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
-/// Proposed for a client's DeleteResourcePolicy.
+/// Proposed for DeleteResourcePolicy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemovePolicy {
     /// The stream.
     pub uid: StreamUid,
-    /// Its consumer that the policy is for; none for the stream's own.
+    /// The consumer, or `None` for the stream itself.
     pub consumer: Option<MapVersion>,
-    /// The client's call; repeated, it changes nothing (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(RemovePolicy { uid, consumer, request });
 
 command_errors! {
-    /// The policy is as it was.
+    /// Why the command was rejected.
     RemovePolicyError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         /// Source: AWS API model, ResourceInUseException of DeleteResourcePolicy.
         4 => Deleting,
-        /// There is nothing to take off: no policy, or no such consumer.
+        /// There is no policy, or no such consumer.
         #[error("there is no policy of {consumer:?}")]
         5 => NoPolicy {
-            /// The consumer asked for.
+            /// The consumer, if any.
             consumer: Option<MapVersion>,
         },
     }

@@ -1,4 +1,4 @@
-//! Begins to take a replica out of its group.
+//! Starts to remove a replica from its group.
 
 use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
@@ -10,12 +10,11 @@ use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
-/// Proposed by the placement controller, or to give up a replica that cannot join. The replica
-/// is [`ReplicaState::Leaving`] until the group's leader has taken it out and reports
-/// `ReplicaLeft`. May be repeated.
+/// Proposed by the placement controller, also to abandon a replica that cannot join. The replica is
+/// [`ReplicaState::Leaving`] until the group's leader reports `ReplicaLeft`. Idempotent.
 ///
-/// Only the last member is protected here; that a majority of those that remain is well is for
-/// the proposer to see to, who knows which nodes answer.
+/// The catalog protects only the last member. The proposer knows which nodes are up, and must ensure that a healthy
+/// majority remains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RemoveReplica {
     /// The replica's group.
@@ -27,27 +26,26 @@ pub struct RemoveReplica {
 fields!(RemoveReplica { group, replica });
 
 command_errors! {
-    /// The replica stays what it is.
+    /// Why the command was rejected.
     RemoveReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoGroup,
         4 => NoReplica,
-        /// Nobody could vote without it.
+        /// The group would have no voter left.
         #[error("replica {replica} is the last member of group {group}")]
         5 => LastMember {
-            /// The group asked for.
+            /// The group.
             group: GroupId,
-            /// The replica asked for.
+            /// The replica.
             replica: ReplicaId,
         },
-        /// A node that is to stay keeps its replica of the metadata group: it could not see the
-        /// catalog without it.
+        /// A node that stays in the cluster needs its replica of the metadata group to read the catalog.
         #[error("node {node} needs replica {replica} to read the catalog")]
         6 => Observing {
             /// The replica's node.
             node: NodeId,
-            /// The replica asked for.
+            /// The replica.
             replica: ReplicaId,
         },
         7 => Changing,
@@ -74,7 +72,7 @@ impl Gated for RemoveReplica {
             if group == GroupId::METADATA && found.node.state.keeps_replicas() {
                 return Err(RemoveReplicaError::Observing { node: found.node.id, replica });
             }
-            // One that is joining is itself the one that changes.
+            // A joining replica is itself the group's one change in progress.
             if found.replica.state != ReplicaState::Joining {
                 check_settled(found.group)?;
             }

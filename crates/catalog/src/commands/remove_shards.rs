@@ -1,4 +1,4 @@
-//! Forgets closed shards whose records have all expired.
+//! Removes closed shards whose records have all expired.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -12,23 +12,22 @@ use crate::stream::shard::Shard;
 use anabranch_types::{ShardId, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 
-/// Proposed by the retention controller with [`StreamMap::expired_shards`]. Shards that are gone
-/// already are passed over, so that it may be repeated. Drops no record: groups do that by
-/// themselves (D8).
+/// Proposed by the retention controller with [`StreamMap::expired_shards`]. Idempotent: shards that are already gone
+/// are skipped. It drops no records, which groups do themselves (D8).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoveShards {
     /// The stream.
     pub uid: StreamUid,
     /// The shards.
     pub shards: Vec<ShardId>,
-    /// What most clocks show.
+    /// The time according to a majority of the clocks.
     pub now: Timestamp,
 }
 
 fields!(RemoveShards { uid, shards, now });
 
 command_errors! {
-    /// All shards stay.
+    /// Why the command was rejected.
     RemoveShardsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -36,21 +35,21 @@ command_errors! {
         /// The stream never had such a shard.
         #[error("there never was a shard {shard}")]
         4 => NoShard {
-            /// The shard asked for.
+            /// The shard.
             shard: ShardId,
         },
-        /// Open shards and those in preparation stay.
+        /// The shard is open or being prepared.
         #[error("shard {shard} is not closed")]
         5 => NotClosed {
-            /// The shard asked for.
+            /// The shard.
             shard: ShardId,
         },
         /// The shard may have a record that has not expired.
         #[error("shard {shard} is kept until after {until}")]
         6 => Kept {
-            /// The shard asked for.
+            /// The shard.
             shard: ShardId,
-            /// The last moment at which it is kept.
+            /// The end of its retention.
             until: Timestamp,
         },
     }
@@ -63,20 +62,20 @@ impl Command for RemoveShards {
 }
 
 impl StreamMap {
-    /// The closed shards whose records have all expired: none of them is listed any more.
+    /// The closed shards whose records have all expired. ListShards no longer returns them.
     pub fn expired_shards(&self, now: Timestamp) -> Vec<ShardId> {
         let expired = self.shards().iter().filter(|shard| self.kept_until(shard).is_some_and(|until| until < now));
         expired.map(|shard| shard.id).collect()
     }
 
-    /// The last moment at which a closed shard may have a record that is read.
+    /// The last time at which a closed shard can have a readable record.
     fn kept_until(&self, shard: &Shard) -> Option<Timestamp> {
         shard.closed.map(|closed| closed.at.plus(self.stream.max_retention()))
     }
 }
 
 impl RemoveShards {
-    /// Those that are there.
+    /// Returns the shards that still exist.
     fn validate(&self, stream: &StreamMap) -> Result<BTreeSet<ShardId>, RemoveShardsError> {
         let mut gone = BTreeSet::new();
         for shard in self.shards.iter().copied() {

@@ -1,4 +1,4 @@
-//! Records that a replica votes.
+//! Records that a replica has become a voter.
 
 use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
@@ -10,8 +10,7 @@ use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
-/// Reported by the group's leader once the voters that the group agreed on include the
-/// replica. May be repeated.
+/// Reported by the group's leader once the committed membership has the replica as a voter. Idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaJoined {
     /// The replica's group.
@@ -23,13 +22,13 @@ pub struct ReplicaJoined {
 fields!(ReplicaJoined { group, replica });
 
 command_errors! {
-    /// The replica stays what it is.
+    /// Why the command was rejected.
     ReplicaJoinedError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoGroup,
         4 => NoReplica,
-        /// The replica is not on its way in: it was taken back, or never had to vote.
+        /// The replica is an observer, or is being removed.
         5 => State,
     }
 }

@@ -1,4 +1,4 @@
-//! Records that a replica is out of its group.
+//! Records that a replica has left its group.
 
 use crate::cluster::group::ReplicaState;
 use crate::codec::fields;
@@ -10,9 +10,8 @@ use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
-/// Reported by the group's leader once what the group agreed on, voters and learners, no
-/// longer includes the replica. From then on its node may delete its data (D8). May be
-/// repeated.
+/// Reported by the group's leader once the committed membership has the replica neither as a voter nor as a learner.
+/// Its node may then delete its data (D8). Idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaLeft {
     /// The replica's group.
@@ -24,13 +23,13 @@ pub struct ReplicaLeft {
 fields!(ReplicaLeft { group, replica });
 
 command_errors! {
-    /// The replica stays what it is.
+    /// Why the command was rejected.
     ReplicaLeftError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoGroup,
         4 => NoReplica,
-        /// The replica is not on its way out.
+        /// The replica is not leaving.
         5 => State,
     }
 }

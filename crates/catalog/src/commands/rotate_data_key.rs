@@ -1,4 +1,4 @@
-//! Replaces the data key that seals a stream's new records.
+//! Replaces the data key that encrypts a stream's new records.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -11,15 +11,14 @@ use crate::recorded::Recorded;
 use crate::stream::encryption::ActiveKey;
 use anabranch_types::{DataKeyId, StreamUid, Timestamp, WrappedKey};
 
-/// Proposed by a gateway that meets a data key which has served its time. Of several that do, the first
-/// one replaces it.
+/// Proposed by a gateway that finds the active data key too old. If several do, the first wins.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RotateDataKey {
     /// The stream.
     pub uid: StreamUid,
-    /// The key that is to seal no more.
+    /// The key to retire.
     pub replaced: DataKeyId,
-    /// The new one, which the same master key has wrapped for this stream.
+    /// The new key, wrapped for this stream by the same master key.
     pub wrapped: WrappedKey,
     /// The proposer's time.
     pub now: Timestamp,
@@ -28,21 +27,21 @@ pub struct RotateDataKey {
 fields!(RotateDataKey { uid, replaced, wrapped, now });
 
 command_errors! {
-    /// The stream's keys are what they were.
+    /// Why the command was rejected.
     RotateDataKeyError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
-        /// The key does not seal (any more).
+        /// The key is not the active one.
         #[error("data key {key} is not the active key")]
         4 => NotActiveKey {
-            /// The key that was to be replaced.
+            /// The key to replace.
             key: DataKeyId,
         },
-        /// The stream has all the data keys that it may have.
+        /// The stream's limit of data keys is reached.
         #[error("the stream has reached its limit of {limit} data keys")]
         5 => KeyLimit {
-            /// Data keys that a stream may have.
+            /// The limit of data keys per stream.
             limit: u32,
         },
     }

@@ -1,4 +1,4 @@
-//! Brings a new token key into use (D17).
+//! Rotates the token key (D17).
 
 use crate::apply::Apply;
 use crate::cluster::token_key::{TokenKey, TokenKeys, TokenSecret};
@@ -8,8 +8,7 @@ use crate::commands::CommandKind;
 use crate::edit::Edit;
 use anabranch_types::Timestamp;
 
-/// The current key becomes the previous one and opens tokens for ten minutes more. The same
-/// secret again changes nothing, so the command may be repeated.
+/// The current key becomes the previous one, and stays valid for ten minutes. Idempotent for the same secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RotateTokenKey {
     /// The new key, from the proposer's random source.
@@ -23,22 +22,22 @@ fields!(RotateTokenKey { secret, now });
 /// The key is in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TokenKeyRotated {
-    /// The id that tokens sealed with it carry.
+    /// The new key's id.
     pub id: u32,
 }
 
 fields!(TokenKeyRotated { id });
 
-/// The keys stay as they are.
+/// Why the command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RotateTokenKeyError {
     /// There is no cluster yet.
     #[error("the cluster is not bootstrapped")]
     NotBootstrapped,
-    /// Tokens of the previous key may still be in use; a rotation would forget it.
+    /// Tokens of the previous key may still be valid, and a rotation would discard it.
     #[error("the previous token key is valid until {until}")]
     TooSoon {
-        /// When it may be forgotten.
+        /// When the previous key expires.
         until: Timestamp,
     },
 }

@@ -1,4 +1,4 @@
-//! Begins to bring a stream to another number of shards, by the rules of its proposer.
+//! Starts to scale a stream under custom limits.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -9,13 +9,13 @@ use crate::edit::Edit;
 use crate::stream::reshard::ReshardBegun;
 use crate::stream::scaling_rules::ScalingRules;
 
-/// Proposed for a client's UpdateShardCount where the rules are others than AWS's; with those it is
-/// [`UpdateShardCount`], which older nodes know.
+/// Proposed for UpdateShardCount if the limits differ from AWS's. Otherwise the gateway uses [`UpdateShardCount`],
+/// which older nodes support.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScaleStream {
-    /// What is asked for.
+    /// The request.
     pub call: UpdateShardCount,
-    /// How far it may go, and how often.
+    /// The limits to apply.
     pub rules: ScalingRules,
 }
 

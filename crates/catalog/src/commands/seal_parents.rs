@@ -1,4 +1,4 @@
-//! Takes a round past the point of no return: its parents may be sealed.
+//! Allows a round's parents to be sealed. The round can then no longer be aborted.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -12,8 +12,8 @@ use crate::stream::{StreamMap, StreamStatus};
 use anabranch_types::{MapVersion, StreamUid};
 use std::sync::Arc;
 
-/// Proposed by the reshard controller when every child is known to its group. Nobody seals a parent
-/// of a round that is not recorded as sealing. May be repeated.
+/// Proposed by the reshard controller once every child exists in its group. No parent is sealed before this command is
+/// applied. Idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SealParents {
     /// The stream.
@@ -25,7 +25,7 @@ pub struct SealParents {
 fields!(SealParents { uid, round });
 
 command_errors! {
-    /// No parent may be sealed.
+    /// Why the command was rejected.
     SealParentsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -33,7 +33,7 @@ command_errors! {
         /// The round is committed or aborted, or the stream is being deleted.
         #[error("round {round} is not in progress")]
         4 => NotUnderway {
-            /// The round asked for.
+            /// The round.
             round: MapVersion,
         },
     }

@@ -1,4 +1,4 @@
-//! Decides what is to become of a node.
+//! Changes a node's lifecycle state.
 
 use crate::cluster::group::ReplicaState;
 use crate::cluster::node::{Node, NodeState};
@@ -12,47 +12,47 @@ use crate::feature_level::PLACEMENT_LEVEL;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, Incarnation, NodeId};
 
-/// Proposed for an operator. May be repeated.
+/// Proposed for an operator. Idempotent.
 ///
-/// Active, draining and decommissioning turn into each other and into lost. A node that is
-/// lost stays so until its own directory comes back (`UpdateNode`); a node whose replica of
-/// the metadata group is on its way out is not taken back, since it no longer sees the catalog.
-/// The last active node stays active until it is lost: replicas would have nowhere to go.
+/// Active, draining and decommissioning can change into each other and into lost. A lost node stays lost until its data
+/// directory returns (`UpdateNode`). A node whose replica of the metadata group is leaving cannot return to service,
+/// because it can no longer read the catalog. The last active node can only become lost, because its replicas have
+/// nowhere to go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SetNodeState {
     /// The node.
     pub node: NodeId,
-    /// Of its directory, so that the operator means this node and not its successor.
+    /// Identifies its data directory, so that the command cannot affect a successor.
     pub incarnation: Incarnation,
-    /// What is to become of it.
+    /// The node's lifecycle state.
     pub state: NodeState,
 }
 
 fields!(SetNodeState { node, incarnation, state });
 
 command_errors! {
-    /// The node stays what it is.
+    /// Why the command was rejected.
     SetNodeStateError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoNode,
         4 => Incarnation,
-        /// A lost node does not come back by decree.
+        /// An operator cannot bring back a lost node.
         #[error("node {node} is lost")]
         5 => Lost {
-            /// The node asked for.
+            /// The node.
             node: NodeId,
         },
         /// The node's replica of the metadata group is leaving or has left.
         #[error("node {node} has left the metadata group already")]
         6 => TooLate {
-            /// The node asked for.
+            /// The node.
             node: NodeId,
         },
-        /// Nobody else would lead and get what is new.
+        /// No other node could lead groups or receive replicas.
         #[error("node {node} is the last active one")]
         7 => LastActive {
-            /// The node asked for.
+            /// The node.
             node: NodeId,
         },
     }

@@ -1,4 +1,4 @@
-//! Writes the policy of a stream or of one of its consumers.
+//! Sets the policy of a stream or consumer.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -11,23 +11,23 @@ use crate::recorded::Recorded;
 use crate::stream::policy::ResourcePolicy;
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
-/// Proposed for a client's PutResourcePolicy, in place of the policy that there is. The text was judged before.
+/// Proposed for PutResourcePolicy, after the gateway has validated the text. Replaces any previous policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetPolicy {
     /// The stream.
     pub uid: StreamUid,
-    /// Its consumer that the policy is for; none for the stream's own.
+    /// The consumer, or `None` for the stream itself.
     pub consumer: Option<MapVersion>,
     /// JSON.
     pub text: String,
-    /// The client's call; repeated, it changes nothing (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(SetPolicy { uid, consumer, text, request });
 
 command_errors! {
-    /// The policy is as it was.
+    /// Why the command was rejected.
     SetPolicyError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -35,12 +35,12 @@ command_errors! {
         /// Source: AWS API model, ResourceInUseException of PutResourcePolicy.
         4 => Deleting,
         5 => NoConsumer,
-        /// Longer than a policy can be.
+        /// The policy is too long.
         #[error("the policy has {bytes} bytes of {limit}")]
         6 => Size {
             /// Its length.
             bytes: u32,
-            /// What it may have.
+            /// The limit.
             limit: u32,
         },
     }

@@ -1,4 +1,4 @@
-//! Begins to change how long a stream keeps its records.
+//! Starts to change a stream's retention period.
 
 use crate::codec::{fields, variants};
 use crate::command::Command;
@@ -15,7 +15,7 @@ use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX};
 use anabranch_types::{RequestId, StreamUid};
 use std::time::Duration;
 
-/// Which of the two operations asks.
+/// The direction of a retention change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetentionDirection {
     /// IncreaseStreamRetentionPeriod.
@@ -26,35 +26,33 @@ pub enum RetentionDirection {
 
 variants!(RetentionDirection { 1 => Increase {}, 2 => Decrease {} });
 
-/// Proposed for a client's IncreaseStreamRetentionPeriod or DecreaseStreamRetentionPeriod. The
-/// stream is `Updating`; the retention controller tells its groups, then proposes
-/// `FinishRetention`.
+/// Proposed for IncreaseStreamRetentionPeriod and DecreaseStreamRetentionPeriod. The stream is `Updating` until the
+/// retention controller has updated its groups and proposed `FinishRetention`.
 ///
-/// The retention that the stream has already is taken and changes nothing (Source: kinesalite;
-/// AWS is silent).
+/// Requesting the current period succeeds and changes nothing (source: kinesalite; AWS does not specify this).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SetRetention {
     /// The stream.
     pub uid: StreamUid,
-    /// How long records are to be kept.
+    /// The new retention period.
     pub retention: Duration,
-    /// In which direction it may change.
+    /// The allowed direction.
     pub direction: RetentionDirection,
-    /// The client's call; repeated, it finds the change that it made (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(SetRetention { uid, retention, direction, request });
 
 command_errors! {
-    /// Nothing changes. Source of the rules: AWS API reference, IncreaseStreamRetentionPeriod and
+    /// Why the command was rejected. Source of the rules: AWS API reference, IncreaseStreamRetentionPeriod and
     /// DecreaseStreamRetentionPeriod.
     SetRetentionError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         4 => Status,
-        /// No stream keeps its records so short or so long.
+        /// The period is out of range.
         #[error("the retention period must be between {min:?} and {max:?}")]
         5 => Bounds {
             /// The shortest retention.
@@ -62,13 +60,13 @@ command_errors! {
             /// The longest retention.
             max: Duration,
         },
-        /// An increase to less than what the stream has.
+        /// An increase requests less than the current period.
         #[error("the requested retention period is below the current {current:?}")]
         6 => BelowCurrent {
             /// The stream's retention.
             current: Duration,
         },
-        /// A decrease to more than what the stream has.
+        /// A decrease requests more than the current period.
         #[error("the requested retention period is above the current {current:?}")]
         7 => AboveCurrent {
             /// The stream's retention.
@@ -112,7 +110,7 @@ impl Gated for SetRetention {
         }
         self.validate(stream)?;
         if self.retention == stream.retention {
-            // The call may come again after another one.
+            // Record the call even if it changes nothing, so that a late retry cannot undo a newer call.
             if catalog.feature_level() >= CALLS_LEVEL {
                 let calls = with_recent_call(&stream.retention_changes.calls, self.request);
                 let retention_changes = RetentionChanges { calls, ..stream.retention_changes.clone() };
@@ -120,8 +118,8 @@ impl Gated for SetRetention {
             }
             return Ok(edit.recorded());
         }
-        // What is shown is a promise: the longer retention only once every group keeps it, the
-        // shorter one from now on.
+        // The reported period is a guarantee. Report an increase only once every group has applied it, and a decrease
+        // at once.
         let after = Stream {
             status: StreamStatus::Updating,
             retention: stream.retention.min(self.retention),

@@ -1,4 +1,4 @@
-//! Changes what is measured of each shard of a stream.
+//! Enables or disables shard-level metrics of a stream.
 
 use crate::codec::{fields, variants};
 use crate::command::Command;
@@ -9,7 +9,7 @@ use crate::edit::Edit;
 use crate::stream::monitoring::MetricsCall;
 use anabranch_types::{MapVersion, RequestId, ShardMetrics, StreamUid};
 
-/// Which of the two operations asks.
+/// The direction of a retention change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MetricsChange {
     /// EnableEnhancedMonitoring.
@@ -20,37 +20,36 @@ pub enum MetricsChange {
 
 variants!(MetricsChange { 1 => Enable {}, 2 => Disable {} });
 
-/// Proposed for a client's EnableEnhancedMonitoring or DisableEnhancedMonitoring. Gateways go by it as
-/// soon as they see it.
+/// Proposed for EnableEnhancedMonitoring and DisableEnhancedMonitoring. Each gateway applies it when it sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SetShardMetrics {
     /// The stream.
     pub uid: StreamUid,
-    /// Those that are measured from now on beside others, or not any more.
+    /// The metrics to enable or disable.
     pub metrics: ShardMetrics,
-    /// Which of both.
+    /// Whether to enable or disable them.
     pub direction: MetricsChange,
-    /// The client's call; repeated, it finds the change that it made (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(SetShardMetrics { uid, metrics, direction, request });
 
-/// What the call has changed, now or when it came first.
+/// The change that the call made. A retry gets the same result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShardMetricsSet {
     /// A map version that has the change.
     pub version: MapVersion,
-    /// Measured before.
+    /// The metrics enabled before the call.
     pub before: ShardMetrics,
-    /// Measured afterwards.
+    /// The metrics enabled after the call.
     pub after: ShardMetrics,
 }
 
 fields!(ShardMetricsSet { version, before, after });
 
 command_errors! {
-    /// Nothing changes. Source of the rules: AWS API model, the errors of EnableEnhancedMonitoring.
+    /// Why the command was rejected. Source of the rules: AWS API model, the errors of EnableEnhancedMonitoring.
     SetShardMetricsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -79,7 +78,7 @@ impl Gated for SetShardMetrics {
             MetricsChange::Enable => before | self.metrics,
             MetricsChange::Disable => before - self.metrics,
         };
-        // Remembered also when it changes nothing: repeated, it must not undo what came in between.
+        // Record the call even if it changes nothing, so that a late retry cannot undo a newer call.
         let monitoring = monitoring.with(MetricsCall { request: self.request, before, after });
         edit.replace_stream(&stream, stream.with_monitoring(Some(monitoring)));
         Ok(ShardMetricsSet { version: edit.recorded().version, before, after })

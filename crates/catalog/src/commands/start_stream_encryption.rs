@@ -1,4 +1,4 @@
-//! Has the new records of a stream sealed by a new data key.
+//! Starts to encrypt a stream's new records with a new data key.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -11,42 +11,40 @@ use crate::recorded::Recorded;
 use crate::stream::encryption::ActiveKey;
 use anabranch_types::{KmsKeyId, RequestId, StreamUid, Timestamp, WrappedKey};
 
-/// Proposed for a client's StartStreamEncryption. Gateways go by it as soon as they see it; records that
-/// are there stay as they are.
+/// Proposed for StartStreamEncryption. Each gateway applies it when it sees it. Existing records are unchanged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartStreamEncryption {
     /// The stream.
     pub uid: StreamUid,
-    /// The master key, as the client has named it.
+    /// The master key, as the client named it.
     pub master: KmsKeyId,
     /// A data key that the master key has wrapped for this stream.
     pub wrapped: WrappedKey,
     /// The proposer's time.
     pub now: Timestamp,
-    /// The client's call; repeated, it changes nothing again (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(StartStreamEncryption { uid, master, wrapped, now, request });
 
 command_errors! {
-    /// New records are written as before. Source of the rules, but for the last: AWS API reference,
-    /// StartStreamEncryption.
+    /// Why the command was rejected. Source of the rules, except `KeyLimit`: AWS API reference, StartStreamEncryption.
     StartStreamEncryptionError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         4 => Status,
-        /// The stream was switched as often as it may be in a day.
+        /// The daily limit of encryption changes is reached.
         #[error("the stream's encryption may be changed again at {until}")]
         5 => TooOften {
-            /// When the first change that counts is a day old.
+            /// When the next change is allowed.
             until: Timestamp,
         },
-        /// The stream has all the data keys that it may have.
+        /// The stream's limit of data keys is reached.
         #[error("the stream has reached its limit of {limit} data keys")]
         6 => KeyLimit {
-            /// Data keys that a stream may have.
+            /// The limit of data keys per stream.
             limit: u32,
         },
     }

@@ -1,6 +1,4 @@
-//! From the steps of a round to the children that it opens: what may be split and merged.
-//!
-//! Which commands begin a round, and what they ask beyond this, is in their files.
+//! Validates the splits and merges of a round, and computes its child shards.
 
 use crate::catalog::Catalog;
 use crate::codec::variants;
@@ -12,7 +10,7 @@ use crate::stream::shard::{Parents, Shard, joined};
 use anabranch_types::{HashKey, HashKeyRange, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
-/// No round can be made of the steps.
+/// Why a round's steps are invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StepsError {
     /// There is nothing to do.
@@ -21,55 +19,56 @@ pub enum StepsError {
     /// The stream has no such shard.
     #[error("there is no shard {shard}")]
     NoShard {
-        /// The shard asked for.
+        /// The shard.
         shard: ShardId,
     },
-    /// The shard was split or merged before.
+    /// The shard was already split or merged.
     #[error("shard {shard} is closed")]
     Closed {
-        /// The shard asked for.
+        /// The shard.
         shard: ShardId,
     },
-    /// Steps of a round are disjoint.
+    /// A shard appears in two steps.
     #[error("shard {shard} is in two steps")]
     Repeated {
         /// The shard.
         shard: ShardId,
     },
-    /// Not above the first hash key but one and below the last. Source: AWS, whose message says so.
+    /// The split point must exceed the first hash key by more than one, and be below the last. Source: AWS's error
+    /// message.
     #[error("shard {shard} of {start} to {end} cannot be split at {at}")]
     HashKey {
-        /// The shard asked for.
+        /// The shard.
         shard: ShardId,
         /// Its first hash key.
         start: HashKey,
         /// Its last hash key.
         end: HashKey,
-        /// The hash key asked for.
+        /// The requested split point.
         at: HashKey,
     },
     /// Only neighbours can be merged.
     #[error("shards {parent} and {adjacent} are not adjacent")]
     NotAdjacent {
-        /// The shard that the merge was asked for.
+        /// The shard to merge.
         parent: ShardId,
-        /// The other.
+        /// The other shard.
         adjacent: ShardId,
     },
     /// The stream would have too many open shards.
     #[error("the stream would have {requested} open shards of {limit}")]
     StreamShardLimit {
-        /// Open shards that it would have.
+        /// The resulting number of open shards.
         requested: u32,
-        /// Open shards that it may have.
+        /// The limit.
         limit: u32,
     },
     /// The stream would have too many shards, closed ones included, until some have expired.
     #[error("the stream would have {requested} shards of {limit}, closed ones included")]
     KeptShardLimit {
-        /// Shards that it would have.
+        /// The resulting number of shards.
         requested: u32,
-        /// Shards that it may have.
+        /// The limit.
         limit: u32,
     },
     /// The stream's shard ids are used up.
@@ -78,10 +77,10 @@ pub enum StepsError {
         /// The next id.
         next: ShardId,
     },
-    /// No sequence number can hold the create second: the proposer's clock is centuries off.
+    /// The creation second does not fit a sequence number, so the proposer's clock is centuries off.
     #[error("the creation second {created_s} does not fit a sequence number: check the node's clock")]
     Time {
-        /// The create second.
+        /// The creation second.
         created_s: u64,
     },
 }
@@ -108,7 +107,7 @@ fn named(step: &ReshardStep) -> impl Iterator<Item = ShardId> {
     std::iter::once(first).chain(second)
 }
 
-/// Open shards that the steps add, where they can be carried out; merges take some away.
+/// The net change in open shards if the steps succeed.
 pub(crate) fn added(steps: &[ReshardStep]) -> i64 {
     let added = |step: &ReshardStep| match step {
         ReshardStep::Split { .. } => 1,
@@ -117,14 +116,13 @@ pub(crate) fn added(steps: &[ReshardStep]) -> i64 {
     steps.iter().map(added).sum()
 }
 
-/// Whether the stream has the shards, open or closed.
+/// Checks that the shards exist, open or closed.
 pub(crate) fn check_known(stream: &StreamMap, steps: &[ReshardStep]) -> Result<(), StepsError> {
     let unknown = steps.iter().flat_map(named).find(|shard| stream.shard(*shard).is_none());
     unknown.map_or(Ok(()), |shard| Err(StepsError::NoShard { shard }))
 }
 
-/// The children of a round that begins `now`, with their ids, groups and create seconds. The stream
-/// may have `open_max` open shards then.
+/// Computes the children of a round that starts at `now`. The stream may then have at most `open_max` open shards.
 pub(crate) fn children(
     catalog: &Catalog,
     stream: &StreamMap,
@@ -140,7 +138,7 @@ pub(crate) fn children(
     }
     let count = u32::try_from(ranges.len()).expect("two for each open shard at most");
     check_limits(stream, &parents, count, open_max)?;
-    // One second for all: above every parent, so that each child is above its own (I3).
+    // All children get one creation second, which is higher than every parent's (I3).
     let latest = parents.iter().filter_map(|id| stream.shard(*id)).map(|parent| parent.created_s).max();
     let created_s = latest.map_or(0, |latest| latest + 1).max(now.as_secs());
     if created_s > CREATED_SECONDS_MAX {
@@ -160,7 +158,7 @@ pub(crate) fn children(
     Ok(children.collect())
 }
 
-/// The shards of the steps, all open and each in one step.
+/// Returns the parents, and checks that each is open and appears once.
 fn distinct_parents(stream: &StreamMap, steps: &[ReshardStep]) -> Result<BTreeSet<ShardId>, StepsError> {
     let mut parents = BTreeSet::new();
     for step in steps {
@@ -220,6 +218,6 @@ fn check_limits(
         return Err(StepsError::KeptShardLimit { requested: kept, limit });
     }
     let next = stream.stream.next_shard;
-    // The counter itself is an id.
+    // The counter must itself remain a valid id.
     if next.0 >= (1 << 31) - children { Err(StepsError::ShardIds { next }) } else { Ok(()) }
 }

@@ -1,4 +1,4 @@
-//! Has the new records of a stream written as they are.
+//! Stops encrypting a stream's new records.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -9,31 +9,31 @@ use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{RequestId, StreamUid, Timestamp};
 
-/// Proposed for a client's StopStreamEncryption. The data keys stay: what they have sealed is read on. A
-/// stream that is not encrypted stays as it is.
+/// Proposed for StopStreamEncryption. The data keys are kept, so encrypted records stay readable. An unencrypted stream
+/// is unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StopStreamEncryption {
     /// The stream.
     pub uid: StreamUid,
     /// The proposer's time.
     pub now: Timestamp,
-    /// The client's call; repeated, it changes nothing again (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(StopStreamEncryption { uid, now, request });
 
 command_errors! {
-    /// New records are written as before. Source of the rules: AWS API reference, StopStreamEncryption.
+    /// Why the command was rejected. Source of the rules: AWS API reference, StopStreamEncryption.
     StopStreamEncryptionError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         4 => Status,
-        /// The stream was switched as often as it may be in a day.
+        /// The daily limit of encryption changes is reached.
         #[error("the stream's encryption may be changed again at {until}")]
         5 => TooOften {
-            /// When the first change that counts is a day old.
+            /// When the next change is allowed.
             until: Timestamp,
         },
     }

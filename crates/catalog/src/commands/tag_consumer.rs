@@ -1,4 +1,4 @@
-//! Writes tags on a consumer, or takes them off.
+//! Adds or removes tags of a consumer.
 
 use crate::codec::{fields, variants};
 use crate::command::Command;
@@ -12,54 +12,54 @@ use crate::stream::tagging::too_many;
 use anabranch_types::{ConsumerName, MapVersion, RequestId, StreamUid, TagKey, Tags};
 use std::collections::BTreeSet;
 
-/// What is to become of tags.
+/// A change of tags.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TagChange {
-    /// There are these. One whose key is there replaces it.
+    /// Adds tags. Existing keys are overwritten.
     Add {
-        /// The new ones.
+        /// The tags to add.
         tags: Tags,
     },
-    /// Those of these keys go. Keys that are not there are passed over.
+    /// Removes tags. Unknown keys are ignored.
     Remove {
-        /// The keys.
+        /// The keys to remove.
         keys: BTreeSet<TagKey>,
     },
 }
 
 variants!(TagChange { 1 => Add { tags }, 2 => Remove { keys } });
 
-/// Proposed for a client's TagResource or UntagResource with the ARN of a consumer.
+/// Proposed for TagResource and UntagResource with a consumer's ARN.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagConsumer {
     /// The stream.
     pub uid: StreamUid,
     /// The consumer's name.
     pub name: ConsumerName,
-    /// The consumer that is meant, and not another that had or has its name.
+    /// The consumer's id, which distinguishes it from others of the same name.
     pub id: MapVersion,
-    /// What it gets or loses.
+    /// The change.
     pub change: TagChange,
-    /// The client's call; repeated, it changes nothing (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(TagConsumer { uid, name, id, change, request });
 
 command_errors! {
-    /// The consumer has the tags that it had.
+    /// Why the command was rejected.
     TagConsumerError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         4 => Deleting,
         5 => NoConsumer,
-        /// More than a consumer can have.
+        /// The consumer would have too many tags.
         #[error("the consumer would have {requested} tags of {limit}")]
         6 => TagLimit {
-            /// Tags that it would have.
+            /// The resulting number of tags.
             requested: u32,
-            /// Tags that it may have.
+            /// The limit.
             limit: u32,
         },
     }

@@ -1,4 +1,4 @@
-//! Writes tags on a stream.
+//! Adds tags to a stream.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -10,34 +10,33 @@ use crate::recorded::Recorded;
 use crate::stream::tagging::too_many;
 use anabranch_types::{RequestId, StreamUid, Tags};
 
-/// Proposed for a client's AddTagsToStream or TagResource, and for the tags of its CreateStream once
-/// the stream is there. A tag whose key the stream has replaces it.
+/// Proposed for AddTagsToStream, TagResource and the tags of CreateStream. Existing keys are overwritten.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagStream {
     /// The stream.
     pub uid: StreamUid,
-    /// What it gets.
+    /// The tags to add.
     pub tags: Tags,
-    /// The client's call; repeated, it changes nothing (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(TagStream { uid, tags, request });
 
 command_errors! {
-    /// The stream has the tags that it had.
+    /// Why the command was rejected.
     TagStreamError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         /// Source: AWS API model, ResourceInUseException of AddTagsToStream.
         4 => Deleting,
-        /// More than a stream can have. Source: AWS API reference, AddTagsToStream.
+        /// The stream would have too many tags. Source: AWS API reference, AddTagsToStream.
         #[error("the stream would have {requested} tags of {limit}")]
         5 => TagLimit {
-            /// Tags that it would have.
+            /// The resulting number of tags.
             requested: u32,
-            /// Tags that it may have.
+            /// The limit.
             limit: u32,
         },
     }

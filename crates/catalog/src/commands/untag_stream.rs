@@ -1,4 +1,4 @@
-//! Takes tags off a stream.
+//! Removes tags from a stream.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -10,22 +10,21 @@ use crate::recorded::Recorded;
 use anabranch_types::{RequestId, StreamUid, TagKey};
 use std::collections::BTreeSet;
 
-/// Proposed for a client's RemoveTagsFromStream or UntagResource. Keys that the stream does not have
-/// are passed over.
+/// Proposed for RemoveTagsFromStream and UntagResource. Unknown keys are ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UntagStream {
     /// The stream.
     pub uid: StreamUid,
-    /// Of the tags that go.
+    /// The keys to remove.
     pub keys: BTreeSet<TagKey>,
-    /// The client's call; repeated, it changes nothing (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(UntagStream { uid, keys, request });
 
 command_errors! {
-    /// The stream has the tags that it had.
+    /// Why the command was rejected.
     UntagStreamError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

@@ -1,4 +1,4 @@
-//! Changes what an account has settled for all of its streams.
+//! Changes an account's settings.
 
 use crate::account::{Account, Commitment};
 use crate::codec::{fields, variants};
@@ -11,34 +11,34 @@ use crate::recent::with_recent_call;
 use crate::recorded::Recorded;
 use anabranch_types::{AccountId, RequestId, Timestamp};
 
-/// What becomes of a commitment to pay for a minimum of throughput.
+/// A change of the minimum throughput commitment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommitmentChange {
-    /// It begins, or goes on.
+    /// Starts a commitment, or cancels its scheduled end.
     Begin,
-    /// It ends as soon as it may.
+    /// Ends the commitment at the earliest allowed time.
     End,
 }
 
 variants!(CommitmentChange { 1 => Begin {}, 2 => End {} });
 
-/// Proposed for a client's UpdateAccountSettings.
+/// Proposed for UpdateAccountSettings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateAccountSettings {
     /// The account.
     pub account: AccountId,
-    /// What becomes of its commitment.
+    /// The change of its commitment.
     pub commitment: CommitmentChange,
     /// The proposer's time.
     pub now: Timestamp,
-    /// The client's call; repeated, it changes nothing again (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(UpdateAccountSettings { account, commitment, now, request });
 
 command_errors! {
-    /// Nothing changes.
+    /// Why the command was rejected.
     UpdateAccountSettingsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

@@ -1,4 +1,4 @@
-//! Changes the largest record that a stream takes.
+//! Changes a stream's maximum record size.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -13,28 +13,28 @@ use crate::stream::Stream;
 use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX};
 use anabranch_types::{RequestId, StreamUid};
 
-/// Proposed for a client's UpdateMaxRecordSize. Gateways go by it as soon as they see it: no group
-/// has to be told, and records that are there stay, however large.
+/// Proposed for UpdateMaxRecordSize. Each gateway applies it when it sees it. Groups are not involved, and existing
+/// records are unaffected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateMaxRecordSize {
     /// The stream.
     pub uid: StreamUid,
-    /// Data and partition key of one record, at most.
+    /// The limit on a record's data and partition key.
     pub max_record_bytes: u64,
-    /// The client's call; repeated, it changes nothing again (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(UpdateMaxRecordSize { uid, max_record_bytes, request });
 
 command_errors! {
-    /// Nothing changes. Source of the rules: AWS API reference, UpdateMaxRecordSize.
+    /// Why the command was rejected. Source of the rules: AWS API reference, UpdateMaxRecordSize.
     UpdateMaxRecordSizeError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         4 => Status,
-        /// No stream has so small or so large a limit.
+        /// The size is out of range.
         #[error("the maximum record size must be between {min} and {max} bytes")]
         5 => Bounds {
             /// The smallest limit.
@@ -67,7 +67,7 @@ impl Gated for UpdateMaxRecordSize {
         if max_record_bytes == stream.max_record_bytes && catalog.feature_level() < CALLS_LEVEL {
             return Ok(edit.recorded());
         }
-        // Also where nothing changes: the call may come again after another one.
+        // Record the call even if it changes nothing, so that a late retry cannot undo a newer call.
         let record_size_calls = with_recent_call(&stream.record_size_calls, self.request);
         let after = Stream { max_record_bytes, record_size_calls, ..stream.clone() };
         edit.replace_stream(&map, map.with_stream(after));

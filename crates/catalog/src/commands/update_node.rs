@@ -1,4 +1,4 @@
-//! Records where a member listens now and what its build understands.
+//! Updates a member's addresses and feature level.
 
 use crate::apply::Apply;
 use crate::cluster::node::{Node, NodeAddresses, NodeState};
@@ -11,17 +11,15 @@ use crate::edit::Edit;
 use crate::shard_map::ShardMap;
 use anabranch_types::{Incarnation, NodeId};
 
-/// Asked for by a member at each start. Raises the cluster's feature level when the last node
-/// below it is upgraded; nothing ever lowers it (D15).
+/// Sent by a member at each start. Raises the cluster's feature level once the last older node is upgraded (D15).
 ///
-/// An address that another member has is taken all the same, and nobody is declared lost for
-/// it: only a new directory proves that the old one is gone, and two members may swap their
-/// addresses at a restart.
+/// Another member's address is accepted, and that member is not declared lost. Only a new data directory proves that
+/// the old one is gone, and two members may swap addresses at a restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateNode {
     /// The member.
     pub node: NodeId,
-    /// Of its directory, as registered.
+    /// Identifies the node's data directory.
     pub incarnation: Incarnation,
     /// Where it listens now.
     pub addresses: NodeAddresses,
@@ -31,7 +29,7 @@ pub struct UpdateNode {
 
 fields!(UpdateNode { node, incarnation, addresses, feature_level });
 
-/// The member is recorded as asked.
+/// The member was updated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeUpdated {
     /// The cluster's feature level after the change.
@@ -41,18 +39,18 @@ pub struct NodeUpdated {
 fields!(NodeUpdated { feature_level });
 
 command_errors! {
-    /// The member stays as it was recorded.
+    /// Why the command was rejected.
     UpdateNodeError {
         1 => NotBootstrapped,
         /// No member has this id.
         #[error("node {node} is not a member")]
         2 => Unknown {
-            /// The id asked for.
+            /// The node.
             node: NodeId,
         },
-        /// This one was made anew.
+        /// This node's directory was re-created.
         3 => Incarnation,
-        /// The build is too old for what the cluster uses already (D15).
+        /// The node's build is too old for the cluster's feature level (D15).
         #[error("the cluster is at feature level {cluster}, but the node supports only {node}")]
         4 => FeatureLevel {
             /// The cluster's level.
@@ -88,12 +86,11 @@ impl Apply for UpdateNode {
 }
 
 impl UpdateNode {
-    /// A lost node that comes back with its own directory was declared lost too early: its
-    /// address went to another node while it was down. Its replicas have all they ever voted
-    /// for, so nothing forbids that they vote. But they are being replaced, and an old disk
-    /// that was put back looks the same: so it is `Decommissioning` (it counts as a source, gets
-    /// nothing new) until an operator takes it back. While another member has its address, the
-    /// others cannot reach it and it stays lost.
+    /// A lost node that returns with its own directory was declared lost only because another node took its address
+    /// while it was down. Its replicas are intact and could vote. But they are already being replaced, and a restored
+    /// old disk would look the same. The node thus becomes `Decommissioning` until an operator reactivates it: it
+    /// serves as a source and receives nothing new. It stays lost while another member has its address, because it is
+    /// unreachable.
     fn state_of(&self, current: &Node, map: &ShardMap) -> NodeState {
         if current.state != NodeState::Lost {
             return current.state;

@@ -1,4 +1,4 @@
-//! Begins to bring a stream to another number of shards, of equal ranges.
+//! Starts to scale a stream to a number of shards with equal ranges.
 
 use crate::catalog::Catalog;
 use crate::codec::fields;
@@ -14,60 +14,59 @@ use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{RequestId, StreamUid, Timestamp};
 use std::num::NonZeroU32;
 
-/// Proposed for a client's UpdateShardCount. The stream is `Updating`; controllers propose rounds
-/// of splits and merges (`ContinueScaling`) until the ranges are there, then `FinishScaling`.
+/// Proposed for UpdateShardCount. The stream is `Updating` while controllers run rounds of splits and merges
+/// (`ContinueScaling`), until `FinishScaling`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateShardCount {
     /// The stream.
     pub uid: StreamUid,
-    /// Open shards that it is to have.
+    /// The target number of open shards.
     pub target: NonZeroU32,
     /// The proposer's time.
     pub now: Timestamp,
-    /// Open shards that the account may have in all. Shards that are only for a while on the way
-    /// to the target may be more.
+    /// The account's limit of open shards. Intermediate shards may exceed it.
     pub shard_limit: u32,
-    /// The client's call; repeated, it finds what it began (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(UpdateShardCount { uid, target, now, shard_limit, request });
 
 command_errors! {
-    /// Nothing was begun. Source of the rules: AWS API reference, UpdateShardCount.
+    /// Why the command was rejected. Source of the rules: AWS API reference, UpdateShardCount.
     UpdateShardCountError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         4 => Status,
-        /// The stream has so many shards.
+        /// The target equals the current count.
         #[error("the stream has {current} open shards")]
         5 => Same {
             /// Open shards of the stream.
             current: u32,
         },
-        /// Too many times what there is: more than double by AWS's rules.
+        /// The target is too large a multiple of the current count. AWS allows double.
         #[error("cannot scale up from {current} to {target} shards in one call")]
         6 => Growth {
             /// Open shards of the stream.
             current: u32,
-            /// Open shards asked for.
+            /// The target number of open shards.
             target: u32,
         },
-        /// Too small a part of what there is: less than half by AWS's rules.
+        /// The target is too small a fraction of the current count. AWS allows half.
         #[error("cannot scale down from {current} to {target} shards in one call")]
         7 => Shrinking {
             /// Open shards of the stream.
             current: u32,
-            /// Open shards asked for.
+            /// The target number of open shards.
             target: u32,
         },
-        /// More than any stream is scaled to.
+        /// The target exceeds the absolute limit.
         #[error("the target of {target} shards exceeds the limit of {limit}")]
         8 => TargetLimit {
-            /// Open shards asked for.
+            /// The target number of open shards.
             target: u32,
-            /// Open shards that can be asked for.
+            /// The highest allowed target.
             limit: u32,
         },
         /// The account would have too many shards.
@@ -75,15 +74,15 @@ command_errors! {
         9 => ShardLimit {
             /// Open shards of the account.
             current: u32,
-            /// Open shards it may have.
+            /// The limit.
             limit: u32,
-            /// Additional shards asked for.
+            /// Additional shards requested.
             requested: u32,
         },
-        /// The stream was scaled as often as it may be in a day.
+        /// The daily limit of scaling calls is reached.
         #[error("the stream may be scaled again at {until}")]
         10 => TooOften {
-            /// When the first call that counts is a day old.
+            /// When the next change is allowed.
             until: Timestamp,
         },
     }
@@ -129,7 +128,7 @@ impl UpdateShardCount {
         }
     }
 
-    /// Carries it out where `rules` allow it.
+    /// Starts the scaling if `rules` allow it.
     pub(super) fn begin(self, edit: &mut Edit<'_>, rules: ScalingRules) -> Result<ReshardBegun, UpdateShardCountError> {
         let (uid, catalog) = (self.uid, edit.catalog());
         let stream = find_stream(catalog, uid)?;
@@ -155,7 +154,7 @@ impl Gated for UpdateShardCount {
     }
 }
 
-/// What this call of UpdateShardCount has begun, unless it is over or the stream is being deleted.
+/// The scaling that `call` started, unless it has finished or the stream is being deleted.
 pub(crate) fn scaling_under_way(stream: &StreamMap, call: RequestId) -> Option<Scaling> {
     let scaling = stream.scaling().filter(|scaling| scaling.request == call);
     scaling.filter(|_| stream.stream.status == StreamStatus::Updating)

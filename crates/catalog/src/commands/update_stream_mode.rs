@@ -1,4 +1,4 @@
-//! Changes who decides how many shards a stream has.
+//! Changes a stream's capacity mode.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -11,55 +11,52 @@ use crate::stream::daily_quota::blocked_until;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
 use anabranch_types::{RequestId, StreamMode, StreamUid, Timestamp};
 
-/// Proposed for a client's UpdateStreamMode. The shards stay as they are; what follows for them is the
-/// controllers' work.
+/// Proposed for UpdateStreamMode. It changes no shards. The controllers scale the stream afterwards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateStreamMode {
     /// The stream.
     pub uid: StreamUid,
-    /// The mode that it is to have. The one that it has does not count as a change.
+    /// The new mode. Requesting the current mode does not count as a change.
     pub mode: StreamMode,
-    /// What it is to take without having to grow first, MiB per second; none leaves that as it is. Of no
-    /// meaning for a provisioned stream.
+    /// The warm throughput in MiB/s, or `None` to keep it. Ignored for a provisioned stream.
     pub warm_mibps: Option<u32>,
     /// The proposer's time.
     pub now: Timestamp,
-    /// On-demand streams that the account may have.
+    /// The account's limit of on-demand streams.
     pub stream_limit: u32,
-    /// Changes that a stream takes within a day, up to [`MODE_CHANGES_PER_DAY`](crate::limits::MODE_CHANGES_PER_DAY);
-    /// 0 for as many as come.
+    /// The daily limit of mode changes, at most [`crate::limits::MODE_CHANGES_PER_DAY`]. 0 means unlimited.
     pub changes_per_day: u32,
-    /// The client's call; repeated, it changes nothing again (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(UpdateStreamMode { uid, mode, warm_mibps, now, stream_limit, changes_per_day, request });
 
 command_errors! {
-    /// Nothing changes. Source of the rules: AWS API reference, UpdateStreamMode.
+    /// Why the command was rejected. Source of the rules: AWS API reference, UpdateStreamMode.
     UpdateStreamModeError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         4 => Status,
-        /// The account has as many on-demand streams as it may have.
+        /// The account's limit of on-demand streams is reached.
         #[error("the account has {current} on-demand streams of {limit}")]
         5 => StreamLimit {
             /// On-demand streams of the account.
             current: u32,
-            /// On-demand streams it may have.
+            /// The limit.
             limit: u32,
         },
-        /// No stream is kept so warm.
+        /// The warm throughput is too high.
         #[error("warm throughput is at most {max} MiB per second")]
         6 => WarmThroughput {
-            /// The most that can be asked for.
+            /// The maximum.
             max: u32,
         },
-        /// The mode was changed as often as it may be in a day.
+        /// The daily limit of mode changes is reached.
         #[error("the mode of the stream may be changed again at {until}")]
         7 => TooOften {
-            /// When the first change that counts is a day old.
+            /// When the next change is allowed.
             until: Timestamp,
         },
     }
@@ -100,7 +97,7 @@ impl Gated for UpdateStreamMode {
             StreamMode::OnDemand => self.warm_mibps.unwrap_or(capacity.warm_mibps),
             StreamMode::Provisioned => 0,
         };
-        // Also where nothing changes: the call may come again after another one.
+        // Record the call even if it changes nothing, so that a late retry cannot undo a newer call.
         capacity.remember_call(self.request);
         edit.replace_stream(&map, map.with_capacity(Some(capacity)));
         Ok(edit.recorded())

@@ -1,4 +1,4 @@
-//! Changes what an on-demand stream takes without having to grow first.
+//! Changes the warm throughput of an on-demand stream.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -10,36 +10,36 @@ use crate::recorded::Recorded;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
 use anabranch_types::{RequestId, StreamMode, StreamUid};
 
-/// Proposed for a client's UpdateStreamWarmThroughput. The controllers see to the shards.
+/// Proposed for UpdateStreamWarmThroughput. The controllers scale the stream afterwards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateWarmThroughput {
     /// The stream.
     pub uid: StreamUid,
-    /// MiB per second; 0 for nothing of the kind.
+    /// The warm throughput in MiB/s, or 0 for none.
     pub warm_mibps: u32,
-    /// The client's call; repeated, it changes nothing again (I12).
+    /// The client's request id, for deduplication (I12).
     pub request: RequestId,
 }
 
 fields!(UpdateWarmThroughput { uid, warm_mibps, request });
 
 command_errors! {
-    /// Nothing changes. Source of the rules: AWS API reference, UpdateStreamWarmThroughput.
+    /// Why the command was rejected. Source of the rules: AWS API reference, UpdateStreamWarmThroughput.
     UpdateWarmThroughputError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         3 => NoStream,
         4 => Status,
-        /// A provisioned stream has the shards that its owner gives it.
+        /// The stream is not on demand.
         #[error("the stream is {mode:?}")]
         5 => Mode {
-            /// The stream's.
+            /// The stream's mode.
             mode: StreamMode,
         },
-        /// No stream is kept so warm.
+        /// The warm throughput is too high.
         #[error("warm throughput is at most {max} MiB per second")]
         6 => WarmThroughput {
-            /// The most that can be asked for.
+            /// The maximum.
             max: u32,
         },
     }
@@ -60,7 +60,7 @@ impl Gated for UpdateWarmThroughput {
             return Ok(edit.recorded());
         }
         let mode = capacity.mode;
-        // The controllers may be splitting its shards: that is no reason to wait.
+        // Allow it while the controllers are scaling the stream.
         check_stream_serving(&map.stream)?;
         if mode != StreamMode::OnDemand {
             return Err(UpdateWarmThroughputError::Mode { mode });
@@ -69,7 +69,7 @@ impl Gated for UpdateWarmThroughput {
             return Err(UpdateWarmThroughputError::WarmThroughput { max: ON_DEMAND_SHARDS_MAX });
         }
         capacity.warm_mibps = warm_mibps;
-        // Also where nothing changes: the call may come again after another one.
+        // Record the call even if it changes nothing, so that a late retry cannot undo a newer call.
         capacity.remember_call(self.request);
         edit.replace_stream(&map, map.with_capacity(Some(capacity)));
         Ok(edit.recorded())

@@ -1,10 +1,8 @@
-//! Moves of settled groups: apart in zones first, then from the fullest node to the emptiest.
+//! Rebalances settled groups: first across zones, then from the fullest node to the emptiest.
 //!
-//! A move adds a replica; the member that is one too many then goes by itself
-//! (`Survey::surplus`). Each move makes some group's spread over zones better, or leaves it and
-//! makes the loads of two nodes more alike: so moves come to an end. They begin only where
-//! there are nodes enough for the full number of members; a cluster of two nodes that waits
-//! for its third moves nothing twice.
+//! A move adds a replica, and the extra member is removed later (`Survey::surplus`). Moves terminate, because each
+//! improves a group's zone spread, or keeps it and evens out two nodes' loads. They start only with enough nodes for
+//! full replication, so a two-node cluster that awaits its third moves nothing twice.
 
 use super::Step;
 use super::survey::{FailureDomain, Spread, Survey};
@@ -40,8 +38,8 @@ impl<'a> Survey<'a> {
         self.will_lose(group.id, from);
     }
 
-    /// The most loaded of the members that share a place with too many others, and the nodes
-    /// where it would stand better; none when the group is spread as well as it can be.
+    /// The most loaded member in an overfull failure domain, and the nodes that would improve the spread. `None` if the
+    /// spread is optimal.
     fn crowded(&self, group: &'a Group) -> Option<(NodeId, Vec<NodeId>)> {
         let kept = self.kept(group);
         let spread = self.spread(&kept);
@@ -57,8 +55,8 @@ impl<'a> Survey<'a> {
         Some((from.node, candidates))
     }
 
-    /// A group that one node would better hand to another which has at least two replicas less:
-    /// its index in `movable`, and the two nodes.
+    /// Finds a group to move to a node with at least two fewer replicas. Returns its index in `movable`, the source and
+    /// the target.
     fn next_move(&self, movable: &[&'a Group]) -> Option<(usize, NodeId, NodeId)> {
         let mut nodes: Vec<NodeId> = self.free_nodes().map(|node| node.id).collect();
         nodes.sort_by_key(|node| (self.load(*node), *node));
@@ -74,12 +72,11 @@ impl<'a> Survey<'a> {
         None
     }
 
-    /// The group whose move from one node to the other leaves their shards most alike; none
-    /// when zones forbid every move.
+    /// The group whose move best evens out the two nodes' shard counts. `None` if no move keeps the zone spread.
     fn movable_between(&self, movable: &[&'a Group], from: NodeId, to: NodeId) -> Option<usize> {
         let (full, empty) = (self.load(from).shards, self.load(to).shards);
         let may_move = |group: &Group| {
-            // A replica that is only to be deleted leaves nothing to move, and keeps its node from another one.
+            // A retired replica cannot be a source, and blocks its node as a target.
             let has_member = group.members().any(|member| member.node == from);
             let has_any = group.replicas.iter().any(|replica| replica.node == to);
             has_member && !has_any && self.spreads_as_well(group, from, to)
@@ -92,7 +89,7 @@ impl<'a> Survey<'a> {
         indexed.min_by_key(|(_, group)| (unlike(group), group.id)).map(|(index, _)| index)
     }
 
-    /// Whether the group is spread over zones no worse after a move.
+    /// Whether the move keeps or improves the group's zone spread.
     fn spreads_as_well(&self, group: &Group, from: NodeId, to: NodeId) -> bool {
         let members: Vec<_> = group.members().collect();
         let spread = self.spread(&members);

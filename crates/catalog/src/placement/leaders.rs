@@ -1,8 +1,7 @@
-//! Which leaders should hand over: those on nodes that are to be spared, then those of nodes
-//! that lead more than others.
+//! Plans leadership transfers: first off nodes that should not lead, then off nodes that lead too many groups.
 //!
-//! It does not say how: the group's leader hands over to the replica named here, and refuses
-//! when that one is behind. Who must not lead on then asks the next one.
+//! The group's leader performs a transfer, and rejects it if the target lags. A leader that must step down then tries
+//! the fallbacks.
 
 use crate::cluster::group::{Group, Replica};
 use crate::cluster::node::NodeState;
@@ -10,39 +9,37 @@ use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Handovers begun by one call for the sake of balance; each costs its group some milliseconds
-/// without a leader.
+/// Balancing transfers per call. Each leaves its group without a leader for some milliseconds.
 const BALANCE_MOVES_MAX: usize = 4;
 
-/// One leader should hand over.
+/// A leadership transfer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderMove {
     /// The group.
     pub group: GroupId,
     /// The member that should lead it.
     pub to: ReplicaId,
-    /// Members that should lead it rather than that it stays where it is, when `to` is behind.
+    /// The members to try if `to` lags. Empty if the current leader may stay.
     pub fallbacks: Vec<ReplicaId>,
 }
 
-/// Why a replica should not lead, from bad to worse.
+/// Why a replica should not lead, in increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ReplicaFault {
-    /// Its node took no writes a moment ago, and takes some now.
+    /// Its node recently rejected writes, but accepts them now.
     RecentlyRejectedWrites,
-    /// Its node takes no writes.
+    /// Its node rejects writes.
     RejectsWrites,
-    /// Some of its state is damaged. It leads rather than nobody: most is whole.
+    /// Part of its state is corrupt. It leads only as a last resort, since most of it is intact.
     Corrupt,
 }
 
-/// The handovers that may begin now, at most one for each group, each to a member on an active
-/// node that is not `down`: one that does not answer, or should not lead.
+/// Returns the transfers to start now, at most one per group. Each goes to a member on an active node that is not in
+/// `down`, the nodes that are unresponsive or should not lead.
 ///
-/// `leaders` are the nodes that lead now; a group without a known leader is left alone. All
-/// leaders leave such nodes, if they can, and replicas that are not members. Those that have one of the `faults` hand
-/// over to members with none or a lesser one, and get leadership only where there is no such member. Among the rest no
-/// node leads two groups more than one to which it could hand a group, directly or by way of others.
+/// `leaders` gives the current leaders. A group without one is skipped. Leadership moves off ineligible nodes and off
+/// non-members, and from a replica with a fault to a member with a lesser fault or none. Then leaders are balanced
+/// until no node leads two more groups than a node to which it could pass one, directly or through others.
 pub fn leader_moves(
     map: &ShardMap,
     leaders: &BTreeMap<GroupId, NodeId>,
@@ -62,13 +59,13 @@ pub fn leader_moves(
     moves
 }
 
-/// Who leads what, with the moves so far.
+/// The leader of each group, including the transfers planned so far.
 struct LeaderAssignment<'a> {
     map: &'a ShardMap,
     faults: &'a BTreeMap<ReplicaId, ReplicaFault>,
     /// Nodes that may lead, and how many groups each leads.
     counts: BTreeMap<NodeId, usize>,
-    /// The nodes that lead, of groups that have not been moved.
+    /// The leaders of the groups without a planned transfer.
     leaders: BTreeMap<GroupId, NodeId>,
 }
 
@@ -87,7 +84,7 @@ impl<'a> LeaderAssignment<'a> {
         LeaderAssignment { map, faults, counts, leaders: leaders.clone() }
     }
 
-    /// Of the members on nodes that may lead, those that have no flaw, or else the least.
+    /// The members on eligible nodes with the least severe fault, or with none.
     fn successors(&self, group: &'a Group) -> Vec<&'a Replica> {
         let fault_of = |replica: ReplicaId| self.faults.get(&replica).copied();
         let mut successors: Vec<&Replica> =
@@ -97,7 +94,7 @@ impl<'a> LeaderAssignment<'a> {
         successors
     }
 
-    /// Moves leaders that must not stay where they are.
+    /// Plans transfers for the leaders that must step down.
     fn evacuate(&mut self) -> Vec<LeaderMove> {
         let mut moves = Vec::new();
         for (id, from) in self.leaders.clone() {
@@ -122,8 +119,8 @@ impl<'a> LeaderAssignment<'a> {
         LeaderMove { group, to: successor.id, fallbacks: Vec::new() }
     }
 
-    /// The handovers that take one group from a node that leads many to one that leads at least
-    /// two less, each node on the way handing on one of its own; empty when there are none.
+    /// Plans a chain of transfers that shifts one group from a busy node to a node that leads at least two fewer. Empty
+    /// if there is none.
     fn next_path(&mut self) -> Vec<LeaderMove> {
         let mut nodes: Vec<NodeId> = self.counts.keys().copied().collect();
         nodes.sort_by_key(|node| (self.counts[node], *node));
@@ -136,7 +133,7 @@ impl<'a> LeaderAssignment<'a> {
         Vec::new()
     }
 
-    /// The shortest way from a node, breadth first, as (group, its leader's node, its heir).
+    /// Finds the shortest such chain by breadth-first search, as (group, current leader, successor).
     fn path_from(&self, from: NodeId) -> Vec<(GroupId, NodeId, &'a Replica)> {
         let mut led: BTreeMap<NodeId, Vec<&'a Group>> = BTreeMap::new();
         for (id, node) in &self.leaders {

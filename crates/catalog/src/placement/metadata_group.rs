@@ -1,9 +1,8 @@
-//! The next step of the metadata group, and nodes that nothing holds any more.
+//! Plans the metadata group's next step, and finds removable nodes.
 //!
-//! Every node has a replica of it already; votes go to observers. Votes of nodes that stay are
-//! not moved, neither for balance nor for zones: a node that gave up its replica would not see
-//! the catalog. A node that is to go keeps its replica until it holds nothing else, because by
-//! it the node learns what to delete.
+//! Every node already has a replica of this group, so new voters are promoted observers. Voters on remaining nodes
+//! never move, because a node without its replica cannot read the catalog. A departing node keeps its replica until it
+//! holds nothing else, because the catalog tells it what to delete.
 
 use super::Step;
 use super::replicas::MemberCounts;
@@ -39,7 +38,7 @@ impl<'a> Survey<'a> {
         Some(Step::RemoveReplica { group: id, replica: gone.id })
     }
 
-    /// Nodes whose observer may be given a vote.
+    /// The nodes whose observer may be promoted.
     fn promotable(&self, group: &Group) -> Vec<NodeId> {
         let observes = |node: NodeId| {
             let is_observer = |replica: &Replica| replica.state == ReplicaState::Observer;
@@ -48,9 +47,9 @@ impl<'a> Survey<'a> {
         self.free_nodes().map(|node| node.id).filter(|node| observes(*node)).collect()
     }
 
-    /// Whether the node needs the catalog no more: it is gone, or has nothing left to delete.
+    /// Whether the node no longer needs the catalog, because it is gone or has nothing left to delete.
     fn can_drop_catalog(&self, node: NodeId) -> bool {
-        // Nobody hears of a node without a replica of the catalog, nor does it hear what to delete.
+        // A node without a replica of the catalog can neither report nor learn what to delete.
         let catalog = self.map.group(GroupId::METADATA);
         let responds = self.is_healthy(node) && catalog.is_some_and(|group| group.replica_on(node).is_some());
         let data = self.map.groups().filter(|group| group.id != GroupId::METADATA);
@@ -58,7 +57,7 @@ impl<'a> Survey<'a> {
         self.is_lost(node) || here.all(|replica| replica.state == ReplicaState::Retired && !responds)
     }
 
-    /// Nodes that are to go and that no group counts on.
+    /// The departing nodes that no group depends on.
     pub fn removable_nodes(&self) -> impl Iterator<Item = NodeId> {
         let going = self.map.nodes().filter(|node| !node.state.keeps_replicas());
         let is_free = |node: NodeId| self.map.groups().all(|group| group.replica_on(node).is_none());

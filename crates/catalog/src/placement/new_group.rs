@@ -1,12 +1,12 @@
-//! More groups for more nodes: else the nodes that join last could lead nothing.
+//! Adds groups as the cluster grows, so that new nodes have groups to lead.
 
 use super::Step;
 use super::survey::Survey;
 use anabranch_types::GroupId;
 
 impl Survey<'_> {
-    /// The next group, on the least loaded node; none while there are enough, or too few nodes for
-    /// the full number of members.
+    /// Creates the next group on the least loaded node, unless there are enough groups or too few nodes for full
+    /// replication.
     pub fn new_group(&self, groups_per_node: u32) -> Option<Step> {
         let nodes = self.free_nodes().count();
         let known = self.map.groups().filter(|group| group.id != GroupId::METADATA).count();

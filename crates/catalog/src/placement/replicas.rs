@@ -1,12 +1,11 @@
-//! The next step of one data group towards as many members as it should have, on nodes that
-//! are to stay.
+//! Plans a data group's next step towards its target membership.
 //!
-//! A member on a node that is to go is replaced first and removed then. Where no active node is
-//! left that could replace it, it is removed all the same: the operator wants the node gone. Not so
-//! where one is only down or not ready yet, and never while no other member stays. And a healthy
-//! copy is never given up merely because there are fewer nodes: of three members two stay,
-//! though one alone would bear the loss of the other, since each acknowledged record is then
-//! on two disks. A group grows to odd numbers only.
+//! A member on a departing node is replaced before it is removed. If no active node could replace it, it is removed
+//! anyway, because the operator wants the node gone. That does not apply while a candidate is merely down or not ready,
+//! or while no other member remains.
+//!
+//! A group grows only to odd sizes, but never drops a healthy copy just because nodes have left. Of three members two
+//! stay, so that each acknowledged record is still on two disks.
 
 use super::survey::Survey;
 use super::{Step, odd_at_most};
@@ -14,15 +13,15 @@ use crate::cluster::group::{Group, Replica, ReplicaState};
 use crate::cluster::node::NodeState;
 use anabranch_types::NodeId;
 
-/// How many members a group should have on nodes that stay.
+/// The inputs to a group's target number of members.
 pub(super) struct MemberCounts {
-    /// As many as there are nodes enough for, at most.
+    /// The configured number of members.
     pub most: usize,
     /// Members on nodes that stay.
     pub kept: usize,
-    /// Members on nodes that are to go.
+    /// Members on departing nodes.
     pub departing: usize,
-    /// Nodes that could take one more.
+    /// Nodes that could accept another replica.
     pub free: usize,
 }
 
@@ -34,8 +33,7 @@ impl MemberCounts {
 }
 
 impl<'a> Survey<'a> {
-    /// What the group needs next; none while it is changing, while the receiving nodes are
-    /// busy, or when it has what it should have.
+    /// The group's next step. `None` if it is changing, the target nodes are busy, or it needs nothing.
     pub fn repair_step(&mut self, group: &'a Group) -> Option<Step> {
         let id = group.id;
         if let Some(changing) = group.changing() {
@@ -60,8 +58,8 @@ impl<'a> Survey<'a> {
         Some(Step::RemoveReplica { group: id, replica: surplus.id })
     }
 
-    /// The departing members that may go: healthy ones once as many others stay as there will be
-    /// nodes for, the active ones that are down or have yet to delete an old replica included.
+    /// The departing members that can be removed. A healthy one can go only when the group has all the members that
+    /// active nodes can provide, counting nodes that are down or must still delete an old replica.
     pub fn removable_members(&self, group: &'a Group, count: &MemberCounts) -> Vec<&'a Replica> {
         let active = self.map.nodes().filter(|node| node.state == NodeState::Active);
         let free = active.filter(|node| group.members().all(|member| member.node != node.id)).count();
@@ -71,22 +69,21 @@ impl<'a> Survey<'a> {
         departing
     }
 
-    /// Whether a replica that is joining should be given up: its node is to go or has not
-    /// answered for long, and the members can do without it.
+    /// Whether to abandon a joining replica: its node is departing or has long been down, and the members have a quorum
+    /// without it.
     fn should_abandon(&self, group: &Group, changing: &Replica) -> bool {
         let is_joining = changing.state == ReplicaState::Joining;
         let is_stuck = !self.keeps(changing.node) || self.is_long_down(changing.node);
         is_joining && is_stuck && self.has_quorum(group, None)
     }
 
-    /// Nodes that could take a replica of the group; one that has not deleted its last cannot.
+    /// The nodes that could accept a replica of the group. A node must first delete its previous one.
     pub fn free_for(&self, group: &Group) -> Vec<NodeId> {
         let holds = |node: NodeId| group.replicas.iter().any(|replica| replica.node == node);
         self.free_nodes().map(|node| node.id).filter(|node| !holds(*node)).collect()
     }
 
-    /// Whether the group has all it should have and every member is well, so that it may be
-    /// moved for the sake of others.
+    /// Whether the group is fully replicated and healthy, so that it may be rebalanced.
     pub fn is_settled(&self, group: &'a Group) -> bool {
         let kept = self.kept(group);
         group.changing().is_none()

@@ -1,18 +1,16 @@
-//! The order in which nodes are asked to take a group: a consistent hash ring, so that most
-//! groups keep their order when a node comes or goes.
+//! Ranks nodes for a group on a consistent hash ring, so that most rankings survive a node's arrival or departure.
 //!
-//! The only file that names the `consistent_hash` crate. It proposes and never decides: the
-//! order breaks ties between nodes that zones and load find alike, and nothing stored depends
-//! on it. Records are routed by hash key range, never by this ring.
+//! Only this file uses the `consistent_hash` crate. The ranking only breaks ties between nodes with equal zones and
+//! load, and no stored state depends on it. Records are routed by hash key range, not by this ring.
 
 use anabranch_types::{GroupId, NodeId};
 use consistent_hash::{DefaultHash, Node, StaticHashRing};
 use std::collections::BTreeMap;
 
-/// Points of one node on the ring: enough that no node comes first much more often than another.
+/// Virtual nodes per node, enough for an even distribution.
 const POINTS_PER_NODE: usize = 64;
 
-/// Ids as bytes of a fixed order, so that the ring is the same on every platform.
+/// Big-endian ids, so that the ring is the same on every platform.
 type Key = [u8; 8];
 
 pub(super) struct Ring {
@@ -25,7 +23,7 @@ impl Ring {
         Ring { ring: StaticHashRing::new(DefaultHash, points) }
     }
 
-    /// The place of each node in the group's order.
+    /// Each node's rank for `group`.
     pub fn ranks(&self, group: GroupId) -> BTreeMap<NodeId, usize> {
         let order = self.ring.calc_candidates(&group.0.to_be_bytes());
         order.enumerate().map(|(rank, node)| (NodeId(u64::from_be_bytes(node.key)), rank)).collect()

@@ -1,4 +1,4 @@
-//! Which group a new shard goes to. The choice is stored and never made again (D11).
+//! Assigns new shards to groups. An assignment is stored and never recomputed (D11).
 
 use crate::catalog::Catalog;
 use crate::cluster::group::{Group, Replica};
@@ -10,16 +10,15 @@ use anabranch_types::{GroupId, NodeId, ShardId};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-/// Shards of a stream that share a group before another group is taken. A call touches many shards,
-/// and each group that it touches costs an entry of its own in three logs; so many shards, at the
-/// limits of AWS, are 4 MiB/s, a small part of what a group takes.
+/// A stream's shards per group before it uses another group. Each group that a put touches costs an entry in three
+/// logs, so shards should share groups. At AWS's limits four shards carry 4 MiB/s, a small part of a group's capacity.
 const SHARDS_PER_GROUP: u32 = 4;
 
-/// Members of a group that count where a shard is placed: as many as it should have. A group that is moved has one
-/// more for a moment, and would get all shards of the streams that are created just then.
+/// Members beyond this number do not make a group stronger. Otherwise a group with an extra member during a move would
+/// attract all new shards.
 const MEMBERS_COUNTED: usize = 3;
 
-/// Where the shards of a new stream of `count` shards go.
+/// Assigns the `count` shards of a new stream.
 pub(crate) fn place_stream(catalog: &Catalog, count: u32) -> Vec<GroupId> {
     let candidates = candidates(catalog);
     let wanted = if catalog.feature_level() < FEW_GROUPS_LEVEL {
@@ -30,8 +29,8 @@ pub(crate) fn place_stream(catalog: &Catalog, count: u32) -> Vec<GroupId> {
     choose_groups(&candidates, wanted, count)
 }
 
-/// Where the `count` children go that take the place of `parents`, open shards of the stream: as
-/// shards of a new stream, but the groups that it uses come first.
+/// Assigns the `count` children that replace `parents`. Like [`place_stream`], but prefers the groups that the stream
+/// already uses.
 pub(crate) fn place_children(
     catalog: &Catalog,
     stream: &StreamMap,
@@ -58,7 +57,7 @@ pub(crate) fn place_children(
     choose_groups(&usable, usable.len(), count)
 }
 
-/// The groups that may get shards, with their open ones: the strongest.
+/// The strongest groups, with their open shard counts.
 fn candidates(catalog: &Catalog) -> BTreeMap<GroupId, u32> {
     let all = &catalog.shard_counts.open_by_group;
     if catalog.feature_level() < GROUPS_LEVEL {
@@ -69,9 +68,8 @@ fn candidates(catalog: &Catalog) -> BTreeMap<GroupId, u32> {
     all.iter().filter(|(group, _)| of(group) == most).map(|(group, open)| (*group, *open)).collect()
 }
 
-/// What a group is worth to a new shard: first whether it can take any record, which it cannot once the nodes of
-/// most of its members are lost; then its members, so that no record waits on one disk for copies that are on their
-/// way.
+/// Ranks a group for new shards: first by whether it still has a majority on nodes that are not lost, then by its
+/// members, so that new records avoid under-replicated groups.
 fn strength(catalog: &Catalog, group: &Group) -> (bool, usize) {
     let is_lost = |member: &&Replica| catalog.map.node(member.node).is_none_or(|node| node.state == NodeState::Lost);
     let (members, lost) = (group.members().count(), group.members().filter(is_lost).count());
@@ -81,15 +79,15 @@ fn strength(catalog: &Catalog, group: &Group) -> (bool, usize) {
     (lost * 2 < members, members.min(MEMBERS_COUNTED))
 }
 
-/// The groups that a stream of `count` shards is to use: one for each node of the candidates, so
-/// that all of them may lead a part of it, and more once it has four shards for each.
+/// The number of groups for a stream of `count` shards: one per candidate node, so that every node can lead a part, and
+/// more once each has [`SHARDS_PER_GROUP`].
 fn groups_wanted(catalog: &Catalog, candidates: &BTreeMap<GroupId, u32>, count: u32) -> usize {
     let groups = candidates.keys().filter_map(|group| catalog.map.group(*group));
     let nodes: BTreeSet<NodeId> = groups.flat_map(|group| group.members().map(|member| member.node)).collect();
     nodes.len().max(count.div_ceil(SHARDS_PER_GROUP) as usize)
 }
 
-/// The `wanted` groups with the fewest open shards, the lowest id first among equals.
+/// The `wanted` groups with the fewest open shards. Ties go to the lowest id.
 fn emptiest(open_by_group: &BTreeMap<GroupId, u32>, wanted: usize) -> Vec<(u32, GroupId)> {
     let mut emptiest: Vec<(u32, GroupId)> = open_by_group.iter().map(|(group, open)| (*open, *group)).collect();
     emptiest.sort_unstable();
@@ -97,12 +95,8 @@ fn emptiest(open_by_group: &BTreeMap<GroupId, u32>, wanted: usize) -> Vec<(u32, 
     emptiest
 }
 
-/// One group per shard, for `count` shards: each time the group with the fewest open shards,
-/// the lowest id first among equals, of the `wanted` ones that have the fewest now.
-/// `open_by_group` names every group that may be chosen.
-///
-/// # Panics
-/// When there is no group, which a bootstrapped cluster has, or none is wanted.
+/// Takes the `wanted` emptiest groups of `open_by_group`, and assigns each of `count` shards to the one that is then
+/// emptiest. Ties go to the lowest id. #P If `wanted` is 0 or there is no group. A bootstrapped cluster always has one.
 fn choose_groups(open_by_group: &BTreeMap<GroupId, u32>, wanted: usize, count: u32) -> Vec<GroupId> {
     assert!(!open_by_group.is_empty() && wanted > 0, "placing {count} shards needs a data group");
     let mut groups: BinaryHeap<Reverse<(u32, GroupId)>> =

@@ -1,5 +1,4 @@
-//! What a plan is made from: which nodes may take replicas, how loaded they will be once all
-//! that is under way is done, and which groups can decide.
+//! The inputs of a plan: eligible nodes, their load after all pending moves, and the groups with a quorum.
 
 use super::ring::Ring;
 use super::{JOINING_DOWN_MAX, JOINING_PER_NODE_MAX, PlacementOptions, odd_at_most};
@@ -10,31 +9,31 @@ use anabranch_types::{GroupId, NodeId, ReplicaId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What a node holds of data groups once all moves under way are done. Compared in the order
-/// of the fields: replicas cost memory and syncs, shards only weigh among equals.
+/// A node's share of the data groups after all pending moves. Replicas are compared first, because they cost memory and
+/// syncs. Shards only break ties.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(super) struct Load {
     pub replicas: u64,
     pub shards: u64,
 }
 
-/// What fails together; a node of no zone is one of its own.
+/// Nodes that fail together. A node without a zone is its own domain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FailureDomain<'a> {
     Zone(&'a str),
     Node(NodeId),
 }
 
-/// How many of a group's replicas each place has.
+/// A group's replicas per failure domain.
 pub(super) type Spread<'a> = BTreeMap<FailureDomain<'a>, usize>;
 
 pub(super) struct Survey<'a> {
     pub map: &'a ShardMap,
-    /// Members wanted of a data group, odd.
+    /// The target size of a data group. Odd.
     pub replicas_wanted: usize,
-    /// Members wanted of the metadata group, odd.
+    /// The target size of the metadata group. Odd.
     pub voters_wanted: usize,
-    /// Nodes that do not answer, and for how long they have not.
+    /// The unresponsive nodes, and for how long each has been down.
     down: &'a BTreeMap<NodeId, Duration>,
     ring: Ring,
     /// Open shards of each group that has any.
@@ -42,8 +41,7 @@ pub(super) struct Survey<'a> {
     load: BTreeMap<NodeId, Load>,
     /// Replicas of data groups that each node is receiving.
     joining: BTreeMap<NodeId, usize>,
-    /// The member that each group gives up when it has more than it should, or will have once
-    /// its joining replica is a member. Loads are without them.
+    /// The member that each oversized group will remove, counting a joining replica as a member. `load` excludes them.
     surplus: BTreeMap<GroupId, &'a Replica>,
 }
 
@@ -68,7 +66,7 @@ impl<'a> Survey<'a> {
         for group in groups() {
             for replica in &group.replicas {
                 match replica.state {
-                    // A group that cannot decide sends nothing, and must not stop others.
+                    // A group without a quorum transfers nothing, and must not block other groups.
                     ReplicaState::Joining if survey.has_quorum(group, None) => {
                         survey.will_receive(group.id, replica.node);
                     }
@@ -112,7 +110,7 @@ impl<'a> Survey<'a> {
         *load = Load { replicas: load.replicas - 1, shards: load.shards - shards };
     }
 
-    /// Whether the node is receiving as much as it may.
+    /// Whether the node has reached its limit of incoming replicas.
     pub fn is_busy(&self, node: NodeId) -> bool {
         self.joining.get(&node).is_some_and(|joining| *joining >= JOINING_PER_NODE_MAX)
     }
@@ -121,49 +119,49 @@ impl<'a> Survey<'a> {
         self.down.contains_key(&node)
     }
 
-    /// Whether the node has been down for as long as what joins there waits for it.
+    /// Whether the node has been down for longer than a joining replica waits.
     pub fn is_long_down(&self, node: NodeId) -> bool {
         self.down.get(&node).is_some_and(|silent| *silent >= JOINING_DOWN_MAX)
     }
 
-    /// Nodes that may get something new.
+    /// The nodes that may receive replicas.
     pub fn free_nodes(&self) -> impl Iterator<Item = &'a Node> {
         self.map.nodes().filter(|node| node.state == NodeState::Active && !self.is_down(node.id))
     }
 
-    /// Whether the node keeps what it holds.
+    /// Whether the node keeps its replicas.
     pub fn keeps(&self, node: NodeId) -> bool {
         self.map.node(node).is_some_and(|node| node.state.keeps_replicas())
     }
 
-    /// Whether what the node held is gone for good.
+    /// Whether the node's data is permanently gone.
     pub fn is_lost(&self, node: NodeId) -> bool {
         self.map.node(node).is_none_or(|node| node.state == NodeState::Lost)
     }
 
-    /// Whether the node can take part in a decision.
+    /// Whether the node can vote.
     pub fn is_healthy(&self, node: NodeId) -> bool {
         !self.is_lost(node) && !self.is_down(node)
     }
 
-    /// Whether a majority of the members is well, `without` left out of them.
+    /// Whether a majority of the members, excluding `without`, is healthy.
     pub fn has_quorum(&self, group: &Group, without: Option<ReplicaId>) -> bool {
         let members = || group.members().filter(|member| Some(member.id) != without);
         let healthy = members().filter(|member| self.is_healthy(member.node)).count();
         healthy > members().count() / 2
     }
 
-    /// Whether the group can give up a replica: it can decide now, and can do so afterwards.
+    /// Whether the group has a quorum both before and after removing `replica`.
     pub fn can_lose(&self, group: &Group, replica: ReplicaId) -> bool {
         self.has_quorum(group, None) && self.has_quorum(group, Some(replica))
     }
 
-    /// Members that stay where they are.
+    /// The members on nodes that stay.
     pub fn kept(&self, group: &'a Group) -> Vec<&'a Replica> {
         group.members().filter(|member| self.keeps(member.node)).collect()
     }
 
-    /// Members whose node is to go, those of lost nodes first.
+    /// The members on departing nodes, unhealthy ones first.
     pub fn departing(&self, group: &'a Group) -> Vec<&'a Replica> {
         let mut departing: Vec<_> = group.members().filter(|member| !self.keeps(member.node)).collect();
         departing.sort_by_key(|member| (self.is_healthy(member.node), member.id));
@@ -185,23 +183,21 @@ impl<'a> Survey<'a> {
         spread
     }
 
-    /// Of `nodes` the one whose place has the fewest replicas of the group, then the least
-    /// loaded, then the first in the ring's order.
+    /// Picks the node whose failure domain has the fewest replicas of the group, then the least loaded, then the first
+    /// on the ring.
     pub fn best(&self, group: GroupId, spread: &Spread<'_>, nodes: &[NodeId]) -> Option<NodeId> {
         let ranks = self.ring.ranks(group);
         let replicas_in_domain = |node: NodeId| spread.get(&self.failure_domain(node)).copied().unwrap_or(0);
         nodes.iter().copied().min_by_key(|node| (replicas_in_domain(*node), self.load(*node), ranks.get(node).copied()))
     }
 
-    /// The member that the group gives up next, or will give up; none when it has no more than
-    /// it should.
+    /// The member that an oversized group removes next.
     pub fn surplus(&self, group: &Group) -> Option<&'a Replica> {
         self.surplus.get(&group.id).copied()
     }
 
-    /// Of the members that a group with too many can do without the one that an operator moves, else
-    /// one of the most crowded place, then of the most loaded node. A replica that is joining counts,
-    /// and is not it.
+    /// Chooses the member that an oversized group removes: the one that an operator is moving, or else one in the
+    /// fullest failure domain, on the most loaded node. A joining replica is counted but never chosen.
     fn choose_surplus(&self, group: &'a Group) -> Option<&'a Replica> {
         let joining = group.replicas.iter().filter(|replica| replica.state == ReplicaState::Joining);
         let kept = self.kept(group);

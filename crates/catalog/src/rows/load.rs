@@ -21,10 +21,10 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The rows are not those of a catalog. Nothing is repaired silently: the node stops.
+/// The rows do not form a valid catalog. Nothing is repaired, and the node stops.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
-    /// A key that no build of this version writes.
+    /// A key is invalid or unknown.
     #[error("catalog row key {key:02x?} cannot be read: {reason}")]
     Key {
         /// The key's bytes.
@@ -40,13 +40,13 @@ pub enum LoadError {
         /// What is wrong with the value.
         reason: DecodeError,
     },
-    /// A key that came twice.
+    /// A key appears twice.
     #[error("catalog row {key:02x?} appears twice")]
     Repeated {
         /// The key's bytes.
         key: Bytes,
     },
-    /// Shards, reshards, consumers, tags, capacity, metrics, policies or encryption of a stream that has no row.
+    /// Rows refer to a stream that has no row of its own.
     #[error("rows refer to stream {uid}, which has no stream row")]
     Orphans {
         /// The stream that is missing.
@@ -68,23 +68,22 @@ struct Loading {
     histories: BTreeMap<StreamUid, ReshardHistory>,
     rounds: BTreeMap<StreamUid, Round>,
     consumers: BTreeMap<StreamUid, Consumers>,
-    /// Streams whose calls about consumers were read.
+    /// Streams whose `ConsumerCalls` row was read.
     consumer_calls: BTreeSet<StreamUid>,
     taggings: BTreeMap<StreamUid, Tagging>,
     capacities: BTreeMap<StreamUid, Capacity>,
     monitorings: BTreeMap<StreamUid, Monitoring>,
     policies: BTreeMap<StreamUid, Policies>,
     encryptions: BTreeMap<StreamUid, Encryption>,
-    /// Streams whose setting of encryption was read.
+    /// Streams whose `Encryption` row was read.
     encryption_settings: BTreeSet<StreamUid>,
 }
 
 impl Catalog {
-    /// The catalog whose rows these are, in any order; no rows give the empty catalog.
+    /// Builds a catalog from its rows, in any order. No rows give the empty catalog.
     ///
     /// # Errors
-    /// [`LoadError`] when a row is unknown, newer than this build or damaged, or when the rows
-    /// together break an invariant.
+    /// [`LoadError`] if a row is unknown, too new or corrupt, or if the rows together violate an invariant.
     pub fn load(rows: impl Iterator<Item = (Bytes, Bytes)>) -> Result<Self, LoadError> {
         let mut loading = Loading::default();
         for (key, value) in rows {
@@ -124,7 +123,7 @@ impl Loading {
             }
             RowKey::Shard(uid, id) => {
                 let shard = read_as(&key, value, |shard: &Shard| shard.id == *id)?;
-                // A shard that came twice breaks the order of ids, which check() verifies.
+                // check() detects a duplicate shard through the order of ids.
                 self.shards.entry(*uid).or_default().push(shard);
                 false
             }
@@ -199,7 +198,7 @@ fn read<V: RowValue>(key: &Bytes, value: &Bytes) -> Result<V, LoadError> {
     decode_value(value).map_err(|reason| LoadError::Value { key: key.clone(), reason })
 }
 
-/// Reads a value that belongs under the key, as one that repeats its identity does only under its own.
+/// Decodes a value, and checks with `fits` that it belongs under its key.
 fn read_as<V: RowValue>(key: &Bytes, value: &Bytes, fits: impl Fn(&V) -> bool) -> Result<V, LoadError> {
     let row: V = read(key, value)?;
     if fits(&row) {

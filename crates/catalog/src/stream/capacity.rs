@@ -1,7 +1,6 @@
-//! What the catalog records of a stream that is on demand, or was: who decides how many shards it has,
-//! and how many it has at least.
+//! A stream's capacity mode and warm throughput.
 //!
-//! The controllers that give it shards and take them propose splits and merges as clients do
+//! The controllers scale an on-demand stream with the same splits and merges as clients use
 //! (docs/internals/adr/0014-on-demand.md).
 
 use crate::codec::{fields, variants};
@@ -13,15 +12,14 @@ use anabranch_types::{RequestId, StreamMode, Timestamp};
 
 variants!(StreamMode { 1 => Provisioned {}, 2 => OnDemand {} });
 
-/// Of a stream whose mode is not, or was not always, the one that streams have by default.
+/// The row of a stream whose mode was ever set.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Capacity {
-    /// Who decides how many shards it has.
+    /// The capacity mode.
     pub mode: StreamMode,
-    /// What it takes without having to grow first, MiB per second; at most [`ON_DEMAND_SHARDS_MAX`], and 0
-    /// of a provisioned stream.
+    /// The warm throughput in MiB/s, at most [`ON_DEMAND_SHARDS_MAX`]. 0 for a provisioned stream.
     pub warm_mibps: u32,
-    /// When its mode was last changed, oldest first; at most [`MODE_CHANGES_PER_DAY`].
+    /// The times of the latest mode changes, oldest first. At most [`MODE_CHANGES_PER_DAY`].
     pub changed: Vec<Timestamp>,
     /// The last calls that changed anything of this, oldest first; at most
     /// [`RECENT_SETTING_CALLS_MAX`](crate::limits::RECENT_SETTING_CALLS_MAX). Repeated, they change
@@ -32,17 +30,17 @@ pub(crate) struct Capacity {
 fields!(Capacity { mode, warm_mibps, changed, calls });
 
 impl Capacity {
-    /// Open shards that it has at least while it is on demand: a shard takes a MiB per second.
+    /// The minimum number of open shards in on-demand mode. A shard provides 1 MiB/s.
     pub fn min_shards(&self) -> u32 {
         self.warm_mibps.clamp(ON_DEMAND_SHARDS_AT_FIRST, ON_DEMAND_SHARDS_MAX)
     }
 
-    /// Remembers when the mode was changed, in a cluster of `level`.
+    /// Records a mode change. `level` is the cluster's feature level.
     pub fn remember_change(&mut self, now: Timestamp, level: u16) {
         daily_quota::remember(&mut self.changed, MODE_CHANGES_PER_DAY, now, level);
     }
 
-    /// Remembers a call, in place of the oldest when there are many.
+    /// Records a call for deduplication.
     pub fn remember_call(&mut self, call: RequestId) {
         self.calls = with_recent_call(&self.calls, call);
     }

@@ -1,6 +1,6 @@
-//! Consumers that a stream has registered for enhanced fan-out.
+//! The registered consumers of a stream (enhanced fan-out).
 //!
-//! Who reads what as which consumer is not the catalog's: subscriptions live with the shards' leaders.
+//! Their subscriptions are not in the catalog. The shards' leaders track them.
 
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields};
 use crate::limits::RECENT_CONSUMER_CALLS_MAX;
@@ -8,15 +8,14 @@ use crate::recent::push_bounded;
 use anabranch_types::{ConsumerName, MapVersion, RequestId, Tags, Timestamp};
 use std::collections::BTreeMap;
 
-/// A consumer of a stream, from its registration to its deregistration; registered again it is
-/// another. It is ACTIVE all the time.
+/// A registered consumer, which is always ACTIVE. Registering the same name again creates a different consumer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Consumer {
-    /// The first map version that has it: no other consumer has the same.
+    /// Unique. It is the first map version that contains it.
     pub id: MapVersion,
     /// Unique in the stream.
     pub name: ConsumerName,
-    /// When it was registered; its ARN has the second.
+    /// When it was registered. Its ARN contains the second.
     pub created: Timestamp,
     /// Its tags; at most [`anabranch_types::limits::TAGS_PER_STREAM_MAX`].
     pub tags: Tags,
@@ -51,7 +50,7 @@ impl RowValue for Consumer {
     }
 }
 
-/// A consumer came or went.
+/// The result of registering, deregistering or tagging a consumer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConsumerChanged {
     /// The first map version that has the change.
@@ -62,7 +61,7 @@ pub struct ConsumerChanged {
 
 fields!(ConsumerChanged { version, created });
 
-/// The answer to a call that registered, deregistered or tagged, for when the call is repeated (I12).
+/// A call and its result, for deduplication (I12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ConsumerCall {
     pub request: RequestId,
@@ -71,8 +70,7 @@ pub(crate) struct ConsumerCall {
 
 fields!(ConsumerCall { request, changed });
 
-/// The last calls that changed a stream's consumers or their tags, oldest first; at most
-/// [`RECENT_CONSUMER_CALLS_MAX`]. A stream that never had a consumer has none.
+/// The latest calls about a stream's consumers, oldest first. At most [`RECENT_CONSUMER_CALLS_MAX`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct ConsumerCalls {
     pub recent: Vec<ConsumerCall>,
@@ -80,7 +78,7 @@ pub(crate) struct ConsumerCalls {
 
 fields!(ConsumerCalls { recent });
 
-/// The consumers of a stream, by name, and what is remembered of calls.
+/// A stream's consumers by name, and their recent calls.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Consumers {
     pub by_name: BTreeMap<ConsumerName, Consumer>,
@@ -88,12 +86,12 @@ pub(crate) struct Consumers {
 }
 
 impl Consumers {
-    /// What the call was answered when it changed a consumer.
+    /// The result of `request`, if it is a recent call.
     pub fn previous_outcome(&self, request: RequestId) -> Option<ConsumerChanged> {
         self.calls.recent.iter().find(|recent| recent.request == request).map(|recent| recent.changed)
     }
 
-    /// Remembers the answer, in place of the oldest when there are many.
+    /// Records a call for deduplication.
     pub fn remember(&mut self, request: RequestId, changed: ConsumerChanged) {
         let recent = &mut self.calls.recent;
         push_bounded(recent, ConsumerCall { request, changed }, RECENT_CONSUMER_CALLS_MAX);

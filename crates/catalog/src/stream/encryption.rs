@@ -1,8 +1,7 @@
-//! What the catalog records of a stream's encryption.
+//! A stream's encryption setting and data keys.
 //!
-//! Its data keys are here as master keys have wrapped them: nothing in the catalog can open them, and no
-//! replica needs to. A stream keeps every data key until it is deleted, since nobody here knows whether
-//! records that a key has sealed are left (D8). How records are sealed: docs/internals/adr/0013-encryption.md.
+//! The catalog stores only wrapped keys, and cannot unwrap them. A stream keeps every key until it is deleted, because
+//! the catalog does not know whether records under a key remain (D8). See docs/internals/adr/0013-encryption.md.
 
 use crate::codec::fields;
 use crate::limits::{ENCRYPTION_SWITCHES_PER_DAY, RECENT_ENCRYPTION_CALLS_MAX};
@@ -14,37 +13,35 @@ use std::collections::BTreeMap;
 /// A data key of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamKey {
-    /// Counts from 1 in its stream. Sealed records name it.
+    /// Starts at 1 in each stream. Encrypted records carry it.
     pub id: DataKeyId,
-    /// The key, as its master key has wrapped it.
+    /// The key, wrapped by its master key.
     pub wrapped: WrappedKey,
-    /// When it was made.
+    /// When it was created.
     pub created: Timestamp,
 }
 
 fields!(StreamKey { id, wrapped, created });
 
-/// How the new records of a stream are sealed.
+/// The keys that encrypt a stream's new records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ActiveKey {
-    /// By which of its data keys.
+    /// The data key.
     pub key: DataKeyId,
-    /// The master key behind it, as the client has named it.
+    /// The master key, as the client named it.
     pub master: KmsKeyId,
 }
 
 fields!(ActiveKey { key, master });
 
-/// Whether a stream's new records are sealed, and the calls that decided it. A stream that nobody has
-/// asked to be encrypted, or not to be, has the default and no row.
+/// Whether a stream's new records are encrypted. The default value has no row.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct EncryptionSetting {
-    /// None: they are written as they are.
+    /// `None` if new records are not encrypted.
     pub active_key: Option<ActiveKey>,
-    /// When it was changed last, oldest first; at most [`ENCRYPTION_SWITCHES_PER_DAY`].
+    /// The times of the latest changes, oldest first. At most [`ENCRYPTION_SWITCHES_PER_DAY`].
     pub switched: Vec<Timestamp>,
-    /// The last calls, oldest first; at most [`RECENT_ENCRYPTION_CALLS_MAX`]. One that is repeated changes
-    /// nothing, so that it cannot undo what another call did in between (I12).
+    /// The latest calls, oldest first, for deduplication (I12). At most [`RECENT_ENCRYPTION_CALLS_MAX`].
     pub recent: Vec<RequestId>,
 }
 
@@ -59,25 +56,25 @@ pub(crate) struct Encryption {
 }
 
 impl EncryptionSetting {
-    /// When the setting may be changed again in a cluster of `level`; none when it may be changed at `now`.
+    /// When the next change is allowed, or `None` if it is allowed at `now`. `level` is the cluster's feature level.
     pub fn blocked_until(&self, now: Timestamp, level: u16) -> Option<Timestamp> {
         daily_quota::blocked_until(&self.switched, ENCRYPTION_SWITCHES_PER_DAY, now, level)
     }
 
-    /// Changes how new records are written, in a cluster of `level`.
+    /// Changes the active key. `level` is the cluster's feature level.
     pub fn switch(&mut self, active_key: Option<ActiveKey>, now: Timestamp, level: u16) {
         self.active_key = active_key;
         daily_quota::remember(&mut self.switched, ENCRYPTION_SWITCHES_PER_DAY, now, level);
     }
 
-    /// Remembers a call, in place of the oldest when there are many.
+    /// Records a call for deduplication.
     pub fn remember(&mut self, request: RequestId) {
         push_bounded(&mut self.recent, request, RECENT_ENCRYPTION_CALLS_MAX);
     }
 }
 
 impl Encryption {
-    /// Adds a data key and answers its id.
+    /// Adds a data key and returns its id.
     pub fn add(&mut self, wrapped: WrappedKey, created: Timestamp) -> DataKeyId {
         let id = DataKeyId(self.keys.last_key_value().map_or(1, |(last, _)| last.0 + 1));
         self.keys.insert(id, StreamKey { id, wrapped, created });

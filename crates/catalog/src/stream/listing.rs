@@ -1,7 +1,7 @@
-//! ListShards: which shards of a stream a filter selects at a moment.
+//! The shard filters of ListShards.
 //!
-//! Pure; tokens and their lifetime are the gateway's. Times compare with when a shard began
-//! and ended to take records, never with the create second of its sequence numbers.
+//! Filters compare with the times at which a shard opened and closed, not with the creation second in its sequence
+//! numbers. The gateway handles page tokens.
 
 use crate::stream::StreamMap;
 use crate::stream::shard::Shard;
@@ -15,17 +15,17 @@ pub enum ShardFilter {
     AfterShardId(ShardId),
     /// Open at the trim horizon.
     AtTrimHorizon,
-    /// Every retained shard; what a call without a filter gets.
+    /// Every retained shard. This is the default.
     FromTrimHorizon,
     /// Open now.
     AtLatest,
-    /// Open at the moment, both ends of a shard's life included.
+    /// Open at the timestamp, including shards that opened or closed exactly then.
     AtTimestamp(Timestamp),
-    /// Closed at the moment or later, or open now.
+    /// Closed at or after the timestamp, or still open.
     FromTimestamp(Timestamp),
 }
 
-/// The filter's moment has not come yet, by any clock that is fit to sign a call.
+/// The filter's timestamp is further ahead than the allowed clock skew.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the filter's timestamp {moment} is after now, {now}")]
 pub struct FutureTimestamp {
@@ -40,22 +40,22 @@ pub struct FutureTimestamp {
 pub struct ShardList<'a> {
     /// The page.
     pub shards: Vec<&'a Shard>,
-    /// Whether shards that the filter selects follow it.
+    /// Whether more matching shards follow.
     pub has_more: bool,
 }
 
-/// A filter with its moment settled.
+/// A filter with its time resolved.
 enum Selection {
     Open,
-    /// A shard's life includes the moment.
+    /// Open at this time.
     At(Timestamp),
-    /// A shard ends at the moment or later, or never.
+    /// Closed at or after this time, or still open.
     From(Timestamp),
 }
 
 impl Selection {
-    /// A shard closed exactly at the moment counts as open then: its last record may carry
-    /// that time. Source: AWS API reference, ShardFilter ("greater than or equal").
+    /// A shard that closed exactly at the time counts as open, because its last record may carry that time. Source: AWS
+    /// API reference, ShardFilter ("greater than or equal").
     fn selects(&self, shard: &Shard) -> bool {
         let ends_from = |moment| shard.closed.is_none_or(|closed| closed.at >= moment);
         match *self {
@@ -67,23 +67,23 @@ impl Selection {
 }
 
 impl StreamMap {
-    /// The oldest moment that may still be read: `now` less the retention, at the earliest the
-    /// moment the stream's first shards opened, or the latest end of a shard that was removed.
+    /// The oldest readable time: `now` minus the retention period, but not before the first shards opened or the last
+    /// removed shard closed.
     ///
-    /// So a filter at the horizon of a young stream selects its first shards, and the shards
-    /// it selects always cover the whole hash key space, which the KCL insists on.
+    /// The shards that are open at the horizon thus always cover the whole hash key space, which the KCL requires.
     pub fn trim_horizon(&self, now: Timestamp) -> Timestamp {
         let first = self.shards().first().map_or(Timestamp::EPOCH, |shard| shard.opened);
         now.minus(self.stream.max_retention()).max(first).max(self.removed_until())
     }
 
-    /// At most `limit` shards that `filter` selects as of `now`, with ids after `after`. Later
-    /// pages pass the same `now` to see the same selection.
+    /// Returns up to `limit` shards with ids after `after` that `filter` selects as of `now`. Later pages pass the same
+    /// `now` to get the same selection.
+    ///
+    /// A timestamp before the trim horizon means the horizon. One slightly after `now` means `now`, because clients
+    /// start by passing their own current time.
     ///
     /// # Errors
-    /// [`FutureTimestamp`] when the filter's timestamp is after `now` by more than a client's clock may be
-    /// ahead; by less, it means `now`: clients begin by asking for the shards that are open at their own time.
-    /// Timestamps before the trim horizon mean the horizon.
+    /// [`FutureTimestamp`] if it is further ahead than the allowed clock skew.
     pub fn list_shards(
         &self,
         filter: ShardFilter,

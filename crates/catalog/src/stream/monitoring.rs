@@ -1,25 +1,22 @@
-//! What the catalog records of the metrics that are measured of a stream's shards.
-//!
-//! The metrics themselves are not here: gateways count, and go by this.
+//! The shard-level metrics that a stream has enabled. The gateways do the counting.
 
 use crate::codec::{DecodeError, Field, Reader, fields};
 use crate::limits::RECENT_SETTING_CALLS_MAX;
 use crate::recent::push_bounded;
 use anabranch_types::{RequestId, ShardMetrics};
 
-/// Of a stream whose metrics were changed at least once.
+/// The row of a stream whose metrics were ever changed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Monitoring {
-    /// What is measured of each shard.
+    /// The enabled shard-level metrics.
     pub metrics: ShardMetrics,
-    /// The last calls that changed it, oldest first; at most [`RECENT_SETTING_CALLS_MAX`]. Repeated, they
-    /// get the same answer (I12).
+    /// The latest calls, oldest first, for deduplication (I12). At most [`RECENT_SETTING_CALLS_MAX`].
     pub recent: Vec<MetricsCall>,
 }
 
 fields!(Monitoring { metrics, recent });
 
-/// What a call has changed.
+/// A call and its result, for deduplication (I12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MetricsCall {
     pub request: RequestId,
@@ -30,13 +27,12 @@ pub(crate) struct MetricsCall {
 fields!(MetricsCall { request, before, after });
 
 impl Monitoring {
-    /// What the call was answered; none for one that is not known (any more).
+    /// The result of `request`, if it is a recent call.
     pub fn previous_outcome(&self, request: RequestId) -> Option<MetricsCall> {
         self.recent.iter().find(|recent| recent.request == request).copied()
     }
 
-    /// With other metrics, and the call that asked for them remembered in place of the oldest when there
-    /// are many.
+    /// A copy with `change` applied and recorded.
     pub fn with(&self, change: MetricsCall) -> Self {
         let mut recent = self.recent.clone();
         push_bounded(&mut recent, change, RECENT_SETTING_CALLS_MAX);

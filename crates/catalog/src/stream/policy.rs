@@ -1,8 +1,7 @@
-//! Who may use a stream or one of its consumers, as their owner has written it.
+//! The resource policies of a stream and its consumers.
 //!
-//! Policies have rows of their own: each can have 20 KB, and the stream's row is rewritten with every change of its
-//! status. What a policy says is not judged here but where it is proposed and where it is applied to a call:
-//! builds may differ in what they understand, and their replicas must decide alike (D5).
+//! Each has its own row, because it can be 20 KB and the stream's row is rewritten at every status change. The catalog
+//! does not parse policies: builds may support different features, and replicas must not diverge (D5).
 
 use crate::codec::fields;
 use crate::limits::RECENT_POLICY_CALLS_MAX;
@@ -12,10 +11,10 @@ use anabranch_types::{MapVersion, RequestId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What an owner has written.
+/// A resource policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResourcePolicy {
-    /// The first map version that has it: no other policy has the same.
+    /// Unique. It is the first map version that contains it.
     pub id: MapVersion,
     /// JSON, as it was written; at most [`crate::limits::POLICY_BYTES_MAX`].
     pub text: String,
@@ -23,29 +22,28 @@ pub struct ResourcePolicy {
 
 fields!(ResourcePolicy { id, text });
 
-/// Of a resource whose policy was written at least once.
+/// The row of a resource that ever had a policy.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct PolicyRow {
-    /// None once it was taken off.
+    /// `None` after the policy was deleted.
     pub policy: Option<ResourcePolicy>,
-    /// The last calls that changed it, oldest first; at most [`RECENT_POLICY_CALLS_MAX`]. One that is repeated
-    /// changes nothing, so that it cannot undo what another call did in between (I12).
+    /// The latest calls, oldest first, for deduplication (I12). At most [`RECENT_POLICY_CALLS_MAX`].
     pub recent: Vec<RequestId>,
 }
 
 fields!(PolicyRow { policy, recent });
 
 impl PolicyRow {
-    /// Remembers a call, in place of the oldest when there are many.
+    /// Records a call for deduplication.
     pub fn remember(&mut self, request: RequestId) {
         push_bounded(&mut self.recent, request, RECENT_POLICY_CALLS_MAX);
     }
 }
 
-/// The policies of a stream, which is none, and of its consumers, by their ids.
+/// Policies by consumer id. `None` is the stream's own.
 pub(crate) type Policies = BTreeMap<Option<MapVersion>, PolicyRow>;
 
-/// Those of `policies` whose consumer is still there.
+/// Drops the policies of consumers that no longer exist.
 pub(crate) fn kept(policies: &Arc<Policies>, consumers: &Consumers) -> Arc<Policies> {
     if !policies.keys().any(Option::is_some) {
         return Arc::clone(policies);

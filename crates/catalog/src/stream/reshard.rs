@@ -1,6 +1,6 @@
-//! What the catalog records of splitting and merging a stream's shards (D7).
+//! The state of splits and merges (D7).
 //!
-//! The stages, who takes which step, and what a crash leaves: docs/internals/adr/0010-resharding.md.
+//! docs/internals/adr/0010-resharding.md describes the stages and crash recovery.
 
 use crate::codec::{fields, variants};
 use crate::limits::{RECENT_RESHARD_CALLS_MAX, SCALINGS_PER_DAY};
@@ -10,19 +10,19 @@ use crate::stream::shard::Shard;
 use anabranch_types::{HashKey, MapVersion, RequestId, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
-/// What is to become of open shards. The steps of a round are disjoint: no shard is in two.
+/// A split or merge of open shards. No shard appears in two steps of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReshardStep {
-    /// Cuts a shard in two; the lower child comes first.
+    /// Splits a shard in two. The lower child gets the lower id.
     Split {
         /// The shard.
         parent: ShardId,
         /// The first hash key of the upper child.
         at: HashKey,
     },
-    /// Makes one shard of two neighbours, in either order.
+    /// Merges two adjacent shards, given in either order.
     Merge {
-        /// The shard that the merge is asked for.
+        /// The shard to merge.
         parent: ShardId,
         /// Its neighbour.
         adjacent: ShardId,
@@ -31,29 +31,28 @@ pub enum ReshardStep {
 
 variants!(ReshardStep { 1 => Split { parent, at }, 2 => Merge { parent, adjacent } });
 
-/// How far a round is.
+/// The stage of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RoundStage {
-    /// The children must be made known to their groups. No parent is sealed: it may be aborted.
+    /// The children are being created in their groups. No parent is sealed, so the round can be aborted.
     Preparing,
-    /// The parents must be sealed, and some may be: it goes forward only.
+    /// The parents are being sealed, so the round must complete.
     Sealing,
 }
 
 variants!(RoundStage { 1 => Preparing {}, 2 => Sealing {} });
 
-/// Splits and merges that take effect at one map version. Controllers carry it out; nobody is
-/// routed to its children before it is committed, and then it is here no more.
+/// Splits and merges that take effect at one map version. Nothing is routed to its children until the commit, which
+/// removes the round.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Round {
-    /// The first map version that has it: no other round of the stream has the same.
+    /// Unique in the stream. It is the first map version that contains the round.
     pub id: MapVersion,
-    /// The client's call that it is a part of.
+    /// The client call that it belongs to.
     pub request: RequestId,
-    /// How far it is.
+    /// The stage of a round.
     pub stage: RoundStage,
-    /// The shards to be, by id. When they open is decided by the commit; until then `opened` is
-    /// when the round began.
+    /// The future shards, by id. `opened` is the round's start time until the commit sets it.
     pub children: Vec<Shard>,
 }
 
@@ -67,18 +66,18 @@ impl Round {
     }
 }
 
-/// An UpdateShardCount under way, in as many rounds as it takes.
+/// An UpdateShardCount in progress, which may take several rounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Scaling {
     /// The client's call.
     pub request: RequestId,
-    /// Open shards that the stream is to have, of equal ranges; at least 1.
+    /// The target number of open shards, at least 1.
     pub target: u32,
 }
 
 fields!(Scaling { request, target });
 
-/// The answer to a call that began a reshard, for when the call is repeated (I12).
+/// A call and its result, for deduplication (I12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ReshardCall {
     pub request: RequestId,
@@ -87,30 +86,30 @@ pub(crate) struct ReshardCall {
 
 fields!(ReshardCall { request, begun });
 
-/// The reshard is recorded, and the stream `Updating` until controllers have carried it out.
+/// The reshard is recorded. The stream is `Updating` until controllers complete it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReshardBegun {
     /// The first map version that has it.
     pub version: MapVersion,
     /// Open shards before.
     pub before: u32,
-    /// Open shards once it is carried out.
+    /// Open shards after the reshard.
     pub after: u32,
 }
 
 fields!(ReshardBegun { version, before, after });
 
-/// What is kept of a stream's reshards; a stream that never had one has none.
+/// The row of a stream that was ever resharded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ReshardHistory {
     /// The last calls that began a reshard, oldest first; at most [`RECENT_RESHARD_CALLS_MAX`].
     pub recent: Vec<ReshardCall>,
     /// When UpdateShardCount was last called, oldest first; at most [`SCALINGS_PER_DAY`].
     pub scaled: Vec<Timestamp>,
-    /// The UpdateShardCount under way.
+    /// The UpdateShardCount in progress.
     pub scaling: Option<Scaling>,
-    /// The latest end of a shard that was removed since all of its records had expired. Before it
-    /// the shards that are left do not cover the hash key space.
+    /// The latest end time of the expired shards that were removed. The remaining shards do not cover the hash key
+    /// space before it.
     pub removed_until: Timestamp,
 }
 
@@ -123,17 +122,17 @@ impl Default for ReshardHistory {
 }
 
 impl ReshardHistory {
-    /// What the call was answered when it began a reshard.
+    /// The result of `request`, if it is a recent call.
     pub fn previous_outcome(&self, request: RequestId) -> Option<ReshardBegun> {
         self.recent.iter().find(|recent| recent.request == request).map(|recent| recent.begun)
     }
 
-    /// Remembers the answer, in place of the oldest when there are many.
+    /// Records a call for deduplication.
     pub fn remember(&mut self, request: RequestId, begun: ReshardBegun) {
         push_bounded(&mut self.recent, ReshardCall { request, begun }, RECENT_RESHARD_CALLS_MAX);
     }
 
-    /// Remembers when UpdateShardCount was called, in a cluster of `level`.
+    /// Records an UpdateShardCount call. `level` is the cluster's feature level.
     pub fn remember_scaling(&mut self, now: Timestamp, level: u16) {
         daily_quota::remember(&mut self.scaled, SCALINGS_PER_DAY, now, level);
     }

@@ -1,23 +1,20 @@
-//! What the catalog records of changes of a stream's retention.
+//! The state of retention changes.
 //!
-//! The order of the steps, and why nothing expires early by it: docs/internals/adr/0011-retention.md.
+//! docs/internals/adr/0011-retention.md explains why the order of the steps never expires a record early.
 
 use crate::codec::fields;
 use crate::recent::with_recent_call;
 use anabranch_types::{MapVersion, RequestId};
 use std::time::Duration;
 
-/// The last change of a stream's retention, and the calls about it. A stream that had none has the default.
+/// A stream's latest retention change and its recent calls.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RetentionChanges {
-    /// The first map version that has the last change: no other change of the stream has the same,
-    /// and a later one a higher. 0 before the first.
+    /// The id of the latest change, which is the first map version that contains it. 0 before the first.
     pub last: MapVersion,
-    /// What the stream's groups are being told; none once all of them know. The stream is
-    /// `Updating` meanwhile.
+    /// The period that is being sent to the stream's groups. The stream is `Updating` while this is set.
     pub pending: Option<Duration>,
-    /// The last calls about the retention, oldest first; at most
-    /// [`crate::limits::RECENT_SETTING_CALLS_MAX`]. Repeated, they get the same answer (I12).
+    /// The latest calls, oldest first, for deduplication (I12). At most [`crate::limits::RECENT_SETTING_CALLS_MAX`].
     pub calls: Vec<RequestId>,
 }
 
@@ -30,7 +27,7 @@ impl Default for RetentionChanges {
 }
 
 impl RetentionChanges {
-    /// With one more change, which groups are to be told.
+    /// A copy with a new pending change.
     pub(crate) fn with(&self, change: MapVersion, retention: Duration, call: RequestId) -> Self {
         RetentionChanges { last: change, pending: Some(retention), calls: with_recent_call(&self.calls, call) }
     }

@@ -6,7 +6,7 @@ use anabranch_types::{GroupId, HashKeyRange, SequenceNumber, ShardEpoch, ShardId
 /// Where a shard came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Parents {
-    /// Made with its stream.
+    /// Created with its stream.
     None,
     /// One half of a split shard.
     Split {
@@ -15,7 +15,7 @@ pub enum Parents {
     },
     /// Two shards merged into one.
     Merge {
-        /// The shard that the merge was asked for.
+        /// The shard to merge.
         parent: ShardId,
         /// Its neighbour.
         adjacent: ShardId,
@@ -50,7 +50,7 @@ impl Parents {
 /// How a shard ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Closed {
-    /// Above every record's number; its counter is [`anabranch_types::Counter::END`].
+    /// Higher than the sequence number of every record. Its counter is [`anabranch_types::Counter::END`].
     pub ending: SequenceNumber,
     /// When its children took over; equals their [`Shard::opened`].
     pub at: Timestamp,
@@ -63,46 +63,46 @@ fields!(Closed { ending, at });
 pub struct Shard {
     /// Unique in its stream and never used again.
     pub id: ShardId,
-    /// The part of the hash key space it takes or took.
+    /// Its range of the hash key space.
     pub range: HashKeyRange,
     /// Where it came from.
     pub parents: Parents,
-    /// The group that holds its records; a data group, for the shard's whole life (D11).
+    /// The data group that holds its records. It never changes (D11).
     pub group: GroupId,
-    /// The create second within its sequence numbers. It orders: above its parents' and above
-    /// every shard's of a deleted stream of the same name, so it may run ahead of the clock.
+    /// The creation second in its sequence numbers. It exceeds that of its parents, and of every shard of a deleted
+    /// stream of the same name, so it may be ahead of the clock.
     pub created_s: u64,
-    /// When it began to take records: the moment that listings compare with.
+    /// When it started to accept records. Shard filters compare with this time.
     pub opened: Timestamp,
-    /// Absent while it takes records.
+    /// `None` while it is open.
     pub closed: Option<Closed>,
 }
 
 fields!(Shard { id, range, parents, group, created_s, opened, closed });
 
 impl Shard {
-    /// What its sequence numbers share.
+    /// The prefix that its sequence numbers share.
     pub fn epoch(&self) -> ShardEpoch {
         ShardEpoch { created_s: self.created_s, shard: self.id }
     }
 
-    /// Below every record's number.
+    /// Lower than the sequence number of every record.
     pub fn starting(&self) -> SequenceNumber {
         SequenceNumber::starting(self.epoch())
     }
 
-    /// Above every record's number; none while it is open.
+    /// Higher than the sequence number of every record. `None` while it is open.
     pub fn ending(&self) -> Option<SequenceNumber> {
         self.closed.map(|closed| closed.ending)
     }
 
-    /// Whether it takes records.
+    /// Whether it accepts records.
     pub fn is_open(&self) -> bool {
         self.closed.is_none()
     }
 }
 
-/// The range that two adjacent ranges make together, in either order.
+/// The union of two ranges, given in either order, if they are adjacent.
 pub(crate) fn joined(one: HashKeyRange, other: HashKeyRange) -> Option<HashKeyRange> {
     let (low, high) = if one.start() < other.start() { (one, other) } else { (other, one) };
     let adjacent = low.end().0.checked_add(1) == Some(high.start().0);

@@ -87,7 +87,7 @@ fn a_member_moves_to_another_address_but_not_to_another_directory() {
     let map = world.catalog.shard_map();
     assert_eq!(map.node(NodeId(1)).map(|node| node.addresses.peer()), Some("c:1"));
 
-    // The same again changes nothing, so a restart costs no map version.
+    // Repeating it changes nothing, so a restart does not advance the map version.
     world.apply(update(1, 11, FEATURE_LEVEL)).expect("as before");
     assert_eq!(world.catalog.shard_map().version(), map.version());
 

@@ -1,5 +1,4 @@
-//! Every command, outcome and row reads back as written, and no shorter or longer input is
-//! taken for it.
+//! Every command, outcome and row round-trips, and truncated or extended input is rejected.
 
 use crate::cluster::Counters;
 use crate::codec::RowValue;
@@ -226,7 +225,7 @@ fn group_of(state: impl Strategy<Value = ReplicaState>) -> impl Strategy<Value =
     })
 }
 
-/// Version 1 can say this group.
+/// A group that version 1 can represent.
 fn settled_group() -> impl Strategy<Value = Group> {
     group_of(Just(ReplicaState::Member))
 }
@@ -239,7 +238,7 @@ fn group() -> impl Strategy<Value = Group> {
     prop_oneof![settled_group(), group_of(replica_state()), moving]
 }
 
-/// No prefix of `bytes`, and no longer input, is read as a value.
+/// Asserts that `read` rejects every proper prefix and every extension of `bytes`.
 fn only_the_whole<T: Debug, E: Debug>(bytes: &[u8], read: impl Fn(&[u8]) -> Result<T, E>) {
     for length in 0..bytes.len() {
         assert!(read(&bytes[..length]).is_err(), "{length} of {} bytes were taken", bytes.len());

@@ -1,4 +1,4 @@
-//! Consumers come with tags, get others, and take them along when they go.
+//! Tags of consumers.
 
 use super::world::*;
 use crate::rows::{RowKey, decode_value, encode_value};

@@ -1,4 +1,4 @@
-//! Consumers come and go by name, and a call that is repeated changes nothing more.
+//! Registering and deregistering consumers, including retries.
 
 use super::resharding::at;
 use super::world::*;
@@ -177,7 +177,7 @@ fn damaged_rows_of_consumers_are_refused() {
 }
 
 proptest! {
-    /// The catalog agrees with a map of names; `World::apply` verifies rows and invariants each time.
+    /// The catalog must match a model map of names. `World::apply` checks rows and invariants at each step.
     #[test]
     fn any_calls_leave_what_a_map_of_names_would_have(calls in prop::collection::vec((any::<bool>(), 0usize..6), 1..90)) {
         let (mut world, uid) = world();

@@ -1,4 +1,4 @@
-//! Rows that no catalog wrote are refused with what is wrong, one test per kind of damage.
+//! Loading rejects corrupt rows and names the cause, with one test per kind of corruption.
 
 use super::resharding::*;
 use super::world::*;
@@ -410,7 +410,7 @@ fn a_newer_row_is_refused_with_both_versions() {
 fn a_row_of_a_higher_version_than_it_needs_is_refused() {
     let mut rows = rows();
     let row = rows.get_mut(&RowKey::Node(NodeId(1)).encode()).expect("a row of the catalog");
-    // Active, and no zone: version 1 says that already, and equal catalogs have equal rows.
+    // Version 1 can represent an active node without a zone, and equal catalogs must have equal rows.
     *row = [&[2], &row[1..], &[1, 0, 0]].concat().into();
     let message = load(rows).expect_err("version 2").to_string();
     assert!(message.ends_with("not a valid row: a lower version can represent it"), "{message}");

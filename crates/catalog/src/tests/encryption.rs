@@ -1,4 +1,4 @@
-//! How the encryption of streams is switched, and which data keys they have.
+//! Encryption settings and data keys.
 
 use super::world::*;
 use crate::limits::{DATA_KEYS_MAX, ENCRYPTION_SWITCHES_PER_DAY, RECENT_ENCRYPTION_CALLS_MAX};
@@ -30,7 +30,7 @@ fn rotate(uid: StreamUid, replaced: u32, byte: u8) -> RotateDataKey {
     RotateDataKey { uid, replaced: DataKeyId(replaced), wrapped: wrapped(byte), now: START }
 }
 
-/// The data key that seals, and the first byte of each that there is.
+/// The active data key's id, and the first byte of every data key.
 fn keys(world: &World, uid: StreamUid) -> (Option<u32>, Vec<u8>) {
     let map = world.catalog.shard_map();
     let stream = map.stream(uid).expect("a stream of this world");

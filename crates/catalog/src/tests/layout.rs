@@ -1,4 +1,4 @@
-//! The bytes that docs/internals/formats/catalog.md promises: a change here is a new version.
+//! The layouts in docs/internals/formats/catalog.md. Changing one requires a new version.
 
 use super::resharding::*;
 use super::world::*;

@@ -1,4 +1,4 @@
-//! Leaders move off nodes that are to be spared, and are spread over the others.
+//! Leadership transfers and balancing.
 
 use super::world::*;
 use crate::*;
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Leaders = BTreeMap<GroupId, NodeId>;
 
-/// Of groups whose replicas are all whole.
+/// Plans transfers with no replica faults.
 fn leader_moves(map: &ShardMap, leaders: &Leaders, down: &BTreeSet<NodeId>) -> Vec<LeaderMove> {
     crate::leader_moves(map, leaders, down, &BTreeMap::new())
 }
@@ -24,7 +24,7 @@ fn hand_over(map: &ShardMap, leaders: &mut Leaders, moves: &[LeaderMove]) {
     }
 }
 
-/// Hands over until nothing is left to do.
+/// Applies transfers until none is planned.
 fn settle(map: &ShardMap, leaders: &mut Leaders, down: &BTreeSet<NodeId>) {
     for _ in 0..=2 * leaders.len() {
         let moves = leader_moves(map, leaders, down);
@@ -221,7 +221,7 @@ proptest! {
         for (node, state) in (1..=nodes).zip(states) {
             let states = [NodeState::Draining, NodeState::Decommissioning, NodeState::Lost];
             if let Some(state) = states.get(usize::from(state)) {
-                // The last active one may not become what it is told.
+                // The last active node may reject the change.
                 let _ = world.set_state(node, *state);
             }
         }

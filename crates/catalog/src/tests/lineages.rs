@@ -1,5 +1,5 @@
-//! Random walks of all that can happen to streams: the rules hold after every command, and what a
-//! lineage promises holds over the whole walk. `World` checks each command's state and rows.
+//! Random walks over stream operations. Lineage invariants are checked over the whole walk, and `World` checks the
+//! state and rows after each command.
 
 use super::world::*;
 use crate::*;
@@ -11,7 +11,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What to do next; numbers choose among what there is.
+/// The next action. Its numbers select among the existing objects.
 #[derive(Debug, Clone)]
 enum Act {
     Create { shards: u32 },
@@ -61,13 +61,13 @@ fn act() -> impl Strategy<Value = Act> {
     ]
 }
 
-/// A world with its clock, and the shards that it ever showed.
+/// A world with its clock and every shard that it ever had.
 struct Walk {
     world: World,
     now: Timestamp,
     seen: BTreeMap<(StreamUid, ShardId), Shard>,
     removed: BTreeSet<(StreamUid, ShardId)>,
-    /// What came about, to know that the walks go anywhere.
+    /// Counters that show that the walks make progress.
     rounds: u32,
 }
 
@@ -81,7 +81,7 @@ impl Walk {
         self.world.catalog.shard_map().stream_named(ACCOUNT, &stream_name("s")).cloned()
     }
 
-    /// Whether the command was carried out. A refusal is a rule too.
+    /// Returns whether the command was accepted. Rejections are valid outcomes.
     fn apply<C: Command>(&mut self, command: C) -> bool {
         self.world.apply(command).is_ok()
     }
@@ -172,7 +172,7 @@ impl Walk {
         assert!(self.apply(RemoveShards { uid, shards, now: self.now }), "expired shards may go");
     }
 
-    /// What holds over all that was seen.
+    /// Checks the invariants over all shards seen so far.
     fn look(&mut self) {
         let Some(stream) = self.stream() else { return };
         let uid = stream.stream.uid;
@@ -189,18 +189,18 @@ impl Walk {
                 assert!(ending < shard.starting(), "I3: {} ends above {}", parent.id, shard.id);
             }
         }
-        // Of an incarnation: none but the removed ones are missing.
+        // Within one stream, only removed shards may be missing.
         let of_stream = self.seen.range((uid, ShardId(0))..=(uid, ShardId(u32::MAX >> 1)));
         let missing = of_stream.filter(|((_, id), _)| stream.shard(*id).is_none());
         assert!(missing.map(|(key, _)| key).all(|key| self.removed.contains(key)), "closed shards stay");
-        // I3 over incarnations: a stream created again is above all that came before.
+        // I3 across deletions: a re-created stream's numbers exceed all earlier ones.
         let earlier = self.seen.iter().filter(|((other, _), _)| *other < uid).map(|(_, shard)| shard.created_s).max();
         let least = stream.shards().iter().map(|shard| shard.created_s).min();
         assert!(earlier < least, "{earlier:?} and {least:?}");
         self.look_at_listings(&stream);
     }
 
-    /// At any moment that may be asked for, the shards cover the hash key space.
+    /// The listed shards cover the hash key space at every valid time.
     fn look_at_listings(&self, stream: &StreamMap) {
         let latest = stream.shards().iter().map(|shard| shard.opened).fold(self.now, Timestamp::max);
         let moments =
@@ -220,7 +220,7 @@ impl Walk {
     }
 }
 
-/// Steps over open shards; some of them are refused.
+/// Steps over open shards, some of them invalid.
 fn steps(stream: &StreamMap, act: &Act) -> Vec<ReshardStep> {
     let open: Vec<Shard> = stream.open_shards().copied().collect();
     let shard = |place: usize| open[place % open.len()];

@@ -13,7 +13,7 @@ fn at(seconds: u64) -> Timestamp {
     START.plus(Duration::from_secs(seconds))
 }
 
-/// A stream with a past, made of rows as resharding would leave them.
+/// Builds the rows that a series of reshards would leave.
 struct History {
     world: World,
     uid: StreamUid,
@@ -63,7 +63,7 @@ impl History {
         open.iter().map(|shard| shard.id.0).collect()
     }
 
-    /// The stream as a node finds it in its rows; loading verifies its lineage.
+    /// Loads the stream from its rows, which checks its lineage.
     fn stream(mut self, retention: Duration) -> Arc<StreamMap> {
         let map = self.world.catalog.shard_map();
         let mut stream = map.stream(self.uid).expect("created").stream.clone();
@@ -241,7 +241,7 @@ fn past() -> impl Strategy<Value = Vec<(u64, usize, bool)>> {
         .prop_map(|steps| steps.into_iter().map(|(gap, index, split)| (gap, index.index(1 << 20), split)).collect())
 }
 
-/// Plays a past; also the second of its last step.
+/// Replays the reshards. Also returns the second of the last one.
 fn play(shards: u32, past: &[(u64, usize, bool)]) -> (Arc<StreamMap>, u64) {
     let (mut history, mut now) = (History::new(shards), 0);
     for (gap, choice, split) in past {
@@ -288,7 +288,7 @@ proptest! {
         prop_assert!(all(ShardFilter::AtTimestamp(moment)).iter().all(|shard| from.contains(shard)));
         let retained = all(ShardFilter::FromTrimHorizon);
         prop_assert!(from.iter().all(|shard| retained.contains(shard)));
-        // Whatever is listed from a moment on, its descendants are listed too.
+        // The descendants of every listed shard are listed too.
         for shard in &from {
             prop_assert!(stream.children(shard.id).all(|child| from.contains(&child)));
         }

@@ -1,4 +1,4 @@
-//! Replicas come and go one step at a time; each step may be repeated.
+//! Membership changes, one idempotent step at a time.
 
 use super::world::*;
 use crate::*;
@@ -129,7 +129,7 @@ fn the_last_member_stays() {
     let mut world = World::of_nodes(2);
     let last = Err(RemoveReplicaError::LastMember { group: GROUP, replica: FIRST });
     assert_eq!(world.apply(RemoveReplica { group: GROUP, replica: FIRST }), last);
-    // A replica that does not vote yet is no comfort.
+    // A joining replica does not count as a member.
     world.apply(AddReplica { group: GROUP, node: NodeId(2) }).expect("node 2 is free");
     assert_eq!(world.apply(RemoveReplica { group: GROUP, replica: FIRST }), last);
 }

@@ -15,7 +15,7 @@ fn disable(uid: StreamUid, metrics: ShardMetrics, request: u128) -> SetShardMetr
     SetShardMetrics { direction: MetricsChange::Disable, ..enable(uid, metrics, request) }
 }
 
-/// What is measured before and after.
+/// Returns the metrics before and after the change.
 fn change(world: &mut World, command: SetShardMetrics) -> (ShardMetrics, ShardMetrics) {
     let set = world.apply(command).expect("an active stream");
     (set.before, set.after)

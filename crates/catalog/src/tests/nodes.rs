@@ -1,4 +1,4 @@
-//! What is to become of nodes, and how they leave.
+//! Node states and node removal.
 
 use super::world::*;
 use crate::*;
@@ -10,7 +10,7 @@ fn update(node: u64, peer: &str) -> UpdateNode {
     UpdateNode { node: NodeId(node), incarnation, addresses, feature_level: FEATURE_LEVEL }
 }
 
-/// The catalog's replica on a node that is to go walks out, up to where it is forgotten.
+/// Removes a departing node's replica of the metadata group.
 fn leave_metadata(world: &mut World, node: u64) {
     let replica = world.group(0).replica_on(NodeId(node)).map(|own| own.id).expect("each node has one");
     world.left(0, replica);
@@ -167,7 +167,7 @@ fn a_lost_node_that_comes_back_elsewhere_is_a_source_and_no_target() {
     let taken = world.node(2).addresses;
     world.apply(RegisterNode { addresses: taken.clone(), ..register(22) }).expect("a new directory");
 
-    // At the address of its successor nobody could reach it.
+    // It is unreachable at the address that its successor took.
     world.apply(update(2, taken.peer())).expect("a member");
     assert_eq!(world.node(2).state, NodeState::Lost);
     world.apply(update(2, "")).expect("a member");

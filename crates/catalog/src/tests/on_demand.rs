@@ -1,4 +1,4 @@
-//! Streams whose shards are the service's to decide on.
+//! On-demand streams.
 
 use super::resharding::*;
 use super::world::*;
@@ -26,7 +26,7 @@ impl World {
         self.turn_by(2, uid, mode, request, now)
     }
 
-    /// By another quota of changes a day.
+    /// Changes the mode under a custom daily limit.
     fn turn_by(
         &mut self,
         changes_per_day: u32,
@@ -56,7 +56,7 @@ fn a_stream_is_on_demand_from_the_command_that_makes_it() {
     assert_eq!(world.mode(created.uid), (StreamMode::OnDemand, 0, Some(4)));
     let stream = world.stream(created.uid);
     assert_eq!((stream.stream.status, stream.open_count()), (StreamStatus::Creating, 4));
-    // The gateway goes on as for any stream, by the same call.
+    // The gateway follows with CreateStream under the same request id.
     let same = CreateStream { request: RequestId(7), ..create("s", 4, START) };
     assert_eq!(world.apply(same), Ok(created));
     assert_eq!(world.apply(on_demand("s", 4, 0, 7)), Ok(created));

@@ -1,5 +1,4 @@
-//! Plans, carried out step by step and in any order, end where they should and are safe on the
-//! way.
+//! Plans converge and stay safe when their steps run in any order.
 
 use super::world::*;
 use crate::placement::JOINING_DOWN_MAX;
@@ -11,13 +10,13 @@ use std::time::Duration;
 
 const OPTIONS: PlacementOptions = PlacementOptions { replication_factor: 3, metadata_voters: 3, groups_per_node: 2 };
 
-/// A cluster whose leaders and nodes do what the catalog says, sooner or later.
+/// A simulated cluster whose leaders and nodes eventually act on the catalog.
 struct Cluster {
     world: World,
     down: BTreeSet<NodeId>,
-    /// For how long those have been.
+    /// How long those nodes have been down.
     silent: Duration,
-    /// Which of the things that could happen next do; xorshift64.
+    /// The xorshift64 state that picks the next event.
     chance: u64,
     added: usize,
     created: usize,
@@ -99,7 +98,7 @@ impl Cluster {
         }
     }
 
-    /// What leaders and nodes could report now.
+    /// The reports that leaders and nodes could send now.
     fn reports(&self) -> Vec<(Group, Replica)> {
         let mut reports = Vec::new();
         for group in self.map().groups() {
@@ -151,14 +150,14 @@ impl Cluster {
         steps
     }
 
-    /// Every node receives two replicas at a time at most, unless it received more at the start.
+    /// No node receives more than two replicas at a time, unless it did at the start.
     fn assert_throttled(&self, before: &BTreeMap<NodeId, usize>) {
         for (node, joining) in self.joining() {
             assert!(joining <= before.get(&node).copied().unwrap_or(0).max(2), "{node} receives {joining}");
         }
     }
 
-    /// Replicas of groups that can send something.
+    /// Joining replicas per node, of groups that have a quorum.
     fn joining(&self) -> BTreeMap<NodeId, usize> {
         let mut joining = BTreeMap::new();
         for group in self.map().groups().filter(|group| group.id != GroupId::METADATA && self.decides(group)) {
@@ -200,7 +199,7 @@ impl Cluster {
         panic!("no end: {:?} of {:?}", self.plan(), self.map().groups().collect::<Vec<_>>());
     }
 
-    /// Everything is where it should be, as far as groups can decide.
+    /// Asserts that every group with a quorum has converged.
     fn assert_settled(&self) {
         let (map, free) = (self.map(), self.free());
         let able = |group: &&Group| self.decides(group);
@@ -216,7 +215,7 @@ impl Cluster {
             if group.id != GroupId::METADATA {
                 assert!(self.kept(group) <= 3, "{group:?}");
             }
-            // A node keeps its view of the catalog while a group that cannot decide holds it.
+            // A node keeps its catalog replica while a group without a quorum depends on it.
             let is_bound = group.id == GroupId::METADATA && !map.groups().all(|group| able(&group));
             if self.down.is_empty() && self.kept(group) > 0 && !is_bound {
                 assert!(group.members().all(|member| self.keeps(member.node)), "{group:?}");
@@ -240,7 +239,7 @@ impl Cluster {
         zones
     }
 
-    /// No full group could have one more zone of its own.
+    /// Asserts that no full group could span another zone.
     fn assert_zones_apart(&self) {
         for group in self.map().groups().filter(|group| group.id != GroupId::METADATA && group.members().count() == 3) {
             let zones = self.zones_of(group);
@@ -269,7 +268,7 @@ impl Cluster {
     }
 }
 
-/// What an operator, or fate, does to a cluster.
+/// An operator action or a failure.
 #[derive(Debug, Clone)]
 enum Event {
     Join { zone: u8 },
@@ -307,14 +306,14 @@ impl Cluster {
             }
             Event::State { node, state } => {
                 if self.map().node(NodeId(*node)).is_some() {
-                    // A node may be lost already, or be too far on its way out.
+                    // The node may already be lost, or have left the metadata group.
                     let _ = self.world.set_state(*node, *state);
                 }
             }
             Event::Move { group, node } => {
                 let first = self.map().group(GroupId(*group)).and_then(|group| group.members().next().copied());
                 if let Some(Replica { id: replica, .. }) = first {
-                    // The group may not be settled, and the node have one already or be none.
+                    // The group may be changing, and the node may be unknown or already have a replica.
                     let _ = self.world.apply(MoveReplica { group: GroupId(*group), replica, node: NodeId(*node) });
                 }
             }
@@ -323,7 +322,7 @@ impl Cluster {
         }
     }
 
-    /// Leaves replicas wherever commands allow.
+    /// Places replicas at random.
     fn scatter(&mut self, nodes: u64, groups: u32) {
         for group in 1..=groups {
             for node in 1..=nodes {
@@ -439,7 +438,7 @@ fn a_decommissioned_node_that_ended_before_it_had_deleted_all_is_removed() {
     cluster.world.set_state(leaving.0, NodeState::Decommissioning).expect("it was active");
     let observes = |map: &ShardMap| map.group(GroupId::METADATA).and_then(|group| group.replica_on(leaving)).is_some();
     for round in 0..1_000 {
-        // It deletes nothing, ends some time later, and nobody hears of who has left the catalog's group.
+        // The node deletes nothing and stops later. A node that has left the metadata group is not monitored.
         let is_silent = round > 100 && observes(&cluster.map());
         cluster.down = if is_silent { BTreeSet::from([leaving]) } else { BTreeSet::new() };
         cluster.plan().into_iter().for_each(|step| cluster.propose(step));
@@ -568,7 +567,7 @@ fn a_replica_that_joins_outlasts_a_restart_of_its_node_and_not_its_loss() {
     assert!(cluster.plan().contains(&given_up));
 }
 
-/// Moves a replica to the least loaded node, of a group that has none there; from where, and to where.
+/// Starts a move to the least loaded node. Returns the group, the source and the target.
 fn begin_move(cluster: &mut Cluster) -> (GroupId, NodeId, NodeId) {
     let (_, to) = cluster.loads().into_iter().map(|(node, load)| (load, node)).min().expect("there are nodes");
     let map = cluster.map();
@@ -676,7 +675,7 @@ fn a_replica_that_is_only_to_be_deleted_is_not_moved() {
     for (group, nodes) in [(2, [2, 4]), (3, [3, 4]), (4, [2, 3]), (5, [2, 4]), (6, [3, 4])] {
         joined(&mut world, group, &nodes);
     }
-    // Where a move goes within a zone, none makes the spread worse.
+    // A move within a zone never worsens the spread.
     (1..=5).for_each(|node| world.set_zone(node, "x"));
     // Node 1 holds the most, and group 7 would leave its shards and those of node 5 most alike.
     let moved = |step: &Step| matches!(step, Step::AddReplica { group: GroupId(7), .. });

@@ -1,4 +1,4 @@
-//! How large a stream's records may be, and how that changes.
+//! The maximum record size.
 
 use super::resharding::*;
 use super::world::*;

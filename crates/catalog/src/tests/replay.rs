@@ -1,8 +1,8 @@
-//! A log gives the outcomes and rows that it gave when it was written (D15).
+//! Replaying a log must give the outcomes and rows that it gave when it was written (D15).
 //!
-//! The logs come from fixed seeds; what they gave is recorded here. Another hash says that
-//! replicas of two builds would differ: a changed rule needs a feature level of its own. A new
-//! kind of command comes with logs of its own, so that those that were written before it stay.
+//! The logs come from fixed seeds, and their hashes are recorded here. A different hash means that replicas of two
+//! builds would diverge, so a changed rule needs a new feature level. A new kind of command gets new logs, which keeps
+//! the existing hashes unchanged.
 
 use super::world::*;
 use crate::*;
@@ -17,8 +17,8 @@ use std::time::Duration;
 const LOGS: usize = 64;
 const ENTRIES: usize = 300;
 
-/// For each kind of command, in the order of its byte: a hash of what its entries gave, and how
-/// many refusals it has, which all come up.
+/// For each kind of command, ordered by its byte: the hash of its results, and its number of error variants, all of
+/// which occur.
 const GIVEN_BELOW_LEVEL_FIVE: [(CommandKind, u64, u8); 18] = [
     (CommandKind::Bootstrap, 0x1243_0c04_57e5_a3a8, 3),
     (CommandKind::RegisterNode, 0xd849_7d9a_52a0_9e15, 4),
@@ -99,15 +99,15 @@ const GIVEN_OF_ENCRYPTION: [(CommandKind, u64, u8); 3] = [
     (CommandKind::RotateDataKey, 0xf1a5_1160_e4af_750f, 4),
 ];
 
-/// The same for moves of replicas, and for nodes of which the last active one stays active.
+/// The same for replica moves, and for the rule that the last active node stays active.
 const GIVEN_OF_MOVES: [(CommandKind, u64, u8); 2] =
     [(CommandKind::SetNodeState, 0x341c_aeb0_7de1_ceea, 7), (CommandKind::MoveReplica, 0x06dc_4181_d2e7_e9fe, 10)];
 
-/// What a node's state is set to; some more often than others.
+/// Node states to choose from, repeated by weight.
 const NODE_STATES: [NodeState; 5] =
     [NodeState::Active, NodeState::Active, NodeState::Draining, NodeState::Decommissioning, NodeState::Lost];
 
-/// What makes and removes the streams that other commands are about.
+/// The commands that create and delete the streams that other commands use.
 const LIVES_OF_STREAMS: [CommandKind; 5] = [
     CommandKind::Bootstrap,
     CommandKind::CreateStream,
@@ -116,11 +116,11 @@ const LIVES_OF_STREAMS: [CommandKind; 5] = [
     CommandKind::FinishDeleteStream,
 ];
 
-/// Writes commands over so few names and ids that most meet something that exists.
+/// Generates commands over few names and ids, so that most refer to something that exists.
 struct Writer {
     /// xorshift64.
     chance: u64,
-    /// Those of bootstraps and of nodes that join, each as often as it is here.
+    /// Feature levels for bootstraps and joining nodes, repeated by weight.
     first_levels: &'static [u16],
     levels: &'static [u16],
 }
@@ -145,7 +145,7 @@ impl Writer {
         Incarnation(u128::from(self.below(12)) + 10)
     }
 
-    /// A member's id and incarnation; now and then ones that may be nobody's.
+    /// A member's id and incarnation, occasionally invalid.
     fn directory(&mut self, map: &ShardMap) -> (NodeId, Incarnation) {
         let members: Vec<_> = map.nodes().map(|node| (node.id, node.incarnation)).collect();
         match self.below(10) {
@@ -156,7 +156,7 @@ impl Writer {
         }
     }
 
-    /// A replica and its group; now and then ones that may not be there.
+    /// A replica and its group, occasionally invalid.
     fn replica(&mut self, map: &ShardMap) -> (GroupId, ReplicaId) {
         let of = |group: &Group| group.replicas.iter().map(|own| (group.id, own.id)).collect::<Vec<_>>();
         let replicas: Vec<_> = map.groups().flat_map(of).collect();
@@ -171,7 +171,7 @@ impl Writer {
         NodeAddresses::new(peer, "").expect("valid")
     }
 
-    /// One that most builds in the log understand.
+    /// A level that most builds in the log support.
     fn feature_level(&mut self) -> u16 {
         self.one_of(self.levels)
     }
@@ -273,7 +273,7 @@ impl Writer {
         }
     }
 
-    /// Of few streams.
+    /// A metrics command for one of a few streams.
     fn metrics(&mut self, map: &ShardMap) -> Bytes {
         let streams: Vec<_> = map.streams().map(|stream| stream.stream.uid).collect();
         let uid =
@@ -283,7 +283,7 @@ impl Writer {
         SetShardMetrics { uid, metrics, direction, request: RequestId(u128::from(self.below(200))) }.encode()
     }
 
-    /// About one of few streams, mostly what is to be done with it next.
+    /// A reshard command for one of a few streams, usually its valid next step.
     fn reshard(&mut self, kind: CommandKind, map: &ShardMap) -> Bytes {
         let streams: Vec<_> = map.streams().cloned().collect();
         let stream =
@@ -332,7 +332,7 @@ impl Writer {
         }
     }
 
-    /// About one of few streams and few values, mostly what is allowed next.
+    /// A settings command for one of a few streams, usually a valid one.
     fn setting(&mut self, kind: CommandKind, map: &ShardMap) -> Bytes {
         let streams: Vec<_> = map.streams().map(|stream| stream.stream.clone()).collect();
         let known = streams.get(self.below(streams.len() as u32 + 1) as usize);
@@ -353,7 +353,7 @@ impl Writer {
         SetRetention { uid, retention: Duration::from_secs(hours * 3_600), direction, request }.encode()
     }
 
-    /// About one of few streams and names.
+    /// A consumer command over a few streams and names.
     fn consumer(&mut self, kind: CommandKind, map: &ShardMap) -> Bytes {
         let streams: Vec<_> = map.streams().cloned().collect();
         let stream = if streams.is_empty() { None } else { streams.get(self.below(streams.len() as u32) as usize) };
@@ -380,13 +380,13 @@ impl Writer {
         DeregisterConsumer { uid, name, id, request }.encode()
     }
 
-    /// Mostly few, now and then so many that they are too many together.
+    /// Usually few tags, occasionally enough to exceed the limit.
     fn tag_numbers(&mut self) -> Range<u32> {
         let first = self.below(60);
         first..first + self.one_of(&[0, 1, 2, 9, 40])
     }
 
-    /// Of few streams, so often that it is too often now and then.
+    /// An encryption command, frequent enough to hit the daily limit.
     fn encryption(&mut self, kind: CommandKind, map: &ShardMap) -> Bytes {
         let streams: Vec<_> = map.streams().cloned().collect();
         let known = streams.get(self.below(streams.len() as u32 + 1) as usize);
@@ -405,7 +405,7 @@ impl Writer {
         }
     }
 
-    /// Of few streams, with so many keys that they are too many now and then.
+    /// A tag command, with enough keys to hit the limit.
     fn tag(&mut self, kind: CommandKind, map: &ShardMap) -> Bytes {
         let streams: Vec<_> = map.streams().map(|stream| stream.stream.uid).collect();
         let uid =
@@ -418,7 +418,7 @@ impl Writer {
         }
     }
 
-    /// Of few streams, their consumers, and those that are gone.
+    /// A policy command for a stream, or for a current or deregistered consumer.
     fn policy(&mut self, kind: CommandKind, map: &ShardMap) -> Bytes {
         let streams: Vec<_> = map.streams().cloned().collect();
         let place = self.below(streams.len().max(1) as u32) as usize;
@@ -435,7 +435,7 @@ impl Writer {
         }
     }
 
-    /// Of few streams, more of them on demand than there may be.
+    /// A capacity command, over enough streams to hit the on-demand limit.
     fn capacity(&mut self, kind: CommandKind, map: &ShardMap) -> Bytes {
         let streams: Vec<_> = map.streams().map(|stream| stream.stream.uid).collect();
         let uid =
@@ -457,7 +457,7 @@ impl Writer {
         }
     }
 
-    /// Mostly of open shards, and of neighbours.
+    /// Steps that usually name open, adjacent shards.
     fn steps(&mut self, stream: Option<&Arc<StreamMap>>) -> Vec<ReshardStep> {
         let open: Vec<Shard> = stream.map_or_else(Vec::new, |stream| stream.open_shards().copied().collect());
         let wild = ShardId(self.below(30));
@@ -515,7 +515,7 @@ fn add(hash: &mut u64, bytes: &[u8]) {
 
 type Given = Vec<(CommandKind, u64, BTreeSet<u8>)>;
 
-/// What entries of each kind gave in logs of such kinds, each as often as it is in `kinds`.
+/// Hashes the results of each kind in generated logs. `kinds` is repeated by weight.
 fn given(mut writer: Writer, kinds: &[CommandKind], entries: usize) -> Given {
     let mut given: Given =
         CommandKind::ALL.into_iter().map(|kind| (kind, 0xcbf2_9ce4_8422_2325, BTreeSet::new())).collect();

@@ -1,5 +1,4 @@
-//! Replicas that apply the same commands are equal, and so is one that was loaded from rows
-//! in between (I9).
+//! Replicas that apply the same commands are equal, even after a reload from rows (I9).
 
 use super::world::*;
 use crate::*;
@@ -7,7 +6,7 @@ use anabranch_types::*;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-/// A command over so few names and ids that most meet something that exists.
+/// A command over few names and ids, so that most refer to something that exists.
 fn command() -> impl Strategy<Value = Bytes> {
     let name = (0..3u8).prop_map(|n| stream_name(["a", "b", "c"][usize::from(n)]));
     let account = (0..2u8).prop_map(|n| AccountId::parse(["000000000000", "000000000001"][usize::from(n)]));

@@ -357,7 +357,7 @@ fn expired_shards_are_removed_and_the_horizon_stays_where_ranges_are_covered() {
     assert_eq!(stream.shard(ShardId(0)), None);
     assert_eq!(stream.shard(ShardId(2)).map(|child| child.parents), Some(Parents::Split { parent: ShardId(0) }));
 
-    // As if the retention had been raised: what is gone does not come back.
+    // Raising the retention period must not bring removed shards back.
     let mut raised = StreamMap::clone(&stream);
     raised.stream.retention = RETENTION * 2;
     assert_eq!(raised.trim_horizon(now), at(100));

@@ -1,4 +1,4 @@
-//! How tests reshard.
+//! Reshard helpers for tests.
 
 use super::world::*;
 use crate::*;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 pub const RETENTION: Duration = anabranch_types::limits::RETENTION_DEFAULT;
 
-/// `seconds` after the worlds' beginning.
+/// `seconds` after the start of the world.
 pub fn at(seconds: u64) -> Timestamp {
     START.plus(Duration::from_secs(seconds))
 }
@@ -45,13 +45,13 @@ impl World {
         self.apply(begin(uid, request, steps, now))
     }
 
-    /// Of the round under way, or of none.
+    /// Seals the round in progress, or a nonexistent one.
     pub fn seal(&mut self, uid: StreamUid) -> Result<Recorded, SealParentsError> {
         let round = self.stream(uid).round().map_or(MapVersion(0), |round| round.id);
         self.apply(SealParents { uid, round })
     }
 
-    /// With every parent sealed `now`.
+    /// Commits with every parent sealed at `now`.
     pub fn commit(&mut self, uid: StreamUid, now: Timestamp) -> Result<Recorded, CommitReshardError> {
         let stream = self.stream(uid);
         let round = stream.round().expect("begun");
@@ -60,7 +60,7 @@ impl World {
         self.apply(CommitReshard { uid, round: round.id, endings, now })
     }
 
-    /// A whole round, by a call of its own.
+    /// Runs a whole round under a new request id.
     pub fn resharded(&mut self, uid: StreamUid, steps: &[ReshardStep], now: Timestamp) {
         let request = u128::from(self.index) << 64;
         self.begin(uid, request, steps, now).expect("an active stream");
@@ -79,7 +79,7 @@ impl World {
         self.apply(UpdateShardCount { uid, target, now, shard_limit: 20_000, request: RequestId(request) })
     }
 
-    /// The next round to the target; none when the planner has no step.
+    /// Starts the next scaling round. `None` if the planner has no step.
     pub fn continue_scaling(&mut self, uid: StreamUid, now: Timestamp) -> Option<MapVersion> {
         let stream = self.stream(uid);
         let scaling = stream.scaling().expect("under way");

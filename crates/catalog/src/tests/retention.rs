@@ -1,4 +1,4 @@
-//! How long streams keep their records, and how that changes.
+//! Retention changes.
 
 use super::resharding::*;
 use super::world::*;
@@ -31,13 +31,13 @@ impl World {
         self.retain(uid, request, RetentionDirection::Decrease, hours)
     }
 
-    /// Ends the change under way, or repeats the end of the last one.
+    /// Finishes the pending change, or repeats the last finish.
     fn finish_retention(&mut self, uid: StreamUid) -> Recorded {
         let change = self.stream(uid).stream.retention_changes.last;
         self.apply(FinishRetention { uid, change }).expect("a change of this stream")
     }
 
-    /// Status, the retention that is shown, and the one that groups are told.
+    /// The status, the reported retention period and the pending one.
     fn retention(&self, uid: StreamUid) -> (StreamStatus, Duration, Option<Duration>) {
         let stream = self.stream(uid).stream.clone();
         (stream.status, stream.retention, stream.retention_changes.pending)

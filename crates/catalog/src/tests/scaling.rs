@@ -28,7 +28,7 @@ fn number(count: u32) -> NonZeroU32 {
     NonZeroU32::new(count).expect("from 1")
 }
 
-/// Carries out the steps, each by AWS's rules, and gives the shards new ids.
+/// Applies the steps under AWS's rules, and assigns new shard ids.
 fn carry_out(open: &[Shard], steps: &[ReshardStep]) -> Vec<Shard> {
     let mut borders: BTreeSet<u128> = open.iter().skip(1).map(|shard| shard.range.start().0).collect();
     let mut touched = BTreeSet::new();
@@ -50,7 +50,7 @@ fn carry_out(open: &[Shard], steps: &[ReshardStep]) -> Vec<Shard> {
     shards(&borders)
 }
 
-/// The rounds that lead to the target, and the shards then.
+/// Returns the number of rounds to the target, and the final shards.
 fn rounds(mut open: Vec<Shard>, target: u32) -> (u32, Vec<Shard>) {
     let mut rounds = 0;
     loop {
@@ -64,7 +64,7 @@ fn rounds(mut open: Vec<Shard>, target: u32) -> (u32, Vec<Shard>) {
     }
 }
 
-/// The widths less one key, which fit 128 bits.
+/// The widths minus one, so that they fit 128 bits.
 fn widths(open: &[Shard]) -> Vec<u128> {
     open.iter().map(|shard| shard.range.end().0 - shard.range.start().0).collect()
 }
@@ -79,7 +79,7 @@ fn log2(count: usize) -> u32 {
     count.next_power_of_two().trailing_zeros()
 }
 
-/// What the planner promises of the number of rounds.
+/// The planner's documented bound on the number of rounds.
 fn bound(open: &[Shard], target: u32) -> u32 {
     let tiles = HashKeyRange::tiles(number(target));
     let touch = |one: &HashKeyRange, other: &HashKeyRange| one.start() <= other.end() && other.start() <= one.end();
@@ -161,7 +161,7 @@ proptest! {
         prop_assert!(taken <= bound, "{} rounds of {}", taken, bound);
         prop_assert_eq!(open.len(), target as usize);
         prop_assert!(spread(&open) < 1 << 17, "{:?}", widths(&open));
-        // Where nothing was near enough to stay, the ranges are equal but for one key.
+        // If no nearby border was kept, the widths differ by at most one key.
         let width = u128::MAX / u128::from(target);
         let near = |border: &u128| { let rest = border % width; rest.min(width - rest) <= 1 << 17 };
         if !borders.iter().any(near) {

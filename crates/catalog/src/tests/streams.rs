@@ -99,7 +99,7 @@ fn shards_go_to_the_groups_with_the_fewest_open_shards_lowest_id_first() {
 fn a_stream_created_again_has_sequence_numbers_above_its_predecessors() {
     let mut world = World::bootstrapped();
     let mut highest = 0;
-    // The clock stands still, goes back, and passes on.
+    // The clock stalls, goes back, and advances.
     for now in [START, START, later(0), START.minus(Duration::from_secs(3600)), later(10_000)] {
         let uid = world.active("s", 2, now);
         let map = world.catalog.shard_map();

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
-/// A moment of 2025.
+/// A time in 2025.
 pub const START: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 pub const ACCOUNT: AccountId = AccountId::DEFAULT;
 
@@ -27,7 +27,7 @@ impl World {
         world
     }
 
-    /// Applies a command, stores its rows, and verifies all that must hold after any command.
+    /// Applies a command, stores its rows, and checks every invariant.
     pub fn apply<C: Command>(&mut self, command: C) -> Result<C::Output, C::Error> {
         let outcome = self.apply_bytes(&command.encode()).expect("a command of this build");
         C::decode_outcome(&outcome).expect("an outcome of this command")
@@ -57,7 +57,7 @@ impl World {
         self.apply(create(name, shards, now)).expect("a new stream").uid
     }
 
-    /// A stream that takes traffic.
+    /// Creates an active stream.
     pub fn active(&mut self, name: &str, shards: u32, now: Timestamp) -> StreamUid {
         let uid = self.create(name, shards, now);
         self.apply(ActivateStream { uid }).expect("a created stream");
@@ -84,7 +84,7 @@ pub fn bootstrap(data_groups: u32) -> Bootstrap {
     }
 }
 
-/// Each call has a request of its own only if the caller gives it one.
+/// All calls share one request id unless the caller overrides it.
 pub fn create(name: &str, shards: u32, now: Timestamp) -> CreateStream {
     CreateStream {
         account: ACCOUNT,
@@ -107,7 +107,7 @@ pub fn tags(numbers: std::ops::Range<u32>) -> Tags {
     numbers.map(|number| (key(number), value(number))).collect()
 }
 
-/// A directory `incarnation` that listens at an address of its own.
+/// Registers the directory `incarnation` at a unique address.
 pub fn register(incarnation: u128) -> RegisterNode {
     let peer = format!("10.0.1.{incarnation}:4600");
     let addresses = NodeAddresses::new(&peer, "").expect("valid");
@@ -139,7 +139,7 @@ impl World {
         self.catalog.shard_map().node(NodeId(id)).cloned().expect("a node of this world")
     }
 
-    /// The state of a group's replica on a node; none when it has none there.
+    /// The state of a group's replica on a node, if it has one.
     pub fn state_on(&self, group: u32, node: u64) -> Option<ReplicaState> {
         self.group(group).replicas.iter().find(|replica| replica.node == NodeId(node)).map(|replica| replica.state)
     }
@@ -162,7 +162,7 @@ impl World {
         replica
     }
 
-    /// Takes a replica out of its group, whose node has not deleted it yet.
+    /// Removes a replica from its group. Its node has not deleted it yet.
     pub fn left(&mut self, group: u32, replica: ReplicaId) {
         let group = GroupId(group);
         self.apply(RemoveReplica { group, replica }).expect("not the last member");

@@ -4,7 +4,7 @@ use super::settings::settings;
 use crate::gateway::Gateway;
 use anabranch_api::{AccountSettings, ApiError, RequestContext};
 
-/// Asks the catalog's leader first: what another node was told a moment ago counts.
+/// Refreshes the view first, so that the response reflects a change just made through another node.
 pub(crate) async fn describe_account_settings(
     gateway: &Gateway,
     context: &RequestContext,

@@ -1,9 +1,9 @@
-//! What an account has settled, in the service's words.
+//! Converts an account's settings from the catalog to the API.
 
 use crate::gateway::Gateway;
 use anabranch_api::{AccountSettings, BillingCommitment, RequestContext};
 
-/// The settings as this node knows them, at this moment: a commitment ends without a command.
+/// The settings in this node's view. They depend on the time, because a commitment ends without a command.
 pub(super) fn settings(gateway: &Gateway, context: &RequestContext) -> AccountSettings {
     let (view, now) = (gateway.view.load(), gateway.now());
     let commitment = view.map.account(context.account).and_then(|account| account.commitment);

@@ -1,4 +1,4 @@
-//! UpdateAccountSettings. Nobody pays anything here: a commitment only opens what AWS gives for one.
+//! UpdateAccountSettings. Nothing is billed: a commitment only unlocks the features that AWS ties to it.
 
 use super::settings::settings;
 use crate::gateway::Gateway;

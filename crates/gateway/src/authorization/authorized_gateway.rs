@@ -1,4 +1,4 @@
-//! The gateway, for those who may.
+//! A gateway that enforces policies.
 
 use super::identity::{Identities, Identity};
 use super::policy_cache::PolicyCache;
@@ -9,7 +9,7 @@ use anabranch_catalog::ResourcePolicy;
 use anabranch_policy::{Denial, Request, Resource, Source, decide, user_arn};
 use std::sync::Arc;
 
-/// Serves what its gateway serves, once policies allow it (`service.rs` has a line for each operation).
+/// Passes a call to its gateway if policies allow it.
 pub struct AuthorizedGateway {
     pub(super) gateway: Gateway,
     identities: Arc<dyn Identities>,
@@ -17,19 +17,18 @@ pub struct AuthorizedGateway {
 }
 
 impl AuthorizedGateway {
-    /// A guard before `gateway`, to which `identities` are known.
+    /// Wraps `gateway`, and looks up callers in `identities`.
     pub fn new(gateway: Gateway, identities: Arc<dyn Identities>) -> Self {
         AuthorizedGateway { gateway, identities, policies: PolicyCache::default() }
     }
 
-    /// Lets a call pass. Where no policy speaks of it that costs two look-ups, without a lock or an allocation.
+    /// Authorizes a call. If no policy applies, this costs two lookups, with no lock or allocation.
     ///
-    /// Goes by this node's view of the catalog, which follows the leader's by a moment, as do policies
-    /// themselves. What the view does not have is asked for first, as the operation would: it may have come with
-    /// a policy or with tags.
+    /// Uses this node's view of the catalog, which lags slightly behind the leader. If the resource is missing from the
+    /// view, the view is refreshed first, because the resource may have a policy or tags.
     ///
     /// # Errors
-    /// `AccessDenied` in AWS's words; what the operation would answer to a request that names nothing.
+    /// `AccessDenied` with AWS's text, or the operation's own error if the request names no resource.
     pub(super) async fn authorize(
         &self,
         context: &RequestContext,
@@ -45,7 +44,7 @@ impl AuthorizedGateway {
             .expect("a fresh view always yields a decision")
     }
 
-    /// None when the view lacks what the call is about, unless it `is_fresh`.
+    /// Returns `None` if the resource is missing from a view that is not fresh.
     fn evaluate_in_view(
         &self,
         context: &RequestContext,
@@ -99,7 +98,7 @@ impl AuthorizedGateway {
     }
 }
 
-/// Source of the reasons: recorded answers of Amazon Kinesis; IAM user guide, access denied messages.
+/// Source of the reasons: recorded responses of Amazon Kinesis; IAM user guide, access denied messages.
 fn not_authorized(user: &str, action: &str, resource: &str, rejection: Denial) -> ApiError {
     match rejection {
         Denial::DeniedByIdentity => {

@@ -1,26 +1,26 @@
-//! Who callers are, and what they may do by policies of their own.
+//! Callers and their identity policies.
 
 use anabranch_api::Principal;
 use anabranch_policy::Policy;
 use std::sync::Arc;
 
-/// A caller, as policies see it.
+/// A caller, as seen by policy evaluation.
 #[derive(Debug, Clone)]
 pub struct Identity {
     /// The name in `arn:aws:iam::<account>:user/<name>`.
     pub user: Arc<str>,
-    /// None for who may do everything that no resource policy denies.
+    /// `None` allows everything that no resource policy denies.
     pub policies: Option<Arc<[Policy]>>,
 }
 
-/// Everybody who may call. Asked with every call, so it answers from memory, without a lock.
+/// The directory of callers. It is queried on every call, so it must respond from memory without locking.
 pub trait Identities: Send + Sync + 'static {
-    /// Who has proved to be `principal`; none when nobody is that any more.
+    /// The identity of an authenticated `principal`, or `None` if it has been removed.
     fn identify(&self, principal: &Principal) -> Option<Identity>;
 }
 
-/// Whoever calls may do everything, and an access key is the user of its name: so policies of resources can be
-/// tried where there are no users, as in `dev`.
+/// Gives every caller full access, with its access key as the user name. This lets `dev`, which has no users, exercise
+/// resource policies.
 #[derive(Debug, Clone, Copy)]
 pub struct AllowAll;
 

@@ -1,4 +1,4 @@
-//! Resource policies as they were read, so that a call does not read them again.
+//! Caches parsed resource policies.
 
 use anabranch_catalog::ResourcePolicy;
 use anabranch_policy::{InvalidPolicy, Policy};
@@ -7,18 +7,18 @@ use arc_swap::ArcSwap;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Policies kept at most, of 20 KB of text at most each. Beyond it all are dropped and read again.
+/// The cache is cleared when it reaches this size. A policy has at most 20 KB of text.
 const CACHED_MAX: usize = 512;
 
-/// By id, which no two policies have in common. Looking one up takes no lock.
+/// Keyed by policy id, which is unique. Lookups take no lock.
 #[derive(Default)]
 pub(super) struct PolicyCache(ArcSwap<HashMap<MapVersion, Arc<Policy>>>);
 
 impl PolicyCache {
-    /// The policy, read now or before.
+    /// Returns the parsed policy, parsing it on a miss.
     ///
     /// # Errors
-    /// [`InvalidPolicy`] for one that this build cannot read: a newer one has taken it.
+    /// [`InvalidPolicy`] if a newer build accepted a policy that this build cannot parse.
     pub fn get(&self, policy: &ResourcePolicy) -> Result<Arc<Policy>, InvalidPolicy> {
         if let Some(parsed) = self.0.load().get(&policy.id) {
             return Ok(Arc::clone(parsed));

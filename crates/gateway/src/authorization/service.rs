@@ -1,4 +1,4 @@
-//! Which action each operation is, and what it is about: a line for each, and none can be forgotten.
+//! Implements the service trait for [`AuthorizedGateway`]. The table of operations gives each action and its resource.
 //!
 //! Source: AWS service authorization reference, actions defined by Amazon Kinesis Data Streams.
 
@@ -41,7 +41,7 @@ impl Kinesis for AuthorizedGateway {
 
     kinesis_operations!(authorized_methods);
 
-    /// Tags that a stream is made with need the permission to write them as well.
+    /// Creating a stream with tags also requires permission to add tags.
     async fn create_stream(&self, context: &RequestContext, request: CreateStream) -> Result<(), ApiError> {
         self.authorize(context, Operation::CreateStream, Target::StreamName(&request.name)).await?;
         if !request.tags.is_empty() {
@@ -50,14 +50,14 @@ impl Kinesis for AuthorizedGateway {
         self.gateway.create_stream(context, request).await
     }
 
-    /// Only the iterator says which stream is read.
+    /// Only the iterator identifies the stream.
     async fn get_records(&self, context: &RequestContext, request: GetRecords) -> Result<GetRecordsOutput, ApiError> {
         let position = get_records::decrypt_iterator(&self.gateway, &request)?;
         self.authorize(context, Operation::GetRecords, Target::StreamName(&position.name)).await?;
         get_records::read(&self.gateway, context, &request, position).await
     }
 
-    /// Tags that a consumer is made with need the permission to write them as well. Source: AWS API reference.
+    /// Registering a consumer with tags also requires permission to tag it. Source: AWS API reference.
     async fn register_stream_consumer(
         &self,
         context: &RequestContext,
@@ -72,7 +72,7 @@ impl Kinesis for AuthorizedGateway {
         self.gateway.register_stream_consumer(context, request).await
     }
 
-    /// After the first page, only the token says whose shards are listed.
+    /// After the first page, only the token identifies the stream.
     async fn list_shards(&self, context: &RequestContext, request: ListShards) -> Result<ListShardsOutput, ApiError> {
         match &request.page {
             ShardPage::First { stream, .. } => {
@@ -88,12 +88,12 @@ impl Kinesis for AuthorizedGateway {
         self.gateway.list_shards(context, request).await
     }
 
-    /// Who has subscribed goes on until the subscription ends.
+    /// A subscription is authorized once, when it starts.
     async fn next_event(&self, subscription: &mut Subscription) -> Result<Option<SubscribeToShardEvent>, ApiError> {
         self.gateway.next_event(subscription).await
     }
 
-    /// For the doors, which tell nobody but those that write.
+    /// Not authorized here: the frontends reveal the limit only to clients that write.
     fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64> {
         self.gateway.record_bytes_max(context, stream)
     }

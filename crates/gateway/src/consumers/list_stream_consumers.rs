@@ -53,7 +53,7 @@ async fn first_page(
     Ok(map)
 }
 
-/// The token's stream, which is the one that the request names, and where its page begins.
+/// Returns the token's stream, which must match the request's, and the name that the page starts after.
 fn next_page(
     gateway: &Gateway,
     context: &RequestContext,

@@ -1,4 +1,4 @@
-//! From what a request names to a consumer of the map.
+//! Resolves the consumer that a request names.
 
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, ConsumerSelector, RequestContext, messages};
@@ -13,17 +13,16 @@ pub(crate) struct Found {
     pub consumer: Consumer,
 }
 
-/// What a request means, wherever it says so.
+/// The two ways to name a consumer.
 enum ConsumerRef<'a> {
     Arn(&'a ConsumerArn),
     Name { stream: &'a StreamArn, name: &'a ConsumerName },
 }
 
-/// The consumer a request means. One that this node does not know yet is asked for.
+/// Finds a consumer, and refreshes the view on a miss.
 ///
 /// # Errors
-/// `InvalidArgument` when nothing names a consumer or what does disagrees; `ResourceNotFound` when
-/// there is no such consumer.
+/// `InvalidArgument` if the selector is incomplete or inconsistent. `ResourceNotFound` if there is no such consumer.
 pub(crate) async fn consumer(
     gateway: &Gateway,
     context: &RequestContext,
@@ -59,7 +58,7 @@ fn find_in_view(gateway: &Gateway, context: &RequestContext, reference: &Consume
         ConsumerRef::Arn(arn) => (&arn.stream, &arn.name),
         ConsumerRef::Name { stream, name } => (*stream, *name),
     };
-    // An ARN of another account names nothing here.
+    // An ARN of another account is never found.
     let map = Some(gateway.view.load()).filter(|_| context.account_of(stream.account) == context.account);
     let map = map.and_then(|view| view.map.stream_named(context.account, &stream.name).cloned());
     let consumer = map.as_ref().and_then(|map| map.consumer(name)).cloned();

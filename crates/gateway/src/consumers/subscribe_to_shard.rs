@@ -1,4 +1,4 @@
-//! SubscribeToShard: from the call to an open subscription.
+//! SubscribeToShard.
 
 use super::lookup::{self, Found};
 use super::subscription::{Subscription, SubscriptionTarget};
@@ -9,7 +9,7 @@ use anabranch_api::{ApiError, ConsumerSelector, RequestContext, SubscribeToShard
 use anabranch_catalog::StreamStatus;
 use anabranch_cluster::NodeError;
 
-/// The call's id is the subscription's: repeated inside the cluster, it begins but once (I12).
+/// The request id becomes the subscription id, so an internal retry does not start a second subscription (I12).
 pub(crate) async fn subscribe_to_shard(
     gateway: &Gateway,
     context: &RequestContext,
@@ -28,7 +28,7 @@ pub(crate) async fn subscribe_to_shard(
     let mut subscription = Subscription::new(gateway, context, target, (request.start, next));
     let deadline = gateway.deadline(context, gateway.options.read_timeout);
     match subscription.begin(gateway, deadline).await {
-        // What the consumer read before is still to be paid; it has the place.
+        // A throttled subscription is established. It only has to wait off the consumer's earlier reads.
         Ok(()) | Err(NodeError::Throttled { .. }) => Ok(subscription),
         Err(NodeError::NoSuchShard { .. }) => Err(messages::shard_absent(shard.id, &map.stream.name, context.account)),
         Err(NodeError::SubscriptionInUse { retry_after }) => {

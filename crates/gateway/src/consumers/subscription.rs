@@ -1,8 +1,8 @@
-//! A consumer's subscription to a shard, from event to event.
+//! A consumer's subscription to a shard.
 //!
-//! Its reads wait at the tip where the shard's leader is, so that nothing polls, and the leader decides
-//! whose subscription has the consumer's place. It goes on by itself when the leader changes: what is
-//! read next depends on what was given, and on nothing else (I5).
+//! Reads wait for new records on the shard's leader, so nothing polls. The leader decides which subscription holds the
+//! consumer's slot. A subscription survives leader changes, because the next read depends only on what was already
+//! delivered (I5).
 
 use crate::encryption;
 use crate::gateway::Gateway;
@@ -18,18 +18,17 @@ use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
 
-/// The least that a read waits: without any it would not be a follower's.
+/// A read that does not wait at all would be charged as a GetRecords call.
 const WAIT_MIN: Duration = Duration::from_millis(1);
-/// How long after its wait a read is given up: time to ask another node than the one that hangs, and
-/// little enough for the client to hear something within the 10 s that the SDKs wait for an event.
+/// How long a read may overrun its wait. This leaves time to try another node, and still sends an event within the
+/// SDKs' 10 s timeout.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Between two tries while the group does not answer.
+/// The delay between attempts while the group is unavailable.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// For so long a group that does not answer is asked again before the subscription ends: its client
-/// then subscribes anew and hears what is wrong.
+/// The subscription ends after failing for this long. The client then subscribes again and receives the error.
 const FAILING_MAX: Duration = Duration::from_secs(8);
 
-/// Who reads what.
+/// The consumer and the shard of a subscription.
 #[derive(Debug, Clone)]
 pub(crate) struct SubscriptionTarget {
     pub arn: ConsumerArn,
@@ -43,26 +42,26 @@ pub(crate) struct SubscriptionTarget {
 pub struct Subscription {
     target: SubscriptionTarget,
     id: RequestId,
-    /// For the leader, which tells by it which of two subscriptions is the later one.
+    /// The leader orders competing subscriptions by this time.
     started: Timestamp,
-    /// When it is over, in time since node start.
+    /// Monotonic time.
     ends_at: Duration,
-    /// The first counter that was not given yet.
+    /// The first undelivered counter.
     next: Counter,
-    /// After it `next` begins.
+    /// The sequence number just before `next`.
     continuation: SequenceNumber,
     millis_behind_latest: u64,
-    /// What was read as it began.
+    /// The result of the read that established the subscription.
     first: Option<ReadReply>,
-    /// When the last event was given.
+    /// Monotonic time.
     last_event_at: Duration,
-    /// Since when the group does not answer.
+    /// When the current run of failures began.
     failing_since: Option<Duration>,
     is_over: bool,
 }
 
 impl Subscription {
-    /// One that begins at `start`, which is the record of `next`. It has no place at the shard yet.
+    /// Creates a subscription at `start`, whose counter is `next`. It does not hold the consumer's slot yet.
     pub(crate) fn new(
         gateway: &Gateway,
         context: &RequestContext,
@@ -81,7 +80,7 @@ impl Subscription {
             ends_at: now + gateway.options.subscription_duration,
             next,
             continuation,
-            // Until something was read nobody knows.
+            // The lag is unknown until the first read.
             millis_behind_latest: 1,
             first: None,
             last_event_at: now,
@@ -90,21 +89,20 @@ impl Subscription {
         }
     }
 
-    /// Takes the consumer's place at the shard.
+    /// Claims the consumer's slot on the shard.
     ///
     /// # Errors
-    /// As [`anabranch_cluster::StorageNode::read`]. It has the place when the error is `Throttled`.
+    /// Those of [`anabranch_cluster::StorageNode::read`]. The claim has succeeded if the error is `Throttled`.
     pub(crate) async fn begin(&mut self, gateway: &Gateway, deadline: Duration) -> Result<(), NodeError> {
         self.first = Some(self.read(gateway, deadline, WAIT_MIN, true).await?);
         Ok(())
     }
 
-    /// The next event; none when the subscription is over. Cancel-safe: what was read and not given is
-    /// read again.
+    /// Returns the next event, or `None` at the end. Cancel-safe: undelivered records are read again.
     ///
     /// # Errors
-    /// `ResourceNotFound` when the consumer is gone, `ResourceInUse` when another subscription has
-    /// taken over, `InternalFailure` when the shard cannot be read. Each ends it.
+    /// `ResourceNotFound` if the consumer is gone, `ResourceInUse` if another subscription took over, `InternalFailure`
+    /// if the shard cannot be read. Each ends the subscription.
     pub(crate) async fn next_event(&mut self, gateway: &Gateway) -> Result<Option<SubscribeToShardEvent>, ApiError> {
         while !self.is_over && gateway.env.clock.monotonic() < self.ends_at {
             match self.step(gateway).await {
@@ -122,12 +120,12 @@ impl Subscription {
         Ok(None)
     }
 
-    /// One read, or one pause.
+    /// Performs one read or one pause.
     async fn step(&mut self, gateway: &Gateway) -> Result<Option<SubscribeToShardEvent>, ApiError> {
         let read = match self.first.take() {
             Some(first) => Ok(first),
             None => {
-                // Who does not answer is not waited for: the client is to hear something in time.
+                // Do not long-poll a failing group: the client must still get its heartbeat in time.
                 let until_heartbeat =
                     if self.failing_since.is_none() { self.until_heartbeat(gateway) } else { Duration::ZERO };
                 let wait = until_heartbeat.max(WAIT_MIN);
@@ -173,7 +171,7 @@ impl Subscription {
             attempt: Attempt::First,
         };
         let call = gateway.router.call_long_poll(group, deadline, wait, |node, attempt| {
-            // Asked again, it waits for what is left of its time.
+            // A retry waits only for the remaining time.
             let left = waits_until.saturating_sub(gateway.env.clock.monotonic());
             let read = ReadRequest { wait_max: left.max(WAIT_MIN), attempt, ..read };
             async move { node.read(read).await }
@@ -181,7 +179,7 @@ impl Subscription {
         call.await
     }
 
-    /// From what was read to what is given.
+    /// Turns a read into an event, and advances the position.
     async fn build_event(
         &mut self,
         gateway: &Gateway,
@@ -190,13 +188,13 @@ impl Subscription {
         assert!(reply.next >= self.next, "I5: a subscription went back from {:?} to {:?}", self.next, reply.next);
         let shard = self.target.shard;
         if let Some(first) = reply.records.first() {
-            // Until they are given: they may not be readable for a while.
+            // Report the lag until the records are delivered, since decryption may fail for a while.
             self.millis_behind_latest = gateway.now().millis_since(first.arrival).max(1);
         }
-        // First: when this is dropped meanwhile, the same is read again.
+        // Decrypt before advancing, so that the records are read again if this future is dropped.
         let records = match encryption::decrypt_records(gateway, self.target.stream, &shard, &mut reply).await {
             Ok(records) => records,
-            // There is no memory for them now, or nobody who knows their key.
+            // Memory or the key service is temporarily unavailable.
             Err(error) if error.code == ErrorCode::ServiceUnavailable => {
                 return self.retry_later(gateway, &error).await;
             }
@@ -240,7 +238,7 @@ impl Subscription {
         }
     }
 
-    /// What is to be given cannot be had: for a while it is asked for again.
+    /// Pauses after a temporary failure, or ends the subscription once [`FAILING_MAX`] has passed.
     async fn retry_later(
         &mut self,
         gateway: &Gateway,
@@ -256,7 +254,7 @@ impl Subscription {
         self.pause(gateway, gateway.env.sleep(RETRY_DELAY)).await
     }
 
-    /// Waits for `wait`, and tells the client if it has not heard anything for long.
+    /// Awaits `wait`, but returns an empty event when a heartbeat is due.
     async fn pause(
         &self,
         gateway: &Gateway,
@@ -268,13 +266,13 @@ impl Subscription {
         Ok(self.until_heartbeat(gateway).is_zero().then(|| self.event(Vec::new())))
     }
 
-    /// How long until the client is to hear something, or the subscription is over.
+    /// The time until the next heartbeat or the end of the subscription.
     fn until_heartbeat(&self, gateway: &Gateway) -> Duration {
         let due = self.last_event_at.saturating_add(gateway.options.subscription_idle).min(self.ends_at);
         due.saturating_sub(gateway.env.clock.monotonic())
     }
 
-    /// Does `work` while the consumer is registered.
+    /// Runs `work`, and fails as soon as the consumer is deregistered.
     async fn while_registered<T>(&self, gateway: &Gateway, work: impl Future<Output = T>) -> Result<T, ApiError> {
         let SubscriptionTarget { arn, consumer, stream, .. } = &self.target;
         let is_gone = |view: &ClusterView| {
@@ -288,8 +286,8 @@ impl Subscription {
     }
 }
 
-/// The sequence number after which `next` begins. No record need have it, so its time is the shard's first: this
-/// node's clock may be days ahead, and other nodes refuse what has yet to come.
+/// A sequence number just before `next`. It may belong to no record, so it carries the shard's creation time. This
+/// node's clock may be days ahead, and other nodes reject numbers from the future.
 fn number_before(shard: &Shard, next: Counter, now: Timestamp) -> SequenceNumber {
     let created = Timestamp::from_millis(shard.epoch().created_s * 1_000);
     match next.previous() {

@@ -1,8 +1,8 @@
-//! Data keys in the clear, for as long as they are remembered.
+//! Caches plaintext data keys.
 //!
-//! Asking their keeper costs a look at a disk or a call, so an answer holds for minutes: a master key that
-//! is taken away is missed within [`KEY_TTL`], as with AWS. A refusal holds for a moment, so that a stream
-//! whose key is gone does not keep the keeper busy.
+//! Unwrapping a key costs a disk read or a remote call, so keys are cached for minutes. As in AWS, revoking a master
+//! key takes effect within [`KEY_TTL`]. Errors are cached briefly, so that a stream with a missing key does not
+//! overload the key service.
 
 use super::record_format::{Encryptor, RECORDS_MAX};
 use anabranch_catalog::StreamKey;
@@ -15,55 +15,54 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-/// How long a data key is used before its keeper is asked again. Source: AWS KMS guide, how Kinesis
-/// caches data keys.
+/// Source: AWS KMS guide, how Kinesis caches data keys.
 const KEY_TTL: Duration = Duration::from_secs(300);
-/// How long a refusal is passed on.
+/// How long an error of the key service is cached.
 const ERROR_TTL: Duration = Duration::from_secs(1);
-/// How long a data key is used on while its keeper is asked again, and when that does not answer: longer than a
-/// keeper may take, since whoever asks waits for it.
+/// How long an expired key stays in use during a refresh, or after the key service was unavailable. It exceeds the key
+/// service's timeout, because the refreshing caller waits that long.
 const STALE_KEY_TTL: Duration = Duration::from_secs(10);
-/// What is forgotten is looked for once so many more are remembered.
+/// Expired entries are not swept while the cache is this small.
 const SWEEP_THRESHOLD_MIN: usize = 64;
 
-/// The data keys that this node has asked for lately.
+/// The data keys that this node used recently.
 #[derive(Default)]
 pub(crate) struct DataKeys(Mutex<Cache>);
 
 #[derive(Default)]
 struct Cache {
     entries: HashMap<(StreamUid, DataKeyId), CacheEntry>,
-    /// How many there may be before the old ones are looked for.
+    /// The size at which expired entries are next swept.
     sweep_at: usize,
 }
 
 struct CacheEntry {
     key: Result<Arc<PlaintextKey>, KmsError>,
-    /// Time since node start.
+    /// Monotonic time.
     until: Duration,
 }
 
-/// A data key in the clear, and who seals with it here.
+/// An unwrapped data key and its current encryptor.
 pub(crate) struct PlaintextKey {
     pub stream: StreamUid,
     pub id: DataKeyId,
     pub data_key: DataKey,
-    /// Somebody on this node is replacing it.
+    /// Whether this node has started to rotate the key.
     pub is_being_replaced: AtomicBool,
     numbering: Mutex<Numbering>,
 }
 
-/// A sealer, and the first number that it has not used.
+/// An encryptor and its first unused record number.
 struct Numbering {
     encryptor: Arc<Encryptor>,
     next: u32,
 }
 
 impl DataKeys {
-    /// The data key in the clear.
+    /// Returns the unwrapped data key.
     ///
     /// # Errors
-    /// As its keeper refuses, at most a moment ago.
+    /// The key service's error, which may be cached.
     pub async fn open(
         &self,
         kms: &dyn Kms,
@@ -77,15 +76,15 @@ impl DataKeys {
             Lookup::Miss(stale) => stale,
         };
         let unwrapped = kms.unwrap_data_key(&key.wrapped, stream).await;
-        // Only now: a refusal may take as long as it is passed on.
+        // Read the clock after the call, which may have taken longer than `ERROR_TTL`.
         let now = env.clock.monotonic();
-        // Others may have asked at the same time and been answered.
+        // A concurrent call may have succeeded.
         let stale = stale.or_else(|| self.0.lock().opened(cache_key));
         let (opened, until) = match (unwrapped, stale) {
             (Ok(data_key), _) => {
                 (Ok(Arc::new(PlaintextKey::new(stream, key.id, data_key, &*env.random))), now + KEY_TTL)
             }
-            // Nobody has taken the key away: a keeper that does not answer stops no stream.
+            // The key was not revoked, so an unavailable key service must not stop the stream.
             (Err(error @ KmsError::Unavailable { .. }), Some(open)) => {
                 tracing::warn!(%stream, key = %key.id, %error, "key service unavailable: still using an expired cached data key");
                 (Ok(open), now + STALE_KEY_TTL)
@@ -103,13 +102,13 @@ impl DataKeys {
 /// What is known of a data key.
 enum Lookup {
     Hit(Result<Arc<PlaintextKey>, KmsError>),
-    /// Its keeper is to be asked, by whoever gets this; with the key as it was known last.
+    /// The caller must query the key service. Holds the expired key, if there is one.
     Miss(Option<Arc<PlaintextKey>>),
 }
 
 impl Cache {
-    /// Where a key was known, one asks, and the others go on with it meanwhile. Where none was, each asks for itself:
-    /// which is rare.
+    /// One caller refreshes an expired key while the others keep using it. With no cached key, which is rare, every
+    /// caller queries the key service.
     fn lookup(&mut self, cache_key: (StreamUid, DataKeyId), now: Duration) -> Lookup {
         let Some(entry) = self.entries.get_mut(&cache_key) else { return Lookup::Miss(None) };
         if now < entry.until {
@@ -122,7 +121,7 @@ impl Cache {
         Lookup::Miss(stale)
     }
 
-    /// The key, if it was opened and not refused since.
+    /// The cached key, even if it has expired.
     fn opened(&self, cache_key: (StreamUid, DataKeyId)) -> Option<Arc<PlaintextKey>> {
         self.entries.get(&cache_key)?.key.as_ref().ok().map(Arc::clone)
     }
@@ -143,7 +142,7 @@ impl PlaintextKey {
         PlaintextKey { stream, id, data_key, is_being_replaced: AtomicBool::new(false), numbering }
     }
 
-    /// A sealer, and the first of `count` numbers that nobody else uses with it.
+    /// Reserves `count` record numbers. Returns the encryptor that they belong to, and the first number.
     pub fn take_numbers(&self, count: u32, random: &dyn Random) -> (Arc<Encryptor>, u32) {
         let mut numbering = self.numbering.lock();
         if numbering.next > RECORDS_MAX - count {
@@ -164,7 +163,7 @@ mod tests {
     use futures::future::{BoxFuture, pending};
     use std::sync::atomic::{AtomicU32, Ordering};
 
-    /// Does not answer for a second, but for the first `successes` calls.
+    /// Succeeds for the first `successes` calls. Later calls time out after a second.
     #[derive(Debug)]
     struct SlowKms {
         env: Env,

@@ -1,4 +1,4 @@
-//! Opens records on their way out.
+//! Decrypts records for readers.
 
 use super::data_keys::PlaintextKey;
 use super::encrypt::IN_PLACE_BYTES_MAX;
@@ -15,15 +15,16 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// Opened records share memory by so many bytes, so that few are charged and little is held twice.
+/// Decrypted records share buffers of about this size, which keeps allocations few and limits the data that is held
+/// twice.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// The records of `reply`, which was read of `shard`, as readers get them: each as its client sent it (I2). Where one
-/// cannot be given the reply ends before it, and the next read begins with it.
+/// Takes the records from `reply` and returns them as their producers sent them (I2). If one cannot be decrypted, the
+/// reply is cut before it and the next read starts with it.
 ///
 /// # Errors
-/// When that is the first one: those of the key service, when the key that has sealed it is out of reach;
-/// `InternalFailure` when it is not what was sealed; `ServiceUnavailable` when there is no memory for it.
+/// Only if the first record fails: a key service error if its key is unavailable, `InternalFailure` if it is corrupt,
+/// `ServiceUnavailable` if there is no memory.
 pub(crate) async fn decrypt_records(
     gateway: &Gateway,
     stream: StreamUid,
@@ -58,7 +59,7 @@ pub(crate) async fn decrypt_records(
     Ok(decrypted)
 }
 
-/// Sees to it that `keys` has the one that `record` was sealed with, if it was.
+/// If `record` is encrypted, adds its key to `keys`.
 async fn find_key(
     gateway: &Gateway,
     stream: StreamUid,
@@ -80,7 +81,7 @@ async fn find_key(
     Ok(())
 }
 
-/// Opens records up to the first that does not open, and tells why that one does not.
+/// Decrypts records up to the first failure, and also returns that failure.
 async fn decrypt_all(
     gateway: &Gateway,
     shard: &Shard,
@@ -97,7 +98,7 @@ async fn decrypt_all(
     work.map_err(|error| node_failed(&NodeError::Corrupt { reason: error.to_string() }))
 }
 
-/// A data key as the catalog has it. One that this node does not know yet is asked for.
+/// Finds a wrapped data key in the catalog, and refreshes the view on a miss.
 async fn stored_key(gateway: &Gateway, stream: StreamUid, id: DataKeyId) -> Result<Option<StreamKey>, ApiError> {
     let look = || gateway.view.load().map.stream(stream).and_then(|map| map.data_key(id).cloned());
     match look() {
@@ -111,7 +112,7 @@ fn corrupt(stream: StreamUid, shard: &Shard, counter: Counter, reason: DecryptEr
     node_failed(&NodeError::Corrupt { reason })
 }
 
-/// Why a record is not given.
+/// Why a record cannot be returned.
 enum DecryptFailure {
     NoMemory(BudgetSpent),
     Corrupt { counter: Counter, reason: DecryptError },
@@ -120,13 +121,13 @@ enum DecryptFailure {
 struct Decryptor {
     shard: Shard,
     keys: BTreeMap<DataKeyId, Arc<PlaintextKey>>,
-    /// Derived once for all records of a sealer.
+    /// Derived once for all records of one encryptor.
     record_keys: HashMap<RecordKeyId, RecordKey>,
     memory: MemoryBudget,
 }
 
 impl Decryptor {
-    /// Opens stretch by stretch, up to the first record that does not open; what is opened is let go of.
+    /// Decrypts chunk by chunk up to the first failure, and releases each chunk's ciphertext.
     fn all(mut self, records: Vec<RecordOut>) -> (Vec<Record>, Option<DecryptFailure>) {
         let mut readable = Vec::with_capacity(records.len());
         let mut records = records.into_iter();
@@ -188,8 +189,7 @@ impl Decryptor {
     }
 }
 
-/// A record of `shard` as readers get it; of a sealed one, with the data and the partition key that were
-/// inside.
+/// Builds the API record. `decrypted` holds the data and partition key of an encrypted record.
 fn to_record(shard: &Shard, record: RecordOut, decrypted: Option<(Bytes, Bytes)>) -> Record {
     let is_encrypted = decrypted.is_some();
     let plain = record.partition_key.map(|key| (record.data, key));

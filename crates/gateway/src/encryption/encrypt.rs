@@ -1,4 +1,4 @@
-//! Seals records on their way in.
+//! Encrypts records for storage.
 
 use super::data_keys::PlaintextKey;
 use super::kms_errors::kms_failed;
@@ -17,16 +17,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Bytes that are sealed or opened between two awaits: a tenth of a millisecond's work. More is done where
-/// it holds up nobody.
+/// The most bytes to encrypt or decrypt on an async task, about 0.1 ms of work. Larger batches go to a blocking thread.
 pub(super) const IN_PLACE_BYTES_MAX: usize = 256 << 10;
 
-/// `records` as they are to be stored: sealed where the stream is encrypted, and else as they came. Each is
-/// read and written once, and its partition key is inside.
+/// Encrypts the data and partition key of `records` if the stream is encrypted, and otherwise returns them unchanged.
 ///
 /// # Errors
-/// Those of the key service, when the stream's key is out of reach; `ServiceUnavailable` when there is no memory
-/// for them until `deadline`. Nothing is written then.
+/// A key service error if the stream's key is unavailable. `ServiceUnavailable` if no memory is free by `deadline`.
+/// Nothing is written in either case.
 pub(crate) async fn encrypt_records(
     gateway: &Gateway,
     map: &StreamMap,
@@ -40,7 +38,7 @@ pub(crate) async fn encrypt_records(
     let key: Arc<PlaintextKey> = key.map_err(|error| kms_failed(gateway, map.stream.uid, &error))?;
     rotation::replace_when_old(gateway, &key, stored);
     let bytes: usize = records.iter().map(|(_, record)| encrypted_bytes(record)).sum();
-    // Who has sent them may keep them as they came until they are answered, as produce streams do.
+    // The ciphertext needs its own memory: callers such as produce streams keep the plaintext until the put completes.
     let charge = charge(gateway, bytes, deadline).await.map_err(messages::not_yet)?;
     let count = u32::try_from(records.len()).expect("a call has at most 500 records");
     let (encryptor, first) = key.take_numbers(count, random);
@@ -54,7 +52,7 @@ pub(crate) async fn encrypt_records(
     })
 }
 
-/// Waits for memory: those that have it give it back when their groups have answered, and need no more until then.
+/// Waits for memory. This cannot deadlock: holders need no more, and release theirs when their groups respond.
 async fn charge(gateway: &Gateway, bytes: usize, deadline: Duration) -> Result<Charge, BudgetSpent> {
     let left = deadline.saturating_sub(gateway.env.clock.monotonic());
     let charged = pin!(gateway.options.encryption_memory.charge_when_free(bytes));
@@ -73,7 +71,7 @@ fn encrypted_bytes(record: &PutRecordIn) -> usize {
     record.data.len() + key_of(record).len() + SEAL_BYTES
 }
 
-/// All of them in one piece of memory, as large as `charge`, which is given back with the last of them.
+/// Encrypts into one buffer of the size of `charge`. The charge is released when the last record is dropped.
 fn encrypt_all(encryptor: &Encryptor, first: u32, charge: Charge, records: Vec<IndexedRecord>) -> Vec<IndexedRecord> {
     let mut buffer = vec![0; charge.bytes()];
     let mut left = &mut buffer[..];

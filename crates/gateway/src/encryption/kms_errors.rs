@@ -1,11 +1,11 @@
-//! What clients are told of keys that cannot be used. What is wrong is in the node's log.
+//! Maps key service errors to API errors. The details go only to the log.
 
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, messages};
 use anabranch_kms::KmsError;
 use anabranch_types::{KmsKeyId, StreamUid};
 
-/// Why a key of `stream` cannot be used.
+/// The API error for an unusable key of `stream`.
 pub(super) fn kms_failed(gateway: &Gateway, stream: StreamUid, error: &KmsError) -> ApiError {
     match error {
         KmsError::NotFound { key, .. } => messages::kms_key_not_found(key),
@@ -15,8 +15,8 @@ pub(super) fn kms_failed(gateway: &Gateway, stream: StreamUid, error: &KmsError)
     }
 }
 
-/// A master key as the stream's owner has named it, perhaps by an ARN; by its id when the stream is not encrypted by it
-/// any more.
+/// The name that the stream's owner gave for a master key, such as an ARN. Falls back to the key id if the stream no
+/// longer uses that key.
 fn client_key_name(gateway: &Gateway, stream: StreamUid, key: &KmsKeyId) -> KmsKeyId {
     let view = gateway.view.load();
     let named = view.map.stream(stream).and_then(|map| {

@@ -1,4 +1,4 @@
-//! The bytes of a sealed record.
+//! The format of an encrypted record.
 //!
 //! ```text
 //! record     = version u8 = 1 | data key u32 | salt 16 | number u32 | sealed | tag 16
@@ -6,8 +6,9 @@
 //! record key = HKDF-SHA256(salt, data key, info = "anabranch record" | stream uid u64)
 //! nonce      = 0 u64 | number u32
 //! ```
-//! The 25 bytes before the sealed ones are authenticated. No nonce is used twice under one record key:
-//! its numbers are counted, and each sealer has a random salt of its own, and so a key of its own.
+//!
+//! The 25-byte header is authenticated. No nonce repeats under one record key: record numbers only increase, and each
+//! encryptor derives its own key from a random salt.
 
 use anabranch_kms::DataKey;
 use anabranch_runtime::Random;
@@ -17,21 +18,21 @@ use aws_lc_rs::hkdf::{HKDF_SHA256, Salt};
 
 const VERSION: u8 = 1;
 const SALT: usize = 16;
-/// Version, data key and salt: the same for all records of a sealer.
+/// Version, data key id and salt, which all records of an encryptor share.
 const START: usize = 1 + 4 + SALT;
 const HEAD: usize = START + 4;
 const TAG: usize = 16;
-/// Of the partition key's length.
+/// The size of the partition key's length field.
 const LENGTH: usize = 2;
 const PURPOSE: &[u8] = b"anabranch record";
 
-/// Records that are sealed by one record key: 160 TiB of the largest ones, far from where GCM's promise
-/// grows weak. Source: NIST SP 800-38D, 2^32 invocations and 2^64 blocks at most.
+/// Records per record key. This is at most 160 TiB, far below the limits of GCM. Source: NIST SP 800-38D, at most 2^32
+/// invocations and 2^64 blocks.
 pub(crate) const RECORDS_MAX: u32 = 1 << 24;
 
 const _: () = assert!(HEAD + LENGTH + TAG == SEAL_BYTES, "limits subtract exactly the encryption overhead");
 
-/// What a record says of how to open it.
+/// The header fields from which a record's key is derived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct RecordKeyId {
     /// The stream's data key.
@@ -39,31 +40,31 @@ pub(crate) struct RecordKeyId {
     salt: [u8; SALT],
 }
 
-/// A record that nobody here has sealed, or that is not what was sealed.
+/// A record cannot be decrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DecryptError {
-    /// A node of a later version has sealed it.
+    /// A newer build encrypted it.
     #[error("an encrypted record has version {found}, but this node supports version {VERSION}: upgrade this node")]
     Version { found: u8 },
-    /// Some of its bytes are not those that were sealed, or it was sealed for another stream.
+    /// It was modified, or was encrypted for another stream.
     #[error("an encrypted record failed authentication")]
     Corrupt,
 }
 
-/// A key of which every record uses another nonce.
+/// An AES key. Each record uses it with a different nonce.
 pub(crate) struct RecordKey(LessSafeKey);
 
-/// Seals records of one stream. Whoever uses it sees to it that no number comes twice.
+/// Encrypts records of one stream. The caller must never reuse a record number.
 pub(crate) struct Encryptor {
     key: RecordKey,
     start: [u8; START],
 }
 
 impl RecordKeyId {
-    /// Reads it off a record.
+    /// Parses a record's header.
     ///
     /// # Errors
-    /// [`DecryptError`].
+    /// [`DecryptError`] if the header is truncated or has an unknown version.
     pub fn of(record: &[u8]) -> Result<Self, DecryptError> {
         match record.first() {
             Some(&VERSION) if record.len() >= SEAL_BYTES => {}
@@ -79,7 +80,7 @@ impl RecordKeyId {
 }
 
 impl RecordKey {
-    /// The key of the records of `stream` that say so of themselves.
+    /// Derives the key of the records of `stream` whose header is `by`.
     pub fn derive(data_key: &DataKey, by: RecordKeyId, stream: StreamUid) -> Self {
         let uid = stream.0.to_be_bytes();
         let info = [PURPOSE, &uid[..]];
@@ -88,11 +89,11 @@ impl RecordKey {
         RecordKey(LessSafeKey::new(UnboundKey::from(key)))
     }
 
-    /// Opens `record` into `out`, which has [`plaintext_bytes`] of it. Answers how many of these are the data
-    /// and how many the partition key behind it.
+    /// Decrypts `record` into `out`, whose length must be [`plaintext_bytes`]. Returns the lengths of the data and of
+    /// the partition key that follows it.
     ///
     /// # Errors
-    /// [`DecryptError::Corrupt`]; what is in `out` is of no use then.
+    /// [`DecryptError::Corrupt`]. The contents of `out` are then undefined.
     pub fn decrypt(&self, record: &[u8], out: &mut [u8]) -> Result<(usize, usize), DecryptError> {
         let (head, rest) = record.split_at_checked(HEAD).ok_or(DecryptError::Corrupt)?;
         let encrypted = rest.len().checked_sub(TAG).ok_or(DecryptError::Corrupt)?;
@@ -107,13 +108,13 @@ impl RecordKey {
     }
 }
 
-/// Bytes that opening a record takes.
+/// The buffer size needed to decrypt `record`.
 pub(crate) fn plaintext_bytes(record: &[u8]) -> usize {
     record.len().saturating_sub(HEAD + TAG)
 }
 
 impl Encryptor {
-    /// One of the only records that have its salt.
+    /// Creates an encryptor with a new random salt.
     pub fn new(data_key: &DataKey, id: DataKeyId, stream: StreamUid, random: &dyn Random) -> Self {
         let mut salt = [0; SALT];
         random.fill(&mut salt);
@@ -124,10 +125,8 @@ impl Encryptor {
         Encryptor { key: RecordKey::derive(data_key, RecordKeyId { data_key: id, salt }, stream), start }
     }
 
-    /// Seals a record into `out`, which has [`SEAL_BYTES`] more than data and key. Both are read and written once.
-    ///
-    /// # Panics
-    /// When `out` has another length.
+    /// Encrypts a record into `out`, which must be [`SEAL_BYTES`] longer than the data and key together. #P If `out`
+    /// has another length.
     pub fn encrypt(&self, number: u32, partition_key: &[u8], data: &[u8], out: &mut [u8]) {
         let (head, rest) = out.split_at_mut(HEAD);
         head[..START].copy_from_slice(&self.start);

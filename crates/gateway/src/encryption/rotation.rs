@@ -1,7 +1,6 @@
-//! Replaces data keys that have served their time.
+//! Rotates old data keys.
 //!
-//! No key wears out by the number of records that it seals (`record_format.rs`); but what one key opens
-//! that falls into wrong hands is to have an end.
+//! A data key has no usage limit (`record_format.rs`). Rotation bounds the data that a leaked key exposes.
 
 use super::data_keys::PlaintextKey;
 use crate::gateway::Gateway;
@@ -12,11 +11,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// How long a data key seals.
+/// How long a data key encrypts new records.
 pub(super) const ROTATION_PERIOD: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// Has the key that `stored` is replaced in the background, once it is old. Puts go on with it meanwhile.
-/// What does not come off is tried again when the key is opened anew.
+/// Starts a background rotation if `stored` is old. Puts keep using the key meanwhile. A failed rotation is retried
+/// when the key is next unwrapped.
 pub(super) fn replace_when_old(gateway: &Gateway, key: &Arc<PlaintextKey>, stored: &StreamKey) {
     let now = gateway.now();
     let is_due = now >= stored.created.plus(ROTATION_PERIOD) && gateway.check_level(CommandKind::RotateDataKey).is_ok();
@@ -35,7 +34,7 @@ pub(super) fn replace_when_old(gateway: &Gateway, key: &Arc<PlaintextKey>, store
         };
         match propose(&*metadata, &RotateDataKey { uid, replaced, wrapped, now }).await {
             Ok(Ok(_)) => tracing::info!(stream = %uid, %replaced, "rotated a data key"),
-            // Most often another gateway was first.
+            // Usually another gateway rotated it first.
             Ok(Err(rejection)) => {
                 tracing::debug!(stream = %uid, %rejection, "the catalog rejected a data key rotation")
             }

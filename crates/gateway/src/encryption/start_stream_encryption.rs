@@ -20,7 +20,7 @@ pub(crate) async fn start_stream_encryption(
     let wrapped = wrapped.map_err(|error| {
         tracing::warn!(stream = %map.stream.name, %error, "cannot start stream encryption: no data key was created");
         match error {
-            // Only readers and writers are told of the key itself.
+            // Only reads and writes report the state of the key itself.
             KmsError::Disabled { .. } => messages::kms_key_not_enabled(),
             KmsError::NotFound { .. } | KmsError::AccessDenied { .. } | KmsError::Unavailable { .. } => {
                 kms_failed(gateway, uid, &error)
@@ -40,7 +40,7 @@ pub(crate) async fn start_stream_encryption(
         }
         CommandError::NotBootstrapped | CommandError::FeatureLevel { .. } => messages::not_yet(rejection),
     })?;
-    // The next put through this node is sealed.
+    // The next put through this node must be encrypted.
     gateway.wait_for_version(recorded.version).await;
     Ok(())
 }

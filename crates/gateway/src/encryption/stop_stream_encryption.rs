@@ -17,8 +17,8 @@ pub(crate) async fn stop_stream_encryption(
 ) -> Result<(), ApiError> {
     let map = resolve::latest_stream(gateway, context, &request.stream).await?;
     gateway.check_level(CommandKind::StopStreamEncryption)?;
-    // A call that is repeated has found an encrypted stream before (I12), and a stream in another status is refused by
-    // the catalog.
+    // Skip the check for a retry, which has passed it before (I12), and for an inactive stream, which the catalog
+    // rejects.
     if map.stream.status == StreamStatus::Active && !map.is_recent_encryption_call(context.request_id) {
         check(gateway, &map, &request.key).await?;
     }
@@ -33,13 +33,14 @@ pub(crate) async fn stop_stream_encryption(
         CommandError::TooOften { .. } => messages::stream_limit(stream, account, &rejection.to_string()),
         CommandError::NotBootstrapped | CommandError::FeatureLevel { .. } => messages::not_yet(rejection),
     })?;
-    // The next put through this node is written as it is.
+    // The next put through this node must not be encrypted.
     gateway.wait_for_version(recorded.version).await;
     Ok(())
 }
 
-/// Whether there is anything to stop, and a key of the name. Which key it is does not matter: an alias, an ARN and an id
-/// may all mean the stream's. As the stream has it, the name is taken unseen, since the key may be what is gone.
+/// Checks that the stream is encrypted and that `key` exists. Any existing key passes, because an alias, an ARN and an
+/// id may all denote the stream's key. The stream's own key name passes without a lookup, because that key may have
+/// been deleted.
 async fn check(gateway: &Gateway, map: &StreamMap, key: &KmsKeyId) -> Result<(), ApiError> {
     let Some(active_key) = map.active_key() else { return Err(messages::stream_not_encrypted()) };
     if active_key.master == *key {

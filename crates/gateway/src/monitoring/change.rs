@@ -1,5 +1,4 @@
-//! How the metrics of a stream's shards are changed: one command to the catalog, seen here when it is
-//! answered.
+//! The part that EnableEnhancedMonitoring and DisableEnhancedMonitoring share.
 
 use crate::convert;
 use crate::gateway::Gateway;
@@ -8,12 +7,11 @@ use anabranch_api::{ApiError, EnhancedMonitoringOutput, RequestContext, StreamSe
 use anabranch_catalog::{CommandKind, MetricsChange, SetShardMetrics, SetShardMetricsError};
 use anabranch_types::ShardMetrics;
 
-/// Changes what is measured of the stream that `selector` means, and returns once this node goes by it.
-/// Other nodes do a moment later.
+/// Changes a stream's enabled metrics, and waits until this node uses them. Other nodes follow shortly.
 ///
 /// # Errors
-/// Those of [`resolve::stream`]; `ResourceInUse` unless the stream is active; `ServiceUnavailable` while
-/// some node does not know the command.
+/// Those of [`resolve::stream`]. `ResourceInUse` unless the stream is active. `ServiceUnavailable` until every node
+/// supports the command.
 pub(super) async fn change(
     gateway: &Gateway,
     context: &RequestContext,

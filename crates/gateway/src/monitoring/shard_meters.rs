@@ -1,8 +1,7 @@
-//! What passes through this node of the shards whose stream has enhanced monitoring.
+//! Shard-level metrics of streams with enhanced monitoring.
 //!
-//! A metric is counted and shown while its stream has it switched on, and by no metrics library: those
-//! keep a series for ever, and these come and go with streams, shards and switches. Each node counts what
-//! its own clients write and read; a shard's whole is the sum over nodes.
+//! These do not use the metrics library, which never drops a series: a series here exists only while its shard exists
+//! and its metric is enabled. Each node counts its own clients' traffic, so a shard's total is the sum over all nodes.
 
 use anabranch_catalog::{ShardMap, StreamMap};
 use anabranch_cluster::{NodeError, PutReply, PutRequest, ReadReply, RecordOut, RecordResult};
@@ -19,13 +18,13 @@ pub(crate) struct ShardMeters(Arc<Mutex<BTreeMap<StreamUid, Shards>>>);
 
 type Shards = BTreeMap<ShardId, Counts>;
 
-/// Of one shard, since a metric was switched on.
+/// One shard's counts since each metric was enabled.
 #[derive(Clone, Default)]
 struct Counts {
-    /// Of each metric that is counted.
+    /// The counters.
     sums: BTreeMap<ShardMetric, u64>,
-    /// The largest iterator age of this minute and of the one before, by minutes since node start: a reader at the
-    /// tip hides none that lags, and one that has gone is forgotten.
+    /// The maximum iterator age of this minute and the previous one, keyed by minutes since node start. A reader at the
+    /// tip thus cannot hide a lagging reader, and a departed reader ages out.
     ages_ms: BTreeMap<u64, u64>,
 }
 
@@ -44,7 +43,7 @@ impl Counts {
         self.ages_ms.retain(|then, _| then + 1 >= minute(now));
     }
 
-    /// Forgets the metrics that are not among `metrics`.
+    /// Drops the metrics that are not in `metrics`.
     fn keep(&mut self, metrics: ShardMetrics) {
         self.sums.retain(|metric, _| metrics.contains(*metric));
         if !metrics.contains(ShardMetric::IteratorAgeMilliseconds) {
@@ -56,7 +55,7 @@ impl Counts {
         self.sums.is_empty() && self.ages_ms.is_empty()
     }
 
-    /// What is shown of a metric.
+    /// The value to export for `metric`.
     fn value(&self, metric: ShardMetric) -> Option<u64> {
         if metric == ShardMetric::IteratorAgeMilliseconds {
             return self.ages_ms.values().max().copied();
@@ -70,7 +69,7 @@ fn minute(now: Duration) -> u64 {
 }
 
 impl ShardMeters {
-    /// Counts what became of records.
+    /// Counts the results of a put.
     pub fn put(&self, map: &StreamMap, request: &PutRequest, reply: &PutReply) {
         if map.shard_metrics().is_empty() {
             return;
@@ -95,7 +94,7 @@ impl ShardMeters {
         }
     }
 
-    /// Counts what a reader of the shard was given, or that it was refused. `now` is time since node start.
+    /// Counts a successful or throttled read. `now` is monotonic time.
     pub fn read(&self, map: &StreamMap, shard: ShardId, reply: &Result<ReadReply, NodeError>, now: Duration) {
         if map.shard_metrics().is_empty() {
             return;
@@ -118,8 +117,8 @@ impl ShardMeters {
         counts.keep(map.shard_metrics());
     }
 
-    /// The counts as Prometheus text, of streams and shards that are there and metrics that are switched on.
-    /// What is not shown is forgotten: switched on again, a metric begins at zero. `now` is time since node start.
+    /// Renders the enabled metrics of existing shards as Prometheus text. All other counts are dropped, so a metric
+    /// restarts at zero when it is enabled again. `now` is monotonic time.
     pub fn render(&self, map: &ShardMap, now: Duration) -> String {
         let series = self.collect_series(map, now);
         let mut text = String::new();
@@ -132,7 +131,7 @@ impl ShardMeters {
                     push(&mut text, format_args!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
                 }
                 if metric == ShardMetric::IteratorAgeMilliseconds {
-                    // Times are in seconds on this page.
+                    // Prometheus durations are in seconds.
                     push(&mut text, format_args!("{name}{{{labels}}} {}\n", count as f64 / 1_000.0));
                 } else {
                     push(&mut text, format_args!("{name}{{{labels}}} {count}\n"));
@@ -142,8 +141,7 @@ impl ShardMeters {
         text
     }
 
-    /// The labels and counts of what is shown; all else is forgotten. Puts and reads wait no longer than this
-    /// takes.
+    /// Copies the series to export, and drops the rest. Only this step holds the lock that puts and reads need.
     fn collect_series(&self, map: &ShardMap, now: Duration) -> Vec<(String, Counts)> {
         let mut series = Vec::new();
         self.0.lock().retain(|uid, shards| {
@@ -167,7 +165,7 @@ fn push(text: &mut String, what: std::fmt::Arguments<'_>) {
     text.write_fmt(what).expect("writing to a String cannot fail");
 }
 
-/// How a metric is shown.
+/// A metric's Prometheus metadata.
 struct Exposed {
     name: &'static str,
     kind: &'static str,

@@ -4,7 +4,7 @@ use super::resource;
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, GetResourcePolicy, RequestContext};
 
-/// What the service answers for a resource without a policy. Source: recorded answers.
+/// AWS's response for a resource without a policy. Source: recorded responses.
 const NO_POLICY: &str = "{}";
 
 pub(crate) async fn get_resource_policy(

@@ -6,7 +6,7 @@ use anabranch_api::{ApiError, PutResourcePolicy, RequestContext, ResourceArn, St
 use anabranch_catalog::{CommandKind, SetPolicy, SetPolicyError};
 use anabranch_policy::{CONSUMER_ACTIONS, InvalidPolicy, Policy, STREAM_ACTIONS};
 
-/// The policy is judged before its resource is looked for, as the service does.
+/// Like AWS, validates the policy before it looks up the resource.
 pub(crate) async fn put_resource_policy(
     gateway: &Gateway,
     context: &RequestContext,

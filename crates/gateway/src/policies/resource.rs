@@ -1,4 +1,4 @@
-//! Which resource a policy is about.
+//! Resolves the resource of a policy operation.
 
 use crate::consumers::lookup;
 use crate::gateway::Gateway;
@@ -8,17 +8,17 @@ use anabranch_catalog::StreamMap;
 use anabranch_types::MapVersion;
 use std::sync::Arc;
 
-/// A stream, or a consumer of it.
+/// A stream or one of its consumers.
 pub(super) struct Found {
     pub map: Arc<StreamMap>,
-    /// The consumer's id; none for the stream itself.
+    /// The consumer's id, or `None` for the stream itself.
     pub consumer: Option<MapVersion>,
 }
 
-/// The resource that the ARN names, once the leader of the catalog was asked where this node does not know it.
+/// Finds the resource, and refreshes the view on a miss.
 ///
 /// # Errors
-/// `ResourceNotFound` when there is none such; channels and queues are not there to be found.
+/// `ResourceNotFound` if it does not exist. Channels and queues never do.
 pub(super) async fn find(
     gateway: &Gateway,
     context: &RequestContext,

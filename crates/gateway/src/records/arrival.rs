@@ -1,17 +1,16 @@
-//! Whether a record that a client names by its sequence number can have arrived.
+//! Checks that a client's sequence number is not from the future.
 //!
-//! Does not say whether the number is of the stream or the shard that is asked for.
+//! It does not check that the number belongs to the requested stream or shard.
 
 use anabranch_types::{Counter, SequenceNumber, Timestamp};
 use std::time::Duration;
 
-/// How far a record's arrival may be ahead of this gateway's clock. AWS refuses numbers that were made up, and nothing
-/// else depends on it: to read from beyond the newest record harms nobody. So there is room for clocks that are wrong.
+/// How far a record's arrival time may be ahead of this gateway's clock. The check exists only because AWS rejects
+/// invented numbers. Reading past the newest record is harmless, so the bound is generous to wrong clocks.
 const ARRIVAL_AHEAD_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// Whether `number` may have been handed out by `now`. The starting and the ending number of a
-/// shard stand for no record and are not judged by their time: a shard's create second can run
-/// ahead of every clock.
+/// Whether `number` can have been issued by `now`. A shard's starting and ending numbers always pass: they belong to no
+/// record, and a shard's creation second can be ahead of every clock.
 pub(crate) fn has_arrived(number: SequenceNumber, now: Timestamp) -> bool {
     let of_no_record = number.counter == Counter::ZERO || number.counter == Counter::END;
     of_no_record || number.arrival_s <= now.plus(ARRIVAL_AHEAD_MAX).as_secs()

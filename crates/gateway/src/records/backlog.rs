@@ -1,5 +1,5 @@
-//! What puts to one group may hold while it does not answer (D16): a group without a majority must not
-//! use up what puts to the others need.
+//! Bounds the bytes in flight to a stalled group (D16), so that a group without a quorum cannot use up the memory that
+//! puts to other groups need.
 
 use anabranch_cluster::NodeError;
 use anabranch_types::GroupId;
@@ -7,11 +7,10 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-/// A group that leaves a put waiting for so long does not answer: many times what a put takes, more
-/// than a new leader takes.
+/// A group is stalled once a put has waited this long, which is longer than a leader election takes.
 const STALLED_AFTER: Duration = Duration::from_secs(1);
 
-/// The puts on their way, by group.
+/// The puts in flight, by group.
 #[derive(Debug)]
 pub(crate) struct Backlogs {
     bytes_max: usize,
@@ -21,12 +20,12 @@ pub(crate) struct Backlogs {
 #[derive(Debug, Default)]
 struct Backlog {
     bytes: usize,
-    /// When each began, in time since node start.
+    /// The monotonic start time of each put.
     begun: BTreeMap<u64, Duration>,
     next: u64,
 }
 
-/// A put on its way, until it is dropped.
+/// Counts a put as in flight until it is dropped.
 pub(crate) struct BacklogPermit<'a> {
     backlogs: &'a Backlogs,
     group: GroupId,
@@ -35,15 +34,15 @@ pub(crate) struct BacklogPermit<'a> {
 }
 
 impl Backlogs {
-    /// Of groups that may hold so many bytes each while they do not answer.
+    /// Allows each stalled group `bytes_max` in flight.
     pub fn new(bytes_max: usize) -> Self {
         Backlogs { bytes_max, groups: Mutex::default() }
     }
 
-    /// Counts in a put of `bytes` that begins `now`.
+    /// Registers a put of `bytes` that starts at `now`.
     ///
     /// # Errors
-    /// `Unavailable`, nothing done, when the group does not answer and enough waits for it.
+    /// `Unavailable` if the group is stalled and the put would exceed its limit.
     pub fn enter(&self, group: GroupId, bytes: usize, now: Duration) -> Result<BacklogPermit<'_>, NodeError> {
         let mut groups = self.groups.lock();
         let backlog = groups.entry(group).or_default();

@@ -1,5 +1,4 @@
-//! Tells of puts that groups did not take. A group that takes none fails those of every client, many times a second:
-//! one line in some seconds tells of all of them.
+//! Logs failed puts in summary. An unavailable group fails many puts per second, so each line covers an interval.
 
 use anabranch_cluster::NodeError;
 use anabranch_types::GroupId;
@@ -7,7 +6,7 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::time::Duration;
 
-/// There is at most one line about a group in this time.
+/// The minimum time between two lines about one group.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Records that were not acknowledged, by group.
@@ -18,15 +17,14 @@ pub(crate) struct FailureLog {
 
 #[derive(Debug, Default)]
 struct Unlogged {
-    /// Since the last line.
+    /// Failed records since the last line.
     records: usize,
-    /// When that was, in time since node start; none before the first.
+    /// The monotonic time of the last line.
     logged_at: Option<Duration>,
 }
 
 impl FailureLog {
-    /// Counts `records` of a put that `group` did not acknowledge, and logs how many they are by now unless that was
-    /// done lately. `now` is time since node start.
+    /// Counts `records` that `group` did not acknowledge, and logs the total if a line is due. `now` is monotonic time.
     pub fn record(&self, group: GroupId, records: usize, error: &NodeError, now: Duration) {
         if let Some((records, within)) = self.count(group, records, now) {
             let within_s = within.as_secs();
@@ -34,8 +32,7 @@ impl FailureLog {
         }
     }
 
-    /// How many there are to tell of, and how long ago the last line was, which may be weeks. None where it is too
-    /// early.
+    /// If a line is due, returns the number of records and the time since the last line, which may be weeks.
     fn count(&self, group: GroupId, records: usize, now: Duration) -> Option<(usize, Duration)> {
         let mut groups = self.groups.lock();
         let unlogged = groups.entry(group).or_default();

@@ -16,10 +16,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The least that is left of a follower's wait: without any it would be no follower's.
+/// A retried long poll still waits this long. Otherwise it would be charged as a GetRecords call.
 const WAIT_MIN: Duration = Duration::from_millis(1);
-/// What a read asks for when an earlier try was not answered in time: a busy network may take too long
-/// for more.
+/// A retry requests at most this much, because the timeout may have been caused by a congested network.
 const RETRY_BYTES_MAX: u64 = 1 << 20;
 
 pub(crate) async fn get_records(
@@ -30,7 +29,7 @@ pub(crate) async fn get_records(
     read(gateway, context, &request, decrypt_iterator(gateway, &request)?).await
 }
 
-/// Reads on from the position that the request's iterator holds.
+/// Reads from `position`, the decrypted iterator of `request`.
 pub(crate) async fn read(
     gateway: &Gateway,
     context: &RequestContext,
@@ -55,7 +54,7 @@ pub(crate) async fn read(
     let waits_until = gateway.env.clock.monotonic().saturating_add(request.wait_max);
     let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
     let reply = gateway.router.call_long_poll(shard.group, deadline, request.wait_max, |node, attempt| {
-        // Asked again, a read waits for what is left of its time, and the patience is for the answer.
+        // A retry waits only for the remaining time, and leaves `timeout` for the response.
         let left = deadline.saturating_sub(gateway.env.clock.monotonic()).saturating_sub(timeout);
         let wait_max = read.wait_max.min(left.max(WAIT_MIN));
         let bytes_max = if attempt == Attempt::First { read.bytes_max } else { read.bytes_max.min(RETRY_BYTES_MAX) };
@@ -76,9 +75,8 @@ pub(crate) async fn read(
     output(gateway, &map, shard, position, (reply, records), is_over)
 }
 
-/// Whether the end that a read came to is the shard's end for its readers too: a shard is sealed before
-/// its children are there, and until then it is read as at any tip. A reader that would wait for records
-/// waits for the children, for what is left of its time.
+/// Whether readers should see the shard as ended. A shard is sealed before its children open, and until then it reads
+/// like an idle open shard. A long poll spends its remaining time waiting for the children.
 async fn is_over(gateway: &Gateway, position: &Position, records: &[Record], waits_until: Duration) -> bool {
     let shards = BTreeSet::from([position.shard]);
     let left = waits_until.saturating_sub(gateway.env.clock.monotonic());
@@ -87,7 +85,7 @@ async fn is_over(gateway: &Gateway, position: &Position, records: &[Record], wai
     closed.is_some() || gateway.view.load().map.stream(position.stream).is_none()
 }
 
-/// The iterator's contents, if it is ours and young enough.
+/// Decrypts the iterator and checks that it has not expired.
 pub(crate) fn decrypt_iterator(gateway: &Gateway, request: &GetRecords) -> Result<Position, ApiError> {
     let (view, now) = (gateway.view.load(), gateway.now());
     let position = Position::decrypt(&request.iterator.0, token_keys(&view)?, now).map_err(|error| match error {
@@ -102,7 +100,7 @@ pub(crate) fn decrypt_iterator(gateway: &Gateway, request: &GetRecords) -> Resul
     Ok(position)
 }
 
-/// The iterator's stream: the same incarnation, and the one that the request's ARN names.
+/// Finds the iterator's stream by uid, and checks it against the request's ARN.
 async fn stream_of(
     gateway: &Gateway,
     context: &RequestContext,
@@ -137,7 +135,7 @@ fn output(
     is_over: bool,
 ) -> Result<GetRecordsOutput, ApiError> {
     assert!(reply.next >= position.next, "I5: an iterator went back from {:?} to {:?}", position.next, reply.next);
-    // Loaded anew: while the read waited, keys may have changed and children come.
+    // Reload the view: keys may have rotated and children may have opened while the read waited.
     let (view, now) = (gateway.view.load(), gateway.now());
     let (next, child_shards) = if is_over {
         let map = view.map.stream(position.stream).map_or(map, |map| &**map);
@@ -149,7 +147,7 @@ fn output(
     Ok(GetRecordsOutput { records, next, millis_behind_latest: reply.millis_behind_latest, child_shards })
 }
 
-/// What a reader goes on with at the end of `shard`.
+/// The shards that a reader continues with at the end of `shard`.
 pub(crate) fn children(map: &StreamMap, shard: ShardId) -> Vec<ChildShard> {
     map.children(shard).map(child).collect()
 }

@@ -19,7 +19,7 @@ pub(crate) async fn get_shard_iterator(
     let name = resolve::stream_name(context, &request.stream)?;
     let id = resolve::shard_id(context, &name, &request.shard)?;
     let map = resolve::served_stream(gateway, context, &request.stream).await.map_err(|error| match error.code {
-        // The service misses the shard, not its stream.
+        // AWS reports the shard as missing, not the stream.
         ErrorCode::ResourceNotFound => messages::shard_absent(id, &name, context.account),
         _ => error,
     })?;
@@ -32,10 +32,10 @@ pub(crate) async fn get_shard_iterator(
     Ok(ShardIterator(position.encrypt(token_keys(&view)?.issuing_key(now), &*gateway.env.random)))
 }
 
-/// The shard of an id, and the map that shows it.
+/// Returns the shard and a map that contains it.
 ///
 /// # Errors
-/// `ResourceNotFound` when the stream has none such.
+/// `ResourceNotFound` if the stream has no such shard.
 pub(crate) async fn known_shard(
     gateway: &Gateway,
     context: &RequestContext,
@@ -47,10 +47,10 @@ pub(crate) async fn known_shard(
     Ok((map, shard))
 }
 
-/// The counter that a reader who begins at `start` reads first.
+/// The first counter to read for `start`.
 ///
 /// # Errors
-/// `InvalidArgument` when `start` is none of this shard.
+/// `InvalidArgument` if `start` is not a position in this shard.
 pub(crate) async fn first_counter(
     gateway: &Gateway,
     context: &RequestContext,
@@ -64,7 +64,7 @@ pub(crate) async fn first_counter(
         IteratorStart::AtSequenceNumber(number) => Ok(checked(context, map, shard, number, now)?.counter),
         IteratorStart::AfterSequenceNumber(number) => Ok(checked(context, map, shard, number, now)?.counter.next()),
         IteratorStart::Latest => locate(gateway, context, map, shard, ReadStart::Latest).await,
-        // A client may just have looked at its own clock.
+        // Tolerate a client that passes its own current time.
         IteratorStart::AtTimestamp(at) if at > now.plus(SIGNATURE_SKEW_MAX) => {
             Err(messages::timestamp_in_future(at, now))
         }
@@ -72,7 +72,7 @@ pub(crate) async fn first_counter(
     }
 }
 
-/// The number, if it is one of this shard's.
+/// Checks that `number` belongs to this shard.
 fn checked(
     context: &RequestContext,
     map: &StreamMap,

@@ -1,7 +1,7 @@
-//! Where calls wait that met the end of a shard, until the map shows what has taken its place (D7).
+//! Parks calls that hit a sealed shard until its children appear in the map (D7).
 //!
-//! The caller keeps its records, and its place in its group's backlog, so that what waits is bounded in
-//! bytes. Calls go on at the same time, without an order among them: docs/internals/adr/0010-resharding.md says why.
+//! A parked put keeps its records and its backlog permit, which bounds the parked bytes. Parked calls resume
+//! concurrently and in no order. docs/internals/adr/0010-resharding.md explains why.
 
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::ViewWatch;
@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The stream's map once none of `shards` is open in it; none when that takes longer than `timeout`, or
-/// the stream is gone.
+/// Waits until all of `shards` are closed, and returns the stream's map. Returns `None` on timeout or if the stream is
+/// gone.
 pub(crate) async fn wait(
     view: &ViewWatch,
     stream: StreamUid,

@@ -16,8 +16,8 @@ pub(crate) async fn put_record(
     if entry_bytes(&request.entry) > limit {
         return Err(messages::record_too_large("data", limit));
     }
-    // Numbers only grow: from a shard to its children, and from a stream to the next one of its name. So one
-    // that was handed out is below every one to come, and nothing else has to be done to honour the order.
+    // Sequence numbers increase from a shard to its children, and from a stream to its successor of the same name.
+    // Every issued number is thus below all future ones, and the ordering needs no further work.
     if let Some(above) = request.above
         && !has_arrived(above, gateway.now())
     {

@@ -27,14 +27,13 @@ pub(crate) async fn put_records(
     Ok(PutRecordsOutput { results: put(gateway, context, &map, request.entries).await? })
 }
 
-/// Writes `entries`, each for itself, and answers in their order. Records whose shard is split or merged
-/// meanwhile go where the map sends them afterwards.
+/// Writes `entries` independently and returns their results in order. Records whose shard is split or merged meanwhile
+/// are routed again.
 ///
 /// # Errors
-/// `ServiceUnavailable` when nothing was written and the nodes take no writes now (disk full,
-/// draining, no leader): the whole call is to be repeated, which clients do that do not look at single
-/// records (Vector's sink, unless told to). Those of the key service when the stream is encrypted
-/// and its key out of reach; nothing was written either.
+/// `ServiceUnavailable` if nothing was written because the nodes accept no writes (disk full, draining, no leader).
+/// Failing the whole call makes clients retry even if they ignore per-record results, as Vector's sink does by default.
+/// A key service error if the stream's key is unavailable, in which case nothing was written either.
 pub(crate) async fn put(
     gateway: &Gateway,
     context: &RequestContext,
@@ -44,12 +43,12 @@ pub(crate) async fn put(
     let mut results: Vec<Option<PutResult>> = vec![None; entries.len()];
     let deadline = gateway.deadline(context, gateway.options.put_timeout);
     let mut map = Arc::clone(map);
-    // Once, whatever becomes of them: a record that is sent again, to this shard or another, stays as it is.
+    // Encrypt once, so that a retry sends identical bytes to whichever shard it reaches.
     let records = encryption::encrypt_records(gateway, &map, route::records(entries), deadline).await?;
     let mut parts = route::split(&map, records, context.request_id, gateway.now());
     loop {
         let sent = futures::future::join_all(parts.iter().map(|part| send(gateway, part, deadline))).await;
-        // Records that are on their second way are answered one by one: others of the call are written.
+        // Only the first round can fail the whole call. In later rounds some records are already written.
         if results.iter().all(Option::is_none)
             && let Some(error) = whole_call_error(&sent)
         {
@@ -79,15 +78,18 @@ pub(crate) async fn put(
         let Some(moved) = moved else { break };
         map = moved;
         records.sort_unstable_by_key(|(position, _)| *position);
-        // The child may be in the parent's group, which would answer the same call as before: closed.
+        // Use a new request id. The child may be in the parent's group, which would deduplicate the old id and report
+        // the shard closed again.
         let request_id = RequestId(gateway.env.random.u128());
         parts = route::split(&map, records, request_id, gateway.now());
     }
     Ok(results.into_iter().map(|result| result.expect("every record was routed to one part")).collect())
 }
 
-/// What came of a part. Its place in its group's backlog it keeps only where records wait for a reshard: others
-/// of the call may take long, and a group that has answered is not to be taken for one that does not.
+/// The result of sending one group's share of a put.
+///
+/// Holds its backlog permit only while records wait for a reshard. Otherwise a slow sibling group would make this one
+/// look stalled.
 struct PartResult<'a> {
     reply: Result<PutReply, NodeError>,
     _parked: Option<BacklogPermit<'a>>,
@@ -113,15 +115,15 @@ async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> 
     PartResult { reply, _parked: is_parked.then_some(permit) }
 }
 
-/// Has the leader write `request`. By its clock this gateway's may be wrong: then a try that nobody made before is
-/// refused as too old, and certainly not written. It is made once more, as a new request of the leader's time.
+/// Sends `request` to the group's leader. If this gateway's clock is wrong, the leader rejects the first attempt as too
+/// old, so it was certainly not written. It is then sent once more, as a new request with the leader's time.
 async fn write(gateway: &Gateway, request: &Arc<PutRequest>, deadline: Duration) -> Result<PutReply, NodeError> {
     let (reply, attempt) = put_by_leader(gateway, request, deadline).await?;
     let is_too_old = reply.results.iter().flatten().any(|fate| *fate == RecordResult::TooOld);
     if attempt == Attempt::Retry || !is_too_old {
         return Ok(reply);
     }
-    // Whoever has just answered is asked first.
+    // The router tries the node that just responded first.
     let request_times = |node: Arc<dyn StorageNode>| async move { node.wall_times().await };
     let Ok(times) = gateway.router.call(request.group, deadline, request_times).await else { return Ok(reply) };
     tracing::debug!(group = %request.group, issued = %request.issued, leader = %times.stamped, "put rejected for clock skew: resending with the leader's time");
@@ -130,7 +132,7 @@ async fn write(gateway: &Gateway, request: &Arc<PutRequest>, deadline: Duration)
     put_by_leader(gateway, &Arc::new(reissued), deadline).await.map(|(reply, _)| reply)
 }
 
-/// The leader's answer, and to which attempt.
+/// Returns the leader's reply and the attempt that produced it.
 async fn put_by_leader(
     gateway: &Gateway,
     request: &Arc<PutRequest>,
@@ -143,7 +145,7 @@ async fn put_by_leader(
     call.await
 }
 
-/// The reason, when no part was written and every one was refused for the nodes' sake.
+/// Returns an error for the whole call if every part failed and was certainly not written.
 fn whole_call_error<'a>(parts: &'a [PartResult<'_>]) -> Option<&'a NodeError> {
     let mut failures = parts.iter().map(|part| part.reply.as_ref().err());
     let first = failures.next()??;
@@ -189,8 +191,8 @@ fn to_result(
     }
 }
 
-/// Of a record that nobody acknowledged: to be sent again where it was certainly not written. The AWS
-/// door has one code for both, a produce stream tries the former again.
+/// The error for an unacknowledged record: `ServiceUnavailable` if it was certainly not written, otherwise
+/// `InternalFailure`. The AWS frontend reports both with one code. A produce stream retries only the former.
 fn not_acknowledged(error: &NodeError) -> ApiError {
     #[cfg(feature = "planted-bugs")]
     if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::TellsUnknownAsNotWritten) {
@@ -215,10 +217,10 @@ fn internal_failure() -> ApiError {
     ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)
 }
 
-/// A record's data and key fit the stream, and all of them fit one call.
+/// Checks each record against the stream's limit, and their total against the limit of a call.
 ///
 /// # Errors
-/// `Validation` that names the record, `InvalidArgument` for the sum; the whole call fails.
+/// `Validation` for one record, `InvalidArgument` for the total. Either fails the whole call.
 fn check_sizes(map: &StreamMap, entries: &[PutEntry]) -> Result<(), ApiError> {
     let limit = map.stream.max_record_bytes;
     let mut total = 0;
@@ -235,14 +237,14 @@ fn check_sizes(map: &StreamMap, entries: &[PutEntry]) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// What [`check_sizes`] lets one record have, where this node knows the stream.
+/// The stream's record size limit, if the stream is in this node's view.
 pub(crate) fn record_bytes_max(gateway: &Gateway, context: &RequestContext, stream: &StreamSelector) -> Option<u64> {
     let name = resolve::stream_name(context, stream).ok()?;
     let view = gateway.view.load();
     view.map.stream_named(context.account, &name).map(|map| map.stream.max_record_bytes)
 }
 
-/// What counts against limits: data and partition key. Source: AWS PutRecord API reference.
+/// Data and partition key both count against limits. Source: AWS PutRecord API reference.
 pub(crate) fn entry_bytes(entry: &PutEntry) -> u64 {
     (entry.data.len() + entry.partition_key.as_str().len()) as u64
 }

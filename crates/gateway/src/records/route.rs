@@ -1,4 +1,4 @@
-//! From records to the groups that hold their shards, and back to the request's order.
+//! Routes records to the groups that hold their shards, and tracks their positions in the request.
 
 use anabranch_api::PutEntry;
 use anabranch_catalog::StreamMap;
@@ -10,13 +10,12 @@ use std::sync::Arc;
 /// The part of a call that goes to one group.
 pub(crate) struct Part {
     pub request: Arc<PutRequest>,
-    /// For each item the places of its records in the client's call.
+    /// For each item, the positions of its records in the client's request.
     pub positions: Vec<Vec<usize>>,
 }
 
 impl Part {
-    /// The records that `reply` calls definitely not written because their shard takes no more, and the
-    /// shards.
+    /// Returns the shards that `reply` reports as closed, and the records that were therefore not written.
     pub fn closed(&self, reply: &PutReply) -> (BTreeSet<ShardId>, Vec<IndexedRecord>) {
         let (mut shards, mut records) = (BTreeSet::new(), Vec::new());
         for ((item, positions), fates) in self.request.items.iter().zip(&self.positions).zip(&reply.results) {
@@ -30,12 +29,12 @@ impl Part {
         (shards, records)
     }
 
-    /// How many records it has.
+    /// The number of records.
     pub fn count(&self) -> usize {
         self.positions.iter().map(Vec::len).sum()
     }
 
-    /// Bytes of its records, with their keys.
+    /// The bytes of data and partition keys.
     pub fn bytes(&self) -> usize {
         let records = self.request.items.iter().flat_map(|item| &item.records);
         records
@@ -54,10 +53,10 @@ mod planted {
     }
 }
 
-/// A record and its place in the client's call.
+/// A record and its position in the client's request.
 pub(crate) type IndexedRecord = (usize, PutRecordIn);
 
-/// The records of a call, in the client's order.
+/// Computes each record's hash key and position.
 pub(crate) fn records(entries: Vec<PutEntry>) -> Vec<IndexedRecord> {
     let record = |entry: PutEntry| PutRecordIn {
         hash_key: entry.explicit_hash_key.unwrap_or_else(|| entry.partition_key.hash_key()),
@@ -67,7 +66,7 @@ pub(crate) fn records(entries: Vec<PutEntry>) -> Vec<IndexedRecord> {
     entries.into_iter().map(record).enumerate().collect()
 }
 
-/// Splits records by group and shard; those of one shard keep the client's order (I4).
+/// Splits records by group and shard. Records of one shard keep the client's order (I4).
 pub(crate) fn split(
     map: &StreamMap,
     records: Vec<IndexedRecord>,

@@ -1,8 +1,7 @@
-//! CreateStream of a stream that is on demand from its beginning.
+//! CreateStream in on-demand mode.
 //!
-//! CreateStream's command has the layout of feature level 1 and no room for a mode, so this is a command of
-//! its own. Whoever leads the catalog makes the shards of what it has recorded; a node that dies in
-//! between leaves them to the controllers.
+//! This is a separate command, because the CreateStream command has the layout of feature level 1, which has no mode.
+//! The catalog's leader creates the shards. If it fails first, the controllers do.
 
 use crate::gateway::Gateway;
 use crate::tags::tag_new_stream;
@@ -14,17 +13,17 @@ use anabranch_types::StreamName;
 use anabranch_types::limits::{ON_DEMAND_SHARDS_AT_FIRST, ON_DEMAND_SHARDS_MAX};
 use std::num::NonZeroU32;
 
-/// Open shards that a stream kept warm for so many MiB per second begins with: a shard takes one.
+/// A shard provides 1 MiB/s of warm throughput.
 fn initial_shards(warm_mibps: u32) -> NonZeroU32 {
     let count = warm_mibps.clamp(ON_DEMAND_SHARDS_AT_FIRST, ON_DEMAND_SHARDS_MAX);
     NonZeroU32::new(count).expect("the minimum shard count is not zero")
 }
 
-/// Creates the stream and waits until it can be written to.
+/// Creates the stream and waits until it accepts writes.
 ///
 /// # Errors
-/// As the catalog refuses; `ServiceUnavailable` while some node knows no on-demand streams; `Validation` when the
-/// stream is to be warm and the account has not committed itself.
+/// The catalog's error. `ServiceUnavailable` until every node supports on-demand streams. `Validation` for warm
+/// throughput without a commitment.
 pub(super) async fn create(
     gateway: &Gateway,
     context: &RequestContext,
@@ -48,18 +47,19 @@ pub(super) async fn create(
     let command = CreateOnDemandStream { stream, warm_mibps, stream_limit: gateway.options.on_demand_streams_max };
     let outcome = gateway.propose(&command).await?;
     if let Err(rejection) = outcome {
-        // Made by this call, and being deleted by now: it was created all the same (I12).
+        // An earlier attempt of this call created the stream, so the call succeeded even though the stream is now being
+        // deleted (I12).
         let is_own = is_deleting(&rejection) && tag_new_stream::created_stream(gateway, context, name).await?.is_some();
         return if is_own { Ok(()) } else { Err(to_api_error(context, name, &rejection)) };
     }
-    // It is made, whether this node sees it yet or not.
+    // The stream exists, so a failed refresh does not fail the call.
     if let Err(error) = gateway.refresh().await {
         tracing::warn!(stream = %name, %error, "view refresh failed: this node may not see the new stream yet");
     }
     Ok(())
 }
 
-/// Whether the name is that of a stream on its way out.
+/// Whether the name belongs to a stream that is being deleted.
 fn is_deleting(rejection: &CreateOnDemandStreamError) -> bool {
     let deleting = CreateStreamError::Exists { status: StreamStatus::Deleting };
     matches!(rejection, CreateOnDemandStreamError::Stream { reason } if *reason == deleting)

@@ -23,8 +23,7 @@ pub(crate) async fn delete_stream(
     }
 }
 
-/// Whether the stream has no consumers, by a view as new as the call where there may be some. One that
-/// is registered at the same moment goes with its stream.
+/// Checks a fresh view for consumers. A consumer that is registered concurrently is deleted with its stream.
 async fn check_no_consumers(gateway: &Gateway, context: &RequestContext, name: &StreamName) -> Result<(), ApiError> {
     let view = gateway.view.load();
     if !gateway.has_level(&view, CommandKind::RegisterConsumer) {

@@ -9,7 +9,7 @@ use anabranch_catalog::{ShardFilter as CatalogFilter, StreamMap, StreamStatus, T
 use anabranch_types::{ShardId, StreamArn, Timestamp, limits};
 use std::sync::Arc;
 
-/// A page to make: of which stream, which shards, after which, as of when.
+/// The parameters of one page.
 struct PageQuery {
     map: Arc<StreamMap>,
     filter: CatalogFilter,
@@ -75,7 +75,7 @@ fn next_page(
     Ok(PageQuery { map, filter, after: Some(after), as_of })
 }
 
-/// An ARN beside a token names the token's stream.
+/// An ARN sent with a token must name the token's stream.
 fn check_arn(context: &RequestContext, map: &StreamMap, arn: Option<&StreamArn>) -> Result<(), ApiError> {
     match arn {
         Some(arn) if arn.name != map.stream.name || context.account_of(arn.account) != context.account => {

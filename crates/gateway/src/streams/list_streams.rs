@@ -17,7 +17,7 @@ pub(crate) async fn list_streams(
     let after = match &request.next_token {
         None => request.after.clone(),
         Some(token) => match page::decrypt_cursor(token, keys, now)? {
-            // Both bounds hold. SDKs' paginators repeat the first request's name with every token.
+            // Apply both bounds: SDK paginators repeat the first request's name with every token.
             Cursor::Streams { after } => Some(after).max(request.after.clone()),
             Cursor::Shards { .. } | Cursor::Consumers { .. } => return Err(messages::invalid_next_token()),
         },

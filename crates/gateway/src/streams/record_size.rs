@@ -21,12 +21,12 @@ pub(crate) async fn update_max_record_size(
     let outcome = gateway.propose(&command).await?;
     let recorded =
         outcome.map_err(|rejection| to_api_error(context, &map.stream.name, request.max_record_kib, &rejection))?;
-    // The next put through this node goes by it.
+    // The next put through this node must use the new limit.
     gateway.wait_for_version(recorded.version).await;
     Ok(())
 }
 
-/// What the refusal of a size for `stream` means to the client.
+/// Maps the catalog's error to an API error.
 fn to_api_error(
     context: &RequestContext,
     stream: &StreamName,
@@ -48,10 +48,10 @@ fn to_api_error(
     }
 }
 
-/// Whether the size can be set once the stream is made.
+/// Checks that the size can be set, before the stream is created.
 ///
 /// # Errors
-/// `ServiceUnavailable` while some node does not know the command.
+/// `ServiceUnavailable` until every node supports the command.
 pub(super) fn check_for_new_stream(gateway: &Gateway, max_record_kib: u32) -> Result<(), ApiError> {
     if max_record_kib == CreateStream::MAX_RECORD_KIB_DEFAULT {
         return Ok(());
@@ -59,10 +59,10 @@ pub(super) fn check_for_new_stream(gateway: &Gateway, max_record_kib: u32) -> Re
     gateway.check_level(CommandKind::UpdateMaxRecordSize)
 }
 
-/// Sets it on the stream that this call has made. One that was deleted meanwhile needs none.
+/// Sets the size of the stream that this call created, unless it has been deleted since.
 ///
 /// # Errors
-/// As the catalog fails or refuses.
+/// The catalog's error, or a failure to reach it.
 pub(super) async fn set_for_new_stream(
     gateway: &Gateway,
     context: &RequestContext,
@@ -76,7 +76,7 @@ pub(super) async fn set_for_new_stream(
     let max_record_bytes = u64::from(max_record_kib) << 10;
     let command = Command { uid, max_record_bytes, request: context.request_id };
     match gateway.propose(&command).await? {
-        // The next put through this node goes by it.
+        // The next put through this node must use the new limit.
         Ok(recorded) => {
             gateway.wait_for_version(recorded.version).await;
             Ok(())

@@ -1,5 +1,4 @@
-//! What SplitShard, MergeShards and UpdateShardCount share: the stream as the catalog's leader knows it,
-//! and refusals of the catalog in the service's words.
+//! The lookups and error mapping that SplitShard, MergeShards and UpdateShardCount share.
 
 use crate::gateway::Gateway;
 use crate::resolve::{self};
@@ -9,15 +8,13 @@ use anabranch_types::{MapVersion, ShardId, StreamMode};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a call waits for this node to see what it has begun.
+/// How long a call waits for its change to appear in this node's view.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The stream that a request means, as the leader of the catalog knows it now: its shards may have been
-/// split through another node a moment ago.
+/// Finds a stream in a fresh view, since another node may just have resharded it.
 ///
 /// # Errors
-/// `ResourceNotFound`; those of the metadata service; `Validation` of an on-demand stream, whose shards are
-/// not its owner's to split.
+/// Those of [`resolve::latest_stream`]. `Validation` for an on-demand stream, which clients cannot reshard.
 pub(crate) async fn current_stream(
     gateway: &Gateway,
     context: &RequestContext,
@@ -31,7 +28,7 @@ pub(crate) async fn current_stream(
 }
 
 /// # Errors
-/// `ResourceNotFound` when the stream has no such shard, open or closed.
+/// `ResourceNotFound` if the stream has no such shard, open or closed.
 pub(crate) fn check_shard(context: &RequestContext, map: &StreamMap, shard: ShardId) -> Result<(), ApiError> {
     match map.shard(shard) {
         Some(_) => Ok(()),
@@ -39,11 +36,10 @@ pub(crate) fn check_shard(context: &RequestContext, map: &StreamMap, shard: Shar
     }
 }
 
-/// Records a reshard of one step. This node shows the stream as UPDATING, or what came of it, when this
-/// returns.
+/// Starts a reshard of one step, and waits until this node's view shows it.
 ///
 /// # Errors
-/// As the catalog refuses.
+/// The catalog's error.
 pub(crate) async fn begin(
     gateway: &Gateway,
     context: &RequestContext,
@@ -66,7 +62,7 @@ pub(crate) async fn begin(
     }
 }
 
-/// Waits until this node's view is as new as `version`, so that its clients see what they have done.
+/// Waits for this node's view to reach `version`, so that the client reads its own write.
 pub(crate) async fn wait_for_version(gateway: &Gateway, version: MapVersion) {
     if gateway.view.wait_within(VIEW_TIMEOUT, |view| view.map.version() >= version).await.is_none() {
         tracing::warn!(%version, "this node's view of the catalog lags behind the leader's");
@@ -97,18 +93,18 @@ fn step_error(context: &RequestContext, map: &StreamMap, reason: &StepsError) ->
         StepsError::StreamShardLimit { .. } | StepsError::KeptShardLimit { .. } | StepsError::ShardIds { .. } => {
             messages::stream_limit(name, account, &reason.to_string())
         }
-        // Of one step that names its shards, with a clock that is not centuries off.
+        // These cannot occur for a single step unless a clock is centuries off.
         StepsError::NoSteps | StepsError::Repeated { .. } | StepsError::Time { .. } => messages::not_yet(reason),
     }
 }
 
-/// Only an active stream is resharded.
+/// The error for a stream that is not active.
 pub(crate) fn not_active(context: &RequestContext, map: &StreamMap, status: StreamStatus) -> ApiError {
     let state = crate::convert::status(status).as_str();
     messages::stream_not_active(&map.stream.name, context.account, state)
 }
 
-/// The account's limit of shards.
+/// The error for exceeding the account's shard limit.
 pub(crate) fn shard_limit(context: &RequestContext, current: u64, limit: u64, requested: u64) -> ApiError {
     messages::shard_limit(context.account, &context.region, current, limit, requested)
 }

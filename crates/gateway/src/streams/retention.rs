@@ -1,4 +1,4 @@
-//! What IncreaseStreamRetentionPeriod and DecreaseStreamRetentionPeriod have in common.
+//! The part that IncreaseStreamRetentionPeriod and DecreaseStreamRetentionPeriod share.
 
 use crate::convert;
 use crate::gateway::Gateway;
@@ -12,13 +12,13 @@ use futures::future::{Either, select};
 use std::pin::pin;
 use std::time::Duration;
 
-/// How long a recorded change is waited for, so that a call returns when every group knows it. Beyond
-/// it the stream is `UPDATING` when the call returns, as with AWS.
+/// How long a call waits for every group to apply the change. After that it returns with the stream `UPDATING`, as in
+/// AWS.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 const HOUR_SECONDS: u64 = 3_600;
 
-/// Records the change and waits a while until it is carried out.
+/// Commits the change, and waits a limited time for the groups to apply it.
 pub(super) async fn change(
     gateway: &Gateway,
     context: &RequestContext,
@@ -36,7 +36,7 @@ pub(super) async fn change(
     Ok(())
 }
 
-/// What no stream may have is refused before the stream is looked for. Source: kinesalite.
+/// The range is checked before the stream is looked up. Source: kinesalite.
 fn parse_hours(hours: i64) -> Result<Duration, ApiError> {
     let (min, max) = (in_hours(RETENTION_DEFAULT), in_hours(RETENTION_MAX));
     match u64::try_from(hours) {
@@ -67,7 +67,7 @@ fn to_api_error(context: &RequestContext, stream: &StreamName, hours: i64, rejec
     }
 }
 
-/// Returns when this node sees that every group knows what `recorded` has, or [`PROPAGATION_TIMEOUT`] is over.
+/// Waits until every group has applied the change at version `recorded`, for at most [`PROPAGATION_TIMEOUT`].
 async fn wait_until_applied(gateway: &Gateway, context: &RequestContext, uid: StreamUid, recorded: MapVersion) {
     let wait = gateway.deadline(context, PROPAGATION_TIMEOUT).saturating_sub(gateway.env.clock.monotonic());
     let is_applied = |view: &ClusterView| {

@@ -22,7 +22,7 @@ pub(crate) async fn update_shard_count(
         shard_limit: gateway.options.shards_max,
         request: context.request_id,
     };
-    // Until every node knows others, the rules are those of AWS.
+    // AWS's rules apply until every node supports custom ones.
     let supports_custom_rules = gateway.has_level(&gateway.view.load(), CommandKind::ScaleStream);
     let rules = if supports_custom_rules { gateway.options.scaling } else { ScalingRules::AWS };
     let begun = if rules == ScalingRules::AWS {
@@ -40,7 +40,7 @@ pub(crate) async fn update_shard_count(
     }
 }
 
-/// Where no answer of AWS was recorded, the codes are those of other servers of the protocol, and the texts ours.
+/// Where no AWS response was recorded, the codes follow other Kinesis implementations and the texts are ours.
 fn to_api_error(
     context: &RequestContext,
     map: &StreamMap,

@@ -14,7 +14,7 @@ pub(crate) async fn update_stream_warm_throughput(
 ) -> Result<UpdateStreamWarmThroughputOutput, ApiError> {
     gateway.refresh().await?;
     gateway.check_level(CommandKind::UpdateWarmThroughput)?;
-    // As AWS does, before the stream is looked for.
+    // Like AWS, check this before looking up the stream.
     gateway.check_committed(context.account)?;
     let map = resolve::stream(gateway, context, &request.stream).await?;
     let warm_mibps = request.warm_throughput_mibps;

@@ -1,4 +1,4 @@
-//! How the tags of a stream or a consumer are changed: one command to the catalog, seen here when it is answered.
+//! Changes the tags of a stream or consumer with one catalog command.
 
 use super::rules;
 use crate::consumers::lookup;
@@ -15,15 +15,13 @@ use futures::future::{Either, select};
 use std::pin::pin;
 use std::time::Duration;
 
-/// How long a call waits for this node to see what it has done; the node sees it a moment later in
-/// any case.
+/// How long a call waits for its change to appear in this node's view.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Changes the tags of the resource that `resource` means, and returns once this node shows it.
+/// Changes the tags of `resource`, and waits until this node's view shows them.
 ///
 /// # Errors
-/// Those of [`change`], and of [`lookup::consumer`] for a consumer; `ResourceNotFound` for channels and queues, which
-/// are not there to be found.
+/// Those of [`change`], or of [`lookup::consumer`] for a consumer. `ResourceNotFound` for channels and queues.
 pub(super) async fn change_resource(
     gateway: &Gateway,
     context: &RequestContext,
@@ -40,14 +38,13 @@ pub(super) async fn change_resource(
     }
 }
 
-/// Changes the tags of the stream that `selector` means, and returns once this node shows it.
+/// Changes the tags of a stream, and waits until this node's view shows them.
 ///
-/// The catalog's leader is asked first which stream has the name now: the command names it by its
-/// uid, so that a call which is repeated never meets another one of the name (I12).
+/// The command names the stream by uid, so a retry cannot affect a newer stream of the same name (I12).
 ///
 /// # Errors
-/// Those of [`resolve::stream`]; `InvalidArgument` for tags that cannot be or that are too many;
-/// `ResourceInUse` while the stream is being deleted.
+/// Those of [`resolve::stream`]. `InvalidArgument` for invalid or too many tags. `ResourceInUse` while the stream is
+/// being deleted.
 pub(super) async fn change(
     gateway: &Gateway,
     context: &RequestContext,
@@ -70,7 +67,7 @@ pub(super) async fn change(
     }
 }
 
-/// The same for a consumer, which the command names by its id.
+/// Like [`change`], for a consumer. The command names it by id.
 async fn change_consumer(
     gateway: &Gateway,
     context: &RequestContext,
@@ -99,8 +96,7 @@ async fn change_consumer(
     })
 }
 
-/// What can be said of tags for a stream, or for a consumer of it, without asking the catalog. More than any can
-/// have are not sent to it: they would be refused there in any case.
+/// Validates tags without the catalog. A set that is too large by itself is never proposed.
 pub(crate) fn check(context: &RequestContext, stream: &StreamName, tags: &Tags) -> Result<(), ApiError> {
     rules::check(tags, stream, context.account)?;
     if tags.len() > TAGS_PER_STREAM_MAX {
@@ -109,7 +105,7 @@ pub(crate) fn check(context: &RequestContext, stream: &StreamName, tags: &Tags) 
     Ok(())
 }
 
-/// Proposes `command`, and returns once this node shows what it has done.
+/// Proposes `command`, and waits until this node's view shows its effect.
 pub(super) async fn propose<C: Command<Output = Recorded>>(
     gateway: &Gateway,
     command: &C,
@@ -127,7 +123,7 @@ pub(super) async fn propose<C: Command<Output = Recorded>>(
     Ok(Ok(()))
 }
 
-/// What the refusal of tags for `stream` means to the client.
+/// Maps the catalog's error to an API error.
 pub(super) fn add_error(context: &RequestContext, stream: &StreamName, rejection: &TagStreamError) -> ApiError {
     match rejection {
         TagStreamError::NoStream { .. } => messages::stream_not_found(stream, context.account),

@@ -1,20 +1,19 @@
-//! What tags may look like. How long they may be is said by their types, how many a stream may have
-//! by the catalog.
+//! Validates the characters of tags. Their types limit their length, and the catalog limits their number.
 //!
-//! What is a letter depends on the version of Unicode that a build knows. So it is decided once, here,
-//! and not by each replica of the catalog for itself (D5).
+//! What counts as a letter depends on a build's Unicode version. It is checked once here, because catalog replicas
+//! could disagree (D5).
 
 use anabranch_api::{ApiError, messages};
 use anabranch_types::{AccountId, StreamName, TagKey, Tags};
 use std::collections::BTreeSet;
 
-/// Keys that begin so are given by AWS alone. Source: AWS, tag restrictions.
+/// Reserved for AWS. Source: AWS, tag restrictions.
 const RESERVED_PREFIX: &str = "aws:";
 
-/// Judges the characters of tags for a stream, in the order of the service.
+/// Validates tags, with the checks in AWS's order.
 ///
 /// # Errors
-/// `InvalidArgument` that says which characters there may be.
+/// `InvalidArgument` that lists the allowed characters.
 pub(super) fn check(tags: &Tags, stream: &StreamName, account: AccountId) -> Result<(), ApiError> {
     let texts = tags.iter().flat_map(|(key, value)| [key.as_str(), value.as_str()]);
     check_characters(texts, || messages::illegal_tag_characters(stream, account))?;
@@ -24,15 +23,15 @@ pub(super) fn check(tags: &Tags, stream: &StreamName, account: AccountId) -> Res
     Ok(())
 }
 
-/// Judges the characters of keys whose tags are to be taken off a stream.
+/// Validates the keys of tags to remove.
 ///
 /// # Errors
-/// `InvalidArgument` that says which characters there may be.
+/// `InvalidArgument` that lists the allowed characters.
 pub(super) fn check_keys(keys: &BTreeSet<TagKey>, stream: &StreamName, account: AccountId) -> Result<(), ApiError> {
     check_characters(keys.iter().map(TagKey::as_str), || messages::illegal_tag_key_characters(stream, account))
 }
 
-/// Both checks of the service: a `%` passes the first one, and the second one refuses it by what `illegal` says.
+/// AWS has two checks. A `%` passes the first, and fails the second with the error from `illegal`.
 fn check_characters<'a>(
     mut texts: impl Iterator<Item = &'a str> + Clone,
     illegal: impl FnOnce() -> ApiError,
@@ -43,7 +42,7 @@ fn check_characters<'a>(
     if texts.any(|text| text.contains('%')) { Err(illegal()) } else { Ok(()) }
 }
 
-/// Source: the text of the service's refusal.
+/// Source: the text of AWS's error.
 fn is_valid(character: char) -> bool {
     character.is_alphanumeric() || character.is_whitespace() || "_./=+-%@:".contains(character)
 }

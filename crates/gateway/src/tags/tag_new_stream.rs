@@ -1,13 +1,13 @@
-//! The tags that CreateStream gives.
+//! Applies the tags of CreateStream.
 //!
-//! They are a command of their own, proposed as soon as the stream is there: CreateStream's layout is
-//! that of feature level 1 and has no room for them, and a stream without tags must go on to be
-//! created by the command that every node knows. So what can be refused is refused before the stream is
-//! made, and each half is safe to repeat: the call's request id finds the stream that it made, and that
-//! only, whatever was made under the name in between, and the catalog knows it again when it changes
-//! the tags (I12). Only a node that dies, or a catalog that cannot be reached, between the two halves
-//! leaves a stream without its tags; its client gets no answer or an error, and AddTagsToStream
-//! completes it.
+//! The CreateStream command has the layout of feature level 1, which has no tags, and untagged streams must keep using
+//! it because every node supports it. Tags are therefore validated first and written by a second command.
+//!
+//! Both commands are safe to retry (I12). The request id identifies the stream that this call created, even if the name
+//! was reused, and the catalog deduplicates the tagging.
+//!
+//! A crash or an unreachable catalog between the commands leaves the stream untagged. The client then gets an error or
+//! no response, and can call AddTagsToStream.
 
 use super::change;
 use crate::gateway::Gateway;
@@ -16,11 +16,10 @@ use anabranch_api::{ApiError, RequestContext};
 use anabranch_catalog::{CommandKind, TagStream, TagStreamError};
 use anabranch_types::{StreamName, StreamUid, Tags};
 
-/// Judges the tags of a stream that is to be made.
+/// Validates the tags before the stream is created.
 ///
 /// # Errors
-/// `InvalidArgument` for tags that cannot be or that are too many; `ServiceUnavailable` while some
-/// node does not know tags.
+/// `InvalidArgument` for invalid or too many tags. `ServiceUnavailable` until every node supports tags.
 pub(crate) async fn check(
     gateway: &Gateway,
     context: &RequestContext,
@@ -43,11 +42,11 @@ pub(crate) async fn check(
     Err(messages::not_yet(TagStreamError::FeatureLevel { cluster, needed }))
 }
 
-/// Writes `tags` on the stream that this call has made. One that was deleted meanwhile needs none.
+/// Tags the stream that this call created, unless it has been deleted since.
 ///
 /// # Errors
-/// As the catalog fails; `InvalidArgument` when other calls have given it so many tags that these
-/// are too many.
+/// A failure to reach the catalog. `InvalidArgument` if concurrent calls have added so many tags that these exceed the
+/// limit.
 pub(crate) async fn tag(
     gateway: &Gateway,
     context: &RequestContext,
@@ -64,10 +63,10 @@ pub(crate) async fn tag(
     }
 }
 
-/// The stream that this call has made; none when it was deleted meanwhile.
+/// The stream that this call created, or `None` if it has been deleted since.
 ///
 /// # Errors
-/// As the metadata service fails.
+/// Those of [`Gateway::refresh`].
 pub(crate) async fn created_stream(
     gateway: &Gateway,
     context: &RequestContext,
@@ -81,7 +80,7 @@ pub(crate) async fn created_stream(
     Ok(created_stream_in_view(gateway, context, name))
 }
 
-/// The stream that this call has made, as far as this node knows.
+/// Like [`created_stream`], without a refresh.
 fn created_stream_in_view(gateway: &Gateway, context: &RequestContext, name: &StreamName) -> Option<StreamUid> {
     let view = gateway.view.load();
     let stream = &view.map.stream_named(context.account, name)?.stream;

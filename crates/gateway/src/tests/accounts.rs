@@ -1,4 +1,4 @@
-//! What an account has settled, how often it may call, and how many consumers its streams may have.
+//! Account settings, call rates and consumer limits.
 
 use super::world::{World, context, named};
 use crate::{Gateway, GatewayOptions};

@@ -1,4 +1,4 @@
-//! Who may do what: identity policies, policies of resources, and both together.
+//! Identity policies, resource policies, and their combination.
 
 use super::leader::{Led, call, create_stream};
 use super::world::{START, World, context, named};
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const STREAM: &str = "arn:aws:kinesis:eu-west-1:000000000000:stream/orders";
 
-/// Users with an identity policy each; nobody else is known.
+/// The known users, each with an optional identity policy.
 struct Staff(BTreeMap<&'static str, Option<&'static str>>);
 
 impl Identities for Staff {
@@ -37,7 +37,7 @@ fn staff() -> Arc<Staff> {
     Arc::new(Staff(BTreeMap::from([("root", None), ("producer", Some(PRODUCER)), ("guest", Some(nothing))])))
 }
 
-/// A call of somebody.
+/// The context of a call by `user`.
 fn by(user: &str, request: u128) -> RequestContext {
     RequestContext { principal: Principal::of_access_key(user), ..call(request) }
 }
@@ -55,7 +55,7 @@ fn refused<T>(answer: Result<T, ApiError>) -> (ErrorCode, String) {
     }
 }
 
-/// A policy of `orders` about one user.
+/// A policy on `orders` for one user.
 fn resource_policy(effect: &str, user: &str, action: &str) -> PutResourcePolicy {
     let policy = format!(
         r#"{{"Version": "2012-10-17", "Statement": {{"Effect": "{effect}", "Principal": {{"AWS": "arn:aws:iam::000000000000:user/{user}"}}, "Action": "kinesis:{action}", "Resource": "{STREAM}"}}}}"#
@@ -191,7 +191,7 @@ async fn consumers_are_judged_by_their_own_policy() {
     assert_eq!(refused(guard.delete_stream(&by("guest", 5), request).await).0, ErrorCode::AccessDenied);
 }
 
-/// An ARN with the account of credentials for another place.
+/// An ARN with the account of unrelated credentials.
 fn written_elsewhere() -> StreamArn {
     StreamArn::parse(&STREAM.replace("000000000000", "123456789012")).expect("an arn")
 }

@@ -1,4 +1,4 @@
-//! A gateway whose clock is not that of the leaders.
+//! Clock skew between a gateway and the group leaders.
 
 use super::world::{START, World, context, named};
 use anabranch_api::{ErrorCode, Kinesis, PutEntry, PutRecord};
@@ -6,7 +6,7 @@ use anabranch_types::PartitionKey;
 use bytes::Bytes;
 use std::time::Duration;
 
-/// A stream `orders`, whose leader's clock is a minute behind the gateway's.
+/// A stream `orders` whose leader's clock is a minute behind the gateway's.
 fn world() -> World {
     let mut world = World::new();
     world.active("orders", 1);

@@ -1,4 +1,4 @@
-//! Consumers through the service trait: how they are named, listed and counted.
+//! Naming, listing and counting consumers.
 
 use super::leader::Led;
 use super::world::{World, context, named};
@@ -25,7 +25,7 @@ fn consumer_name(name: &str) -> ConsumerName {
     ConsumerName::new(name).expect("valid")
 }
 
-/// Each call is one of its own.
+/// A context with the given request id.
 fn call(request_id: u128) -> RequestContext {
     RequestContext { request_id: RequestId(request_id), ..context() }
 }

@@ -1,4 +1,4 @@
-//! Streams whose records are stored sealed.
+//! Encrypted streams.
 
 use super::world::{START, World, context, named};
 use anabranch_api::{
@@ -18,12 +18,12 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Keeps one master key, which may be out of reach. It wraps nothing: that is proved where it is done.
+/// A fake key service with one master key. It does not really wrap keys, which `anabranch-kms` tests.
 #[derive(Debug, Default)]
 struct Keeper {
-    /// Why it unwraps nothing.
+    /// If set, unwrapping fails with this error.
     refusal: Mutex<Option<KmsError>>,
-    /// Whether it answers nobody who wants something unwrapped.
+    /// If set, unwrapping never completes.
     is_silent: Mutex<bool>,
     made: Mutex<u8>,
 }
@@ -64,7 +64,7 @@ impl Kms for Keeper {
     }
 }
 
-/// A stream `orders` whose records are kept.
+/// A stream `orders` over storage that keeps records.
 fn world() -> (World, Arc<Keeper>) {
     let (mut world, keeper) = (World::new(), Arc::new(Keeper::default()));
     let gateway = Arc::get_mut(&mut world.gateway).expect("nobody else has it yet");
@@ -92,7 +92,7 @@ async fn stop_by(world: &World, request: u128, name: &str) -> Result<(), ApiErro
     world.gateway.stop_stream_encryption(&call(request), request_of).await
 }
 
-/// Writes records of these texts; whether each is stored encrypted.
+/// Writes one record per text, and returns whether each was stored encrypted.
 async fn put(world: &World, stream: &str, texts: &[&str]) -> Result<Vec<bool>, ErrorCode> {
     let entry = |text: &&str| PutEntry {
         data: Bytes::copy_from_slice(text.as_bytes()),
@@ -365,7 +365,7 @@ async fn a_data_key_that_this_node_has_not_heard_of_is_asked_for() {
     start(&world, 1, "alias/orders").await.expect("a key");
     put(&world, "orders", &["one"]).await.expect("stored");
     let stored = world.storage.kept.lock().clone();
-    // As another node sees it that knows the stream from before.
+    // Simulate another node, whose view of the stream is stale.
     let (mut late, _) = self::world();
     let uid = late.gateway.view.load().map.streams().next().expect("one").stream.uid;
     late.lag();

@@ -1,4 +1,4 @@
-//! Reads that storage does not carry out (D16).
+//! Reads that fail in storage (D16).
 
 use super::leader::{Led, call};
 use super::world::{Reads, World, named};
@@ -9,7 +9,7 @@ use anabranch_types::{GroupId, limits};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What GetRecords is answered when each read of storage is answered with `error`.
+/// The error code of GetRecords when every storage read fails with `error`.
 async fn told(error: NodeError) -> Option<ErrorCode> {
     let mut world = World::over(FEATURE_LEVEL, Reads::answering(move |_, _| (Duration::ZERO, Err(error.clone()))));
     world.active("orders", 1);

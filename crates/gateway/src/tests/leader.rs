@@ -1,5 +1,4 @@
-//! A gateway before a leader of the catalog that carries out what it is asked, on streams without
-//! records.
+//! A gateway with a fake metadata leader that runs every command. Its streams hold no records.
 
 use crate::{Gateway, GatewayOptions};
 use anabranch_api::{CreateStream, Kinesis, RequestContext};
@@ -19,13 +18,13 @@ use std::sync::Arc;
 
 use super::world::{START, context};
 
-/// A gateway and the leader behind it.
+/// A gateway and its metadata leader.
 pub struct Led {
     pub gateway: Gateway,
     pub leader: Leader,
 }
 
-/// The leader of the catalog. Clones are the same.
+/// A fake metadata leader. Clones share their state.
 #[derive(Clone)]
 pub struct Leader {
     state: Arc<Mutex<State>>,
@@ -36,17 +35,17 @@ pub struct Leader {
 struct State {
     catalog: Catalog,
     index: u64,
-    /// What the next proposal is answered with, in place of being applied.
+    /// If set, the next proposal fails with this error and is not applied.
     failure: Option<NodeError>,
-    /// Whether the gateway's view stays as it is until the gateway asks for the newest.
+    /// Whether the gateway's view advances only on a refresh.
     lags: bool,
-    /// The proposal after which nobody tells the catalog's version any more.
+    /// Version queries fail after this proposal.
     last_proposal: Option<u32>,
     proposals: u32,
 }
 
 impl Led {
-    /// A cluster of feature level `level`. To be made inside a runtime whose time is paused.
+    /// A cluster at feature level `level`. Requires a runtime with paused time.
     pub fn at_level(level: u16) -> Self {
         let env = Env::simulated(START, 1);
         let view = ViewWatch::new(ClusterView { map: Arc::default(), keys: None, feature_level: 0 });
@@ -67,29 +66,29 @@ impl Led {
         Led { gateway, leader }
     }
 
-    /// The same, of this build's level.
+    /// A cluster at this build's feature level.
     pub fn new() -> Self {
         Led::at_level(anabranch_catalog::FEATURE_LEVEL)
     }
 
-    /// Makes a stream without tags.
+    /// Creates a stream without tags.
     pub async fn create(&self, name: &str) {
         self.gateway.create_stream(&call(1_000), create_stream(name)).await.expect("a new stream");
     }
 }
 
-/// CreateStream of one shard.
+/// A CreateStream request for one shard.
 pub fn create_stream(name: &str) -> CreateStream {
     CreateStream::provisioned(StreamName::new(name).expect("valid"), NonZeroU32::MIN)
 }
 
-/// A call of its own.
+/// A context with the given request id.
 pub fn call(request: u128) -> RequestContext {
     RequestContext { request_id: RequestId(request), ..context() }
 }
 
 impl Leader {
-    /// Applies what somebody else has asked for.
+    /// Applies a command from another proposer.
     pub fn apply<C: Command>(&self, command: &C) -> Result<C::Output, C::Error> {
         C::decode_outcome(&self.apply_bytes(&command.encode())).expect("an outcome of this command")
     }
@@ -105,8 +104,8 @@ impl Leader {
         outcome
     }
 
-    /// Applies what a gateway proposes, which waits for a full disk unless it gives something back. As the real
-    /// one does, it makes the shards of an on-demand stream.
+    /// Applies a gateway's command, which must wait for disk space unless it frees something. Like the real leader, it
+    /// creates the shards of an on-demand stream.
     fn carry_out(&self, command: &Bytes) -> Bytes {
         let kind = kind_of(command).expect("a known command");
         let gives_back =
@@ -132,23 +131,23 @@ impl Leader {
         self.state.lock().failure = Some(failure);
     }
 
-    /// The gateway's view follows only when it asks.
+    /// From now on the gateway's view advances only on a refresh.
     pub fn lag(&self) {
         self.state.lock().lags = true;
     }
 
-    /// The leader answers one more proposal, and is gone then.
+    /// The leader responds to one more proposal and then becomes unavailable.
     pub fn end_after_proposal(&self) {
         let mut state = self.state.lock();
         state.last_proposal = Some(state.proposals + 1);
     }
 
-    /// How often a command was proposed.
+    /// The number of proposals so far.
     pub fn proposals(&self) -> u32 {
         self.state.lock().proposals
     }
 
-    /// Deletes a stream, or only begins to.
+    /// Starts to delete a stream, and completes the deletion if `finish` is set.
     pub fn delete(&self, name: &str, finish: bool) {
         let command = BeginDeleteStream { account: AccountId::DEFAULT, name: StreamName::new(name).expect("valid") };
         let uid = self.apply(&command).expect("the stream exists").uid;
@@ -157,7 +156,7 @@ impl Leader {
         }
     }
 
-    /// Makes a stream for somebody else.
+    /// Creates a stream on behalf of another client.
     pub fn create(&self, request: u128, name: &str) -> CreateStreamReply {
         let command = anabranch_catalog::CreateStream {
             account: AccountId::DEFAULT,

@@ -1,4 +1,4 @@
-//! Metrics of single shards: there while they are switched on, and never else.
+//! Shard-level metrics exist only while they are enabled.
 
 use super::world::{Reads, World, context, named};
 use anabranch_api::{
@@ -39,7 +39,7 @@ async fn put(world: &World) {
     world.gateway.put_record(&context(), request).await.expect("stored");
 }
 
-/// What is shown, without what explains it.
+/// The rendered series, without HELP and TYPE lines.
 fn shown(world: &World) -> Vec<String> {
     let text = world.gateway.shard_metrics()();
     text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect()

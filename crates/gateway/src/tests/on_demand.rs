@@ -1,4 +1,4 @@
-//! Streams whose shards are the service's to decide on, as their owners meet them.
+//! On-demand streams.
 
 use super::leader::{Led, call, create_stream};
 use super::world::named;

@@ -1,4 +1,4 @@
-//! What may stand beside a page token.
+//! Parameters that may accompany a page token.
 
 use super::world::{World, context, named};
 use anabranch_api::{ApiError, Kinesis, ListShards, ListStreams, ShardFilter, ShardPage, messages};

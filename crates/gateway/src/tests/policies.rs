@@ -1,4 +1,4 @@
-//! Policies of streams and consumers, as their owner writes them.
+//! Putting, getting and deleting resource policies.
 
 use super::leader::{Led, call};
 use super::world::named;
@@ -11,7 +11,7 @@ fn arn(text: &str) -> ResourceArn {
     ResourceArn::parse(text).expect("an arn")
 }
 
-/// A policy that lets an account do one thing with a resource.
+/// A policy that allows an account one action on a resource.
 pub fn policy(resource: &str, action: &str) -> String {
     format!(
         r#"{{"Version": "2012-10-17", "Statement": [{{"Effect": "Allow", "Principal": {{"AWS": "000000000042"}}, "Action": "{action}", "Resource": "{resource}"}}]}}"#

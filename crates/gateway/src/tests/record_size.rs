@@ -1,4 +1,4 @@
-//! How large a stream's records may be.
+//! The maximum record size.
 
 use super::leader::{Led, call, create_stream};
 use super::world::{World, context, named};
@@ -18,13 +18,13 @@ async fn resize(world: &World, call: u128, kib: u32) -> Result<(), ApiError> {
     world.gateway.update_max_record_size(&context, request).await
 }
 
-/// A record whose data and key have `bytes`.
+/// A record whose data and key total `bytes`.
 fn entry(bytes: usize) -> PutEntry {
     let partition_key = PartitionKey::new("k".to_owned()).expect("valid");
     PutEntry { data: Bytes::from(vec![0; bytes - 1]), partition_key, explicit_hash_key: None }
 }
 
-/// What PutRecord and PutRecords say to a record of `bytes`.
+/// The error codes of PutRecord and PutRecords for a record of `bytes`.
 async fn puts(world: &World, bytes: usize) -> [Option<ErrorCode>; 2] {
     let one = PutRecord { stream: named("orders"), entry: entry(bytes), above: None };
     let one = world.gateway.put_record(&context(), one).await.err();

@@ -1,4 +1,4 @@
-//! Puts and reads that meet a reshard (D7, I4, I12).
+//! Puts and reads during a reshard (D7, I4, I12).
 
 use super::world::{Reads, Shards, World, context, named};
 use crate::GatewayOptions;
@@ -16,7 +16,7 @@ use std::time::Duration;
 const PARENT: ShardId = ShardId(0);
 const MIDDLE: HashKey = HashKey(1 << 127);
 const SPLIT: ReshardStep = ReshardStep::Split { parent: PARENT, at: MIDDLE };
-/// Of the first of two shards.
+/// Splits the first of two shards.
 const SPLIT_OF_TWO: ReshardStep = ReshardStep::Split { parent: PARENT, at: HashKey(1 << 126) };
 
 /// A record whose hash key is `key`.
@@ -100,14 +100,14 @@ async fn records_that_wait_too_long_fail_alone() {
     assert!(waited >= Duration::from_secs(5) && waited < Duration::from_secs(6), "{waited:?}");
 }
 
-/// A gateway that lets puts to a group that does not answer hold nothing, before two groups.
+/// A gateway over two groups that allows no bytes in flight to a stalled group.
 fn without_room_for_silent_groups() -> World {
     let storage = Arc::new(Shards::default());
     let options = GatewayOptions { group_bytes_max: 0, ..GatewayOptions::default() };
     World { storage: Arc::clone(&storage), ..World::of_groups(2, FEATURE_LEVEL, storage, options) }
 }
 
-/// Puts `keys`, and after two seconds `later`; what came of that.
+/// Puts `keys`, then `later` two seconds afterwards. Returns the result of the second put.
 async fn put_later(world: &World, keys: &[u128], later: u128) -> Result<PutRecordsOutput, ApiError> {
     let request = PutRecords { stream: named("orders"), entries: vec![entry(later)] };
     let later = async {

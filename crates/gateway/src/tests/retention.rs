@@ -1,4 +1,4 @@
-//! How the retention of a stream is changed.
+//! Changing the retention period.
 
 use super::world::{World, context, named};
 use anabranch_api::{
@@ -27,7 +27,7 @@ async fn decrease_by(world: &World, call: u128, stream: StreamSelector, hours: i
     world.gateway.decrease_stream_retention_period(&context, request).await
 }
 
-/// What both descriptions of a stream say.
+/// The status and retention period, on which both Describe operations must agree.
 async fn described(world: &World) -> (StreamStatus, Duration) {
     let summary = DescribeStreamSummary { stream: named("orders") };
     let summary = world.gateway.describe_stream_summary(&context(), summary).await.expect("a stream");
@@ -37,7 +37,7 @@ async fn described(world: &World) -> (StreamStatus, Duration) {
     (summary.status, summary.retention)
 }
 
-/// Does what the retention controller does.
+/// Acts as the retention controller.
 fn finish(world: &mut World) {
     let map = world.gateway.view.load().map.streams().next().cloned().expect("a stream");
     world.apply(FinishRetention { uid: map.stream.uid, change: map.stream.retention_changes.last });
@@ -47,7 +47,7 @@ fn finish(world: &mut World) {
 async fn a_change_is_recorded_when_the_call_returns_and_shown_when_every_group_knows_it() {
     let mut world = World::new();
     world.active("orders", 1);
-    // No controller is here: the call returns when its patience is over.
+    // No controller runs, so the call returns after its timeout.
     increase(&world, named("orders"), 48).await.expect("recorded");
     assert_eq!(described(&world).await, (StreamStatus::Updating, 24 * HOUR));
     finish(&mut world);
@@ -104,7 +104,7 @@ async fn what_cannot_be_is_refused_in_the_words_of_the_service() {
     };
     let short = "Minimum allowed retention period is 24 hours. Requested retention period (23 hours) is too short.";
     let invalid = |text: &str| (ErrorCode::InvalidArgument, text.to_owned());
-    // Before the stream is looked for.
+    // The range is checked before the stream is looked up.
     assert_eq!(refused(increase(&world, named("orders"), 23).await), invalid(short));
     assert_eq!(refused(decrease_by(&world, 1, named("orders"), 23).await), invalid(short));
     assert!(refused(decrease_by(&world, 1, named("orders"), -5).await).1.contains("(-5 hours) is too short."));

@@ -1,4 +1,4 @@
-//! How far UpdateShardCount may go, and in which words it is refused.
+//! The limits and error messages of UpdateShardCount.
 
 use super::leader::{Led, call};
 use super::world::{START, named};
@@ -11,7 +11,7 @@ fn number(count: u32) -> NonZeroU32 {
     NonZeroU32::new(count).expect("from 1")
 }
 
-/// A gateway with these rules before a cluster that has `orders`, a stream of four shards.
+/// A gateway with `rules`, and a stream `orders` of four shards.
 fn with_orders(level: u16, rules: ScalingRules) -> Led {
     let mut led = Led::at_level(level);
     led.gateway.options.scaling = rules;
@@ -28,7 +28,7 @@ fn with_orders(level: u16, rules: ScalingRules) -> Led {
     led
 }
 
-/// The open shards that the stream is brought to.
+/// Returns the accepted target shard count.
 async fn scale(led: &Led, target: u32) -> Result<u32, ApiError> {
     let request = UpdateShardCount { stream: named("orders"), target: number(target) };
     led.gateway.update_shard_count(&call(u128::from(target) + 100), request).await.map(|begun| begun.target)

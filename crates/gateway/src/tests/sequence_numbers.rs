@@ -1,4 +1,4 @@
-//! Sequence numbers that clients give back.
+//! Sequence numbers in requests.
 
 use super::world::{World, context, named};
 use anabranch_api::{ErrorCode, IteratorStart, Kinesis, PutEntry, PutRecord};
@@ -26,7 +26,7 @@ async fn a_number_from_a_clock_that_is_ahead_is_genuine() {
     assert!(world.iterator("orders", starting).await.is_ok());
 }
 
-/// What PutRecord answers to a record that is to follow `above`.
+/// The result of PutRecord with `above` as its `SequenceNumberForOrdering`.
 async fn put_after(world: &World, above: SequenceNumber) -> Result<(), ErrorCode> {
     let partition_key = PartitionKey::new("key".to_owned()).expect("valid");
     let entry = PutEntry { data: Bytes::from_static(b"x"), partition_key, explicit_hash_key: None };

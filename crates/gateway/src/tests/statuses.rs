@@ -1,4 +1,4 @@
-//! What a stream answers on its way from creation to deletion.
+//! Responses in each stream status, from creation to deletion.
 
 use super::world::{World, context, named};
 use anabranch_api::{
@@ -8,7 +8,7 @@ use anabranch_api::{
 use anabranch_types::{AccountId, PartitionKey, ShardId, StreamName};
 use bytes::Bytes;
 
-/// What PutRecord, PutRecords and GetShardIterator answer.
+/// The error codes of PutRecord, PutRecords and GetShardIterator.
 async fn answers(world: &World) -> [Option<ErrorCode>; 3] {
     let entry = || PutEntry {
         data: Bytes::from_static(b"x"),

@@ -1,4 +1,4 @@
-//! Subscriptions through the service trait, over storage that a test fills.
+//! Subscriptions over scripted storage.
 
 use super::world::{Reads, World, context};
 use anabranch_api::{
@@ -78,7 +78,7 @@ fn reply(from: u64, to: u64) -> ReadReply {
     ReadReply { records, next: counter(to - 1).next(), millis_behind_latest: 5, ended: false }
 }
 
-/// Nothing comes until the read's time is over.
+/// The reply to a read that waited and found no records.
 fn nothing(request: &ReadRequest) -> ReadReply {
     ReadReply { records: Vec::new(), next: request.from, millis_behind_latest: 0, ended: false }
 }
@@ -122,7 +122,7 @@ async fn a_continuation_is_where_a_new_subscription_begins() {
 
 #[tokio::test(start_paused = true)]
 async fn a_continuation_of_no_record_does_not_tell_the_time_of_a_node_whose_clock_may_be_wrong() {
-    // Simulated seed 135: a node whose clock was 26 hours ahead gave one that all others refused.
+    // A node whose clock is 26 hours ahead must not issue a continuation that other nodes reject.
     let reads = Reads::answering(|_, request| (request.wait_max, Ok(nothing(request))));
     let subscribed = subscribed(reads).await;
     subscribed.world.pass(Duration::from_secs(60)).await;

@@ -1,4 +1,4 @@
-//! The tags of streams and consumers, and the limits of an account.
+//! Tags of streams and consumers, and account limits.
 
 use super::leader::{Led, call, create_stream};
 use super::world::named;

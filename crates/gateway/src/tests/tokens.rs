@@ -1,4 +1,4 @@
-//! How long iterators and page tokens open, and what their holders hear afterwards (D17).
+//! The expiry of iterators and page tokens (D17).
 
 use super::world::{World, context, named};
 use anabranch_api::{
@@ -9,7 +9,7 @@ use std::time::Duration;
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Page tokens of a list of shards and of a list of streams.
+/// Page tokens of ListShards and ListStreams.
 async fn page_tokens(world: &World) -> (String, String) {
     let page =
         ShardPage::First { stream: named("orders"), after: None, filter: ShardFilter::FromTrimHorizon, created: None };

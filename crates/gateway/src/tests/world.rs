@@ -1,4 +1,4 @@
-//! A gateway before a catalog that tests drive, and storage that keeps no record.
+//! A gateway with a catalog that the test drives, and fake storage.
 
 use crate::{Gateway, GatewayOptions};
 use anabranch_api::{
@@ -26,17 +26,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-/// A moment of 2025.
+/// A time in 2025.
 pub const START: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 
 pub struct World {
     pub gateway: Arc<Gateway>,
-    /// What [`World::of_level`] stores in.
+    /// The storage that [`World::of_level`] uses.
     pub storage: Arc<Shards>,
     pub metadata: Silent,
 }
 
-/// An account's call, with time enough.
+/// A context with a distant deadline.
 pub fn context() -> RequestContext {
     RequestContext {
         request_id: RequestId(1),
@@ -52,23 +52,23 @@ pub fn named(name: &str) -> StreamSelector {
 }
 
 impl World {
-    /// A bootstrapped cluster at [`START`]. To be made inside a runtime whose time is paused.
+    /// A cluster bootstrapped at [`START`]. Requires a runtime with paused time.
     pub fn new() -> Self {
         World::of_level(FEATURE_LEVEL)
     }
 
-    /// The same, of nodes of a feature level.
+    /// A cluster at `feature_level`.
     pub fn of_level(feature_level: u16) -> Self {
         let storage = Arc::new(Shards::default());
         World { storage: Arc::clone(&storage), ..World::over(feature_level, storage) }
     }
 
-    /// The same, over storage of the test's own.
+    /// A cluster over the test's own storage.
     pub fn over(feature_level: u16, storage: Arc<dyn StorageNode>) -> Self {
         World::of_groups(1, feature_level, storage, GatewayOptions::default())
     }
 
-    /// The same, with so many groups for data, and options of the test's own.
+    /// A cluster with the given number of data groups and gateway options.
     pub fn of_groups(
         data_groups: u32,
         feature_level: u16,
@@ -94,7 +94,7 @@ impl World {
         world
     }
 
-    /// How often the leader of the catalog was asked.
+    /// The number of view refreshes so far.
     pub fn asked(&self) -> u32 {
         self.metadata.asked.load(Ordering::Relaxed)
     }
@@ -104,7 +104,7 @@ impl World {
         C::decode_outcome(&outcome).expect("an outcome of this command").expect("not refused")
     }
 
-    /// A stream whose creation has begun.
+    /// Creates a stream that stays in `Creating`.
     pub fn create(&mut self, name: &str, shards: u32) -> StreamUid {
         let request = RequestId(u128::from(self.metadata.log.lock().index));
         let command = CreateStream {
@@ -118,14 +118,14 @@ impl World {
         self.apply(command).uid
     }
 
-    /// A stream that takes traffic.
+    /// Creates an active stream.
     pub fn active(&mut self, name: &str, shards: u32) -> Arc<StreamMap> {
         let uid = self.create(name, shards);
         self.activate(uid);
         self.gateway.view.load().map.stream(uid).cloned().expect("just created")
     }
 
-    /// Ends a stream's creation.
+    /// Activates a stream.
     pub fn activate(&mut self, uid: StreamUid) {
         self.apply(ActivateStream { uid });
     }
@@ -146,7 +146,7 @@ impl World {
         self.storage.closed.lock().extend(map.round().expect("under way").parents());
     }
 
-    /// From now on the gateway's node hears of the catalog when it asks the leader.
+    /// From now on the gateway's view advances only on a refresh.
     pub fn lag(&self) {
         self.metadata.log.lock().held_back = Some(ClusterView::clone(&self.gateway.view.load()));
     }
@@ -164,13 +164,13 @@ impl World {
         self.gateway.view.load().map.stream(uid).cloned().expect("a stream")
     }
 
-    /// Brings the next token key into use.
+    /// Rotates the token key.
     pub fn rotate(&mut self) {
         let secret = TokenSecret::new([self.metadata.log.lock().index as u8 + 1; 32]);
         self.apply(RotateTokenKey { secret, now: self.gateway.now() });
     }
 
-    /// Lets time pass.
+    /// Advances the clock.
     pub async fn pass(&self, span: Duration) {
         self.gateway.env.sleep(span).await;
     }
@@ -180,7 +180,7 @@ impl World {
         self.gateway.get_shard_iterator(&context(), request).await.map_err(|error| error.code)
     }
 
-    /// Reads on from `iterator`; the next one.
+    /// Reads at `iterator` and returns the next iterator.
     pub async fn read(&self, iterator: &ShardIterator) -> Result<ShardIterator, ErrorCode> {
         let iterator = iterator.clone();
         let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max: Duration::ZERO };
@@ -189,17 +189,17 @@ impl World {
     }
 }
 
-/// Storage that takes every record and forgets it, unless its shard is closed.
+/// Fake storage that accepts every record for an open shard, and by default discards it.
 #[derive(Default)]
 pub struct Shards {
     pub closed: Mutex<BTreeSet<ShardId>>,
-    /// Its puts are never answered.
+    /// Puts to this group never complete.
     pub silent: Mutex<Option<GroupId>>,
-    /// What its clock shows, where that matters: then it takes no put that was issued more than ten seconds later.
+    /// The leader's time. If set, puts issued more than ten seconds after it are rejected.
     pub clock: Mutex<Option<Timestamp>>,
-    /// Each put: its call, and a shard's records.
+    /// The request id, shard and records of each put.
     pub puts: Mutex<Vec<(RequestId, ShardId, Vec<Bytes>)>>,
-    /// The records of all shards, where a test wants them kept.
+    /// If set, collects the records of all shards.
     pub kept: Mutex<Option<Vec<RecordOut>>>,
 }
 
@@ -215,7 +215,7 @@ impl Shards {
     }
 }
 
-/// What a put is answered whose records nobody keeps.
+/// The reply to a put whose records are discarded.
 fn taken(request: &PutRequest) -> PutReply {
     let stored = RecordResult::Stored { counter: Counter::new(0, 1, 0), arrival: request.issued };
     PutReply { results: request.items.iter().map(|item| vec![stored; item.records.len()]).collect() }
@@ -232,7 +232,7 @@ impl StorageNode for Shards {
             return Box::pin(ready(Ok(reply)));
         }
         for (item, fates) in request.items.iter().zip(&mut reply.results) {
-            // Copied, as into a log: a call's memory is given back once it is answered.
+            // Copy the data as a log would, so that the call's memory is released when it returns.
             let data = item.records.iter().map(|record| Bytes::copy_from_slice(&record.data)).collect();
             self.puts.lock().push((request.request_id, item.shard.shard, data));
             if self.closed.lock().contains(&item.shard.shard) {
@@ -293,7 +293,7 @@ impl StorageNode for Shards {
 
 type Answer = dyn Fn(usize, &ReadRequest) -> (Duration, Result<ReadReply, NodeError>) + Send + Sync;
 
-/// Storage whose reads are answered by the test; all else as [`Shards`].
+/// Fake storage with scripted reads. Everything else is as in [`Shards`].
 pub struct Reads {
     env: Env,
     seen: Mutex<Vec<ReadRequest>>,
@@ -301,12 +301,12 @@ pub struct Reads {
 }
 
 impl Reads {
-    /// Where a reader begins who wants what comes from now on.
+    /// The position of `Latest`.
     pub const TIP: Counter = Counter::from_bits(7 << 16).expect("63 bits");
-    /// What is used up when a read is throttled.
+    /// The bucket that a throttled read reports.
     pub const BUCKET: Bucket = Bucket::ReadBytes;
 
-    /// `answer` says of each read, counted from 0, when it is answered and how.
+    /// `answer` gives the delay and the result of each read, numbered from 0.
     pub fn answering(
         answer: impl Fn(usize, &ReadRequest) -> (Duration, Result<ReadReply, NodeError>) + Send + Sync + 'static,
     ) -> Arc<Self> {
@@ -367,8 +367,8 @@ impl StorageNode for Reads {
     }
 }
 
-/// A metadata service that creates no streams and finishes no deletions: tests do that themselves.
-/// What it is proposed it applies. It counts how often it is asked for its version.
+/// A fake metadata service. It applies proposals and counts version queries. Tests create and delete streams
+/// themselves.
 #[derive(Clone)]
 pub struct Silent {
     asked: Arc<AtomicU32>,
@@ -380,12 +380,12 @@ pub struct Silent {
 struct Log {
     catalog: Catalog,
     index: u64,
-    /// What the gateway's node has not heard of yet.
+    /// The view that the gateway has not received yet.
     held_back: Option<ClusterView>,
 }
 
 impl Silent {
-    /// Applies a command and shows the gateway what came of it.
+    /// Applies a command and publishes the new view to the gateway.
     fn apply(&self, command: &Bytes) -> Bytes {
         let mut log = self.log.lock();
         log.index += 1;

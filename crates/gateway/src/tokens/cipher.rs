@@ -1,10 +1,10 @@
-//! Seals short byte strings with a key of the catalog.
+//! Encrypts short byte strings with a token key from the catalog.
 //!
 //! ```text
 //! token = base64 of: version u8 = 1 | key id u32 LE | nonce 12 | AES-256-GCM(contents) | tag 16
 //! ```
-//! Version, key id and the token's purpose are authenticated, so that a page token never opens
-//! as an iterator.
+//!
+//! The version, the key id and the token's purpose are authenticated, so a page token never decrypts as an iterator.
 
 use anabranch_catalog::{KeyLookup, TokenKey, TokenKeys};
 use anabranch_runtime::Random;
@@ -24,31 +24,31 @@ pub(crate) enum Purpose {
     Page,
 }
 
-/// The text is no token of this cluster.
+/// The text is not a token of this cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("not a token of this cluster")]
 pub(crate) struct InvalidToken;
 
-/// The token names a key that is past, and with it every token of that key.
+/// The token's key has expired, and so has every token of that key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the token was issued before {issued_until} and its key has expired")]
 pub(crate) struct KeyExpired {
-    /// The token was issued before then.
+    /// The token was issued before this time.
     pub issued_until: Timestamp,
 }
 
-/// Why a token does not open.
+/// Why a token cannot be decrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TokenError {
-    /// Nobody here sealed it, or it was changed.
+    /// This cluster did not issue it, or it was modified.
     #[error(transparent)]
     InvalidToken(#[from] InvalidToken),
-    /// It has expired. Nothing else about it was checked: what could check it is gone.
+    /// It has expired. It was not authenticated, because its key is gone.
     #[error(transparent)]
     KeyExpired(#[from] KeyExpired),
 }
 
-/// Seals `contents` under `key`.
+/// Encrypts `contents` under `key`.
 pub(crate) fn encrypt(purpose: Purpose, contents: &[u8], key: &TokenKey, random: &dyn Random) -> String {
     let mut nonce = [0u8; NONCE_LEN];
     random.fill(&mut nonce);
@@ -65,11 +65,11 @@ pub(crate) fn encrypt(purpose: Purpose, contents: &[u8], key: &TokenKey, random:
     base64_simd::STANDARD.encode_to_string(token)
 }
 
-/// The contents of `text`, if one of `keys` that is valid at `now` sealed it for `purpose`.
+/// Decrypts `text` if it was issued for `purpose` under a key that is valid at `now`.
 ///
 /// # Errors
-/// [`KeyExpired`] when it names a key whose time is over, so that a client that slept over a rotation
-/// hears of an expired token; [`InvalidToken`] for anything else, which part is wrong is not told.
+/// [`KeyExpired`] if its key has expired, so that a client that idled through a rotation gets an expiry error.
+/// [`InvalidToken`] for anything else, without detail.
 pub(crate) fn decrypt(purpose: Purpose, text: &str, keys: &TokenKeys, now: Timestamp) -> Result<Vec<u8>, TokenError> {
     let token = base64_simd::STANDARD.decode_to_vec(text).map_err(|_| InvalidToken)?;
     if token.len() < HEAD + NONCE_LEN + TAG || token[0] != VERSION {

@@ -1,10 +1,11 @@
-//! Shard iterators: a position in a shard and when it was issued.
+//! Shard iterators: a position in a shard and the time of issue.
 //!
 //! ```text
 //! contents = version u8 = 1 | stream uid u64 | shard u32 | counter u64 | issued ms u64 | stream name
 //! ```
-//! All integers little-endian. The uid is the stream's incarnation: an iterator of a deleted
-//! stream does not read its namesake (D17).
+//!
+//! Integers are little-endian. The uid keeps an iterator of a deleted stream from reading a new stream of the same name
+//! (D17).
 
 use super::cipher::{self, InvalidToken, Purpose, TokenError};
 use anabranch_catalog::{TokenKey, TokenKeys};
@@ -14,14 +15,14 @@ use bytes::{Buf, BufMut};
 
 const VERSION: u8 = 1;
 
-/// What is inside a shard iterator.
+/// The contents of a shard iterator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Position {
     pub stream: StreamUid,
-    /// For messages; the uid decides.
+    /// Used in messages. The uid identifies the stream.
     pub name: StreamName,
     pub shard: ShardId,
-    /// The first counter not read yet.
+    /// The first unread counter.
     pub next: Counter,
     pub issued: Timestamp,
 }
@@ -39,7 +40,7 @@ impl Position {
     }
 
     /// # Errors
-    /// [`TokenError`] when `text` was not sealed as an iterator by a key that is valid at `now`.
+    /// [`TokenError`] if `text` is not an iterator under a key that is valid at `now`.
     pub(crate) fn decrypt(text: &str, keys: &TokenKeys, now: Timestamp) -> Result<Self, TokenError> {
         let contents = cipher::decrypt(Purpose::Iterator, text, keys, now)?;
         let mut rest = &contents[..];

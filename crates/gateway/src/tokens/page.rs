@@ -21,10 +21,10 @@ const KIND_SHARDS: u8 = 1;
 const KIND_STREAMS: u8 = 2;
 const KIND_CONSUMERS: u8 = 3;
 
-/// Where a list goes on.
+/// Where a listing continues.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Cursor {
-    /// Shards of a stream that `filter` selects as of the first page's moment, after a shard.
+    /// The shards after `after` that `filter` selects as of the first page.
     Shards { stream: StreamUid, after: ShardId, as_of: Timestamp, filter: ShardFilter },
     /// An account's streams after a name.
     Streams { after: StreamName },
@@ -69,7 +69,7 @@ impl Page {
     }
 
     /// # Errors
-    /// [`TokenError`] when `text` was not sealed as a page token by a key that is valid at `now`.
+    /// [`TokenError`] if `text` is not a page token under a key that is valid at `now`.
     pub(crate) fn decrypt(text: &str, keys: &TokenKeys, now: Timestamp) -> Result<Self, TokenError> {
         let contents = cipher::decrypt(Purpose::Page, text, keys, now)?;
         let mut rest = &contents[..];
@@ -100,11 +100,11 @@ impl Page {
     }
 }
 
-/// The cursor in a client's page token.
+/// Decrypts a client's page token.
 ///
 /// # Errors
-/// `ExpiredNextToken` when it is older than [`limits::NEXT_TOKEN_VALID`] or so old that its key is
-/// gone; `InvalidArgument` when it is no page token.
+/// `ExpiredNextToken` if it is older than [`limits::NEXT_TOKEN_VALID`] or its key has expired. `InvalidArgument` if it
+/// is not a page token.
 pub(crate) fn decrypt_cursor(token: &str, keys: &TokenKeys, now: Timestamp) -> Result<Cursor, ApiError> {
     match Page::decrypt(token, keys, now) {
         Ok(page) if now > page.issued.plus(limits::NEXT_TOKEN_VALID) => Err(messages::next_token_expired()),

@@ -1,8 +1,8 @@
-//! When the conditions of a statement hold.
+//! Conditions.
 
 use super::*;
 
-/// Whether a statement with this condition speaks of the call.
+/// Whether a statement with this condition applies to the call.
 fn holds(call: &Call, condition: &str) -> bool {
     let fields = format!(r#""Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {{{condition}}}"#);
     call.decide(Some(&[&statement(&fields)]), None).is_ok()

@@ -1,4 +1,4 @@
-//! What holds of all policies and all calls.
+//! Properties of arbitrary policies and calls.
 
 use super::*;
 use proptest::prelude::*;
@@ -6,7 +6,7 @@ use proptest::sample::select;
 
 const ACTIONS: &[&str] = &["kinesis:PutRecords", "kinesis:PutRecord", "kinesis:GetRecords", "kinesis:ListStreams"];
 
-/// Fields of a statement that are often meant by the calls below.
+/// Statement fields that often match the calls below.
 fn condition() -> impl Strategy<Value = String> {
     let operators = &[
         "StringEquals",
@@ -47,7 +47,7 @@ fn statement_of(effect: &'static str) -> impl Strategy<Value = String> {
     })
 }
 
-/// A policy of any such statements; those with a value that its operator cannot compare are none.
+/// A policy of `statements`, or `None` if an operator cannot compare one of their values.
 fn policy_of(statements: &[String]) -> Option<Policy> {
     Policy::parse_identity(&format!(r#"{{"Statement": [{}]}}"#, statements.join(", "))).ok()
 }
@@ -60,7 +60,7 @@ fn call() -> impl Strategy<Value = Call> {
     })
 }
 
-/// Anything that JSON can say, in the words of policies.
+/// Arbitrary JSON built from the vocabulary of policies.
 fn any_json() -> impl Strategy<Value = String> {
     let words = &[
         "Version",

@@ -1,4 +1,4 @@
-//! What PutResourcePolicy refuses, as the service was recorded to refuse it.
+//! The errors of PutResourcePolicy, as recorded from AWS.
 
 use super::*;
 
@@ -8,7 +8,7 @@ fn refused(text: &str) -> String {
     Policy::validate_resource(text, ARN, STREAM_ACTIONS).expect_err(text).to_string()
 }
 
-/// A document of one statement, which begins at column 41, with the fields that it still needs.
+/// A document with one statement, which starts at column 41. Missing fields are filled in.
 fn document(fields: &str) -> String {
     let mut statement = fields.to_owned();
     for (name, value) in [

@@ -1,4 +1,4 @@
-//! What is about metrics of shards and about accounts reads back, and nothing else is taken for it.
+//! The encoding of shard-level metrics and account settings.
 
 use super::*;
 use crate::stream::monitoring::{MetricsCall, Monitoring};

@@ -1,4 +1,4 @@
-//! What is about encryption reads back, and nothing else is taken for it.
+//! The encoding of encryption commands and rows.
 
 use super::*;
 use crate::stream::encryption::EncryptionSetting;

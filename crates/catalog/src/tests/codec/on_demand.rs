@@ -1,4 +1,4 @@
-//! Commands about modes, what comes of them, and their row.
+//! The encoding of capacity mode commands and rows.
 
 use super::*;
 use crate::stream::capacity::Capacity;

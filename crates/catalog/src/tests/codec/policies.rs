@@ -1,4 +1,4 @@
-//! What is about policies reads back, and nothing else is taken for it.
+//! The encoding of policy commands and rows.
 
 use super::*;
 use crate::stream::policy::PolicyRow;

@@ -1,4 +1,4 @@
-//! What is about tags reads back, and nothing else is taken for it.
+//! The encoding of tag commands and rows.
 
 use super::*;
 use crate::stream::tagging::Tagging;
@@ -68,7 +68,7 @@ proptest! {
     }
 }
 
-/// A command whose tags or keys are these, as they are told in the log.
+/// Decodes a command whose tags or keys are the encoded `list`.
 fn read<C: Command>(list: &[u8]) -> Result<C, UnknownCommand> {
     decode(&[&[0; 8][..], list, &[0; 16]].concat())
 }
