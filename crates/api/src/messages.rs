@@ -536,7 +536,7 @@ mod tests {
     use anabranch_types::KmsKeyId;
 
     #[test]
-    fn recorded_texts_are_told_to_the_letter() {
+    fn messages_recorded_from_aws_are_exact() {
         let (stream, account) = (StreamName::new("orders").expect("valid"), AccountId::DEFAULT);
         let arn = "arn:aws:kinesis:eu-west-1:000000000000:stream/orders/consumer/audit:1742000000";
         let consumer = ConsumerArn::parse(arn).expect("an arn");
@@ -576,7 +576,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_as_long_as_told_does_not_come_too_early() {
+    fn the_retry_delay_is_rounded_up() {
         let stream = StreamName::new("orders").expect("valid");
         let message = |nanos| {
             let wait = Duration::from_nanos(nanos);

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn streams_are_told_from_other_resources_and_from_nothing() {
+    fn streams_and_consumers_are_distinguished_from_other_and_invalid_arns() {
         let arn = |resource: &str| format!("arn:aws:kinesis:eu-west-1:000000000042:{resource}");
         let stream = arn("stream/orders");
         let parsed = StreamArn::parse(&stream).map(ResourceArn::Stream);

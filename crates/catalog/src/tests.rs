@@ -5,7 +5,7 @@ mod cluster;
 mod codec;
 mod consumer_tags;
 mod consumers;
-mod damage;
+mod corruption;
 mod encryption;
 mod layout;
 mod leaders;

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_call_has_a_rate_of_its_own() {
+    fn each_operation_has_its_own_rate() {
         let rates = CallRates::new(true, &CallsPerSecond::default(), Duration::ZERO);
         for _ in 0..5 {
             assert_eq!(rates.admit(Operation::CreateStream, Duration::ZERO), Ok(()));
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_that_are_not_counted_are_taken() {
+    fn every_call_is_admitted_when_rates_are_disabled() {
         let rates = CallRates::new(false, &CallsPerSecond::default(), Duration::ZERO);
         assert!((0..1_000).all(|_| rates.admit(Operation::DescribeLimits, Duration::ZERO).is_ok()));
     }

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_is_meant_in_every_region_and_partition() {
+    fn a_stream_matches_in_every_region_and_partition() {
         for pattern in [
             "*",
             "arn:aws:kinesis:us-east-1:000000000042:stream/orders",
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_consumer_is_meant_by_its_stream_and_its_name() {
+    fn a_consumer_matches_by_its_stream_and_its_name() {
         let consumer = "stream/orders/consumer/audit:1742000000";
         assert!(matches("arn:aws:kinesis:*:*:stream/orders/consumer/audit:*", consumer));
         assert!(matches("arn:aws:kinesis:*:*:stream/orders*", consumer));
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_that_would_mean_nothing_is_refused() {
+    fn a_malformed_pattern_is_rejected() {
         for text in
             ["", "orders", "arn:aws:*:stream/orders", "arn:aws:kinesis:*:stream/*", "stream:aws:kinesis:a:b:c", "arn:*"]
         {
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn only_everything_means_calls_that_are_about_no_stream() {
+    fn only_a_bare_star_matches_calls_without_a_resource() {
         let matches = |pattern| ResourcePattern::parse(pattern).expect("a pattern").matches(&Resource::Everything);
         assert!(matches("*") && !matches("arn:aws:kinesis:*:*:*"));
     }

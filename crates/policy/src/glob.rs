@@ -91,7 +91,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn patterns_fit_as_they_are_defined(pattern in "[ab*?]{0,8}", text in "[abé]{0,8}") {
+        fn matching_agrees_with_the_reference_implementation(pattern in "[ab*?]{0,8}", text in "[abé]{0,8}") {
             let wanted = defined(&pattern.chars().collect::<Vec<_>>(), &text.chars().collect::<Vec<_>>());
             prop_assert_eq!(Glob::new(&pattern).matches(&text), wanted);
         }

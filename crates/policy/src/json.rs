@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_know_where_they_stand() {
+    fn values_know_their_position() {
         let document = "{\n  \"a\": [ \"é\", {\"b\" : 7.50} ,\n 3]}";
         let members = Node::document(document).and_then(Node::members).expect("an object");
         let items = members[0].1.items().expect("a list");
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_ambiguous_or_no_json_is_refused() {
+    fn duplicate_members_and_invalid_json_are_rejected() {
         let members = |text| Node::document(text).expect("JSON").members().map(|members| members.len());
         assert_eq!(members(r#"{"a": 1, "b": 2}"#), Some(2));
         assert_eq!(members(r#"{"a": 1, "a": 2}"#), None);

@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_network_has_the_addresses_that_begin_as_it_does() {
+    fn a_network_contains_the_addresses_with_its_prefix() {
         let contains = |network: &str, address: &str| {
             Network::parse(network).expect("a network").contains(address.parse().expect("an address"))
         };
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_network_is_refused() {
+    fn invalid_networks_are_rejected() {
         for text in ["", "10.0.0.0/33", "10.0.0/8", "::/129", "10.0.0.0/", "10.0.0.0/-1", "localhost"] {
             assert_eq!(Network::parse(text), None, "{text}");
         }

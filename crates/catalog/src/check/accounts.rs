@@ -11,9 +11,7 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
         ensure(account.commitment.is_none_or(lasts), "a commitment lasts for its minimum duration", || {
             format!("{account:?}")
         })?;
-        let remembered = account.calls.len();
-        ensure(remembered <= RECENT_SETTING_CALLS_MAX, "an account's recent calls are bounded", || {
-            format!("{account:?}")
-        })
+        let calls = account.calls.len();
+        ensure(calls <= RECENT_SETTING_CALLS_MAX, "an account's recent calls are bounded", || format!("{account:?}"))
     })
 }

@@ -23,8 +23,8 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     )?;
     let tagged = consumers.by_name.values().find_map(|consumer| too_many(&consumer.tags));
     ensure(tagged.is_none(), "a consumer's tags are within the limit", || format!("stream {uid}: {tagged:?}"))?;
-    let remembered = consumers.calls.recent.len();
-    ensure(remembered <= RECENT_CONSUMER_CALLS_MAX, "recent consumer calls are bounded", || {
-        format!("stream {uid}: {remembered} calls")
+    let calls = consumers.calls.recent.len();
+    ensure(calls <= RECENT_CONSUMER_CALLS_MAX, "recent consumer calls are bounded", || {
+        format!("stream {uid}: {calls} calls")
     })
 }

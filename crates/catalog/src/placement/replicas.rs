@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn members_of_nodes_that_go_are_replaced_one_by_one_as_far_as_nodes_are_free() {
+    fn members_on_departing_nodes_are_replaced_as_far_as_nodes_are_free() {
         assert_eq!(wanted(2, 1, 1), 3);
         assert_eq!(wanted(1, 2, 1), 2);
         assert_eq!(wanted(0, 1, 2), 1);
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_are_not_given_up_because_a_node_went() {
+    fn copies_are_not_dropped_because_a_node_left() {
         assert_eq!(wanted(2, 1, 0), 2);
         assert_eq!(wanted(2, 0, 0), 2);
         assert_eq!(wanted(0, 1, 0), 0);

@@ -41,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn every_node_has_a_place_and_comes_first_for_some_groups() {
+    fn every_node_is_ranked_and_comes_first_for_some_groups() {
         let ring = Ring::new((1..=5).map(NodeId));
         let mut first = BTreeMap::new();
         for group in 1..=500 {

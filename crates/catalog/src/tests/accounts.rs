@@ -38,7 +38,7 @@ fn a_commitment_lasts_for_a_day_at_least() {
 }
 
 #[test]
-fn a_commitment_that_is_to_end_may_go_on_and_another_end_does_not_put_it_off() {
+fn an_ending_commitment_can_be_resumed_and_a_second_end_does_not_delay_it() {
     let mut world = World::bootstrapped();
     world.apply(update(CommitmentChange::End, START, 1)).expect("there is none");
     assert_eq!(commitment(&world), None);
@@ -54,13 +54,13 @@ fn a_commitment_that_is_to_end_may_go_on_and_another_end_does_not_put_it_off() {
 }
 
 #[test]
-fn settings_are_found_again_and_need_a_cluster_of_their_level() {
+fn account_settings_survive_a_reload_and_need_their_feature_level() {
     let mut world = World::default();
     let command = update(CommitmentChange::Begin, START, 1);
     assert_eq!(world.apply(command), Err(UpdateAccountSettingsError::NotBootstrapped));
     world.apply(Bootstrap { feature_level: 6, ..bootstrap(1) }).expect("the first bootstrap");
-    let refused = UpdateAccountSettingsError::FeatureLevel { cluster: 6, needed: 7 };
-    assert_eq!(world.apply(command), Err(refused));
+    let rejected = UpdateAccountSettingsError::FeatureLevel { cluster: 6, needed: 7 };
+    assert_eq!(world.apply(command), Err(rejected));
 
     let mut world = World::bootstrapped();
     world.apply(command).expect("bootstrapped");

@@ -13,13 +13,13 @@ fn update(node: u64, incarnation: u128, feature_level: u16) -> UpdateNode {
 }
 
 #[test]
-fn bootstrap_makes_the_metadata_group_and_the_data_groups_on_the_first_node() {
+fn bootstrap_creates_the_metadata_group_and_the_data_groups_on_the_first_node() {
     let mut world = World::default();
     let done = world.apply(bootstrap(3)).expect("the first bootstrap");
 
     assert_eq!(done.groups.iter().map(|group| group.id.0).collect::<Vec<_>>(), [1, 2, 3]);
     let map = world.catalog.shard_map();
-    let metadata = map.group(GroupId::METADATA).expect("made");
+    let metadata = map.group(GroupId::METADATA).expect("created");
     let first = Replica { id: Catalog::FIRST_METADATA_REPLICA, node: NodeId(1), state: ReplicaState::Member };
     assert_eq!(metadata.replicas, [first]);
     let replicas: Vec<u64> = map.groups().map(|group| group.replicas[0].id.0).collect();
@@ -30,14 +30,14 @@ fn bootstrap_makes_the_metadata_group_and_the_data_groups_on_the_first_node() {
 }
 
 #[test]
-fn a_second_bootstrap_is_refused_and_names_the_cluster() {
+fn a_second_bootstrap_is_rejected_and_names_the_cluster() {
     let mut world = World::bootstrapped();
     let again = Bootstrap { cluster: ClusterId(8), ..bootstrap(1) };
     assert_eq!(world.apply(again), Err(BootstrapError::AlreadyBootstrapped { cluster: ClusterId(7) }));
 }
 
 #[test]
-fn bootstraps_without_groups_or_with_impossible_nodes_are_refused() {
+fn bootstraps_without_groups_or_with_impossible_nodes_are_rejected() {
     let mut world = World::default();
     let max = crate::limits::BOOTSTRAP_GROUPS_MAX;
     for requested in [0, max + 1, u32::MAX] {
@@ -50,7 +50,7 @@ fn bootstraps_without_groups_or_with_impossible_nodes_are_refused() {
 }
 
 #[test]
-fn nothing_but_a_bootstrap_is_carried_out_before_the_bootstrap() {
+fn every_other_command_is_rejected_before_the_bootstrap() {
     let mut world = World::default();
     assert_eq!(world.apply(create("s", 1, START)), Err(CreateStreamError::NotBootstrapped));
     assert_eq!(world.apply(register(1, 1)), Err(RegisterNodeError::NotBootstrapped));
@@ -123,7 +123,7 @@ fn the_feature_level_rises_with_the_last_upgraded_node_and_never_falls() {
 }
 
 #[test]
-fn addresses_of_other_characters_or_lengths_are_refused() {
+fn addresses_of_other_characters_or_lengths_are_rejected() {
     for bad in ["a b", "ä:1", "a\n", &"a".repeat(261)] {
         assert_eq!(NodeAddresses::new(bad, ""), Err(InvalidAddress), "{bad:?}");
         assert_eq!(NodeAddresses::new("", bad), Err(InvalidAddress), "{bad:?}");

@@ -105,9 +105,9 @@ fn history() -> impl Strategy<Value = ReshardHistory> {
     )
 }
 
-fn steps_refused() -> impl Strategy<Value = StepsError> {
-    let refused = (0u8..10, shard_id(), shard_id(), any::<[u128; 3]>(), any::<[u32; 2]>(), any::<u64>());
-    refused.prop_map(|(which, shard, adjacent, keys, [requested, limit], created_s)| match which {
+fn steps_error() -> impl Strategy<Value = StepsError> {
+    let rejected = (0u8..10, shard_id(), shard_id(), any::<[u128; 3]>(), any::<[u32; 2]>(), any::<u64>());
+    rejected.prop_map(|(which, shard, adjacent, keys, [requested, limit], created_s)| match which {
         0 => StepsError::NoSteps,
         1 => StepsError::NoShard { shard },
         2 => StepsError::Closed { shard },
@@ -239,18 +239,18 @@ fn group() -> impl Strategy<Value = Group> {
 }
 
 /// Asserts that `read` rejects every proper prefix and every extension of `bytes`.
-fn only_the_whole<T: Debug, E: Debug>(bytes: &[u8], read: impl Fn(&[u8]) -> Result<T, E>) {
+fn assert_exact_length<T: Debug, E: Debug>(bytes: &[u8], read: impl Fn(&[u8]) -> Result<T, E>) {
     for length in 0..bytes.len() {
-        assert!(read(&bytes[..length]).is_err(), "{length} of {} bytes were taken", bytes.len());
+        assert!(read(&bytes[..length]).is_err(), "{length} of {} bytes were accepted", bytes.len());
     }
     let longer = [bytes, &[0]].concat();
-    assert!(read(&longer).is_err(), "a byte too many was taken");
+    assert!(read(&longer).is_err(), "a trailing byte was accepted");
 }
 
 fn row_reads_back<V: RowValue + PartialEq + Debug>(value: &V) {
     let bytes = encode_value(value);
     assert_eq!(decode_value::<V>(&bytes).as_ref(), Ok(value));
-    only_the_whole(&bytes, decode_value::<V>);
+    assert_exact_length(&bytes, decode_value::<V>);
     let newer = [&[V::VERSION + 1], &bytes[1..]].concat();
     let (what, found, known) = (V::WHAT, V::VERSION + 1, V::VERSION);
     assert_eq!(decode_value::<V>(&newer), Err(DecodeError::Version { what, found, known }));
@@ -264,7 +264,7 @@ fn command_reads_back<C: Command + PartialEq + Debug>(command: &C) {
         decode::<C>(fields)
     };
     assert_eq!(read(&bytes).as_ref(), Ok(command));
-    only_the_whole(&bytes, read);
+    assert_exact_length(&bytes, read);
 }
 
 fn outcome_reads_back<C>(outcome: &Result<C::Output, C::Error>)
@@ -275,7 +275,7 @@ where
 {
     let bytes = encode_outcome::<C>(outcome);
     assert_eq!(C::decode_outcome(&bytes).as_ref(), Ok(outcome));
-    only_the_whole(&bytes, C::decode_outcome);
+    assert_exact_length(&bytes, C::decode_outcome);
 }
 
 proptest! {
@@ -313,7 +313,7 @@ proptest! {
                     RowKey::DataKey(uid, DataKeyId(number as u32))] {
             let bytes = key.encode();
             prop_assert_eq!(RowKey::decode(&bytes), Ok(key));
-            only_the_whole(&bytes, RowKey::decode);
+            assert_exact_length(&bytes, RowKey::decode);
         }
         // A floor's name runs to the end of the key, so a shorter key is another name.
         let key = RowKey::CreatedFloor(account, name);
@@ -362,46 +362,46 @@ proptest! {
         let ([requested, limit, current], [cluster, node_level]) = (numbers, levels);
         let (node, uid, version) = (NodeId(id), StreamUid(id), MapVersion(id));
         outcome_reads_back::<Bootstrap>(&Ok(Bootstrapped { groups: groups.clone() }));
-        for refused in [BootstrapError::AlreadyBootstrapped { cluster: ClusterId(wide) },
+        for rejected in [BootstrapError::AlreadyBootstrapped { cluster: ClusterId(wide) },
                         BootstrapError::GroupCount { requested, max: limit },
                         BootstrapError::Node { node, feature_level: node_level }] {
-            outcome_reads_back::<Bootstrap>(&Err(refused));
+            outcome_reads_back::<Bootstrap>(&Err(rejected));
         }
         outcome_reads_back::<RegisterNode>(&Ok(NodeRegistered { node }));
-        for refused in [RegisterNodeError::NotBootstrapped,
+        for rejected in [RegisterNodeError::NotBootstrapped,
                         RegisterNodeError::ClusterLevel { cluster, needed: node_level },
                         RegisterNodeError::AddressTaken { node },
                         RegisterNodeError::FeatureLevel { cluster, node: node_level }] {
-            outcome_reads_back::<RegisterNode>(&Err(refused));
+            outcome_reads_back::<RegisterNode>(&Err(rejected));
         }
         outcome_reads_back::<UpdateNode>(&Ok(NodeUpdated { feature_level: cluster }));
-        for refused in [UpdateNodeError::NotBootstrapped, UpdateNodeError::Unknown { node },
+        for rejected in [UpdateNodeError::NotBootstrapped, UpdateNodeError::Unknown { node },
                         UpdateNodeError::Incarnation { node, registered: Incarnation(wide) },
                         UpdateNodeError::FeatureLevel { cluster, node: node_level }] {
-            outcome_reads_back::<UpdateNode>(&Err(refused));
+            outcome_reads_back::<UpdateNode>(&Err(rejected));
         }
         outcome_reads_back::<CreateStream>(&Ok(StreamCreated { uid, version }));
-        for refused in [CreateStreamError::NotBootstrapped, CreateStreamError::Exists { status },
+        for rejected in [CreateStreamError::NotBootstrapped, CreateStreamError::Exists { status },
                         CreateStreamError::ShardLimit { current, limit, requested },
                         CreateStreamError::StreamShardLimit { requested, limit },
                         CreateStreamError::Time { created_s: id }] {
-            outcome_reads_back::<CreateStream>(&Err(refused));
+            outcome_reads_back::<CreateStream>(&Err(rejected));
         }
         outcome_reads_back::<ActivateStream>(&Ok(StreamActivated { version }));
-        for refused in [ActivateStreamError::NotFound { uid }, ActivateStreamError::Deleting { uid }] {
-            outcome_reads_back::<ActivateStream>(&Err(refused));
+        for rejected in [ActivateStreamError::NotFound { uid }, ActivateStreamError::Deleting { uid }] {
+            outcome_reads_back::<ActivateStream>(&Err(rejected));
         }
         let groups = groups.iter().map(|group| group.id).collect();
         outcome_reads_back::<BeginDeleteStream>(&Ok(StreamDeleting { uid, groups, version }));
         outcome_reads_back::<BeginDeleteStream>(&Err(BeginDeleteStreamError::NotFound));
         outcome_reads_back::<FinishDeleteStream>(&Ok(StreamDeleted { version }));
-        for refused in [FinishDeleteStreamError::NotDeleting { uid, status },
+        for rejected in [FinishDeleteStreamError::NotDeleting { uid, status },
                         FinishDeleteStreamError::NeverExisted { uid }] {
-            outcome_reads_back::<FinishDeleteStream>(&Err(refused));
+            outcome_reads_back::<FinishDeleteStream>(&Err(rejected));
         }
         outcome_reads_back::<RotateTokenKey>(&Ok(TokenKeyRotated { id: requested }));
-        for refused in [RotateTokenKeyError::NotBootstrapped, RotateTokenKeyError::TooSoon { until }] {
-            outcome_reads_back::<RotateTokenKey>(&Err(refused));
+        for rejected in [RotateTokenKeyError::NotBootstrapped, RotateTokenKeyError::TooSoon { until }] {
+            outcome_reads_back::<RotateTokenKey>(&Err(rejected));
         }
     }
 
@@ -430,79 +430,79 @@ proptest! {
         let (node, replica, registered) = (NodeId(node), ReplicaId(replica), Incarnation(wide));
         let (recorded, [cluster, needed]) = (Recorded { version: MapVersion(version) }, levels);
         outcome_reads_back::<AddReplica>(&Ok(ReplicaAdded { replica }));
-        for refused in [AddReplicaError::NotBootstrapped, AddReplicaError::FeatureLevel { cluster, needed },
+        for rejected in [AddReplicaError::NotBootstrapped, AddReplicaError::FeatureLevel { cluster, needed },
                         AddReplicaError::NoGroup { group }, AddReplicaError::NoNode { node },
                         AddReplicaError::NodeState { node, state: node_state },
                         AddReplicaError::AlreadyThere { node, replica, state },
                         AddReplicaError::Changing { replica }] {
-            outcome_reads_back::<AddReplica>(&Err(refused));
+            outcome_reads_back::<AddReplica>(&Err(rejected));
         }
         outcome_reads_back::<MoveReplica>(&Ok(ReplicaAdded { replica }));
-        for refused in [MoveReplicaError::NotBootstrapped, MoveReplicaError::FeatureLevel { cluster, needed },
+        for rejected in [MoveReplicaError::NotBootstrapped, MoveReplicaError::FeatureLevel { cluster, needed },
                         MoveReplicaError::NoGroup { group }, MoveReplicaError::NoReplica { group, replica },
                         MoveReplicaError::State { replica, state }, MoveReplicaError::NoNode { node },
                         MoveReplicaError::NodeState { node, state: node_state },
                         MoveReplicaError::AlreadyThere { node, there: replica },
                         MoveReplicaError::Changing { replica }, MoveReplicaError::Even { members: id }] {
-            outcome_reads_back::<MoveReplica>(&Err(refused));
+            outcome_reads_back::<MoveReplica>(&Err(rejected));
         }
         outcome_reads_back::<PromoteReplica>(&Ok(recorded));
-        for refused in [PromoteReplicaError::NotBootstrapped, PromoteReplicaError::FeatureLevel { cluster, needed },
+        for rejected in [PromoteReplicaError::NotBootstrapped, PromoteReplicaError::FeatureLevel { cluster, needed },
                         PromoteReplicaError::NoGroup { group }, PromoteReplicaError::NoReplica { group, replica },
                         PromoteReplicaError::State { replica, state },
                         PromoteReplicaError::NodeState { node, state: node_state },
                         PromoteReplicaError::Changing { replica }] {
-            outcome_reads_back::<PromoteReplica>(&Err(refused));
+            outcome_reads_back::<PromoteReplica>(&Err(rejected));
         }
         outcome_reads_back::<ReplicaJoined>(&Ok(recorded));
-        for refused in [ReplicaJoinedError::NotBootstrapped, ReplicaJoinedError::FeatureLevel { cluster, needed },
+        for rejected in [ReplicaJoinedError::NotBootstrapped, ReplicaJoinedError::FeatureLevel { cluster, needed },
                         ReplicaJoinedError::NoGroup { group }, ReplicaJoinedError::NoReplica { group, replica },
                         ReplicaJoinedError::State { replica, state }] {
-            outcome_reads_back::<ReplicaJoined>(&Err(refused));
+            outcome_reads_back::<ReplicaJoined>(&Err(rejected));
         }
         outcome_reads_back::<RemoveReplica>(&Ok(recorded));
-        for refused in [RemoveReplicaError::NotBootstrapped, RemoveReplicaError::FeatureLevel { cluster, needed },
+        for rejected in [RemoveReplicaError::NotBootstrapped, RemoveReplicaError::FeatureLevel { cluster, needed },
                         RemoveReplicaError::NoGroup { group }, RemoveReplicaError::NoReplica { group, replica },
                         RemoveReplicaError::LastMember { group, replica },
                         RemoveReplicaError::Observing { node, replica },
                         RemoveReplicaError::Changing { replica }] {
-            outcome_reads_back::<RemoveReplica>(&Err(refused));
+            outcome_reads_back::<RemoveReplica>(&Err(rejected));
         }
         outcome_reads_back::<ReplicaLeft>(&Ok(recorded));
-        for refused in [ReplicaLeftError::NotBootstrapped, ReplicaLeftError::FeatureLevel { cluster, needed },
+        for rejected in [ReplicaLeftError::NotBootstrapped, ReplicaLeftError::FeatureLevel { cluster, needed },
                         ReplicaLeftError::NoGroup { group }, ReplicaLeftError::NoReplica { group, replica },
                         ReplicaLeftError::State { replica, state }] {
-            outcome_reads_back::<ReplicaLeft>(&Err(refused));
+            outcome_reads_back::<ReplicaLeft>(&Err(rejected));
         }
         outcome_reads_back::<ForgetReplica>(&Ok(recorded));
-        for refused in [ForgetReplicaError::NotBootstrapped, ForgetReplicaError::FeatureLevel { cluster, needed },
+        for rejected in [ForgetReplicaError::NotBootstrapped, ForgetReplicaError::FeatureLevel { cluster, needed },
                         ForgetReplicaError::NoGroup { group }, ForgetReplicaError::NoReplica { group, replica },
                         ForgetReplicaError::State { replica, state }] {
-            outcome_reads_back::<ForgetReplica>(&Err(refused));
+            outcome_reads_back::<ForgetReplica>(&Err(rejected));
         }
         outcome_reads_back::<SetNodeState>(&Ok(recorded));
-        for refused in [SetNodeStateError::NotBootstrapped, SetNodeStateError::FeatureLevel { cluster, needed },
+        for rejected in [SetNodeStateError::NotBootstrapped, SetNodeStateError::FeatureLevel { cluster, needed },
                         SetNodeStateError::NoNode { node }, SetNodeStateError::Incarnation { node, registered },
                         SetNodeStateError::Lost { node }, SetNodeStateError::TooLate { node },
                         SetNodeStateError::LastActive { node }] {
-            outcome_reads_back::<SetNodeState>(&Err(refused));
+            outcome_reads_back::<SetNodeState>(&Err(rejected));
         }
         outcome_reads_back::<DescribeNode>(&Ok(recorded));
-        for refused in [DescribeNodeError::NotBootstrapped, DescribeNodeError::FeatureLevel { cluster, needed },
+        for rejected in [DescribeNodeError::NotBootstrapped, DescribeNodeError::FeatureLevel { cluster, needed },
                         DescribeNodeError::NoNode { node }, DescribeNodeError::Incarnation { node, registered }] {
-            outcome_reads_back::<DescribeNode>(&Err(refused));
+            outcome_reads_back::<DescribeNode>(&Err(rejected));
         }
         outcome_reads_back::<RemoveNode>(&Ok(recorded));
-        for refused in [RemoveNodeError::NotBootstrapped, RemoveNodeError::FeatureLevel { cluster, needed },
+        for rejected in [RemoveNodeError::NotBootstrapped, RemoveNodeError::FeatureLevel { cluster, needed },
                         RemoveNodeError::NoNode { node }, RemoveNodeError::NodeState { node, state: node_state },
                         RemoveNodeError::Holds { node, group, replica }] {
-            outcome_reads_back::<RemoveNode>(&Err(refused));
+            outcome_reads_back::<RemoveNode>(&Err(rejected));
         }
         outcome_reads_back::<CreateGroup>(&Ok(GroupCreated { group }));
-        for refused in [CreateGroupError::NotBootstrapped, CreateGroupError::FeatureLevel { cluster, needed },
+        for rejected in [CreateGroupError::NotBootstrapped, CreateGroupError::FeatureLevel { cluster, needed },
                         CreateGroupError::NoNode { node }, CreateGroupError::NodeState { node, state: node_state },
                         CreateGroupError::Count { known: id, there: id }] {
-            outcome_reads_back::<CreateGroup>(&Err(refused));
+            outcome_reads_back::<CreateGroup>(&Err(rejected));
         }
     }
 
@@ -534,18 +534,18 @@ proptest! {
     #[test]
     fn every_outcome_of_calls_that_reshard_reads_back(ids in any::<[u64; 2]>(), levels in any::<[u16; 2]>(),
                                                       numbers in any::<[u32; 3]>(), status in status(), until in time(),
-                                                      reason in steps_refused(), wide in any::<u128>()) {
+                                                      reason in steps_error(), wide in any::<u128>()) {
         let ([cluster, needed], uid, request) = (levels, StreamUid(ids[0]), RequestId(wide));
         let [current, limit, requested] = numbers;
         let (round, target) = (MapVersion(ids[1]), requested);
         outcome_reads_back::<BeginReshard>(&Ok(ReshardBegun { version: round, before: current, after: requested }));
-        for refused in [BeginReshardError::NotBootstrapped, BeginReshardError::FeatureLevel { cluster, needed },
+        for rejected in [BeginReshardError::NotBootstrapped, BeginReshardError::FeatureLevel { cluster, needed },
                         BeginReshardError::NoStream { uid }, BeginReshardError::Status { status },
                         BeginReshardError::ShardLimit { current, limit, requested },
                         BeginReshardError::Steps { reason: reason.clone() }] {
-            outcome_reads_back::<BeginReshard>(&Err(refused));
+            outcome_reads_back::<BeginReshard>(&Err(rejected));
         }
-        for refused in [UpdateShardCountError::NotBootstrapped,
+        for rejected in [UpdateShardCountError::NotBootstrapped,
                         UpdateShardCountError::FeatureLevel { cluster, needed },
                         UpdateShardCountError::NoStream { uid }, UpdateShardCountError::Status { status },
                         UpdateShardCountError::Same { current },
@@ -554,14 +554,14 @@ proptest! {
                         UpdateShardCountError::TargetLimit { target, limit },
                         UpdateShardCountError::ShardLimit { current, limit, requested },
                         UpdateShardCountError::TooOften { until }] {
-            outcome_reads_back::<UpdateShardCount>(&Err(refused));
+            outcome_reads_back::<UpdateShardCount>(&Err(rejected));
         }
         outcome_reads_back::<ContinueScaling>(&Ok(RoundBegun { round }));
-        for refused in [ContinueScalingError::NotBootstrapped,
+        for rejected in [ContinueScalingError::NotBootstrapped,
                         ContinueScalingError::FeatureLevel { cluster, needed },
                         ContinueScalingError::NoStream { uid }, ContinueScalingError::NotUnderway { request },
                         ContinueScalingError::Round { round }, ContinueScalingError::Steps { reason }] {
-            outcome_reads_back::<ContinueScaling>(&Err(refused));
+            outcome_reads_back::<ContinueScaling>(&Err(rejected));
         }
     }
 
@@ -573,34 +573,34 @@ proptest! {
         let ([open, target], round) = (numbers, MapVersion(ids[1]));
         let recorded = Recorded { version: round };
         outcome_reads_back::<SealParents>(&Ok(recorded));
-        for refused in [SealParentsError::NotBootstrapped, SealParentsError::FeatureLevel { cluster, needed },
+        for rejected in [SealParentsError::NotBootstrapped, SealParentsError::FeatureLevel { cluster, needed },
                         SealParentsError::NoStream { uid }, SealParentsError::NotUnderway { round }] {
-            outcome_reads_back::<SealParents>(&Err(refused));
+            outcome_reads_back::<SealParents>(&Err(rejected));
         }
         outcome_reads_back::<CommitReshard>(&Ok(recorded));
-        for refused in [CommitReshardError::NotBootstrapped, CommitReshardError::FeatureLevel { cluster, needed },
+        for rejected in [CommitReshardError::NotBootstrapped, CommitReshardError::FeatureLevel { cluster, needed },
                         CommitReshardError::NoStream { uid }, CommitReshardError::NotUnderway { round },
                         CommitReshardError::Preparing { round }, CommitReshardError::Missing { shard },
                         CommitReshardError::NotAParent { shard }, CommitReshardError::Time { at: until }] {
-            outcome_reads_back::<CommitReshard>(&Err(refused));
+            outcome_reads_back::<CommitReshard>(&Err(rejected));
         }
         outcome_reads_back::<AbortReshard>(&Ok(recorded));
-        for refused in [AbortReshardError::NotBootstrapped, AbortReshardError::FeatureLevel { cluster, needed },
+        for rejected in [AbortReshardError::NotBootstrapped, AbortReshardError::FeatureLevel { cluster, needed },
                         AbortReshardError::NoStream { uid }, AbortReshardError::NotUnderway { request },
                         AbortReshardError::Sealing { round }] {
-            outcome_reads_back::<AbortReshard>(&Err(refused));
+            outcome_reads_back::<AbortReshard>(&Err(rejected));
         }
         outcome_reads_back::<FinishScaling>(&Ok(recorded));
-        for refused in [FinishScalingError::NotBootstrapped, FinishScalingError::FeatureLevel { cluster, needed },
+        for rejected in [FinishScalingError::NotBootstrapped, FinishScalingError::FeatureLevel { cluster, needed },
                         FinishScalingError::NoStream { uid }, FinishScalingError::NotUnderway { request },
                         FinishScalingError::Round { round }, FinishScalingError::NotThere { open, target }] {
-            outcome_reads_back::<FinishScaling>(&Err(refused));
+            outcome_reads_back::<FinishScaling>(&Err(rejected));
         }
         outcome_reads_back::<RemoveShards>(&Ok(recorded));
-        for refused in [RemoveShardsError::NotBootstrapped, RemoveShardsError::FeatureLevel { cluster, needed },
+        for rejected in [RemoveShardsError::NotBootstrapped, RemoveShardsError::FeatureLevel { cluster, needed },
                         RemoveShardsError::NoStream { uid }, RemoveShardsError::NoShard { shard },
                         RemoveShardsError::NotClosed { shard }, RemoveShardsError::Kept { shard, until }] {
-            outcome_reads_back::<RemoveShards>(&Err(refused));
+            outcome_reads_back::<RemoveShards>(&Err(rejected));
         }
     }
 
@@ -615,31 +615,31 @@ proptest! {
         command_reads_back(&SetRetention { uid, retention: least, direction, request: RequestId(wide) });
         command_reads_back(&FinishRetention { uid, change });
         outcome_reads_back::<SetRetention>(&Ok(recorded));
-        for refused in [SetRetentionError::NotBootstrapped, SetRetentionError::FeatureLevel { cluster, needed },
+        for rejected in [SetRetentionError::NotBootstrapped, SetRetentionError::FeatureLevel { cluster, needed },
                         SetRetentionError::NoStream { uid }, SetRetentionError::Status { status },
                         SetRetentionError::Bounds { min: least, max: most },
                         SetRetentionError::BelowCurrent { current: most },
                         SetRetentionError::AboveCurrent { current: least }] {
-            outcome_reads_back::<SetRetention>(&Err(refused));
+            outcome_reads_back::<SetRetention>(&Err(rejected));
         }
         command_reads_back(&UpdateMaxRecordSize { uid, max_record_bytes: ids[2], request: RequestId(wide) });
         outcome_reads_back::<UpdateMaxRecordSize>(&Ok(recorded));
-        for refused in [UpdateMaxRecordSizeError::NotBootstrapped,
+        for rejected in [UpdateMaxRecordSizeError::NotBootstrapped,
                         UpdateMaxRecordSizeError::FeatureLevel { cluster, needed },
                         UpdateMaxRecordSizeError::NoStream { uid }, UpdateMaxRecordSizeError::Status { status },
                         UpdateMaxRecordSizeError::Bounds { min: ids[0], max: ids[1] }] {
-            outcome_reads_back::<UpdateMaxRecordSize>(&Err(refused));
+            outcome_reads_back::<UpdateMaxRecordSize>(&Err(rejected));
         }
         outcome_reads_back::<FinishRetention>(&Ok(recorded));
-        for refused in [FinishRetentionError::NotBootstrapped,
+        for rejected in [FinishRetentionError::NotBootstrapped,
                         FinishRetentionError::FeatureLevel { cluster, needed },
                         FinishRetentionError::NoStream { uid }, FinishRetentionError::NotUnderway { change }] {
-            outcome_reads_back::<FinishRetention>(&Err(refused));
+            outcome_reads_back::<FinishRetention>(&Err(rejected));
         }
     }
 
     #[test]
-    fn consumers_and_what_is_said_of_them_read_back(ids in any::<[u64; 3]>(), numbers in any::<[u32; 2]>(), wide in any::<u128>(),
+    fn consumer_commands_rows_and_outcomes_read_back(ids in any::<[u64; 3]>(), numbers in any::<[u32; 2]>(), wide in any::<u128>(),
                                                     name in name(), now in time(), status in status(),
                                                     levels in any::<[u16; 2]>(), calls in 0usize..4) {
         let ([cluster, needed], [current, limit], request) = (levels, numbers, RequestId(wide));
@@ -650,23 +650,23 @@ proptest! {
         command_reads_back(&RegisterConsumer { uid, name: name.clone(), now, consumer_limit: limit, request });
         command_reads_back(&DeregisterConsumer { uid, name, id, request });
         outcome_reads_back::<RegisterConsumer>(&Ok(changed));
-        for refused in [RegisterConsumerError::NotBootstrapped,
+        for rejected in [RegisterConsumerError::NotBootstrapped,
                         RegisterConsumerError::FeatureLevel { cluster, needed },
                         RegisterConsumerError::NoStream { uid }, RegisterConsumerError::Status { status },
                         RegisterConsumerError::Exists { created: now },
                         RegisterConsumerError::Limit { current, limit }] {
-            outcome_reads_back::<RegisterConsumer>(&Err(refused));
+            outcome_reads_back::<RegisterConsumer>(&Err(rejected));
         }
         outcome_reads_back::<DeregisterConsumer>(&Ok(changed));
-        for refused in [DeregisterConsumerError::NotBootstrapped,
+        for rejected in [DeregisterConsumerError::NotBootstrapped,
                         DeregisterConsumerError::FeatureLevel { cluster, needed },
                         DeregisterConsumerError::NoStream { uid }, DeregisterConsumerError::NoConsumer { id }] {
-            outcome_reads_back::<DeregisterConsumer>(&Err(refused));
+            outcome_reads_back::<DeregisterConsumer>(&Err(rejected));
         }
     }
 
     #[test]
-    fn any_bytes_are_read_or_refused_without_panic(bytes in proptest::collection::vec(any::<u8>(), 0..80),
+    fn any_bytes_are_read_or_rejected_without_panic(bytes in proptest::collection::vec(any::<u8>(), 0..80),
                                                    kind in 1u8..=64) {
         let framed: bytes::Bytes = [&[COMMAND_VERSION, kind], &bytes[..]].concat().into();
         let mut catalog = Catalog::default();
@@ -678,7 +678,7 @@ proptest! {
 }
 
 #[test]
-fn the_outcome_of_another_command_is_refused() {
+fn the_outcome_of_another_command_is_rejected() {
     let outcome = encode_outcome::<ActivateStream>(&Ok(StreamActivated { version: MapVersion(1) }));
     assert_eq!(
         FinishDeleteStream::decode_outcome(&outcome),

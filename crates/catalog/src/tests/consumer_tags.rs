@@ -43,7 +43,7 @@ fn a_consumer_has_the_tags_it_was_registered_with_and_those_it_got_since() {
     assert_eq!(world.stream(uid).tags(), &Tags::new(), "they are not its stream's");
     world.apply(tag(uid, id, 2..5, 2)).expect("registered");
     assert_eq!(tags_of(&world, uid), tags(0..5));
-    world.apply(untag(uid, id, 1..9, 3)).expect("keys that are not there are passed over");
+    world.apply(untag(uid, id, 1..9, 3)).expect("unknown keys are ignored");
     assert_eq!(tags_of(&world, uid), tags(0..1));
     let loaded = Catalog::load(world.stored.clone().into_iter()).expect("what apply wrote");
     assert_eq!(loaded, world.catalog);
@@ -73,16 +73,16 @@ fn a_consumer_has_fifty_tags_at_most() {
     let (mut world, uid, id) = world();
     assert_eq!(world.apply(tag(uid, id, 3..51, 2)), Err(TagConsumerError::TagLimit { requested: 51, limit: 50 }));
     assert_eq!(tags_of(&world, uid), tags(0..3), "all or none");
-    world.apply(tag(uid, id, 0..50, 2)).expect("a refusal is not remembered");
+    world.apply(tag(uid, id, 0..50, 2)).expect("a rejected call is not deduplicated");
     world.apply(DeregisterConsumer { uid, name: name(), id, request: RequestId(3) }).expect("registered");
-    let refused = RegisterConsumerError::TagLimit { requested: 51, limit: 50 };
-    assert_eq!(world.apply(register(uid, 0..51, 4)), Err(refused));
+    let rejected = RegisterConsumerError::TagLimit { requested: 51, limit: 50 };
+    assert_eq!(world.apply(register(uid, 0..51, 4)), Err(rejected));
     assert_eq!(world.stream(uid).consumer_count(), 0);
-    world.apply(register(uid, 0..50, 5)).expect("as many as there may be");
+    world.apply(register(uid, 0..50, 5)).expect("exactly the limit");
 }
 
 #[test]
-fn a_call_that_is_repeated_does_not_undo_what_came_in_between() {
+fn a_retry_does_not_undo_later_calls() {
     let (mut world, uid, id) = world();
     world.apply(untag(uid, id, 0..3, 2)).expect("registered");
     world.apply(register(uid, 0..3, 1)).expect("known");
@@ -93,7 +93,7 @@ fn a_call_that_is_repeated_does_not_undo_what_came_in_between() {
 }
 
 #[test]
-fn rows_of_consumers_with_tags_that_cannot_be_are_refused() {
+fn consumer_rows_with_invalid_tags_are_rejected() {
     let (world, uid, _) = world();
     let key = RowKey::Consumer(uid, name()).encode();
     let mut consumer: Consumer = decode_value(&world.stored[&key]).expect("written by the catalog");
@@ -109,7 +109,7 @@ fn rows_of_consumers_with_tags_that_cannot_be_are_refused() {
     bytes.extend([0; 4]);
     let mut rows = world.stored;
     rows.insert(key, bytes.into());
-    assert!(matches!(Catalog::load(rows.into_iter()), Err(LoadError::Value { .. })), "version 1 can say it");
+    assert!(matches!(Catalog::load(rows.into_iter()), Err(LoadError::Value { .. })), "version 1 can represent it");
 }
 
 #[test]

@@ -59,7 +59,7 @@ fn a_name_is_taken_until_its_consumer_is_deregistered() {
 }
 
 #[test]
-fn a_repeated_call_gets_its_answer_whatever_came_after_it() {
+fn a_retry_gets_its_first_result_regardless_of_later_calls() {
     let (mut world, uid) = world();
     let registered = world.apply(register(uid, "audit", 1, at(5))).expect("a new name");
     assert_eq!(world.apply(register(uid, "audit", 1, at(5))), Ok(registered));
@@ -70,32 +70,32 @@ fn a_repeated_call_gets_its_answer_whatever_came_after_it() {
 }
 
 #[test]
-fn a_stream_has_no_more_consumers_than_it_may_and_a_free_place_is_given_again() {
+fn the_consumer_limit_is_enforced_and_deregistering_frees_a_slot() {
     let (mut world, uid) = world();
     let mut first = None;
     for nth in 0..LIMIT {
-        let changed = world.apply(register(uid, &format!("c{nth}"), nth.into(), START)).expect("there is room");
+        let changed = world.apply(register(uid, &format!("c{nth}"), nth.into(), START)).expect("below the limit");
         first.get_or_insert(changed);
     }
     let full = RegisterConsumerError::Limit { current: LIMIT, limit: LIMIT };
     assert_eq!(world.apply(register(uid, "more", 100, START)), Err(full));
     let exists = RegisterConsumerError::Exists { created: START };
-    assert_eq!(world.apply(register(uid, "c3", 101, START)), Err(exists), "a taken name is told first");
+    assert_eq!(world.apply(register(uid, "c3", 101, START)), Err(exists), "a name conflict is reported first");
     world.apply(deregister(uid, "c0", first.expect("registered").version, 102)).expect("registered");
     assert!(world.apply(register(uid, "more", 103, START)).is_ok());
 }
 
 #[test]
-fn only_streams_that_take_reads_register_consumers() {
+fn only_active_or_updating_streams_register_consumers() {
     let mut world = World::bootstrapped();
     let uid = world.create("s", 1, START);
-    let refused = |status| Err(RegisterConsumerError::Status { status });
-    assert_eq!(world.apply(register(uid, "audit", 1, START)), refused(StreamStatus::Creating));
+    let rejected = |status| Err(RegisterConsumerError::Status { status });
+    assert_eq!(world.apply(register(uid, "audit", 1, START)), rejected(StreamStatus::Creating));
     world.apply(ActivateStream { uid }).expect("created");
     world.begin(uid, 9, &[super::resharding::split(0, HashKey(1 << 127))], START).expect("active");
     assert!(world.apply(register(uid, "audit", 2, START)).is_ok(), "a reshard has nothing to do with it");
     world.apply(BeginDeleteStream { account: ACCOUNT, name: stream_name("s") }).expect("exists");
-    assert_eq!(world.apply(register(uid, "more", 3, START)), refused(StreamStatus::Deleting));
+    assert_eq!(world.apply(register(uid, "more", 3, START)), rejected(StreamStatus::Deleting));
 }
 
 #[test]
@@ -116,19 +116,19 @@ fn consumers_go_with_their_stream_and_stay_through_a_reshard() {
 }
 
 #[test]
-fn consumers_are_refused_below_their_level() {
+fn consumers_are_rejected_below_their_level() {
     let mut world = World::default();
     assert_eq!(world.apply(register(StreamUid(1), "audit", 1, START)), Err(RegisterConsumerError::NotBootstrapped));
     world.apply(Bootstrap { feature_level: 5, ..bootstrap(1) }).expect("the first bootstrap");
     let uid = world.active("s", 1, START);
-    let refused = RegisterConsumerError::FeatureLevel { cluster: 5, needed: 6 };
-    assert_eq!(world.apply(register(uid, "audit", 1, START)), Err(refused));
-    let refused = DeregisterConsumerError::FeatureLevel { cluster: 5, needed: 6 };
-    assert_eq!(world.apply(deregister(uid, "audit", MapVersion(1), 1)), Err(refused));
+    let rejected = RegisterConsumerError::FeatureLevel { cluster: 5, needed: 6 };
+    assert_eq!(world.apply(register(uid, "audit", 1, START)), Err(rejected));
+    let rejected = DeregisterConsumerError::FeatureLevel { cluster: 5, needed: 6 };
+    assert_eq!(world.apply(deregister(uid, "audit", MapVersion(1), 1)), Err(rejected));
 }
 
 #[test]
-fn a_page_of_consumers_goes_on_after_a_name() {
+fn a_page_of_consumers_continues_after_a_name() {
     let (mut world, uid) = world();
     for (nth, name) in ["d", "b", "a", "c"].into_iter().enumerate() {
         world.apply(register(uid, name, nth as u128, START)).expect("a new name");
@@ -145,7 +145,7 @@ fn a_page_of_consumers_goes_on_after_a_name() {
 }
 
 #[test]
-fn damaged_rows_of_consumers_are_refused() {
+fn corrupt_consumer_rows_are_rejected() {
     let (mut world, uid) = world();
     world.apply(register(uid, "audit", 1, START)).expect("a new name");
     let load = |edit: fn(&mut BTreeMap<bytes::Bytes, bytes::Bytes>, StreamUid)| {
@@ -179,7 +179,7 @@ fn damaged_rows_of_consumers_are_refused() {
 proptest! {
     /// The catalog must match a model map of names. `World::apply` checks rows and invariants at each step.
     #[test]
-    fn any_calls_leave_what_a_map_of_names_would_have(calls in prop::collection::vec((any::<bool>(), 0usize..6), 1..90)) {
+    fn any_sequence_of_calls_matches_a_model_map_of_names(calls in prop::collection::vec((any::<bool>(), 0usize..6), 1..90)) {
         let (mut world, uid) = world();
         let mut known: BTreeMap<String, MapVersion> = BTreeMap::new();
         for (nth, (registers, name)) in calls.into_iter().enumerate() {

@@ -39,7 +39,7 @@ fn keys(world: &World, uid: StreamUid) -> (Option<u32>, Vec<u8>) {
 }
 
 #[test]
-fn each_start_brings_a_data_key_and_none_ever_goes() {
+fn each_start_adds_a_data_key_and_none_is_removed() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 2, START);
     assert_eq!(keys(&world, uid), (None, vec![]));
@@ -61,7 +61,7 @@ fn each_start_brings_a_data_key_and_none_ever_goes() {
 }
 
 #[test]
-fn a_call_that_is_repeated_does_not_undo_what_came_in_between() {
+fn a_retry_does_not_undo_later_calls() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     world.apply(stop(uid, 1, START)).expect("it is not encrypted, and stays so");
@@ -116,13 +116,13 @@ fn a_change_of_encryption_by_a_clock_that_is_a_month_ahead_counts_for_a_day() {
 }
 
 #[test]
-fn the_key_that_seals_is_replaced_once() {
+fn the_active_key_is_rotated_only_once() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     let key = DataKeyId(1);
     assert_eq!(world.apply(rotate(uid, 1, 7)), Err(RotateDataKeyError::NotActiveKey { key }));
     world.apply(start(uid, 1, START)).expect("active");
-    world.apply(rotate(uid, 1, 7)).expect("it seals");
+    world.apply(rotate(uid, 1, 7)).expect("it is the active key");
     assert_eq!(world.apply(rotate(uid, 1, 8)), Err(RotateDataKeyError::NotActiveKey { key }));
     assert_eq!(keys(&world, uid), (Some(2), vec![1, 7]));
     world.apply(stop(uid, 2, START)).expect("active");
@@ -136,7 +136,7 @@ fn a_stream_has_a_thousand_data_keys_at_most() {
     let uid = world.active("s", 1, START);
     world.apply(start(uid, 1, START)).expect("active");
     for replaced in 1..DATA_KEYS_MAX {
-        world.apply(rotate(uid, replaced, 0)).expect("it seals");
+        world.apply(rotate(uid, replaced, 0)).expect("it is the active key");
     }
     let limit = DATA_KEYS_MAX;
     assert_eq!(world.apply(rotate(uid, limit, 0)), Err(RotateDataKeyError::KeyLimit { limit }));
@@ -172,8 +172,8 @@ fn encryption_needs_a_cluster_of_its_level() {
     world.apply(Bootstrap { feature_level: 6, ..bootstrap(1) }).expect("the first bootstrap");
     let uid = world.active("s", 1, START);
     let (cluster, needed) = (6, 7);
-    let refused = world.apply(start(uid, 1, START));
-    assert_eq!(refused, Err(StartStreamEncryptionError::FeatureLevel { cluster, needed }));
+    let rejected = world.apply(start(uid, 1, START));
+    assert_eq!(rejected, Err(StartStreamEncryptionError::FeatureLevel { cluster, needed }));
     assert_eq!(world.apply(stop(uid, 1, START)), Err(StopStreamEncryptionError::FeatureLevel { cluster, needed }));
     assert_eq!(world.apply(rotate(uid, 1, 0)), Err(RotateDataKeyError::FeatureLevel { cluster, needed }));
 }

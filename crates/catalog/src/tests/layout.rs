@@ -159,8 +159,8 @@ fn a_move_has_the_documented_bytes() {
 fn an_outcome_has_the_documented_bytes() {
     let mut world = World::bootstrapped();
     world.create("ab", 1, START);
-    let refused = world.apply_bytes(&create("ab", 1, Timestamp::EPOCH).encode()).expect("a command of this build");
-    assert_eq!(hex(&refused), concat!("01", "04", "01", "02", "01"), "version, kind, refused, exists, creating");
+    let rejected = world.apply_bytes(&create("ab", 1, Timestamp::EPOCH).encode()).expect("a command of this build");
+    assert_eq!(hex(&rejected), concat!("01", "04", "01", "02", "01"), "version, kind, rejected, exists, creating");
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn all_leaders_leave_a_drained_node_at_once_and_stay_away() {
 }
 
 #[test]
-fn a_leader_that_must_go_has_every_other_member_to_ask() {
+fn a_leader_that_must_step_down_has_every_other_member_as_a_fallback() {
     let mut world = world(3, 2, |_, _| true);
     world.set_state(1, NodeState::Draining).expect("it was active");
     let map = world.catalog.shard_map();
@@ -102,7 +102,7 @@ fn a_leader_that_must_go_has_every_other_member_to_ask() {
 }
 
 #[test]
-fn a_leader_that_may_stay_asks_nobody_else() {
+fn a_leader_that_may_stay_has_no_fallbacks() {
     let world = world(3, 8, |_, _| true);
     let map = world.catalog.shard_map();
     let moves = leader_moves(&map, &all_led_by(&map, 1), &BTreeSet::new());
@@ -110,7 +110,7 @@ fn a_leader_that_may_stay_asks_nobody_else() {
 }
 
 #[test]
-fn the_only_member_goes_on_leading_wherever_it_is() {
+fn the_only_member_keeps_leading_on_any_node() {
     let mut world = World::of_nodes(2);
     world.set_state(1, NodeState::Draining).expect("it was active");
     let map = world.catalog.shard_map();
@@ -118,7 +118,7 @@ fn the_only_member_goes_on_leading_wherever_it_is() {
 }
 
 #[test]
-fn a_replica_on_its_way_out_hands_over() {
+fn a_leaving_replica_hands_over() {
     let mut world = world(2, 1, |_, _| true);
     let leaving = world.group(1).replica_on(NodeId(1)).map(|own| own.id).expect("a member");
     world.apply(RemoveReplica { group: GroupId(1), replica: leaving }).expect("not the last");
@@ -139,7 +139,7 @@ fn a_node_that_is_down_gets_no_leader() {
 }
 
 #[test]
-fn all_leaders_leave_a_node_that_is_called_down_for_its_clock() {
+fn all_leaders_leave_a_node_that_is_excluded_for_its_clock() {
     let world = world(3, 8, |_, _| true);
     let map = world.catalog.shard_map();
     let (mut leaders, down) = (all_led_by(&map, 1), BTreeSet::from([NodeId(1)]));
@@ -149,7 +149,7 @@ fn all_leaders_leave_a_node_that_is_called_down_for_its_clock() {
 }
 
 #[test]
-fn a_damaged_replica_hands_over_and_gets_no_leadership_back() {
+fn a_corrupt_replica_hands_over_and_gets_no_leadership_back() {
     let world = world(2, 4, |_, _| true);
     let map = world.catalog.shard_map();
     let on_node_1 = |group| world.group(group).replica_on(NodeId(1)).map(|own| (own.id, ReplicaFault::Corrupt));
@@ -161,13 +161,13 @@ fn a_damaged_replica_hands_over_and_gets_no_leadership_back() {
 }
 
 #[test]
-fn a_damaged_replica_leads_rather_than_one_on_a_node_that_must_not() {
+fn a_corrupt_replica_is_preferred_to_one_on_an_ineligible_node() {
     let mut world = world(3, 1, |_, _| true);
     let others = world.group(1).replicas.into_iter().filter(|member| member.node != NodeId(1));
     let damaged: BTreeMap<ReplicaId, ReplicaFault> = others.map(|member| (member.id, ReplicaFault::Corrupt)).collect();
     let map = world.catalog.shard_map();
     let (leaders, nobody) = (all_led_by(&map, 1), BTreeSet::new());
-    assert_eq!(crate::leader_moves(&map, &leaders, &nobody, &damaged), [], "a whole one may lead");
+    assert_eq!(crate::leader_moves(&map, &leaders, &nobody, &damaged), [], "an intact replica may lead");
     let of_a_wrong_clock = crate::leader_moves(&map, &leaders, &BTreeSet::from([NodeId(1)]), &damaged);
     world.set_state(1, NodeState::Draining).expect("it was active");
     let map = world.catalog.shard_map();
@@ -183,12 +183,12 @@ fn a_damaged_replica_leads_rather_than_one_on_a_node_that_must_not() {
 }
 
 #[test]
-fn a_damaged_replica_hands_over_to_a_node_that_takes_no_writes_when_there_is_no_better_one() {
+fn a_corrupt_replica_hands_over_to_a_node_that_rejects_writes_as_a_last_resort() {
     let world = world(3, 1, |_, _| true);
     let (map, nobody) = (world.catalog.shard_map(), BTreeSet::new());
-    let flaw_on = |node| if node == NodeId(1) { ReplicaFault::Corrupt } else { ReplicaFault::RejectsWrites };
+    let fault_on = |node| if node == NodeId(1) { ReplicaFault::Corrupt } else { ReplicaFault::RejectsWrites };
     let mut faults: BTreeMap<ReplicaId, ReplicaFault> =
-        world.group(1).members().map(|member| (member.id, flaw_on(member.node))).collect();
+        world.group(1).members().map(|member| (member.id, fault_on(member.node))).collect();
     let moves = crate::leader_moves(&map, &all_led_by(&map, 1), &nobody, &faults);
     assert!(matches!(&moves[..], [step] if faults[&step.to] == ReplicaFault::RejectsWrites), "{moves:?}");
     assert_eq!(crate::leader_moves(&map, &all_led_by(&map, 2), &nobody, &faults), [], "the other one is no better");
@@ -199,7 +199,7 @@ fn a_damaged_replica_hands_over_to_a_node_that_takes_no_writes_when_there_is_no_
 }
 
 #[test]
-fn a_group_is_handed_on_by_way_of_a_node_between() {
+fn leaders_are_balanced_through_an_intermediate_node() {
     // Node 1 leads four groups that only node 2 could take; node 2 leads two that node 3 could.
     let world = world(3, 6, |group, node| if group <= 4 { node == 2 } else { true });
     let map = world.catalog.shard_map();
@@ -213,7 +213,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn handovers_come_to_an_end_and_leave_nobody_where_he_must_not_be(
+    fn transfers_terminate_and_leave_no_leader_on_an_ineligible_node(
         nodes in 1..6u64, groups in 1..12u32, placed in any::<[u64; 12]>(), led in any::<[u64; 12]>(),
         states in proptest::collection::vec(0..6u8, 6), down in proptest::option::of(1..6u64),
     ) {

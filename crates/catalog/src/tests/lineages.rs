@@ -147,7 +147,7 @@ impl Walk {
             }
             Act::Restart => {
                 let loaded = Catalog::load(self.world.stored.clone().into_iter()).expect("rows of a catalog");
-                assert_eq!(loaded, self.world.catalog, "the rows say it all");
+                assert_eq!(loaded, self.world.catalog, "the rows hold the whole state");
             }
         }
         self.look();
@@ -162,7 +162,7 @@ impl Walk {
         }
         let planned = !steps.is_empty() && stream.round().is_none() && stream.stream.status == StreamStatus::Updating;
         let command = ContinueScaling { uid: stream.stream.uid, request: scaling.request, steps, now: self.now };
-        assert_eq!(self.apply(command), planned, "a planned round is taken");
+        assert_eq!(self.apply(command), planned, "a planned round is accepted");
     }
 
     fn remove(&mut self, stream: Option<&StreamMap>) {
@@ -251,7 +251,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
     #[test]
-    fn whatever_happens_to_a_stream_its_lineage_keeps_the_rules(acts in proptest::collection::vec(act(), 1..120)) {
+    fn lineage_invariants_hold_over_any_walk(acts in proptest::collection::vec(act(), 1..120)) {
         let mut walk = Walk::new();
         for act in [Act::Create { shards: 3 }, Act::Activate].iter().chain(&acts) {
             walk.step(act);
@@ -260,7 +260,7 @@ proptest! {
 }
 
 #[test]
-fn walks_come_far() {
+fn walks_make_progress() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let (mut rounds, mut removed, mut scaled) = (0, 0, 0);
     for _ in 0..32 {

@@ -154,7 +154,7 @@ fn timestamps_before_the_horizon_mean_the_horizon() {
 }
 
 #[test]
-fn timestamps_of_a_clock_that_is_ahead_mean_now_for_five_minutes_and_are_refused_beyond() {
+fn timestamps_of_a_clock_that_is_ahead_mean_now_for_five_minutes_and_are_rejected_beyond() {
     let stream = resharded();
     let now = at(200);
     for moment in [at(201), at(500)] {
@@ -195,7 +195,7 @@ fn parents_children_and_the_ends_of_closed_shards_are_known() {
 }
 
 #[test]
-fn a_child_that_does_not_follow_its_parent_is_refused() {
+fn a_child_that_does_not_follow_its_parent_is_rejected() {
     let broken = |damage: &dyn Fn(&mut Vec<Shard>)| {
         let mut history = History::new(2);
         history.split(0, at(100));

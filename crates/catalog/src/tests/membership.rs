@@ -9,7 +9,7 @@ const GROUP: GroupId = GroupId(1);
 const FIRST: ReplicaId = ReplicaId(2);
 
 #[test]
-fn a_replica_walks_in_and_out_and_is_forgotten() {
+fn a_replica_joins_leaves_and_is_removed() {
     let mut world = World::of_nodes(2);
     let replica = world.apply(AddReplica { group: GROUP, node: NodeId(2) }).expect("node 2 is free").replica;
     assert_eq!(world.state_on(1, 2), Some(ReplicaState::Joining));
@@ -48,7 +48,7 @@ fn each_report_may_be_repeated_and_changes_nothing_the_second_time() {
 }
 
 #[test]
-fn a_replica_that_is_there_is_named_instead_of_doubled() {
+fn adding_an_existing_replica_reports_it_instead_of_duplicating_it() {
     let mut world = World::of_nodes(2);
     let add = AddReplica { group: GROUP, node: NodeId(2) };
     let replica = world.apply(add).expect("node 2 is free").replica;
@@ -87,7 +87,7 @@ fn a_replica_that_cannot_join_is_taken_back() {
 }
 
 #[test]
-fn a_group_remembers_for_which_replica_another_one_joins() {
+fn a_group_records_which_replica_a_new_one_replaces() {
     let mut world = World::of_nodes(3);
     let command = MoveReplica { group: GROUP, replica: FIRST, node: NodeId(2) };
     let new = world.apply(command).expect("node 2 is free").replica;
@@ -111,15 +111,15 @@ fn a_group_remembers_for_which_replica_another_one_joins() {
 fn a_move_ends_with_its_new_replica_or_when_the_group_has_a_use_for_both() {
     let mut world = World::of_nodes(3);
     let command = MoveReplica { group: GROUP, replica: FIRST, node: NodeId(2) };
-    let given_up = world.apply(command).expect("node 2 is free").replica;
-    world.left(1, given_up);
+    let abandoned = world.apply(command).expect("node 2 is free").replica;
+    world.left(1, abandoned);
     assert_eq!((world.group(1).replacement, world.state_on(1, 1)), (None, Some(ReplicaState::Member)));
-    let there = MoveReplicaError::AlreadyThere { node: NodeId(2), there: given_up };
+    let there = MoveReplicaError::AlreadyThere { node: NodeId(2), there: abandoned };
     assert_eq!(world.apply(command), Err(there), "its node has yet to delete it");
 
     let new = world.apply(MoveReplica { node: NodeId(3), ..command }).expect("node 3 is free").replica;
     world.apply(ReplicaJoined { group: GROUP, replica: new }).expect("it was joining");
-    world.apply(ForgetReplica { group: GROUP, replica: given_up }).expect("it was retired");
+    world.apply(ForgetReplica { group: GROUP, replica: abandoned }).expect("it was retired");
     world.joined(1, 2);
     assert_eq!((world.group(1).members().count(), world.group(1).replacement), (3, None));
 }
@@ -135,7 +135,7 @@ fn the_last_member_stays() {
 }
 
 #[test]
-fn only_what_the_group_gave_up_is_forgotten() {
+fn only_retired_replicas_are_removed() {
     let mut world = World::of_nodes(2);
     let forget = |replica| ForgetReplica { group: GROUP, replica };
     let member = ForgetReplicaError::State { replica: FIRST, state: ReplicaState::Member };
@@ -164,7 +164,7 @@ fn a_new_node_observes_the_catalog_until_it_is_given_a_vote() {
     assert_eq!(world.apply(PromoteReplica { group, replica: other }), Err(busy));
     world.apply(ReplicaJoined { group, replica: observer.id }).expect("it was joining");
     assert_eq!(world.group(0).members().count(), 2);
-    assert_eq!(world.apply(ReplicaJoined { group, replica: other }).map_err(|refused| refused.to_string()), {
+    assert_eq!(world.apply(ReplicaJoined { group, replica: other }).map_err(|rejected| rejected.to_string()), {
         Err(format!("replica {other} is Observer"))
     });
 }
@@ -180,7 +180,7 @@ fn a_node_that_stays_keeps_its_replica_of_the_metadata_group() {
 }
 
 #[test]
-fn a_group_says_who_may_lead_and_who_is_to_stay() {
+fn a_group_reports_its_voters_and_members() {
     let mut world = World::of_nodes(4);
     let second = world.joined(1, 2);
     world.joined(1, 3);
@@ -225,18 +225,18 @@ fn membership_waits_for_the_last_node_of_an_older_build() {
 }
 
 #[test]
-fn groups_are_made_one_at_a_time_once_every_build_knows_them() {
+fn groups_are_created_one_at_a_time_once_every_build_supports_it() {
     let mut world = World::default();
     world.apply(Bootstrap { feature_level: 2, ..bootstrap(1) }).expect("the first bootstrap");
     let (node, incarnation) = (NodeId(1), Incarnation(11));
-    let refused = CreateGroupError::FeatureLevel { cluster: 2, needed: 3 };
-    assert_eq!(world.apply(CreateGroup { node, known: 1 }), Err(refused));
+    let rejected = CreateGroupError::FeatureLevel { cluster: 2, needed: 3 };
+    assert_eq!(world.apply(CreateGroup { node, known: 1 }), Err(rejected));
     let addresses = world.node(1).addresses;
     let update = UpdateNode { node, incarnation, addresses, feature_level: FEATURE_LEVEL };
     world.apply(update).expect("the last node is upgraded");
     assert_eq!(world.apply(CreateGroup { node, known: 1 }), Ok(GroupCreated { group: GroupId(2) }));
     let again = world.apply(CreateGroup { node, known: 1 });
-    assert_eq!(again, Err(CreateGroupError::Count { known: 1, there: 2 }), "a repetition makes no third");
+    assert_eq!(again, Err(CreateGroupError::Count { known: 1, there: 2 }), "a retry creates no third");
     assert_eq!(world.group(2).members().map(|member| member.node).collect::<Vec<_>>(), [node]);
     world.apply(register(12)).expect("a new node");
     world.set_state(1, NodeState::Draining).expect("another node is active");
@@ -252,16 +252,16 @@ fn groups_are_made_one_at_a_time_once_every_build_knows_them() {
 fn replicas_are_moved_once_every_build_knows_of_moves() {
     let mut world = World::default();
     world.apply(Bootstrap { feature_level: 7, ..bootstrap(1) }).expect("the first bootstrap");
-    let refused = MoveReplicaError::FeatureLevel { cluster: 7, needed: 8 };
-    assert_eq!(world.apply(MoveReplica { group: GROUP, replica: FIRST, node: NodeId(1) }), Err(refused));
+    let rejected = MoveReplicaError::FeatureLevel { cluster: 7, needed: 8 };
+    assert_eq!(world.apply(MoveReplica { group: GROUP, replica: FIRST, node: NodeId(1) }), Err(rejected));
 }
 
 #[test]
-fn a_build_of_a_lower_level_refuses_what_it_does_not_know_by_number() {
+fn a_build_of_a_lower_level_rejects_newer_commands_by_kind_byte() {
     let create = CreateGroup { node: NodeId(1), known: 1 }.encode();
     assert_eq!(check_level(&create, 3), Ok(()));
-    let refused = check_level(&create, 2).expect_err("of level 3").to_string();
-    assert_eq!(refused, "catalog command of version 1 has kind 18, this build knows kinds up to 17");
+    let rejected = check_level(&create, 2).expect_err("of level 3").to_string();
+    assert_eq!(rejected, "catalog command of version 1 has kind 18, this build knows kinds up to 17");
     assert!(check_level(&AddReplica { group: GroupId(1), node: NodeId(1) }.encode(), 1).is_err());
 }
 

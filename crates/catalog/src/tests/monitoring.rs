@@ -26,7 +26,7 @@ fn metrics_of(world: &World, uid: StreamUid) -> ShardMetrics {
 }
 
 #[test]
-fn metrics_come_beside_those_that_are_measured_and_go_alone() {
+fn metrics_are_enabled_and_disabled_independently() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 2, START);
     assert_eq!(metrics_of(&world, uid), ShardMetrics::NONE);
@@ -39,11 +39,11 @@ fn metrics_come_beside_those_that_are_measured_and_go_alone() {
 }
 
 #[test]
-fn a_call_that_is_repeated_gets_its_answer_and_does_not_undo_what_came_in_between() {
+fn a_retry_gets_its_first_result_and_does_not_undo_later_calls() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     change(&mut world, enable(uid, BYTES, 1));
-    assert_eq!(change(&mut world, enable(uid, BYTES, 2)), (BYTES, BYTES), "it changes nothing, and is remembered");
+    assert_eq!(change(&mut world, enable(uid, BYTES, 2)), (BYTES, BYTES), "it changes nothing, but is recorded");
     change(&mut world, disable(uid, BYTES, 3));
     for request in [1, 2] {
         change(&mut world, enable(uid, BYTES, request));
@@ -64,22 +64,22 @@ fn only_an_active_streams_metrics_are_changed() {
     let uid = StreamUid(1);
     assert_eq!(world.apply(enable(uid, BYTES, 1)), Err(SetShardMetricsError::NotBootstrapped));
     world.apply(Bootstrap { feature_level: 6, ..bootstrap(1) }).expect("the first bootstrap");
-    let refused = SetShardMetricsError::FeatureLevel { cluster: 6, needed: 7 };
-    assert_eq!(world.apply(enable(uid, BYTES, 1)), Err(refused));
+    let rejected = SetShardMetricsError::FeatureLevel { cluster: 6, needed: 7 };
+    assert_eq!(world.apply(enable(uid, BYTES, 1)), Err(rejected));
 
     let mut world = World::bootstrapped();
     assert_eq!(world.apply(enable(uid, BYTES, 1)), Err(SetShardMetricsError::NoStream { uid }));
     let uid = world.create("s", 1, START);
-    let refused = |status| Err(SetShardMetricsError::Status { status });
-    assert_eq!(world.apply(enable(uid, BYTES, 1)), refused(StreamStatus::Creating));
+    let rejected = |status| Err(SetShardMetricsError::Status { status });
+    assert_eq!(world.apply(enable(uid, BYTES, 1)), rejected(StreamStatus::Creating));
     world.apply(ActivateStream { uid }).expect("created");
     change(&mut world, enable(uid, BYTES, 1));
     world.apply(BeginDeleteStream { account: ACCOUNT, name: stream_name("s") }).expect("exists");
-    assert_eq!(world.apply(enable(uid, RECORDS, 2)), refused(StreamStatus::Deleting));
+    assert_eq!(world.apply(enable(uid, RECORDS, 2)), rejected(StreamStatus::Deleting));
 }
 
 #[test]
-fn metrics_are_found_again_and_go_with_their_stream() {
+fn metrics_survive_a_reload_and_are_deleted_with_their_stream() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     change(&mut world, enable(uid, ShardMetrics::ALL, 1));
@@ -87,6 +87,6 @@ fn metrics_are_found_again_and_go_with_their_stream() {
     assert_eq!(loaded, world.catalog);
     world.delete("s");
     assert!(!world.stored.contains_key(&RowKey::Monitoring(uid).encode()));
-    let anew = world.active("s", 1, START);
-    assert_eq!(metrics_of(&world, anew), ShardMetrics::NONE);
+    let recreated = world.active("s", 1, START);
+    assert_eq!(metrics_of(&world, recreated), ShardMetrics::NONE);
 }

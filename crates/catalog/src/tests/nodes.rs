@@ -17,7 +17,7 @@ fn leave_metadata(world: &mut World, node: u64) {
 }
 
 #[test]
-fn a_node_is_drained_and_taken_back() {
+fn a_node_is_drained_and_reactivated() {
     let mut world = World::of_nodes(2);
     for state in [NodeState::Draining, NodeState::Decommissioning, NodeState::Active, NodeState::Draining] {
         world.set_state(2, state).expect("allowed");
@@ -26,29 +26,29 @@ fn a_node_is_drained_and_taken_back() {
         assert!(world.mutations.is_empty());
     }
     let add = world.apply(AddReplica { group: GroupId(1), node: NodeId(2) });
-    let refused = AddReplicaError::NodeState { node: NodeId(2), state: NodeState::Draining };
-    assert_eq!(add, Err(refused));
+    let rejected = AddReplicaError::NodeState { node: NodeId(2), state: NodeState::Draining };
+    assert_eq!(add, Err(rejected));
     let replica = world.group(0).replica_on(NodeId(2)).map(|own| own.id).expect("each node has one");
     let promote = world.apply(PromoteReplica { group: GroupId::METADATA, replica });
-    let refused = PromoteReplicaError::NodeState { node: NodeId(2), state: NodeState::Draining };
-    assert_eq!(promote, Err(refused));
+    let rejected = PromoteReplicaError::NodeState { node: NodeId(2), state: NodeState::Draining };
+    assert_eq!(promote, Err(rejected));
 }
 
 #[test]
-fn a_state_is_meant_for_one_directory() {
+fn a_state_change_applies_to_one_incarnation() {
     let mut world = World::of_nodes(2);
     let (node, state, registered) = (NodeId(2), NodeState::Lost, Incarnation(12));
-    let refused = world.apply(SetNodeState { node, incarnation: Incarnation(11), state });
-    assert_eq!(refused, Err(SetNodeStateError::Incarnation { node, registered }));
+    let rejected = world.apply(SetNodeState { node, incarnation: Incarnation(11), state });
+    assert_eq!(rejected, Err(SetNodeStateError::Incarnation { node, registered }));
     let zone = Zone::new("a").expect("valid");
-    let refused = world.apply(DescribeNode { node, incarnation: Incarnation(11), zone });
-    assert_eq!(refused, Err(DescribeNodeError::Incarnation { node, registered }));
-    let refused = world.apply(SetNodeState { node: NodeId(3), incarnation: Incarnation(13), state });
-    assert_eq!(refused, Err(SetNodeStateError::NoNode { node: NodeId(3) }));
+    let rejected = world.apply(DescribeNode { node, incarnation: Incarnation(11), zone });
+    assert_eq!(rejected, Err(DescribeNodeError::Incarnation { node, registered }));
+    let rejected = world.apply(SetNodeState { node: NodeId(3), incarnation: Incarnation(13), state });
+    assert_eq!(rejected, Err(SetNodeStateError::NoNode { node: NodeId(3) }));
 }
 
 #[test]
-fn a_node_says_where_it_stands() {
+fn a_node_reports_its_zone() {
     let mut world = World::of_nodes(2);
     let (node, incarnation) = (NodeId(2), Incarnation(12));
     let zone = Zone::new("eu-west-1a").expect("valid");
@@ -67,8 +67,8 @@ fn a_node_is_removed_once_nothing_counts_on_it_and_its_id_never_returns() {
     let mut world = World::of_nodes(2);
     let node = NodeId(2);
     let replica = world.joined(1, 2);
-    let refused = RemoveNodeError::NodeState { node, state: NodeState::Active };
-    assert_eq!(world.apply(RemoveNode { node }), Err(refused));
+    let rejected = RemoveNodeError::NodeState { node, state: NodeState::Active };
+    assert_eq!(world.apply(RemoveNode { node }), Err(rejected));
 
     world.set_state(2, NodeState::Decommissioning).expect("it was active");
     let observer = world.group(0).replica_on(node).map(|own| own.id).expect("each node has one");
@@ -85,13 +85,13 @@ fn a_node_is_removed_once_nothing_counts_on_it_and_its_id_never_returns() {
     assert!(world.mutations.is_empty());
     assert_eq!(world.apply(register(12)), Ok(NodeRegistered { node: NodeId(3) }));
     for never in [0, 9] {
-        let refused = RemoveNodeError::NoNode { node: NodeId(never) };
-        assert_eq!(world.apply(RemoveNode { node: NodeId(never) }), Err(refused));
+        let rejected = RemoveNodeError::NoNode { node: NodeId(never) };
+        assert_eq!(world.apply(RemoveNode { node: NodeId(never) }), Err(rejected));
     }
 }
 
 #[test]
-fn a_node_that_no_longer_sees_the_catalog_is_not_taken_back() {
+fn a_node_that_left_the_metadata_group_cannot_be_reactivated() {
     let mut world = World::of_nodes(2);
     world.set_state(2, NodeState::Decommissioning).expect("it was active");
     let replica = world.group(0).replica_on(NodeId(2)).map(|own| own.id).expect("each node has one");
@@ -130,7 +130,7 @@ fn a_new_directory_at_a_members_address_makes_the_member_lost() {
 }
 
 #[test]
-fn nodes_without_a_peer_address_are_not_taken_for_each_other() {
+fn nodes_without_a_peer_address_do_not_replace_each_other() {
     let mut world = World::bootstrapped();
     for incarnation in [12, 13] {
         let quiet = RegisterNode { addresses: NodeAddresses::default(), ..register(incarnation) };
@@ -175,7 +175,7 @@ fn a_lost_node_that_comes_back_elsewhere_is_a_source_and_no_target() {
 
     world.apply(update(2, "elsewhere:1")).expect("a member");
     assert_eq!(world.node(2).state, NodeState::Decommissioning);
-    world.set_state(2, NodeState::Active).expect("an operator takes it back");
+    world.set_state(2, NodeState::Active).expect("an operator reactivates it");
 }
 
 #[test]

@@ -50,7 +50,7 @@ impl World {
 }
 
 #[test]
-fn a_stream_is_on_demand_from_the_command_that_makes_it() {
+fn a_stream_is_on_demand_from_the_command_that_creates_it() {
     let mut world = World::bootstrapped();
     let created = world.apply(on_demand("s", 4, 0, 7)).expect("a new stream");
     assert_eq!(world.mode(created.uid), (StreamMode::OnDemand, 0, Some(4)));
@@ -67,7 +67,7 @@ fn a_stream_is_on_demand_from_the_command_that_makes_it() {
 }
 
 #[test]
-fn an_on_demand_stream_that_cannot_be_is_not_created() {
+fn an_invalid_on_demand_stream_is_not_created() {
     let mut world = World::bootstrapped();
     let taken = world.create("taken", 1, START);
     let status = StreamStatus::Creating;
@@ -75,13 +75,13 @@ fn an_on_demand_stream_that_cannot_be_is_not_created() {
     assert_eq!(world.apply(on_demand("taken", 4, 0, 7)), Err(exists));
     assert_eq!(world.mode(taken).0, StreamMode::Provisioned);
     let most = ON_DEMAND_SHARDS_MAX;
-    let refused = Err(CreateOnDemandStreamError::WarmThroughput { max: most });
-    assert_eq!(world.apply(on_demand("s", 4, most + 1, 7)), refused);
+    let rejected = Err(CreateOnDemandStreamError::WarmThroughput { max: most });
+    assert_eq!(world.apply(on_demand("s", 4, most + 1, 7)), rejected);
     for (request, name) in (10..).zip(["a", "b", "c"]) {
         world.apply(on_demand(name, 4, 0, request)).expect("three of them may be");
     }
-    let refused = CreateOnDemandStreamError::StreamLimit { current: 3, limit: 3 };
-    assert_eq!(world.apply(on_demand("d", 4, 0, 13)), Err(refused));
+    let rejected = CreateOnDemandStreamError::StreamLimit { current: 3, limit: 3 };
+    assert_eq!(world.apply(on_demand("d", 4, 0, 13)), Err(rejected));
     assert!(world.apply(on_demand("c", 4, 0, 12)).is_ok(), "a call that is repeated is no new one");
     assert_eq!(world.catalog.shard_map().on_demand_count(ACCOUNT), 3);
 }
@@ -93,7 +93,7 @@ fn a_mode_is_changed_twice_a_day_and_leaves_the_shards_as_they_are() {
     let shards = world.stream(uid).shards().to_vec();
     world.turn(uid, StreamMode::OnDemand, 1, at(10)).expect("active");
     assert_eq!(world.mode(uid), (StreamMode::OnDemand, 0, Some(4)));
-    world.turn(uid, StreamMode::OnDemand, 2, at(11)).expect("the mode that there is: no change that counts");
+    world.turn(uid, StreamMode::OnDemand, 2, at(11)).expect("the current mode does not count as a change");
     world.turn(uid, StreamMode::Provisioned, 3, at(20)).expect("the second change");
     assert_eq!(world.mode(uid), (StreamMode::Provisioned, 0, None));
     world.turn(uid, StreamMode::OnDemand, 2, at(21)).expect("a call that comes again changes nothing");
@@ -136,21 +136,21 @@ fn another_quota_counts_the_same_changes() {
 }
 
 #[test]
-fn an_account_has_so_many_on_demand_streams_however_they_came_to_be() {
+fn the_on_demand_limit_counts_created_and_converted_streams() {
     let mut world = World::bootstrapped();
     let streams: Vec<_> = (0..4).map(|nth| world.active(&format!("s{nth}"), 1, at(nth))).collect();
     for uid in &streams[..3] {
         world.turn(*uid, StreamMode::OnDemand, 1, START).expect("three of them may be");
     }
-    let refused = UpdateStreamModeError::StreamLimit { current: 3, limit: 3 };
-    assert_eq!(world.turn(streams[3], StreamMode::OnDemand, 1, START), Err(refused));
+    let rejected = UpdateStreamModeError::StreamLimit { current: 3, limit: 3 };
+    assert_eq!(world.turn(streams[3], StreamMode::OnDemand, 1, START), Err(rejected));
     world.delete("s0");
     world.turn(streams[3], StreamMode::OnDemand, 1, START).expect("one less");
     assert!(!world.stored.contains_key(&RowKey::Capacity(streams[0]).encode()));
 }
 
 #[test]
-fn only_on_demand_streams_are_kept_warm() {
+fn only_on_demand_streams_have_warm_throughput() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 4, START);
     let mode = StreamMode::Provisioned;
@@ -175,7 +175,7 @@ fn only_on_demand_streams_are_kept_warm() {
 }
 
 #[test]
-fn streams_on_their_way_keep_their_mode() {
+fn inactive_streams_keep_their_mode() {
     let mut world = World::bootstrapped();
     let uid = world.create("s", 2, START);
     let status = StreamStatus::Creating;
@@ -194,7 +194,7 @@ fn streams_on_their_way_keep_their_mode() {
 }
 
 #[test]
-fn modes_need_a_cluster_of_their_level_and_are_found_again() {
+fn modes_need_their_feature_level_and_survive_a_reload() {
     let mut world = World::default();
     world.apply(Bootstrap { feature_level: 6, ..bootstrap(1) }).expect("the first");
     let uid = world.active("s", 1, START);

@@ -473,13 +473,13 @@ fn a_cluster_shrinks_to_its_last_node_and_no_further() {
     assert!(cluster.map().groups().all(|group| group.members().all(|member| member.node == NodeId(1))));
     assert_eq!(cluster.map().nodes().count(), 1);
     for state in [NodeState::Draining, NodeState::Decommissioning] {
-        let refused = cluster.world.set_state(1, state);
-        assert_eq!(refused, Err(SetNodeStateError::LastActive { node: NodeId(1) }));
+        let rejected = cluster.world.set_state(1, state);
+        assert_eq!(rejected, Err(SetNodeStateError::LastActive { node: NodeId(1) }));
     }
 }
 
 #[test]
-fn healthy_copies_stay_until_the_node_that_is_to_take_them_is_there() {
+fn healthy_copies_stay_until_their_target_node_is_available() {
     let mut cluster = settled(3, 4);
     cluster.meet(&Event::Join { zone: 0 }, false);
     cluster.down = BTreeSet::from([NodeId(4)]);
@@ -557,14 +557,14 @@ fn a_replica_that_joins_outlasts_a_restart_of_its_node_and_not_its_loss() {
     let mut cluster = settled(3, 1);
     cluster.meet(&Event::Join { zone: 0 }, false);
     let replica = cluster.world.apply(AddReplica { group: GroupId(1), node: NodeId(4) }).expect("free").replica;
-    let given_up = Step::RemoveReplica { group: GroupId(1), replica };
-    assert!(!cluster.plan().contains(&given_up));
+    let abandoned = Step::RemoveReplica { group: GroupId(1), replica };
+    assert!(!cluster.plan().contains(&abandoned));
     cluster.down = BTreeSet::from([NodeId(4)]);
-    assert_eq!(cluster.plan(), [given_up]);
+    assert_eq!(cluster.plan(), [abandoned]);
     cluster.silent = JOINING_DOWN_MAX - Duration::from_secs(1);
     assert_eq!(cluster.plan(), [], "it may have most of a large copy");
     cluster.world.set_state(4, NodeState::Lost).expect("it was active");
-    assert!(cluster.plan().contains(&given_up));
+    assert!(cluster.plan().contains(&abandoned));
 }
 
 /// Starts a move to the least loaded node. Returns the group, the source and the target.
@@ -578,7 +578,7 @@ fn begin_move(cluster: &mut Cluster) -> (GroupId, NodeId, NodeId) {
 }
 
 #[test]
-fn a_replica_that_is_moved_takes_the_place_of_that_one_and_stays() {
+fn a_moved_replica_replaces_the_old_one_and_stays() {
     // 27 replicas on four nodes: three have seven, one has six.
     let mut cluster = settled(4, 9);
     let (group, from, to) = begin_move(&mut cluster);
@@ -590,7 +590,7 @@ fn a_replica_that_is_moved_takes_the_place_of_that_one_and_stays() {
 }
 
 #[test]
-fn a_move_to_a_node_that_does_not_answer_is_given_up() {
+fn a_move_to_an_unresponsive_node_is_abandoned() {
     let mut cluster = settled(4, 9);
     let (group, from, to) = begin_move(&mut cluster);
     cluster.down = BTreeSet::from([to]);
@@ -645,7 +645,7 @@ fn replicas_that_wait_for_a_group_without_a_majority_do_not_keep_others_waiting(
 }
 
 #[test]
-fn shards_weigh_among_nodes_of_equally_many_replicas() {
+fn shard_counts_break_ties_between_nodes_with_equal_replica_counts() {
     let mut cluster = Cluster::new(World::of_nodes_and_groups(4, 3), 7);
     cluster.world.active("s", 1, START);
     cluster.world.joined(1, 2);
@@ -658,7 +658,7 @@ fn shards_weigh_among_nodes_of_equally_many_replicas() {
 }
 
 #[test]
-fn a_replica_that_is_only_to_be_deleted_is_not_moved() {
+fn a_retired_replica_is_not_moved() {
     let mut world = World::of_nodes_and_groups(5, 7);
     let joined = |world: &mut World, group, nodes: &[u64]| {
         nodes.iter().for_each(|node| {

@@ -50,7 +50,7 @@ fn a_stream_and_its_consumers_have_a_policy_each() {
 }
 
 #[test]
-fn a_policy_goes_with_what_it_hangs_on() {
+fn a_policy_is_deleted_with_its_resource() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     let audit = register(&mut world, uid, "audit");
@@ -75,7 +75,7 @@ fn a_policy_goes_with_what_it_hangs_on() {
 }
 
 #[test]
-fn a_call_that_is_repeated_does_not_undo_what_came_in_between() {
+fn a_retry_does_not_undo_later_calls() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     world.apply(set(uid, None, "first", 1)).expect("active");
@@ -111,13 +111,13 @@ fn a_policy_has_twenty_thousand_bytes_at_most() {
     let uid = world.active("s", 1, START);
     let longest = "x".repeat(POLICY_BYTES_MAX);
     world.apply(set(uid, None, &longest, 1)).expect("as long as it may be");
-    let refused = SetPolicyError::Size { bytes: 20_001, limit: 20_000 };
-    assert_eq!(world.apply(set(uid, None, &format!("{longest}x"), 2)), Err(refused));
+    let rejected = SetPolicyError::Size { bytes: 20_001, limit: 20_000 };
+    assert_eq!(world.apply(set(uid, None, &format!("{longest}x"), 2)), Err(rejected));
     assert_eq!(policy(&world, uid, None), Some(longest));
 }
 
 #[test]
-fn rows_of_policies_that_no_catalog_wrote_are_refused() {
+fn rows_of_policies_that_no_catalog_wrote_are_rejected() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     world.apply(set(uid, None, "text", 1)).expect("active");

@@ -19,7 +19,7 @@ impl World {
 }
 
 #[test]
-fn a_larger_record_is_taken_at_once_and_may_be_refused_again() {
+fn the_maximum_record_size_changes_at_once_in_both_directions() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 2, START);
     assert_eq!(world.record_size(uid), (StreamStatus::Active, MIB));
@@ -30,7 +30,7 @@ fn a_larger_record_is_taken_at_once_and_may_be_refused_again() {
 }
 
 #[test]
-fn a_call_that_comes_again_and_the_size_that_there_is_change_nothing() {
+fn a_retry_and_the_current_size_change_nothing() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     world.resize(uid, 1, MIB).expect("what it has");
@@ -49,17 +49,17 @@ fn a_call_that_comes_again_and_the_size_that_there_is_change_nothing() {
 }
 
 #[test]
-fn what_no_stream_takes_and_streams_that_are_not_active_are_refused() {
+fn out_of_range_sizes_and_inactive_streams_are_rejected() {
     let mut world = World::bootstrapped();
     let uid = world.create("s", 2, START);
-    let refused = |status| Err(UpdateMaxRecordSizeError::Status { status });
-    assert_eq!(world.resize(uid, 1, 2 * MIB), refused(StreamStatus::Creating));
+    let rejected = |status| Err(UpdateMaxRecordSizeError::Status { status });
+    assert_eq!(world.resize(uid, 1, 2 * MIB), rejected(StreamStatus::Creating));
     let bounds = UpdateMaxRecordSizeError::Bounds { min: MIB, max: 10 * MIB };
     assert_eq!(world.resize(uid, 1, MIB - 1), Err(bounds.clone()));
     assert_eq!(world.resize(uid, 1, 10 * MIB + 1), Err(bounds));
     world.apply(ActivateStream { uid }).expect("created");
     world.begin(uid, 2, &[split(0, HashKey(9))], START).expect("active");
-    assert_eq!(world.resize(uid, 3, 2 * MIB), refused(StreamStatus::Updating));
+    assert_eq!(world.resize(uid, 3, 2 * MIB), rejected(StreamStatus::Updating));
     let absent = StreamUid(9);
     assert_eq!(world.resize(absent, 4, 2 * MIB), Err(UpdateMaxRecordSizeError::NoStream { uid: absent }));
 }

@@ -19,7 +19,7 @@ const ENTRIES: usize = 300;
 
 /// For each kind of command, ordered by its byte: the hash of its results, and its number of error variants, all of
 /// which occur.
-const GIVEN_BELOW_LEVEL_FIVE: [(CommandKind, u64, u8); 18] = [
+const RECORDED_BELOW_LEVEL_FIVE: [(CommandKind, u64, u8); 18] = [
     (CommandKind::Bootstrap, 0x1243_0c04_57e5_a3a8, 3),
     (CommandKind::RegisterNode, 0xd849_7d9a_52a0_9e15, 4),
     (CommandKind::UpdateNode, 0x6401_ddf8_d41b_85b0, 4),
@@ -41,7 +41,7 @@ const GIVEN_BELOW_LEVEL_FIVE: [(CommandKind, u64, u8); 18] = [
 ];
 
 /// The same for commands that split and merge.
-const GIVEN_OF_RESHARDS: [(CommandKind, u64, u8); 8] = [
+const RECORDED_RESHARDS: [(CommandKind, u64, u8); 8] = [
     (CommandKind::BeginReshard, 0xe123_0e6f_87d3_bef5, 6),
     (CommandKind::UpdateShardCount, 0xd343_c94d_ce70_f905, 10),
     (CommandKind::ContinueScaling, 0x3ea3_85d5_2bc2_f3d3, 6),
@@ -53,54 +53,54 @@ const GIVEN_OF_RESHARDS: [(CommandKind, u64, u8); 8] = [
 ];
 
 /// The same for commands that change settings.
-const GIVEN_OF_SETTINGS: [(CommandKind, u64, u8); 3] = [
+const RECORDED_SETTINGS: [(CommandKind, u64, u8); 3] = [
     (CommandKind::SetRetention, 0x5796_1535_e702_64df, 7),
     (CommandKind::FinishRetention, 0xef7a_342a_f5fd_f3d0, 4),
     (CommandKind::UpdateMaxRecordSize, 0x1add_55aa_6723_2044, 5),
 ];
 
 /// The same for commands about consumers.
-const GIVEN_OF_CONSUMERS: [(CommandKind, u64, u8); 2] = [
+const RECORDED_CONSUMERS: [(CommandKind, u64, u8); 2] = [
     (CommandKind::RegisterConsumer, 0xb230_112b_2df6_b5fa, 6),
     (CommandKind::DeregisterConsumer, 0x5ed9_ff75_5840_6979, 4),
 ];
 /// The same for commands about tags of consumers.
-const GIVEN_OF_CONSUMER_TAGS: [(CommandKind, u64, u8); 2] = [
+const RECORDED_CONSUMER_TAGS: [(CommandKind, u64, u8); 2] = [
     (CommandKind::RegisterTaggedConsumer, 0x2e45_876e_44c6_18b1, 7),
     (CommandKind::TagConsumer, 0x2b60_9030_c155_94f6, 6),
 ];
 /// The same for commands about tags.
-const GIVEN_OF_TAGS: [(CommandKind, u64, u8); 2] =
+const RECORDED_TAGS: [(CommandKind, u64, u8); 2] =
     [(CommandKind::TagStream, 0xade0_aad4_a1e8_cace, 5), (CommandKind::UntagStream, 0x1bc7_ded0_1dd2_0001, 4)];
 
 /// The same for commands about modes.
-const GIVEN_OF_MODES: [(CommandKind, u64, u8); 3] = [
+const RECORDED_MODES: [(CommandKind, u64, u8); 3] = [
     (CommandKind::CreateOnDemandStream, 0x8786_f37f_f3a2_4302, 5),
     (CommandKind::UpdateStreamMode, 0x2188_ab73_64f0_47f3, 7),
     (CommandKind::UpdateWarmThroughput, 0x9067_6314_833f_9db3, 6),
 ];
 
 /// The same for commands about metrics of shards and about accounts.
-const GIVEN_OF_MONITORING: [(CommandKind, u64, u8); 2] = [
+const RECORDED_MONITORING: [(CommandKind, u64, u8); 2] = [
     (CommandKind::SetShardMetrics, 0x5e92_b906_ba71_3145, 4),
     (CommandKind::UpdateAccountSettings, 0x8441_f0d2_127a_6e9d, 2),
 ];
 
 /// The same for UpdateShardCount with another quota.
-const GIVEN_OF_SCALING: [(CommandKind, u64, u8); 1] = [(CommandKind::ScaleStream, 0x6f06_f1df_78db_8715, 10)];
+const RECORDED_SCALING: [(CommandKind, u64, u8); 1] = [(CommandKind::ScaleStream, 0x6f06_f1df_78db_8715, 10)];
 /// The same for commands about policies.
-const GIVEN_OF_POLICIES: [(CommandKind, u64, u8); 2] =
+const RECORDED_POLICIES: [(CommandKind, u64, u8); 2] =
     [(CommandKind::SetPolicy, 0x8061_06a3_5528_0507, 6), (CommandKind::RemovePolicy, 0x35cc_bf06_9446_3fe2, 5)];
 
 /// The same for commands about encryption, but for the limit of data keys, which no short log reaches.
-const GIVEN_OF_ENCRYPTION: [(CommandKind, u64, u8); 3] = [
+const RECORDED_ENCRYPTION: [(CommandKind, u64, u8); 3] = [
     (CommandKind::StartStreamEncryption, 0x547d_d112_fe8f_eec6, 5),
     (CommandKind::StopStreamEncryption, 0xb44a_b24c_a363_3ec1, 5),
     (CommandKind::RotateDataKey, 0xf1a5_1160_e4af_750f, 4),
 ];
 
 /// The same for replica moves, and for the rule that the last active node stays active.
-const GIVEN_OF_MOVES: [(CommandKind, u64, u8); 2] =
+const RECORDED_MOVES: [(CommandKind, u64, u8); 2] =
     [(CommandKind::SetNodeState, 0x341c_aeb0_7de1_ceea, 7), (CommandKind::MoveReplica, 0x06dc_4181_d2e7_e9fe, 10)];
 
 /// Node states to choose from, repeated by weight.
@@ -513,11 +513,11 @@ fn add(hash: &mut u64, bytes: &[u8]) {
     }
 }
 
-type Given = Vec<(CommandKind, u64, BTreeSet<u8>)>;
+type ReplayResult = Vec<(CommandKind, u64, BTreeSet<u8>)>;
 
 /// Hashes the results of each kind in generated logs. `kinds` is repeated by weight.
-fn given(mut writer: Writer, kinds: &[CommandKind], entries: usize) -> Given {
-    let mut given: Given =
+fn given(mut writer: Writer, kinds: &[CommandKind], entries: usize) -> ReplayResult {
+    let mut given: ReplayResult =
         CommandKind::ALL.into_iter().map(|kind| (kind, 0xcbf2_9ce4_8422_2325, BTreeSet::new())).collect();
     for _ in 0..LOGS {
         let mut world = World::default();
@@ -544,27 +544,27 @@ fn compare(given: &[(CommandKind, u64, BTreeSet<u8>)], recorded: &[(CommandKind,
     let differing: Vec<String> = given
         .iter()
         .zip(recorded)
-        .filter(|((kind, hash, outcomes), (recorded, hash_recorded, refusals))| {
-            (kind, hash) != (recorded, hash_recorded) || !outcomes.iter().copied().eq(0..=*refusals)
+        .filter(|((kind, hash, outcomes), (recorded, hash_recorded, error_count))| {
+            (kind, hash) != (recorded, hash_recorded) || !outcomes.iter().copied().eq(0..=*error_count)
         })
-        .map(|((kind, hash, outcomes), _)| format!("{kind:?} gave {hash:#018x} and refusals {outcomes:?}"))
+        .map(|((kind, hash, outcomes), _)| format!("{kind:?} gave {hash:#018x} and errors {outcomes:?}"))
         .collect();
     assert!(differing.is_empty(), "{differing:#?}");
     assert_eq!(given.len(), recorded.len());
 }
 
 #[test]
-fn a_log_gives_what_it_gave_when_it_was_written() {
+fn a_log_replays_to_its_recorded_results() {
     let writer = Writer { chance: 0x9e37_79b9_7f4a_7c15, first_levels: &[1, 1, 2, 3], levels: &[1, 2, 3, 3, 3, 4] };
-    let kinds = &CommandKind::ALL[..GIVEN_BELOW_LEVEL_FIVE.len()];
-    compare(&given(writer, kinds, ENTRIES)[..kinds.len()], &GIVEN_BELOW_LEVEL_FIVE);
+    let kinds = &CommandKind::ALL[..RECORDED_BELOW_LEVEL_FIVE.len()];
+    compare(&given(writer, kinds, ENTRIES)[..kinds.len()], &RECORDED_BELOW_LEVEL_FIVE);
 }
 
 #[test]
-fn a_log_of_reshards_gives_what_it_gave_when_it_was_written() {
+fn a_log_of_reshards_replays_to_its_recorded_results() {
     let writer = Writer { chance: 0x2545_f491_4f6c_dd1d, first_levels: &[4, 5, 5, 5, 5], levels: &[5] };
-    let first = GIVEN_BELOW_LEVEL_FIVE.len();
-    let reshards = &CommandKind::ALL[first..first + GIVEN_OF_RESHARDS.len()];
+    let first = RECORDED_BELOW_LEVEL_FIVE.len();
+    let reshards = &CommandKind::ALL[first..first + RECORDED_RESHARDS.len()];
     let others = [
         CommandKind::Bootstrap,
         CommandKind::RegisterNode,
@@ -578,13 +578,13 @@ fn a_log_of_reshards_gives_what_it_gave_when_it_was_written() {
         CommandKind::FinishDeleteStream,
     ];
     let kinds = [&others[..], &reshards.repeat(12)].concat();
-    compare(&given(writer, &kinds, 5 * ENTRIES)[first..first + reshards.len()], &GIVEN_OF_RESHARDS);
+    compare(&given(writer, &kinds, 5 * ENTRIES)[first..first + reshards.len()], &RECORDED_RESHARDS);
 }
 
 #[test]
-fn a_log_of_settings_gives_what_it_gave_when_it_was_written() {
+fn a_log_of_settings_replays_to_its_recorded_results() {
     let writer = Writer { chance: 0x6a09_e667_f3bc_c909, first_levels: &[5, 6, 6, 6], levels: &[6] };
-    let settings = GIVEN_OF_SETTINGS.map(|(kind, ..)| kind);
+    let settings = RECORDED_SETTINGS.map(|(kind, ..)| kind);
     let others = [
         CommandKind::Bootstrap,
         CommandKind::CreateStream,
@@ -598,13 +598,13 @@ fn a_log_of_settings_gives_what_it_gave_when_it_was_written() {
     let kinds = [&others[..], &settings.repeat(4)].concat();
     let mut given = given(writer, &kinds, ENTRIES);
     given.retain(|(kind, ..)| settings.contains(kind));
-    compare(&given, &GIVEN_OF_SETTINGS);
+    compare(&given, &RECORDED_SETTINGS);
 }
 
 #[test]
-fn a_log_of_consumers_gives_what_it_gave_when_it_was_written() {
+fn a_log_of_consumers_replays_to_its_recorded_results() {
     let writer = Writer { chance: 0x6a09_e667_f3bc_c909, first_levels: &[5, 6, 6, 6, 6], levels: &[6] };
-    let consumers = GIVEN_OF_CONSUMERS.map(|(kind, ..)| kind);
+    let consumers = RECORDED_CONSUMERS.map(|(kind, ..)| kind);
     let others = [
         CommandKind::Bootstrap,
         CommandKind::CreateStream,
@@ -615,24 +615,24 @@ fn a_log_of_consumers_gives_what_it_gave_when_it_was_written() {
     let kinds = [&others[..], &consumers.repeat(12)].concat();
     let mut given = given(writer, &kinds, ENTRIES);
     given.retain(|(kind, ..)| consumers.contains(kind));
-    compare(&given, &GIVEN_OF_CONSUMERS);
+    compare(&given, &RECORDED_CONSUMERS);
 }
 
 #[test]
-fn a_log_of_tagged_consumers_gives_what_it_gave_when_it_was_written() {
+fn a_log_of_tagged_consumers_replays_to_its_recorded_results() {
     let writer = Writer { chance: 0x6a09_e667_f3bc_c909, first_levels: &[6, 7, 7, 7, 7], levels: &[7] };
-    let tagging = GIVEN_OF_CONSUMER_TAGS.map(|(kind, ..)| kind);
+    let tagging = RECORDED_CONSUMER_TAGS.map(|(kind, ..)| kind);
     let others = [CommandKind::ActivateStream, CommandKind::DeregisterConsumer];
     let kinds = [&LIVES_OF_STREAMS[..], &others, &tagging.repeat(8)].concat();
     let mut given = given(writer, &kinds, ENTRIES);
     given.retain(|(kind, ..)| tagging.contains(kind));
-    compare(&given, &GIVEN_OF_CONSUMER_TAGS);
+    compare(&given, &RECORDED_CONSUMER_TAGS);
 }
 
 #[test]
-fn a_log_of_tags_gives_what_it_gave_when_it_was_written() {
+fn a_log_of_tags_replays_to_its_recorded_results() {
     let writer = Writer { chance: 0x9e37_79b9_7f4a_7c15, first_levels: &[5, 6, 6, 6, 6], levels: &[6] };
-    let tagging = GIVEN_OF_TAGS.map(|(kind, ..)| kind);
+    let tagging = RECORDED_TAGS.map(|(kind, ..)| kind);
     let others = [
         CommandKind::Bootstrap,
         CommandKind::RegisterNode,
@@ -645,21 +645,21 @@ fn a_log_of_tags_gives_what_it_gave_when_it_was_written() {
     let kinds = [&others[..], &tagging.repeat(8)].concat();
     let gave = given(writer, &kinds, ENTRIES);
     let of_tags: Vec<_> = gave.into_iter().filter(|(kind, ..)| tagging.contains(kind)).collect();
-    compare(&of_tags, &GIVEN_OF_TAGS);
+    compare(&of_tags, &RECORDED_TAGS);
 }
 
 #[test]
-fn a_log_of_metrics_and_accounts_gives_what_it_gave_when_it_was_written() {
+fn a_log_of_metrics_and_accounts_replays_to_its_recorded_results() {
     let writer = Writer { chance: 0xbb67_ae85_84ca_a73b, first_levels: &[6, 7, 7, 7, 7], levels: &[7] };
-    let monitoring = GIVEN_OF_MONITORING.map(|(kind, ..)| kind);
+    let monitoring = RECORDED_MONITORING.map(|(kind, ..)| kind);
     let kinds = [&LIVES_OF_STREAMS[..], &monitoring.repeat(8)].concat();
     let mut given = given(writer, &kinds, ENTRIES);
     given.retain(|(kind, ..)| monitoring.contains(kind));
-    compare(&given, &GIVEN_OF_MONITORING);
+    compare(&given, &RECORDED_MONITORING);
 }
 
 #[test]
-fn a_log_of_scalings_gives_what_it_gave_when_it_was_written() {
+fn a_log_of_scalings_replays_to_its_recorded_results() {
     let writer = Writer { chance: 0x3c6e_f372_fe94_f82b, first_levels: &[6, 7, 7, 7, 7], levels: &[7] };
     let reshards = [
         CommandKind::ScaleStream,
@@ -672,44 +672,44 @@ fn a_log_of_scalings_gives_what_it_gave_when_it_was_written() {
     let kinds = [&LIVES_OF_STREAMS[..], &reshards.repeat(8)].concat();
     let mut given = given(writer, &kinds, 5 * ENTRIES);
     given.retain(|(kind, ..)| *kind == CommandKind::ScaleStream);
-    compare(&given, &GIVEN_OF_SCALING);
+    compare(&given, &RECORDED_SCALING);
 }
 
 #[test]
-fn a_log_of_policies_gives_what_it_gave_when_it_was_written() {
+fn a_log_of_policies_replays_to_its_recorded_results() {
     let writer = Writer { chance: 0x3c6e_f372_fe94_f82b, first_levels: &[6, 7, 7, 7, 7], levels: &[7] };
-    let policies = GIVEN_OF_POLICIES.map(|(kind, ..)| kind);
+    let policies = RECORDED_POLICIES.map(|(kind, ..)| kind);
     let consumers = [CommandKind::RegisterConsumer, CommandKind::RegisterConsumer, CommandKind::DeregisterConsumer];
     let kinds = [&LIVES_OF_STREAMS[..], &consumers, &policies.repeat(8)].concat();
     let mut given = given(writer, &kinds, ENTRIES);
     given.retain(|(kind, ..)| policies.contains(kind));
-    compare(&given, &GIVEN_OF_POLICIES);
+    compare(&given, &RECORDED_POLICIES);
 }
 
 #[test]
-fn a_log_of_encryption_gives_what_it_gave_when_it_was_written() {
+fn a_log_of_encryption_replays_to_its_recorded_results() {
     let writer = Writer { chance: 0x9e37_79b9_7f4a_7c15, first_levels: &[6, 7, 7, 7, 7], levels: &[7] };
-    let encryption = GIVEN_OF_ENCRYPTION.map(|(kind, ..)| kind);
+    let encryption = RECORDED_ENCRYPTION.map(|(kind, ..)| kind);
     let kinds = [&LIVES_OF_STREAMS[..], &encryption.repeat(12)].concat();
     let mut given = given(writer, &kinds, ENTRIES);
     given.retain(|(kind, ..)| encryption.contains(kind));
-    compare(&given, &GIVEN_OF_ENCRYPTION);
+    compare(&given, &RECORDED_ENCRYPTION);
 }
 
 #[test]
-fn a_log_of_modes_gives_what_it_gave_when_it_was_written() {
+fn a_log_of_modes_replays_to_its_recorded_results() {
     let writer = Writer { chance: 0x6a09_e667_f3bc_c909, first_levels: &[6, 7, 7, 7, 7], levels: &[7] };
-    let modes = GIVEN_OF_MODES.map(|(kind, ..)| kind);
+    let modes = RECORDED_MODES.map(|(kind, ..)| kind);
     let kinds = [&LIVES_OF_STREAMS[..], &[CommandKind::ActivateStream], &modes.repeat(4)].concat();
     let mut given = given(writer, &kinds, ENTRIES);
     given.retain(|(kind, ..)| modes.contains(kind));
-    compare(&given, &GIVEN_OF_MODES);
+    compare(&given, &RECORDED_MODES);
 }
 
 #[test]
-fn a_log_of_moves_gives_what_it_gave_when_it_was_written() {
+fn a_log_of_moves_replays_to_its_recorded_results() {
     let writer = Writer { chance: 0x3c6e_f372_fe94_f82b, first_levels: &[1, 7, 8, 8, 8, 8], levels: &[8] };
-    let moves = GIVEN_OF_MOVES.map(|(kind, ..)| kind);
+    let moves = RECORDED_MOVES.map(|(kind, ..)| kind);
     let others = [
         CommandKind::Bootstrap,
         CommandKind::RegisterNode,
@@ -722,5 +722,5 @@ fn a_log_of_moves_gives_what_it_gave_when_it_was_written() {
     let kinds = [&others[..], &moves.repeat(2)].concat();
     let mut given = given(writer, &kinds, ENTRIES);
     given.retain(|(kind, ..)| moves.contains(kind));
-    compare(&given, &GIVEN_OF_MOVES);
+    compare(&given, &RECORDED_MOVES);
 }

@@ -19,7 +19,7 @@ fn children_of_a_split_take_over_where_their_parent_ends() {
     assert_eq!((begun.before, begun.after), (1, 2));
     let stream = world.stream(uid);
     assert_eq!(stream.stream.status, StreamStatus::Updating);
-    assert_eq!(stream.shards().len(), 1, "nobody is routed to what is in preparation");
+    assert_eq!(stream.shards().len(), 1, "nothing is routed to pending children");
     assert_eq!(stream.route(HashKey::MAX).id, ShardId(0));
     let round = stream.round().expect("under way");
     assert_eq!((round.id, round.stage), (begun.version, RoundStage::Preparing));
@@ -41,7 +41,7 @@ fn children_of_a_split_take_over_where_their_parent_ends() {
 }
 
 #[test]
-fn a_merge_names_the_shard_that_was_asked_for_and_its_neighbour_in_either_order() {
+fn a_merge_records_its_parent_and_adjacent_parent_in_either_order() {
     for (parent, adjacent) in [(0, 1), (1, 0)] {
         let mut world = World::bootstrapped();
         let uid = world.active("s", 2, START);
@@ -72,7 +72,7 @@ fn one_commit_carries_out_all_steps_of_a_round() {
 }
 
 #[test]
-fn a_call_that_began_a_reshard_is_answered_the_same_at_every_stage_and_afterwards() {
+fn a_retried_reshard_gets_the_same_result_at_every_stage_and_afterwards() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     let first = world.begin(uid, 7, &[split(0, MIDDLE)], START);
@@ -85,12 +85,12 @@ fn a_call_that_began_a_reshard_is_answered_the_same_at_every_stage_and_afterward
     assert_eq!(world.begin(uid, 7, &[split(0, MIDDLE)], at(8)), first);
     assert_eq!(world.stream(uid).open_count(), 1);
 
-    let closed = steps_refused(StepsError::Closed { shard: ShardId(0) });
+    let closed = steps_error(StepsError::Closed { shard: ShardId(0) });
     assert_eq!(world.begin(uid, 8, &[split(0, MIDDLE)], at(9)), Err(closed), "another call is another reshard");
 }
 
 #[test]
-fn calls_are_remembered_until_many_others_came() {
+fn calls_are_deduplicated_until_newer_ones_evict_them() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     let first = world.begin(uid, 1_000, &[split(0, MIDDLE)], START).expect("active");
@@ -100,7 +100,7 @@ fn calls_are_remembered_until_many_others_came() {
         world.apply(AbortReshard { uid, request: RequestId(request) }).expect("in preparation");
     }
     assert_eq!(world.begin(uid, 1_000, &[split(0, MIDDLE)], START), Ok(first));
-    world.begin(uid, 1, &[split(0, MIDDLE)], START).expect("remembered too");
+    world.begin(uid, 1, &[split(0, MIDDLE)], START).expect("deduplicated too");
     assert_eq!(world.stream(uid).stream.status, StreamStatus::Active);
     world.begin(uid, 2_000, &[split(0, MIDDLE)], START).expect("active");
     world.apply(AbortReshard { uid, request: RequestId(2_000) }).expect("in preparation");
@@ -109,7 +109,7 @@ fn calls_are_remembered_until_many_others_came() {
 }
 
 #[test]
-fn what_cannot_be_split_or_merged_is_refused_with_the_values_that_messages_need() {
+fn invalid_splits_and_merges_are_rejected_with_the_values_that_messages_need() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 4, START);
     world.resharded(uid, &[merge(0, 1)], at(1));
@@ -130,8 +130,8 @@ fn what_cannot_be_split_or_merged_is_refused_with_the_values_that_messages_need(
         (vec![merge(3, 3)], not_adjacent(3, 3)),
         (vec![merge(2, 3), split(2, HashKey(2 * QUARTER + 9))], StepsError::Repeated { shard: ShardId(2) }),
     ]);
-    for (request, (steps, refused)) in (100..).zip(cases) {
-        assert_eq!(world.begin(uid, request, &steps, at(2)), Err(steps_refused(refused)), "{steps:?}");
+    for (request, (steps, rejected)) in (100..).zip(cases) {
+        assert_eq!(world.begin(uid, request, &steps, at(2)), Err(steps_error(rejected)), "{steps:?}");
     }
     for key in [2 * QUARTER + 2, 3 * QUARTER - 2] {
         let request = key;
@@ -141,12 +141,12 @@ fn what_cannot_be_split_or_merged_is_refused_with_the_values_that_messages_need(
 }
 
 #[test]
-fn a_stream_that_is_not_active_is_not_resharded_but_a_wrong_shard_is_told_first() {
+fn an_inactive_stream_is_not_resharded_but_an_unknown_shard_is_reported_first() {
     let mut world = World::bootstrapped();
     let uid = world.create("s", 1, START);
     let status = |status| Err(BeginReshardError::Status { status });
     assert_eq!(world.begin(uid, 1, &[split(0, MIDDLE)], START), status(StreamStatus::Creating));
-    let absent = steps_refused(StepsError::NoShard { shard: ShardId(1) });
+    let absent = steps_error(StepsError::NoShard { shard: ShardId(1) });
     assert_eq!(world.begin(uid, 1, &[split(1, MIDDLE)], START), Err(absent));
     world.apply(ActivateStream { uid }).expect("created");
     world.begin(uid, 1, &[split(0, MIDDLE)], START).expect("active");
@@ -162,8 +162,8 @@ fn below_level_five_nothing_is_resharded() {
     let mut world = World::default();
     world.apply(Bootstrap { feature_level: 4, ..bootstrap(2) }).expect("the first bootstrap");
     let uid = world.active("s", 1, START);
-    let refused = BeginReshardError::FeatureLevel { cluster: 4, needed: 5 };
-    assert_eq!(world.begin(uid, 1, &[split(0, MIDDLE)], START), Err(refused));
+    let rejected = BeginReshardError::FeatureLevel { cluster: 4, needed: 5 };
+    assert_eq!(world.begin(uid, 1, &[split(0, MIDDLE)], START), Err(rejected));
 }
 
 #[test]
@@ -174,8 +174,8 @@ fn the_accounts_limit_counts_what_reshards_under_way_will_add() {
         |uid, request, steps: &[ReshardStep]| BeginReshard { shard_limit: 5, ..begin(uid, request, steps, START) };
     world.apply(begin(one, 1, &[split(0, HashKey(QUARTER))])).expect("five of five");
     assert_eq!(world.catalog.open_shard_count(ACCOUNT), 5);
-    let refused = BeginReshardError::ShardLimit { current: 5, limit: 5, requested: 1 };
-    assert_eq!(world.apply(begin(other, 2, &[split(0, HashKey(QUARTER))])), Err(refused));
+    let rejected = BeginReshardError::ShardLimit { current: 5, limit: 5, requested: 1 };
+    assert_eq!(world.apply(begin(other, 2, &[split(0, HashKey(QUARTER))])), Err(rejected));
     let created = world.apply(CreateStream { shard_limit: 5, ..create("c", 1, START) });
     assert_eq!(created, Err(CreateStreamError::ShardLimit { current: 5, limit: 5, requested: 1 }));
     world.apply(begin(other, 3, &[merge(0, 1)])).expect("takes one away");
@@ -206,8 +206,8 @@ fn a_round_is_aborted_before_its_parents_may_be_sealed_and_never_after() {
     assert_eq!(ids, [3, 4], "ids are not used again");
     let sealing = world.seal(uid);
     assert_eq!(world.seal(uid), sealing, "may be repeated");
-    let refused = AbortReshardError::Sealing { round: begun.version };
-    assert_eq!(world.apply(AbortReshard { uid, request: RequestId(2) }), Err(refused));
+    let rejected = AbortReshardError::Sealing { round: begun.version };
+    assert_eq!(world.apply(AbortReshard { uid, request: RequestId(2) }), Err(rejected));
     let other = AbortReshardError::NotUnderway { request: RequestId(1) };
     assert_eq!(world.apply(AbortReshard { uid, request: RequestId(1) }), Err(other));
 }
@@ -224,27 +224,27 @@ fn a_commit_needs_the_ending_of_every_parent_and_of_no_other_shard() {
     let reborn = Ending { epoch: ShardEpoch { created_s: one.epoch.created_s + 1, ..one.epoch }, ..one };
     let missing = |id| CommitReshardError::Missing { shard: ShardId(id) };
     let no_parent = |id| CommitReshardError::NotAParent { shard: ShardId(id) };
-    for (endings, refused) in [
+    for (endings, rejected) in [
         (vec![], missing(0)),
         (vec![zero], missing(1)),
         (vec![zero, one, two], no_parent(2)),
         (vec![zero, one, one], no_parent(1)),
         (vec![zero, reborn], no_parent(1)),
     ] {
-        assert_eq!(world.apply(CommitReshard { uid, round, endings, now: at(1) }), Err(refused));
+        assert_eq!(world.apply(CommitReshard { uid, round, endings, now: at(1) }), Err(rejected));
     }
     let centuries_off = Timestamp::from_millis(u64::MAX);
     let endings = vec![one, zero];
-    let refused = CommitReshardError::Time { at: centuries_off };
+    let rejected = CommitReshardError::Time { at: centuries_off };
     let commit = CommitReshard { uid, round, endings, now: at(1) };
-    assert_eq!(world.apply(CommitReshard { now: centuries_off, ..commit.clone() }), Err(refused));
+    assert_eq!(world.apply(CommitReshard { now: centuries_off, ..commit.clone() }), Err(rejected));
     world.apply(commit.clone()).expect("both");
     assert_eq!(world.stream(uid).shards()[3].opened, at(3), "not before the parents were sealed");
     assert_eq!(world.apply(commit), Err(CommitReshardError::NotUnderway { round }), "it is over");
 }
 
 #[test]
-fn a_deletion_ends_a_reshard_at_any_stage_and_tells_the_childrens_groups() {
+fn a_deletion_ends_a_reshard_at_any_stage_and_includes_the_childrens_groups() {
     for sealing in [false, true] {
         let mut world = World::bootstrapped();
         let uid = world.active("s", 1, START);
@@ -264,8 +264,8 @@ fn a_deletion_ends_a_reshard_at_any_stage_and_tells_the_childrens_groups() {
         assert!(children.iter().all(|group| deleting.groups.contains(group)), "{children:?}");
         assert_eq!(world.apply(SealParents { uid, round }), Err(SealParentsError::NotUnderway { round }));
         assert_eq!(world.commit(uid, at(1)), Err(CommitReshardError::NotUnderway { round }));
-        let refused = AbortReshardError::NotUnderway { request: RequestId(1) };
-        assert_eq!(world.apply(AbortReshard { uid, request: RequestId(1) }), Err(refused));
+        let rejected = AbortReshardError::NotUnderway { request: RequestId(1) };
+        assert_eq!(world.apply(AbortReshard { uid, request: RequestId(1) }), Err(rejected));
         world.apply(FinishDeleteStream { uid }).expect("deleting");
         assert_eq!(world.catalog.open_shard_count(ACCOUNT), 1, "that of the other stream");
         world.active("s", 1, START);
@@ -273,7 +273,7 @@ fn a_deletion_ends_a_reshard_at_any_stage_and_tells_the_childrens_groups() {
 }
 
 #[test]
-fn create_seconds_grow_from_parent_to_child_also_when_the_clock_stands_still_or_goes_back() {
+fn creation_seconds_grow_from_parent_to_child_even_if_the_clock_stalls_or_goes_back() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     for (generation, now) in (0u32..).zip([START, START, START.minus(Duration::from_secs(900)), START]) {
@@ -285,12 +285,12 @@ fn create_seconds_grow_from_parent_to_child_also_when_the_clock_stands_still_or_
 }
 
 #[test]
-fn an_account_without_time_left_in_sequence_numbers_is_refused() {
+fn a_reshard_at_a_time_beyond_sequence_numbers_is_rejected() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     let now = Timestamp::from_millis(u64::MAX);
-    let refused = steps_refused(StepsError::Time { created_s: now.as_secs() });
-    assert_eq!(world.begin(uid, 1, &[split(0, MIDDLE)], now), Err(refused));
+    let rejected = steps_error(StepsError::Time { created_s: now.as_secs() });
+    assert_eq!(world.begin(uid, 1, &[split(0, MIDDLE)], now), Err(rejected));
 }
 
 #[test]
@@ -366,7 +366,7 @@ fn expired_shards_are_removed_and_the_horizon_stays_where_ranges_are_covered() {
 }
 
 #[test]
-fn a_stream_is_scaled_in_rounds_and_is_active_when_its_ranges_are_there() {
+fn a_stream_is_scaled_in_rounds_and_is_active_once_it_reaches_the_target() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 4, START);
     let begun = world.scale(uid, 1, 5, START).expect("active");
@@ -410,21 +410,21 @@ fn a_scaling_can_be_given_up_between_its_rounds() {
 }
 
 #[test]
-fn a_scaling_is_refused_as_aws_refuses_it() {
+fn scaling_is_rejected_in_the_same_cases_as_in_aws() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 5, START);
     let target = |target| {
         let target = NonZeroU32::new(target).expect("from 1");
         UpdateShardCount { uid, target, now: START, shard_limit: 8, request: RequestId(77) }
     };
-    for (requested, refused) in [
+    for (requested, rejected) in [
         (5, UpdateShardCountError::Same { current: 5 }),
         (11, UpdateShardCountError::Growth { current: 5, target: 11 }),
         (2, UpdateShardCountError::Shrinking { current: 5, target: 2 }),
         (10_001, UpdateShardCountError::TargetLimit { target: 10_001, limit: 10_000 }),
         (9, UpdateShardCountError::ShardLimit { current: 5, limit: 8, requested: 4 }),
     ] {
-        assert_eq!(world.apply(target(requested)), Err(refused));
+        assert_eq!(world.apply(target(requested)), Err(rejected));
     }
     world.apply(target(3)).expect("half of five, rounded");
     let updating = UpdateShardCountError::Status { status: StreamStatus::Updating };

@@ -26,7 +26,7 @@ pub fn begin(uid: StreamUid, request: u128, steps: &[ReshardStep], now: Timestam
     BeginReshard { uid, steps: steps.to_vec(), now, shard_limit: 20_000, request: RequestId(request) }
 }
 
-pub fn steps_refused(reason: StepsError) -> BeginReshardError {
+pub fn steps_error(reason: StepsError) -> BeginReshardError {
     BeginReshardError::Steps { reason }
 }
 

@@ -62,7 +62,7 @@ fn a_longer_retention_is_shown_once_every_group_keeps_it() {
 }
 
 #[test]
-fn a_shorter_retention_is_shown_from_its_record_on() {
+fn a_shorter_retention_is_reported_at_once() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 2, START);
     world.raise(uid, 1, 8_760).expect("the longest");
@@ -75,7 +75,7 @@ fn a_shorter_retention_is_shown_from_its_record_on() {
 }
 
 #[test]
-fn the_wrong_direction_and_what_no_stream_keeps_are_refused_with_what_there_is() {
+fn the_wrong_direction_and_out_of_range_periods_are_rejected_with_the_bound() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     world.raise(uid, 1, 48).expect("active");
@@ -91,7 +91,7 @@ fn the_wrong_direction_and_what_no_stream_keeps_are_refused_with_what_there_is()
 }
 
 #[test]
-fn the_retention_that_a_stream_has_is_taken_and_changes_nothing() {
+fn the_current_retention_is_accepted_and_changes_nothing() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     world.raise(uid, 1, 24).expect("what it has");
@@ -115,17 +115,17 @@ fn i12_a_decrease_that_changed_nothing_does_not_undo_a_later_increase() {
 fn only_an_active_streams_retention_is_changed() {
     let mut world = World::bootstrapped();
     let uid = world.create("s", 2, START);
-    let refused = |status| Err(SetRetentionError::Status { status });
-    assert_eq!(world.raise(uid, 1, 48), refused(StreamStatus::Creating));
+    let rejected = |status| Err(SetRetentionError::Status { status });
+    assert_eq!(world.raise(uid, 1, 48), rejected(StreamStatus::Creating));
     world.apply(ActivateStream { uid }).expect("created");
     world.begin(uid, 2, &[split(0, HashKey(9))], START).expect("active");
-    assert_eq!(world.raise(uid, 3, 48), refused(StreamStatus::Updating));
+    assert_eq!(world.raise(uid, 3, 48), rejected(StreamStatus::Updating));
     world.seal(uid).expect("in preparation");
     world.commit(uid, START).expect("sealed");
     world.raise(uid, 4, 48).expect("active again");
-    assert_eq!(world.lower(uid, 5, 24), refused(StreamStatus::Updating));
+    assert_eq!(world.lower(uid, 5, 24), rejected(StreamStatus::Updating));
     world.apply(BeginDeleteStream { account: ACCOUNT, name: stream_name("s") }).expect("there");
-    assert_eq!(world.raise(uid, 6, 72), refused(StreamStatus::Deleting));
+    assert_eq!(world.raise(uid, 6, 72), rejected(StreamStatus::Deleting));
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn a_stream_whose_retention_changes_is_not_resharded() {
 }
 
 #[test]
-fn a_call_that_comes_again_changes_nothing_again() {
+fn a_retry_changes_nothing() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     world.raise(uid, 1, 48).expect("active");
@@ -157,7 +157,7 @@ fn a_call_that_comes_again_changes_nothing_again() {
 }
 
 #[test]
-fn calls_are_remembered_up_to_a_limit() {
+fn calls_are_deduplicated_up_to_a_limit() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     for nth in 0..crate::limits::RECENT_SETTING_CALLS_MAX as u32 + 3 {
@@ -179,12 +179,12 @@ fn the_end_of_an_earlier_change_does_not_end_the_next_one() {
     world.apply(FinishRetention { uid, change: first }).expect("over since long");
     assert_eq!(world.retention(uid), (StreamStatus::Updating, hours(48), Some(hours(72))));
     for change in [MapVersion(0), MapVersion(second.0 + 1)] {
-        let refused = FinishRetentionError::NotUnderway { change };
-        assert_eq!(world.apply(FinishRetention { uid, change }), Err(refused));
+        let rejected = FinishRetentionError::NotUnderway { change };
+        assert_eq!(world.apply(FinishRetention { uid, change }), Err(rejected));
     }
     let absent = StreamUid(9);
-    let refused = world.apply(FinishRetention { uid: absent, change: second });
-    assert_eq!(refused, Err(FinishRetentionError::NoStream { uid: absent }));
+    let rejected = world.apply(FinishRetention { uid: absent, change: second });
+    assert_eq!(rejected, Err(FinishRetentionError::NoStream { uid: absent }));
 }
 
 #[test]

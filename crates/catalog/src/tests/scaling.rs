@@ -106,7 +106,7 @@ fn a_stream_as_it_was_created_is_at_its_own_count() {
 }
 
 #[test]
-fn four_shards_become_five_by_splits_first_and_merges_where_all_is_cut() {
+fn four_shards_become_five_by_splits_and_then_merges() {
     let open = tiles(4);
     let steps = scaling_steps(open.iter(), number(5));
     let fifth = |nth: u128| HashKey(u128::MAX / 5 * nth);
@@ -123,7 +123,7 @@ fn four_shards_become_five_by_splits_first_and_merges_where_all_is_cut() {
 }
 
 #[test]
-fn what_a_call_may_ask_of_a_uniform_stream_takes_at_most_three_rounds() {
+fn any_allowed_target_for_a_uniform_stream_takes_at_most_three_rounds() {
     for count in 1..=40_u32 {
         for target in count.div_ceil(2)..=count * 2 {
             let (taken, open) = rounds(tiles(count), target);
@@ -170,7 +170,7 @@ proptest! {
     }
 
     #[test]
-    fn any_part_of_each_round_leads_there_too(borders in borders(), target in 1u32..40,
+    fn partial_rounds_also_reach_the_target(borders in borders(), target in 1u32..40,
                                               chances in proptest::collection::vec(any::<u64>(), 1..8)) {
         let mut open = shards(&borders);
         for round in 0.. {
@@ -188,7 +188,7 @@ proptest! {
     }
 
     #[test]
-    fn ranges_that_are_there_stay(target in 1u32..200) {
+    fn existing_target_ranges_are_kept(target in 1u32..200) {
         let (_, open) = rounds(tiles(1), target);
         prop_assert!(spread(&open) <= 1);
         prop_assert_eq!(scaling_steps(open.iter(), number(target)), []);

@@ -49,7 +49,7 @@ fn a_name_is_taken_from_creation_until_the_deletion_is_finished() {
 }
 
 #[test]
-fn the_call_that_created_a_stream_gets_the_same_answer_when_repeated() {
+fn a_retried_creation_gets_the_same_result() {
     let mut world = World::bootstrapped();
     let first = world.apply(create("s", 2, START)).expect("a new stream");
     assert_eq!(world.apply(create("s", 2, START)), Ok(first));
@@ -61,14 +61,14 @@ fn the_account_keeps_within_its_shard_limit() {
     let mut world = World::bootstrapped();
     let with_limit = |name, shards, shard_limit| CreateStream { shard_limit, ..create(name, shards, START) };
     world.apply(with_limit("a", 4, 5)).expect("four of five");
-    let refused = CreateStreamError::ShardLimit { current: 4, limit: 5, requested: 2 };
-    assert_eq!(world.apply(with_limit("b", 2, 5)), Err(refused));
+    let rejected = CreateStreamError::ShardLimit { current: 4, limit: 5, requested: 2 };
+    assert_eq!(world.apply(with_limit("b", 2, 5)), Err(rejected));
     world.apply(with_limit("b", 1, 5)).expect("five of five");
     assert_eq!(world.catalog.open_shard_count(ACCOUNT), 5);
 
     let limit = crate::limits::STREAM_SHARDS_MAX;
-    let refused = CreateStreamError::StreamShardLimit { requested: u32::MAX, limit };
-    assert_eq!(world.apply(with_limit("c", u32::MAX, u32::MAX)), Err(refused));
+    let rejected = CreateStreamError::StreamShardLimit { requested: u32::MAX, limit };
+    assert_eq!(world.apply(with_limit("c", u32::MAX, u32::MAX)), Err(rejected));
 
     world.delete("a");
     assert_eq!(world.catalog.open_shard_count(ACCOUNT), 1);
@@ -112,7 +112,7 @@ fn a_stream_created_again_has_sequence_numbers_above_its_predecessors() {
 }
 
 #[test]
-fn a_clock_that_no_sequence_number_can_hold_is_refused() {
+fn a_clock_that_no_sequence_number_can_hold_is_rejected() {
     let mut world = World::bootstrapped();
     let now = Timestamp::from_millis(u64::MAX);
     assert_eq!(world.apply(create("s", 1, now)), Err(CreateStreamError::Time { created_s: now.as_secs() }));

@@ -19,7 +19,7 @@ fn tags_of(world: &World, uid: StreamUid) -> Tags {
 }
 
 #[test]
-fn tags_are_added_replaced_and_taken_off() {
+fn tags_are_added_replaced_and_removed() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     assert_eq!(tags_of(&world, uid), Tags::new());
@@ -32,7 +32,7 @@ fn tags_are_added_replaced_and_taken_off() {
     world.apply(replacing).expect("active");
     assert_eq!(tags_of(&world, uid), [tags(0..2), Tags::from([(key, other)])].into_iter().flatten().collect());
 
-    world.apply(untag(uid, 1..9, 3)).expect("keys that are not there are passed over");
+    world.apply(untag(uid, 1..9, 3)).expect("unknown keys are ignored");
     assert_eq!(tags_of(&world, uid), tags(0..1));
     world.apply(untag(uid, 0..1, 4)).expect("the last one");
     assert_eq!(tags_of(&world, uid), Tags::new());
@@ -57,19 +57,19 @@ fn a_stream_has_fifty_tags_at_most() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     let limit = TAGS_PER_STREAM_MAX as u32;
-    world.apply(tag(uid, 0..limit, 1)).expect("as many as there may be");
+    world.apply(tag(uid, 0..limit, 1)).expect("exactly the limit");
     assert_eq!(world.apply(tag(uid, limit..limit + 1, 2)), Err(TagStreamError::TagLimit { requested: 51, limit }));
     assert_eq!(tags_of(&world, uid), tags(0..limit), "all or none");
     world.apply(tag(uid, 3..9, 3)).expect("keys that the stream has are no more");
     world.apply(untag(uid, 0..1, 4)).expect("one less");
-    world.apply(tag(uid, limit..limit + 1, 2)).expect("a refusal is not remembered");
+    world.apply(tag(uid, limit..limit + 1, 2)).expect("a rejected call is not deduplicated");
     assert_eq!(tags_of(&world, uid), tags(1..limit + 1));
-    let refused = TagStreamError::TagLimit { requested: 200, limit };
-    assert_eq!(world.apply(tag(uid, 0..200, 5)), Err(refused));
+    let rejected = TagStreamError::TagLimit { requested: 200, limit };
+    assert_eq!(world.apply(tag(uid, 0..200, 5)), Err(rejected));
 }
 
 #[test]
-fn a_call_that_is_repeated_does_not_undo_what_came_in_between() {
+fn a_retry_does_not_undo_later_calls() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     world.apply(tag(uid, 0..2, 1)).expect("active");
@@ -83,7 +83,7 @@ fn a_call_that_is_repeated_does_not_undo_what_came_in_between() {
 }
 
 #[test]
-fn the_last_calls_are_remembered_and_no_more() {
+fn only_the_latest_calls_are_deduplicated() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     let calls = RECENT_TAG_CALLS_MAX as u128;
@@ -97,7 +97,7 @@ fn the_last_calls_are_remembered_and_no_more() {
 }
 
 #[test]
-fn a_stream_made_anew_has_none_of_its_predecessors_tags() {
+fn a_re_created_stream_has_none_of_its_predecessors_tags() {
     let mut world = World::bootstrapped();
     let before = world.active("s", 1, START);
     world.apply(tag(before, 0..50, 1)).expect("active");
@@ -109,7 +109,7 @@ fn a_stream_made_anew_has_none_of_its_predecessors_tags() {
 }
 
 #[test]
-fn tags_are_found_again_and_leave_the_streams_row_as_large_as_it_was() {
+fn tags_survive_a_reload_and_do_not_grow_the_streams_row() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 2, START);
     let row = |world: &World| world.stored[&RowKey::Stream(uid).encode()].len();

@@ -20,28 +20,28 @@ fn opens(world: &World, id: u32, now: Timestamp) -> Option<u8> {
 }
 
 #[test]
-fn a_key_whose_time_is_over_is_told_from_one_that_was_never_made() {
+fn an_expired_key_is_distinguished_from_an_unknown_one() {
     let mut world = World::bootstrapped();
     let find = |world: &World, id, now| match world.catalog.token_keys().expect("bootstrapped").find(id, now) {
         KeyLookup::Valid(_) => Err("valid"),
-        KeyLookup::Unknown => Err("never made"),
+        KeyLookup::Unknown => Err("unknown key"),
         KeyLookup::Expired { issued_until } => Ok(issued_until),
     };
-    assert_eq!(find(&world, 0, START), Err("never made"));
+    assert_eq!(find(&world, 0, START), Err("unknown key"));
     assert_eq!(find(&world, 1, START), Err("valid"));
-    assert_eq!(find(&world, 2, START), Err("never made"));
+    assert_eq!(find(&world, 2, START), Err("unknown key"));
     world.apply(rotate(2, after(100))).expect("nothing to forget");
     assert_eq!(find(&world, 1, after(699)), Err("valid"));
-    assert_eq!(find(&world, 1, after(700)), Ok(after(160)), "it sealed for a minute after the rotation");
+    assert_eq!(find(&world, 1, after(700)), Ok(after(160)), "it issued tokens for a minute after the rotation");
     world.apply(rotate(3, after(1_000))).expect("nothing to forget");
-    assert_eq!(find(&world, 0, after(1_000)), Err("never made"));
+    assert_eq!(find(&world, 0, after(1_000)), Err("unknown key"));
     assert_eq!(find(&world, 1, after(1_000)), Ok(after(160)), "the catalog holds it no more");
     assert_eq!(find(&world, 2, after(1_600)), Ok(after(1_060)));
-    assert_eq!(find(&world, 4, after(1_600)), Err("never made"));
+    assert_eq!(find(&world, 4, after(1_600)), Err("unknown key"));
 }
 
 #[test]
-fn the_previous_key_opens_tokens_for_ten_minutes_after_the_rotation() {
+fn the_previous_key_is_valid_for_ten_minutes_after_the_rotation() {
     let mut world = World::bootstrapped();
     assert_eq!(world.apply(rotate(2, after(100))), Ok(TokenKeyRotated { id: 2 }));
     assert_eq!(opens(&world, 2, after(100)), Some(2));
@@ -52,7 +52,7 @@ fn the_previous_key_opens_tokens_for_ten_minutes_after_the_rotation() {
 }
 
 #[test]
-fn a_new_key_seals_once_every_gateway_had_a_minute_to_learn_it() {
+fn a_new_key_issues_tokens_once_every_gateway_had_a_minute_to_learn_it() {
     let mut world = World::bootstrapped();
     let seals = |world: &World, now| world.catalog.token_keys().map(|keys| keys.issuing_key(now).id);
     assert_eq!(seals(&world, START), Some(1), "the first key has none before it");
@@ -61,7 +61,7 @@ fn a_new_key_seals_once_every_gateway_had_a_minute_to_learn_it() {
     assert_eq!(seals(&world, after(159)), Some(1));
     assert_eq!(seals(&world, after(160)), Some(2));
     let lifetime = anabranch_types::limits::ITERATOR_VALID;
-    assert_eq!(opens(&world, 1, after(159).plus(lifetime)), Some(1), "what it sealed last opens for its whole life");
+    assert_eq!(opens(&world, 1, after(159).plus(lifetime)), Some(1), "its last token is valid for its whole lifetime");
 }
 
 #[test]

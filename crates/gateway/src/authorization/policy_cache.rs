@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn policies_are_read_once_and_never_fill_the_memory() {
+    fn policies_are_parsed_once_and_the_cache_is_bounded() {
         let text = r#"{"Version": "2012-10-17", "Statement": {"Effect": "Deny", "Principal": {"AWS": "000000000000"},
                        "Action": "kinesis:PutRecord", "Resource": "a"}}"#;
         let policy = |id: usize| ResourcePolicy { id: MapVersion(id as u64), text: text.to_owned() };

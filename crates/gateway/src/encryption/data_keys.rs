@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_refusal_that_took_a_second_is_passed_on_for_another_one() {
+    async fn a_slow_error_is_cached_from_when_it_arrives() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
         let (keys, kms, key) = (DataKeys::default(), SlowKms::new(&env, 0), wrapped());
         for _ in 0..2 {
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_key_that_one_caller_was_given_is_not_forgotten_when_another_hears_nothing() {
+    async fn a_concurrent_timeout_does_not_evict_a_cached_key() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
         let (keys, kms, key) = (DataKeys::default(), SlowKms::new(&env, 1), wrapped());
         let open = || keys.open(&kms, StreamUid(1), &key, &env);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn no_number_comes_twice_with_one_sealer() {
+    fn an_encryptor_never_reuses_a_record_number() {
         let random = SeededRandom::new(1);
         let key = PlaintextKey::new(StreamUid(1), DataKeyId(1), DataKey::new([1; 32]), &random);
         let (first, from) = key.take_numbers(500, &random);

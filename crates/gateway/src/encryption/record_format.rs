@@ -1,8 +1,8 @@
 //! The format of an encrypted record.
 //!
 //! ```text
-//! record     = version u8 = 1 | data key u32 | salt 16 | number u32 | sealed | tag 16
-//! sealed     = AES-256-GCM of: data | partition key | length of the partition key u16
+//! record     = version u8 = 1 | data key u32 | salt 16 | number u32 | ciphertext | tag 16
+//! ciphertext = AES-256-GCM of: data | partition key | length of the partition key u16
 //! record key = HKDF-SHA256(salt, data key, info = "anabranch record" | stream uid u64)
 //! nonce      = 0 u64 | number u32
 //! ```
@@ -179,7 +179,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_record_opens_as_it_was_sealed(number: u32, key in "\\PC{1,256}", data in prop::collection::vec(any::<u8>(), 0..400)) {
+        fn a_record_decrypts_to_its_plaintext(number: u32, key in "\\PC{1,256}", data in prop::collection::vec(any::<u8>(), 0..400)) {
             let record = encrypt(number, &key, &data);
             prop_assert_eq!(RecordKeyId::of(&record).map(|by| by.data_key), Ok(KEY));
             prop_assert_eq!(decrypt(&record, &data_key(1), STREAM), Ok((data, key.into_bytes())));
@@ -195,7 +195,7 @@ mod tests {
         }
 
         #[test]
-        fn noise_is_refused_without_panic(noise in prop::collection::vec(any::<u8>(), 0..100)) {
+        fn noise_is_rejected_without_panic(noise in prop::collection::vec(any::<u8>(), 0..100)) {
             prop_assert!(decrypt(&noise, &data_key(1), STREAM).is_err());
             let noise = [&[VERSION][..], &noise].concat();
             prop_assert!(decrypt(&noise, &data_key(1), STREAM).is_err());
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_opens_in_its_stream_and_by_its_key_only() {
+    fn a_record_decrypts_only_with_its_stream_and_key() {
         let record = encrypt(0, "key", b"data");
         assert!(decrypt(&record, &data_key(1), STREAM).is_ok());
         assert_eq!(decrypt(&record, &data_key(1), StreamUid(8)), Err(DecryptError::Corrupt));
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_records_are_sealed_to_different_bytes_and_hide_their_keys() {
+    fn equal_records_get_different_ciphertexts_that_hide_their_keys() {
         let random = SeededRandom::new(1);
         let encryptors = [(); 2].map(|()| Encryptor::new(&data_key(1), KEY, STREAM, &random));
         let mut seen = std::collections::BTreeSet::new();

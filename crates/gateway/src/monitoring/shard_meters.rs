@@ -74,10 +74,10 @@ impl ShardMeters {
         if map.shard_metrics().is_empty() {
             return;
         }
-        for (item, fates) in request.items.iter().zip(&reply.results) {
+        for (item, record_results) in request.items.iter().zip(&reply.results) {
             let (mut bytes, mut records, mut throttled) = (0, 0, 0);
-            for (record, fate) in item.records.iter().zip(fates) {
-                match fate {
+            for (record, result) in item.records.iter().zip(record_results) {
+                match result {
                     RecordResult::Stored { .. } => {
                         bytes += record.counted_bytes();
                         records += 1;

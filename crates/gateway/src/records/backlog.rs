@@ -76,15 +76,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_that_answers_holds_what_it_needs_and_a_silent_one_its_share() {
+    fn only_a_stalled_group_is_limited_in_bytes() {
         let (backlogs, one, other) = (Backlogs::new(100), GroupId(1), GroupId(2));
         let first = backlogs.enter(one, 90, Duration::ZERO).expect("the first");
-        let second = backlogs.enter(one, 90, Duration::from_millis(999)).expect("it may still answer");
+        let second = backlogs.enter(one, 90, Duration::from_millis(999)).expect("it is not stalled yet");
         let rejection = backlogs.enter(one, 90, Duration::from_secs(1)).err();
         assert!(matches!(rejection, Some(NodeError::Unavailable { .. })), "{rejection:?}");
-        assert!(backlogs.enter(other, 90, Duration::from_secs(1)).is_ok(), "another group answers");
+        assert!(backlogs.enter(other, 90, Duration::from_secs(1)).is_ok(), "another group is unaffected");
         drop(first);
-        assert!(backlogs.enter(one, 90, Duration::from_secs(1)).is_ok(), "it has answered");
+        assert!(backlogs.enter(one, 90, Duration::from_secs(1)).is_ok(), "it has responded");
         assert!(backlogs.enter(one, 10, Duration::from_secs(2)).is_ok(), "its share is not used up");
         drop(second);
         assert!(backlogs.groups.lock().is_empty());

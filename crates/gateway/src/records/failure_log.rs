@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_that_takes_no_puts_is_told_of_once_in_ten_seconds_with_all_that_it_refused_and_since_when() {
+    fn failures_are_logged_once_per_ten_seconds_with_their_total_and_interval() {
         let (failures, one, other) = (FailureLog::default(), GroupId(1), GroupId(2));
         let count = |group, records, seconds| {
             let logged_at = failures.count(group, records, Duration::from_secs(seconds));

@@ -111,7 +111,7 @@ async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> 
     };
     let reply = write(gateway, &part.request, deadline).await;
     let is_parked =
-        reply.as_ref().is_ok_and(|reply| reply.results.iter().flatten().any(|fate| *fate == RecordResult::Closed));
+        reply.as_ref().is_ok_and(|reply| reply.results.iter().flatten().any(|result| *result == RecordResult::Closed));
     PartResult { reply, _parked: is_parked.then_some(permit) }
 }
 
@@ -119,7 +119,7 @@ async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> 
 /// old, so it was certainly not written. It is then sent once more, as a new request with the leader's time.
 async fn write(gateway: &Gateway, request: &Arc<PutRequest>, deadline: Duration) -> Result<PutReply, NodeError> {
     let (reply, attempt) = put_by_leader(gateway, request, deadline).await?;
-    let is_too_old = reply.results.iter().flatten().any(|fate| *fate == RecordResult::TooOld);
+    let is_too_old = reply.results.iter().flatten().any(|result| *result == RecordResult::TooOld);
     if attempt == Attempt::Retry || !is_too_old {
         return Ok(reply);
     }
@@ -176,9 +176,9 @@ fn to_result(
     account: AccountId,
     map: &StreamMap,
     (shard, is_encrypted): (ShardId, bool),
-    fate: RecordResult,
+    result: RecordResult,
 ) -> PutResult {
-    match fate {
+    match result {
         RecordResult::Stored { counter, arrival } => {
             let epoch = map.shard(shard).expect("the record was routed to a shard of this map").epoch();
             let sequence_number = SequenceNumber::of_record(epoch, counter, arrival);
@@ -255,7 +255,7 @@ mod tests {
     use anabranch_types::GroupId;
 
     #[test]
-    fn a_record_is_to_be_sent_again_where_it_was_certainly_not_written_and_nowhere_else() {
+    fn only_records_that_were_certainly_not_written_get_service_unavailable() {
         let reason = || "the disk is full".to_owned();
         let group = GroupId(7);
         for (error, code) in [
@@ -270,11 +270,11 @@ mod tests {
     }
 
     #[test]
-    fn a_call_of_which_nothing_was_written_is_refused_as_a_whole() {
+    fn a_call_that_wrote_nothing_fails_as_a_whole() {
         let part = |error| PartResult { reply: Err(error), _parked: None };
         let full = || part(NodeError::Unavailable { reason: "the disk is full".to_owned() });
         let away = || part(NodeError::NotLeader { group: GroupId(7), leader: None });
-        let unknown = part(NodeError::Unknown { reason: "no answer".to_owned() });
+        let unknown = part(NodeError::Unknown { reason: "no response".to_owned() });
         assert!(whole_call_error(&[away(), full()]).is_some());
         assert!(whole_call_error(&[full(), away()]).is_some());
         assert!(whole_call_error(&[away(), unknown]).is_none(), "some of it may be written");

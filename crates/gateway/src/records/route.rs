@@ -18,9 +18,9 @@ impl Part {
     /// Returns the shards that `reply` reports as closed, and the records that were therefore not written.
     pub fn closed(&self, reply: &PutReply) -> (BTreeSet<ShardId>, Vec<IndexedRecord>) {
         let (mut shards, mut records) = (BTreeSet::new(), Vec::new());
-        for ((item, positions), fates) in self.request.items.iter().zip(&self.positions).zip(&reply.results) {
-            for ((record, position), fate) in item.records.iter().zip(positions).zip(fates) {
-                if *fate == RecordResult::Closed {
+        for ((item, positions), record_results) in self.request.items.iter().zip(&self.positions).zip(&reply.results) {
+            for ((record, position), result) in item.records.iter().zip(positions).zip(record_results) {
+                if *result == RecordResult::Closed {
                     shards.insert(item.shard.shard);
                     records.push((*position, record.clone()));
                 }

@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn letters_digits_spaces_and_some_signs_are_taken() {
+    fn letters_digits_spaces_and_some_symbols_are_accepted() {
         for text in ["team", "Größe 7", "команда", "部署", "a_b.c/d=e+f-g@h:i", " ", "٣", "AWS:x", "x aws:"]
         {
             assert_eq!(validate(text, text), Ok(()), "{text}");
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn other_characters_are_refused_in_keys_and_in_values() {
+    fn other_characters_are_rejected_in_keys_and_in_values() {
         for text in ["a,b", "a!", "\u{0}", "🦀", "a\"b", "a*", "<a>"] {
             assert_eq!(validate(text, "v"), Err(messages::invalid_tag_characters()), "{text}");
             assert_eq!(validate("k", text), Err(messages::invalid_tag_characters()), "{text}");
@@ -76,9 +76,9 @@ mod tests {
 
     #[test]
     fn a_percent_sign_passes_the_first_check_and_fails_the_second() {
-        let message = validate("50%", "v").expect_err("refused").message;
+        let message = validate("50%", "v").expect_err("rejected").message;
         assert!(message.starts_with("Failed to add tags to stream orders under account 000000000000 because"));
-        assert_eq!(validate("k", "50%").expect_err("refused").message, message);
+        assert_eq!(validate("k", "50%").expect_err("rejected").message, message);
         assert_eq!(validate("50%", "!"), Err(messages::invalid_tag_characters()), "the first check comes first");
     }
 
@@ -91,12 +91,12 @@ mod tests {
         };
         assert_eq!(validate("ü0 _./=+-@:"), Ok(()));
         assert_eq!(validate("abc;def"), Err(messages::invalid_tag_characters()));
-        let message = validate("abc%def").expect_err("refused").message;
+        let message = validate("abc%def").expect_err("rejected").message;
         assert!(message.starts_with("Failed to remove tags from stream orders under account 000000000000 because"));
     }
 
     #[test]
-    fn keys_that_aws_gives_are_refused() {
+    fn keys_with_the_reserved_prefix_are_rejected() {
         assert_eq!(validate("aws:team", "v"), Err(messages::reserved_tag_key()));
         assert_eq!(validate("k", "aws:team"), Ok(()), "only keys are reserved");
     }

@@ -39,22 +39,23 @@ async fn a_commitment_ends_after_a_day_and_its_streams_have_more_consumers_until
 }
 
 #[tokio::test(start_paused = true)]
-async fn settings_wait_until_every_node_knows_them() {
+async fn account_settings_need_every_node_to_support_them() {
     let world = World::of_level(6);
-    let refused = world.gateway.update_account_settings(&context(), UpdateAccountSettings { is_committed: true }).await;
-    assert_eq!(refused.map_err(|error| error.code), Err(ErrorCode::ServiceUnavailable));
+    let rejected =
+        world.gateway.update_account_settings(&context(), UpdateAccountSettings { is_committed: true }).await;
+    assert_eq!(rejected.map_err(|error| error.code), Err(ErrorCode::ServiceUnavailable));
     assert_eq!(settled(&world).await, BillingCommitment::Disabled { ended: None });
 }
 
 #[tokio::test(start_paused = true)]
-async fn too_many_calls_are_refused_with_when_to_come_back() {
+async fn excess_calls_are_rejected_with_a_retry_delay() {
     let world = World::new();
     let list = async |gateway: &Gateway| {
         let request = ListStreams { limit: None, after: None, next_token: None };
         gateway.list_streams(&context(), request).await
     };
     for _ in 0..100 {
-        list(&world.gateway).await.expect("calls are not counted unless somebody says so");
+        list(&world.gateway).await.expect("call rates are disabled by default");
     }
     let options = GatewayOptions { limits_call_rates: true, ..GatewayOptions::default() };
     let (view, router, env) = (world.gateway.view.clone(), world.gateway.router.clone(), world.gateway.env.clone());
@@ -62,10 +63,10 @@ async fn too_many_calls_are_refused_with_when_to_come_back() {
     for _ in 0..5 {
         list(&counting).await.expect("five at once");
     }
-    let refused = list(&counting).await.expect_err("the sixth");
-    assert_eq!(refused.code, ErrorCode::LimitExceeded);
+    let rejected = list(&counting).await.expect_err("the sixth");
+    assert_eq!(rejected.code, ErrorCode::LimitExceeded);
     let text = "Rate exceeded for account 000000000000. ListStreams is limited to 5 per second; retry after 1 ms.";
-    assert_eq!(refused.message, text);
+    assert_eq!(rejected.message, text);
     let delete = async || {
         let request = DeleteStream { stream: named("orders"), enforce_consumer_deletion: true };
         counting.delete_stream(&context(), request).await.expect_err("no stream")
@@ -75,6 +76,6 @@ async fn too_many_calls_are_refused_with_when_to_come_back() {
     }
     let text = "Rate exceeded for stream orders under account 000000000000. DeleteStream is limited to 5 per second;";
     assert!(delete().await.message.starts_with(text));
-    world.pass(refused.retry_after.expect("told")).await;
+    world.pass(rejected.retry_after.expect("told")).await;
     list(&counting).await.expect("its turn");
 }

@@ -1,6 +1,6 @@
 //! Identity policies, resource policies, and their combination.
 
-use super::leader::{Led, call, create_stream};
+use super::leader::{Harness, call, create_stream};
 use super::world::{START, World, context, named};
 use crate::{AllowAll, AuthorizedGateway, Identities, Identity};
 use anabranch_api::*;
@@ -17,9 +17,9 @@ use std::time::Duration;
 const STREAM: &str = "arn:aws:kinesis:eu-west-1:000000000000:stream/orders";
 
 /// The known users, each with an optional identity policy.
-struct Staff(BTreeMap<&'static str, Option<&'static str>>);
+struct Users(BTreeMap<&'static str, Option<&'static str>>);
 
-impl Identities for Staff {
+impl Identities for Users {
     fn identify(&self, principal: &Principal) -> Option<Identity> {
         let policy = self.0.get(&*principal.access_key)?;
         let policies = policy.map(|text| Arc::from([Policy::parse_identity(text).expect(text)]));
@@ -32,9 +32,9 @@ const PRODUCER: &str = r#"{"Statement": [
     {"Effect": "Deny", "Action": "kinesis:PutRecords", "Resource": "*", "Condition": {"Bool": {"aws:SecureTransport": "false"}}}
 ]}"#;
 
-fn staff() -> Arc<Staff> {
+fn users() -> Arc<Users> {
     let nothing = r#"{"Statement": {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}}"#;
-    Arc::new(Staff(BTreeMap::from([("root", None), ("producer", Some(PRODUCER)), ("guest", Some(nothing))])))
+    Arc::new(Users(BTreeMap::from([("root", None), ("producer", Some(PRODUCER)), ("guest", Some(nothing))])))
 }
 
 /// The context of a call by `user`.
@@ -48,7 +48,7 @@ fn put(stream: &str) -> PutRecord {
     PutRecord { stream: named(stream), entry, above: None }
 }
 
-fn refused<T>(answer: Result<T, ApiError>) -> (ErrorCode, String) {
+fn rejected<T>(answer: Result<T, ApiError>) -> (ErrorCode, String) {
     match answer {
         Ok(_) => panic!("it was served"),
         Err(error) => (error.code, error.message.into_owned()),
@@ -64,9 +64,9 @@ fn resource_policy(effect: &str, user: &str, action: &str) -> PutResourcePolicy 
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_has_policies_may_do_what_they_allow_and_is_told_what_not() {
-    let Led { gateway, .. } = Led::new();
-    let guard = AuthorizedGateway::new(gateway, staff());
+async fn a_user_may_do_only_what_its_policies_allow_and_denials_name_the_reason() {
+    let Harness { gateway, .. } = Harness::new();
+    let guard = AuthorizedGateway::new(gateway, users());
     guard.create_stream(&by("producer", 1), create_stream("orders")).await.expect("allowed");
     let not_allowed = |user: &str, action: &str, resource: &str| {
         let text = format!(
@@ -76,44 +76,48 @@ async fn who_has_policies_may_do_what_they_allow_and_is_told_what_not() {
         (ErrorCode::AccessDenied, text)
     };
     let answer = guard.create_stream(&by("producer", 2), create_stream("other")).await;
-    assert_eq!(refused(answer), not_allowed("producer", "CreateStream", &STREAM.replace("orders", "other")));
+    assert_eq!(rejected(answer), not_allowed("producer", "CreateStream", &STREAM.replace("orders", "other")));
     let summary = DescribeStreamSummary { stream: named("orders") };
     let answer = guard.describe_stream_summary(&by("producer", 3), summary.clone()).await;
-    assert_eq!(refused(answer), not_allowed("producer", "DescribeStreamSummary", STREAM));
+    assert_eq!(rejected(answer), not_allowed("producer", "DescribeStreamSummary", STREAM));
     let answer = guard.describe_stream_summary(&by("guest", 4), DescribeStreamSummary { stream: named("none") }).await;
     let absent = STREAM.replace("orders", "none");
-    assert_eq!(refused(answer), not_allowed("guest", "DescribeStreamSummary", &absent), "nobody learns what is there");
-    assert_eq!(refused(guard.describe_limits(&by("guest", 5)).await), not_allowed("guest", "DescribeLimits", "*"));
+    assert_eq!(
+        rejected(answer),
+        not_allowed("guest", "DescribeStreamSummary", &absent),
+        "a denial does not reveal whether the stream exists"
+    );
+    assert_eq!(rejected(guard.describe_limits(&by("guest", 5)).await), not_allowed("guest", "DescribeLimits", "*"));
     guard.describe_stream_summary(&by("root", 6), summary).await.expect("it has no policies");
     guard.describe_limits(&by("root", 7)).await.expect("it has no policies");
-    assert_eq!(refused(guard.describe_limits(&by("stranger", 8)).await).0, ErrorCode::UnrecognizedClient);
+    assert_eq!(rejected(guard.describe_limits(&by("stranger", 8)).await).0, ErrorCode::UnrecognizedClient);
 }
 
 #[tokio::test(start_paused = true)]
 async fn tags_of_a_new_stream_need_a_permission_of_their_own() {
-    let Led { gateway, .. } = Led::new();
-    let guard = AuthorizedGateway::new(gateway, staff());
+    let Harness { gateway, .. } = Harness::new();
+    let guard = AuthorizedGateway::new(gateway, users());
     let tag = (TagKey::new("team").expect("valid"), TagValue::new("a").expect("valid"));
     let request = CreateStream { tags: Tags::from([tag]), ..create_stream("orders") };
-    let (code, text) = refused(guard.create_stream(&by("producer", 1), request).await);
+    let (code, text) = rejected(guard.create_stream(&by("producer", 1), request).await);
     assert!(code == ErrorCode::AccessDenied && text.contains("kinesis:AddTagsToStream"), "{text}");
     guard.create_stream(&by("producer", 2), create_stream("orders")).await.expect("there is none of the name");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_resource_policy_lets_in_and_keeps_out() {
-    let Led { gateway, .. } = Led::new();
-    let guard = AuthorizedGateway::new(gateway, staff());
+async fn a_resource_policy_can_allow_and_deny() {
+    let Harness { gateway, .. } = Harness::new();
+    let guard = AuthorizedGateway::new(gateway, users());
     guard.create_stream(&by("root", 1), create_stream("orders")).await.expect("a new stream");
     let summary = |user| {
         let request = DescribeStreamSummary { stream: named("orders") };
         let (guard, context) = (&guard, by(user, 2));
         async move { guard.describe_stream_summary(&context, request).await }
     };
-    refused(summary("guest").await);
+    rejected(summary("guest").await);
     let letting_in = resource_policy("Allow", "guest", "DescribeStreamSummary");
     assert_eq!(
-        refused(guard.put_resource_policy(&by("guest", 3), letting_in.clone()).await).0,
+        rejected(guard.put_resource_policy(&by("guest", 3), letting_in.clone()).await).0,
         ErrorCode::AccessDenied
     );
     guard.put_resource_policy(&by("root", 4), letting_in).await.expect("a policy");
@@ -125,18 +129,18 @@ async fn a_resource_policy_lets_in_and_keeps_out() {
         "User: arn:aws:iam::000000000000:user/root is not authorized to perform: kinesis:DescribeStreamSummary on resource: \
          {STREAM} with an explicit deny in a resource-based policy"
     );
-    assert_eq!(refused(summary("root").await), (ErrorCode::AccessDenied, text));
-    refused(summary("guest").await);
+    assert_eq!(rejected(summary("root").await), (ErrorCode::AccessDenied, text));
+    rejected(summary("guest").await);
     let resource = ResourceArn::parse(STREAM).expect("an arn");
     guard
         .delete_resource_policy(&by("root", 6), DeleteResourcePolicy { resource })
         .await
-        .expect("nobody is locked out");
+        .expect("the owner is not locked out");
     summary("root").await.expect("as before");
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_are_judged_by_the_stream_in_their_iterator_and_puts_by_their_connection() {
+async fn reads_are_authorized_by_the_iterators_stream_and_puts_by_their_connection() {
     let mut world = World::new();
     world.active("orders", 1);
     let gateway = Arc::into_inner(world.gateway).expect("nobody else has it");
@@ -148,17 +152,17 @@ async fn reads_are_judged_by_the_stream_in_their_iterator_and_puts_by_their_conn
     let read = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max: Duration::ZERO };
     guard.get_records(&reader, read.clone()).await.expect("everybody may");
     guard.put_resource_policy(&context(), resource_policy("Deny", "reader", "GetRecords")).await.expect("a policy");
-    let (code, text) = refused(guard.get_records(&reader, read.clone()).await);
+    let (code, text) = rejected(guard.get_records(&reader, read.clone()).await);
     assert!(code == ErrorCode::AccessDenied && text.contains("on resource: arn:aws:kinesis:eu-west-1:"), "{text}");
     guard.get_records(&context(), read).await.expect("others may");
 
     let mut world = World::new();
     world.active("orders", 1);
-    let guard = AuthorizedGateway::new(Arc::into_inner(world.gateway).expect("nobody else has it"), staff());
+    let guard = AuthorizedGateway::new(Arc::into_inner(world.gateway).expect("nobody else has it"), users());
     guard.put_record(&by("producer", 1), put("orders")).await.expect("PutRecord needs no TLS");
     let entries = vec![put("orders").entry];
     let request = PutRecords { stream: named("orders"), entries };
-    let (_, text) = refused(guard.put_records(&by("producer", 2), request.clone()).await);
+    let (_, text) = rejected(guard.put_records(&by("producer", 2), request.clone()).await);
     assert!(text.ends_with("with an explicit deny in an identity-based policy"), "{text}");
     let mut encrypted = by("producer", 3);
     encrypted.principal.origin.is_tls = true;
@@ -166,9 +170,9 @@ async fn reads_are_judged_by_the_stream_in_their_iterator_and_puts_by_their_conn
 }
 
 #[tokio::test(start_paused = true)]
-async fn consumers_are_judged_by_their_own_policy() {
-    let Led { gateway, .. } = Led::new();
-    let guard = AuthorizedGateway::new(gateway, staff());
+async fn consumers_are_authorized_by_their_own_policy() {
+    let Harness { gateway, .. } = Harness::new();
+    let guard = AuthorizedGateway::new(gateway, users());
     guard.create_stream(&by("root", 1), create_stream("orders")).await.expect("a new stream");
     let stream = StreamArn::parse(STREAM).expect("an arn");
     let name = ConsumerName::new("audit").expect("valid");
@@ -181,14 +185,14 @@ async fn consumers_are_judged_by_their_own_policy() {
         let (guard, context) = (&guard, by("guest", 3));
         async move { guard.describe_stream_consumer(&context, DescribeStreamConsumer { consumer }).await }
     };
-    refused(describe(by_arn.clone()).await);
+    rejected(describe(by_arn.clone()).await);
     let policy = PutResourcePolicy { resource: ResourceArn::Consumer(arn), policy: text };
     guard.put_resource_policy(&by("root", 4), policy).await.expect("a policy");
     describe(by_arn).await.expect("it may");
     describe(by_name).await.expect("it may");
     let absent = StreamName::new("none").expect("valid");
     let request = DeleteStream { stream: StreamSelector::by_name(absent), enforce_consumer_deletion: true };
-    assert_eq!(refused(guard.delete_stream(&by("guest", 5), request).await).0, ErrorCode::AccessDenied);
+    assert_eq!(rejected(guard.delete_stream(&by("guest", 5), request).await).0, ErrorCode::AccessDenied);
 }
 
 /// An ARN with the account of unrelated credentials.
@@ -197,7 +201,7 @@ fn written_elsewhere() -> StreamArn {
 }
 
 #[tokio::test(start_paused = true)]
-async fn where_any_credentials_pass_an_arn_of_any_account_names_the_stream() {
+async fn an_anonymous_caller_may_name_a_stream_by_an_arn_of_any_account() {
     let mut world = World::new();
     world.active("orders", 1);
     let guard = AuthorizedGateway::new(Arc::into_inner(world.gateway).expect("nobody else has it"), Arc::new(AllowAll));
@@ -205,7 +209,7 @@ async fn where_any_credentials_pass_an_arn_of_any_account_names_the_stream() {
     let summary = DescribeStreamSummary { stream: stream.clone() };
     let mut caller = context();
     let answer = guard.describe_stream_summary(&caller, summary.clone()).await;
-    assert_eq!(refused(answer).0, ErrorCode::ResourceNotFound, "who signs knows the account");
+    assert_eq!(rejected(answer).0, ErrorCode::ResourceNotFound, "a signed request must name the right account");
     caller.principal.auth_method = AuthMethod::Anonymous;
     let told = guard.describe_stream_summary(&caller, summary).await.expect("it is there");
     assert_eq!(told.arn.to_string(), STREAM);
@@ -218,8 +222,8 @@ async fn where_any_credentials_pass_an_arn_of_any_account_names_the_stream() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn where_any_credentials_pass_a_policy_holds_for_an_arn_of_any_account() {
-    let Led { gateway, .. } = Led::new();
+async fn a_policy_applies_to_an_anonymous_caller_whatever_account_the_arn_has() {
+    let Harness { gateway, .. } = Harness::new();
     let guard = AuthorizedGateway::new(gateway, Arc::new(AllowAll));
     let anybody = |request| {
         let mut caller = by("anybody", request);
@@ -236,20 +240,20 @@ async fn where_any_credentials_pass_a_policy_holds_for_an_arn_of_any_account() {
     guard.put_resource_policy(&anybody(3), keeping_out).await.expect("a policy");
     let arn = ConsumerArn { stream: written_elsewhere(), ..arn };
     let request = DescribeStreamConsumer { consumer: ConsumerSelector { arn: Some(arn), stream: None, name: None } };
-    assert_eq!(refused(guard.describe_stream_consumer(&anybody(4), request).await).0, ErrorCode::AccessDenied);
+    assert_eq!(rejected(guard.describe_stream_consumer(&anybody(4), request).await).0, ErrorCode::AccessDenied);
 }
 
 #[tokio::test(start_paused = true)]
-async fn tags_of_consumers_need_a_permission_and_are_judged_by() {
+async fn consumer_tags_need_a_permission_and_are_visible_to_conditions() {
     const CLERK: &str = r#"{"Statement": [
         {"Effect": "Allow", "Action": "kinesis:RegisterStreamConsumer", "Resource": "*"},
         {"Effect": "Allow", "Action": "kinesis:TagResource", "Resource": "arn:aws:kinesis:*:*:stream/orders/consumer/own-*"},
         {"Effect": "Allow", "Action": "kinesis:UntagResource", "Resource": "*",
          "Condition": {"StringEquals": {"aws:ResourceTag/team": "a"}}}
     ]}"#;
-    let Led { gateway, .. } = Led::new();
+    let Harness { gateway, .. } = Harness::new();
     let guard =
-        AuthorizedGateway::new(gateway, Arc::new(Staff(BTreeMap::from([("root", None), ("clerk", Some(CLERK))]))));
+        AuthorizedGateway::new(gateway, Arc::new(Users(BTreeMap::from([("root", None), ("clerk", Some(CLERK))]))));
     guard.create_stream(&by("root", 1), create_stream("orders")).await.expect("a new stream");
     let tag = |team: &str| Tags::from([(TagKey::new("team").expect("valid"), TagValue::new(team).expect("valid"))]);
     let register = |request, name: &str, tags| {
@@ -258,7 +262,7 @@ async fn tags_of_consumers_need_a_permission_and_are_judged_by() {
         let (guard, context) = (&guard, by("clerk", request));
         async move { guard.register_stream_consumer(&context, asked).await }
     };
-    let (code, text) = refused(register(2, "audit", tag("a")).await);
+    let (code, text) = rejected(register(2, "audit", tag("a")).await);
     assert!(code == ErrorCode::AccessDenied && text.contains("kinesis:TagResource"), "{text}");
     let plain = register(3, "audit", Tags::new()).await.expect("it needs no other permission").arn;
     let (own, other) = (register(4, "own-a", tag("a")).await, register(5, "own-b", tag("b")).await);
@@ -268,33 +272,33 @@ async fn tags_of_consumers_need_a_permission_and_are_judged_by() {
         let asked = UntagResource { resource: ResourceArn::Consumer(arn), keys };
         async move { guard.untag_resource(&context, asked).await }
     };
-    refused(untag(6, plain).await);
-    refused(untag(7, other.expect("allowed").arn).await);
+    rejected(untag(6, plain).await);
+    rejected(untag(7, other.expect("allowed").arn).await);
     untag(8, own.expect("allowed").arn).await.expect("it has the tag");
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_this_node_has_not_heard_of_is_asked_for_before_it_is_judged() {
-    let Led { gateway, leader } = Led::new();
-    let guard = AuthorizedGateway::new(gateway, staff());
+async fn an_unknown_resource_refreshes_the_view_before_authorization() {
+    let Harness { gateway, leader } = Harness::new();
+    let guard = AuthorizedGateway::new(gateway, users());
     leader.lag();
     leader.create(1, "orders");
     let text = resource_policy("Deny", "root", "DescribeStreamSummary").policy;
     let denied = SetPolicy { uid: StreamUid(1), consumer: None, text, request: RequestId(2) };
     leader.apply(&denied).expect("the first stream");
     let answer = guard.describe_stream_summary(&by("root", 3), DescribeStreamSummary { stream: named("orders") }).await;
-    assert_eq!(refused(answer).0, ErrorCode::AccessDenied);
+    assert_eq!(rejected(answer).0, ErrorCode::AccessDenied);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_consumer_that_was_registered_anew_elsewhere_is_judged_by_its_own_tags() {
+async fn a_consumer_registered_again_through_another_node_is_authorized_by_its_new_tags() {
     const CLERK: &str = r#"{"Statement": [
         {"Effect": "Allow", "Action": "kinesis:*", "Resource": "*"},
         {"Effect": "Deny", "Action": "kinesis:DescribeStreamConsumer", "Resource": "*",
          "Condition": {"StringEquals": {"aws:ResourceTag/team": "a"}}}
     ]}"#;
-    let Led { gateway, leader } = Led::new();
-    let guard = AuthorizedGateway::new(gateway, Arc::new(Staff(BTreeMap::from([("clerk", Some(CLERK))]))));
+    let Harness { gateway, leader } = Harness::new();
+    let guard = AuthorizedGateway::new(gateway, Arc::new(Users(BTreeMap::from([("clerk", Some(CLERK))]))));
     leader.create(1, "orders");
     let (uid, name) = (StreamUid(1), ConsumerName::new("audit").expect("valid"));
     let register = |request, now| {
@@ -311,5 +315,5 @@ async fn a_consumer_that_was_registered_anew_elsewhere_is_judged_by_its_own_tags
     let arn = ConsumerArn { stream: StreamArn::parse(STREAM).expect("an arn"), name, created_s };
     let request = DescribeStreamConsumer { consumer: ConsumerSelector { arn: Some(arn), stream: None, name: None } };
     let answer = guard.describe_stream_consumer(&by("clerk", 5), request).await;
-    assert_eq!(refused(answer).0, ErrorCode::AccessDenied);
+    assert_eq!(rejected(answer).0, ErrorCode::AccessDenied);
 }

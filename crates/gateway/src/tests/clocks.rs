@@ -31,15 +31,15 @@ async fn a_put_through_a_gateway_whose_clock_is_ahead_is_written_once_as_a_new_r
 }
 
 #[tokio::test(start_paused = true)]
-async fn i12_a_put_is_not_made_a_new_request_when_its_first_try_may_have_been_written() {
+async fn i12_a_put_is_not_reissued_if_its_first_attempt_may_have_been_written() {
     let world = world();
     let group = world.gateway.view.load().map.streams().next().expect("one").shards()[0].group;
     *world.storage.silent.lock() = Some(group);
-    let answers_again = async {
+    let recovers = async {
         world.pass(Duration::from_secs(1)).await;
         *world.storage.silent.lock() = None;
     };
-    let (answered, ()) = futures::future::join(put(&world), answers_again).await;
+    let (answered, ()) = futures::future::join(put(&world), recovers).await;
     assert_eq!(answered, Err(ErrorCode::InternalFailure));
     assert!(world.storage.puts.lock().is_empty());
 }

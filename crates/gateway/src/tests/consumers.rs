@@ -1,6 +1,6 @@
 //! Naming, listing and counting consumers.
 
-use super::leader::Led;
+use super::leader::Harness;
 use super::world::{World, context, named};
 use anabranch_api::{
     ApiError, Consumer, ConsumerPage, ConsumerSelector, ConsumerStatus, DeleteStream, DeregisterStreamConsumer,
@@ -95,7 +95,7 @@ async fn the_arn_of_a_deregistered_consumer_does_not_mean_its_namesake() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn names_that_disagree_or_name_nothing_are_refused() {
+async fn inconsistent_or_missing_names_are_rejected() {
     let world = world();
     let arn = register(&world, "audit", 1).await.expect("a new name").arn;
     let nothing = ConsumerSelector { arn: None, stream: Some(stream()), name: None };
@@ -114,14 +114,14 @@ async fn names_that_disagree_or_name_nothing_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_taken_name_and_a_full_stream_are_refused_and_a_repeated_call_is_not() {
+async fn a_taken_name_and_a_full_stream_are_rejected_and_a_repeated_call_is_not() {
     let world = world();
     let first = register(&world, "c0", 0).await.expect("a new name");
     let again = register(&world, "c0", 99).await.expect_err("taken");
     assert_eq!(again.code, ErrorCode::ResourceInUse);
     assert_eq!(register(&world, "c0", 0).await, Ok(first), "the same call");
     for nth in 1..limits::CONSUMERS_PER_STREAM_MAX {
-        register(&world, &format!("c{nth}"), nth.into()).await.expect("there is room");
+        register(&world, &format!("c{nth}"), nth.into()).await.expect("below the limit");
     }
     let full = register(&world, "more", 100).await.expect_err("full");
     assert_eq!(full.code, ErrorCode::LimitExceeded);
@@ -145,8 +145,8 @@ async fn consumers_are_listed_in_pages_whose_tokens_are_the_streams() {
     assert_eq!(list(&world, first, 4).await, Ok(("acde".to_owned(), None)));
 
     let other = ListStreamConsumers { stream: arn_of("parcels"), page: next.clone(), max_results: None };
-    let refused = world.gateway.list_stream_consumers(&context(), other).await;
-    assert_eq!(refused, Err(messages::next_token_and_arn_differ(&arn_of("parcels"))));
+    let rejected = world.gateway.list_stream_consumers(&context(), other).await;
+    assert_eq!(rejected, Err(messages::next_token_and_arn_differ(&arn_of("parcels"))));
     let nonsense = ConsumerPage::Next { token: "AAAA".to_owned() };
     assert_eq!(list(&world, nonsense, 2).await, Err(messages::invalid_next_token()));
     world.pass(Duration::from_secs(301)).await;
@@ -165,7 +165,7 @@ async fn a_list_may_name_the_streams_creation() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_on_its_way_has_no_consumers_to_list_or_register() {
+async fn a_creating_or_deleting_stream_neither_lists_nor_registers_consumers() {
     let mut world = World::of_level(FEATURE_LEVEL);
     let absent = register(&world, "audit", 1).await.expect_err("no stream");
     assert_eq!(absent.code, ErrorCode::ResourceNotFound);
@@ -177,14 +177,14 @@ async fn a_stream_on_its_way_has_no_consumers_to_list_or_register() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_consumer_is_registered_with_a_stream_that_was_made_anew_elsewhere() {
-    let led = Led::new();
-    led.create("orders").await;
-    led.leader.lag();
-    led.leader.delete("orders", true);
-    led.leader.create(2_000, "orders");
+async fn a_consumer_is_registered_with_a_stream_re_created_through_another_node() {
+    let harness = Harness::new();
+    harness.create("orders").await;
+    harness.leader.lag();
+    harness.leader.delete("orders", true);
+    harness.leader.create(2_000, "orders");
     let request = RegisterStreamConsumer { stream: stream(), name: consumer_name("audit"), tags: Tags::new() };
-    led.gateway.register_stream_consumer(&call(1), request).await.expect("the new stream is active");
+    harness.gateway.register_stream_consumer(&call(1), request).await.expect("the new stream is active");
 }
 
 #[tokio::test(start_paused = true)]
@@ -214,7 +214,7 @@ async fn a_stream_with_consumers_is_deleted_only_with_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_without_consumers_is_deleted_without_more_ado() {
+async fn a_stream_without_consumers_is_deleted_without_enforcement() {
     let world = world();
     register(&world, "audit", 1).await.expect("a new name");
     deregister(&world, by_name("audit"), 2).await.expect("registered");

@@ -20,17 +20,17 @@ use std::time::Duration;
 
 /// A fake key service with one master key. It does not really wrap keys, which `anabranch-kms` tests.
 #[derive(Debug, Default)]
-struct Keeper {
+struct FakeKms {
     /// If set, unwrapping fails with this error.
-    refusal: Mutex<Option<KmsError>>,
+    failure: Mutex<Option<KmsError>>,
     /// If set, unwrapping never completes.
     is_silent: Mutex<bool>,
     made: Mutex<u8>,
 }
 
-impl Keeper {
-    fn refuse(&self, refusal: Option<KmsError>) {
-        *self.refusal.lock() = refusal;
+impl FakeKms {
+    fn fail_with(&self, failure: Option<KmsError>) {
+        *self.failure.lock() = failure;
     }
 }
 
@@ -38,7 +38,7 @@ fn key(name: &str) -> KmsKeyId {
     KmsKeyId::new(name).expect("valid")
 }
 
-impl Kms for Keeper {
+impl Kms for FakeKms {
     fn make_data_key<'a>(&'a self, name: &'a KmsKeyId, _: StreamUid) -> BoxFuture<'a, Result<WrappedKey, KmsError>> {
         let made = match name.as_str() {
             "alias/orders" | "m-1" => {
@@ -60,18 +60,18 @@ impl Kms for Keeper {
             return Box::pin(pending());
         }
         let opened = DataKey::new([wrapped.bytes[0]; DataKey::BYTES]);
-        Box::pin(ready(self.refusal.lock().clone().map_or(Ok(opened), Err)))
+        Box::pin(ready(self.failure.lock().clone().map_or(Ok(opened), Err)))
     }
 }
 
 /// A stream `orders` over storage that keeps records.
-fn world() -> (World, Arc<Keeper>) {
-    let (mut world, keeper) = (World::new(), Arc::new(Keeper::default()));
+fn world() -> (World, Arc<FakeKms>) {
+    let (mut world, fake_kms) = (World::new(), Arc::new(FakeKms::default()));
     let gateway = Arc::get_mut(&mut world.gateway).expect("nobody else has it yet");
-    gateway.options.kms = Arc::clone(&keeper) as Arc<dyn Kms>;
+    gateway.options.kms = Arc::clone(&fake_kms) as Arc<dyn Kms>;
     world.active("orders", 1);
     *world.storage.kept.lock() = Some(Vec::new());
-    (world, keeper)
+    (world, fake_kms)
 }
 
 fn call(request: u128) -> RequestContext {
@@ -116,7 +116,7 @@ fn told(records: &[Record]) -> Vec<(String, String, bool)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_that_is_switched_on_and_off_is_read_from_end_to_end() {
+async fn a_stream_is_readable_across_changes_of_its_encryption() {
     let (world, _) = world();
     let shown = async || {
         let request = DescribeStreamSummary { stream: named("orders") };
@@ -156,18 +156,18 @@ async fn a_stream_that_is_switched_on_and_off_is_read_from_end_to_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_out_of_reach_is_missed_within_minutes_and_by_its_stream_alone() {
-    let (mut world, keeper) = world();
+async fn a_revoked_key_takes_effect_within_minutes_and_affects_only_its_stream() {
+    let (mut world, fake_kms) = world();
     world.active("others", 1);
     start(&world, 1, "alias/orders").await.expect("a key");
     put(&world, "orders", &["one"]).await.expect("stored");
-    keeper.refuse(Some(KmsError::AccessDenied { key: key("m-1"), reason: "away".to_owned() }));
+    fake_kms.fail_with(Some(KmsError::AccessDenied { key: key("m-1"), reason: "away".to_owned() }));
     put(&world, "orders", &["two"]).await.expect("the key is known for a while");
     world.pass(Duration::from_secs(300)).await;
     assert_eq!(put(&world, "orders", &["three"]).await, Err(ErrorCode::KmsAccessDenied));
     assert_eq!(read(&world).await, Err(ErrorCode::KmsAccessDenied));
     assert_eq!(put(&world, "others", &["one"]).await, Ok(vec![false]));
-    keeper.refuse(None);
+    fake_kms.fail_with(None);
     world.pass(Duration::from_secs(1)).await;
     put(&world, "orders", &["four"]).await.expect("the key is back");
     let texts: Vec<_> =
@@ -176,20 +176,20 @@ async fn a_key_out_of_reach_is_missed_within_minutes_and_by_its_stream_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn while_one_call_asks_for_a_data_key_again_the_others_go_on_with_it() {
-    let (world, keeper) = world();
+async fn other_calls_keep_using_a_data_key_while_one_refreshes_it() {
+    let (world, fake_kms) = world();
     start(&world, 1, "alias/orders").await.expect("a key");
     put(&world, "orders", &["one"]).await.expect("stored");
     world.pass(Duration::from_secs(300)).await;
-    *keeper.is_silent.lock() = true;
-    let mut asks = Box::pin(put(&world, "orders", &["two"]));
-    assert!(futures::poll!(&mut asks).is_pending());
+    *fake_kms.is_silent.lock() = true;
+    let mut unwrap_calls = Box::pin(put(&world, "orders", &["two"]));
+    assert!(futures::poll!(&mut unwrap_calls).is_pending());
     let others = async {
         put(&world, "orders", &["three"]).await.expect("stored");
         read(&world).await.expect("the key is known").len()
     };
     let seen = tokio::time::timeout(Duration::from_secs(60), others).await;
-    assert_eq!(seen.expect("nobody else waits for the keeper"), 2);
+    assert_eq!(seen.expect("no other call waits for the key service"), 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -201,7 +201,7 @@ async fn a_key_that_cannot_be_used_starts_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_an_encrypted_stream_is_stopped_and_only_by_a_key_that_there_is() {
+async fn stopping_encryption_needs_an_encrypted_stream_and_an_existing_key() {
     let (world, _) = world();
     assert_eq!(stop(&world, 1).await, Err(messages::stream_not_encrypted()));
     start(&world, 2, "alias/orders").await.expect("a key");
@@ -213,10 +213,10 @@ async fn only_an_encrypted_stream_is_stopped_and_only_by_a_key_that_there_is() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_that_is_switched_off_is_told_by_the_name_that_the_owner_has_given() {
-    let (world, keeper) = world();
+async fn a_disabled_key_is_reported_by_the_name_that_the_owner_gave() {
+    let (world, fake_kms) = world();
     start(&world, 1, "alias/orders").await.expect("a key");
-    keeper.refuse(Some(KmsError::Disabled { key: key("m-1") }));
+    fake_kms.fail_with(Some(KmsError::Disabled { key: key("m-1") }));
     let entry = PutEntry {
         data: Bytes::from_static(b"x"),
         partition_key: PartitionKey::new("key".to_owned()).expect("valid"),
@@ -227,7 +227,7 @@ async fn a_key_that_is_switched_off_is_told_by_the_name_that_the_owner_has_given
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_that_is_not_what_was_sealed_is_an_error_and_never_other_data() {
+async fn a_corrupt_encrypted_record_is_an_error_and_never_wrong_data() {
     let (world, _) = world();
     start(&world, 1, "alias/orders").await.expect("a key");
     put(&world, "orders", &["one", "two"]).await.expect("stored");
@@ -243,8 +243,8 @@ async fn a_record_that_is_not_what_was_sealed_is_an_error_and_never_other_data()
 }
 
 #[tokio::test(start_paused = true)]
-async fn records_before_one_that_cannot_be_opened_are_read_and_the_error_comes_with_that_one() {
-    let (world, keeper) = world();
+async fn a_read_stops_before_an_undecryptable_record_and_the_next_read_fails() {
+    let (world, fake_kms) = world();
     put(&world, "orders", &["before"]).await.expect("stored");
     start(&world, 1, "alias/orders").await.expect("a key");
     put(&world, "orders", &["one", "two"]).await.expect("stored");
@@ -253,7 +253,7 @@ async fn records_before_one_that_cannot_be_opened_are_read_and_the_error_comes_w
     world.storage.kept.lock().as_mut().expect("kept")[2].data = damaged.into();
     assert_eq!(read(&world).await.map(|records| records.len()), Ok(2));
 
-    keeper.refuse(Some(KmsError::Disabled { key: key("m-1") }));
+    fake_kms.fail_with(Some(KmsError::Disabled { key: key("m-1") }));
     world.pass(Duration::from_secs(300)).await;
     let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.expect("an active stream");
     let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max: Duration::ZERO };
@@ -264,23 +264,23 @@ async fn records_before_one_that_cannot_be_opened_are_read_and_the_error_comes_w
 }
 
 #[tokio::test(start_paused = true)]
-async fn opened_records_cost_memory_until_they_are_used() {
+async fn decrypted_records_hold_memory_until_they_are_dropped() {
     const MEMORY_BYTES: usize = 10_000;
     let (mut world, _) = world();
     let memory = MemoryBudget::new(MEMORY_BYTES);
     Arc::get_mut(&mut world.gateway).expect("nobody else has it yet").options.memory = memory.clone();
     start(&world, 1, "alias/orders").await.expect("a key");
     put(&world, "orders", &["x".repeat(1_000).as_str()]).await.expect("stored");
-    let records = read(&world).await.expect("there is room");
+    let records = read(&world).await.expect("below the limit");
     assert!(memory.free_bytes() < MEMORY_BYTES - 1_000, "{}", memory.free_bytes());
     drop(records);
     assert_eq!(memory.free_bytes(), MEMORY_BYTES);
     let _others = memory.charge(MEMORY_BYTES).expect("all of it");
-    assert_eq!(read(&world).await, Err(ErrorCode::ServiceUnavailable), "to be asked again");
+    assert_eq!(read(&world).await, Err(ErrorCode::ServiceUnavailable), "retryable");
 }
 
 #[tokio::test(start_paused = true)]
-async fn sealed_records_cost_memory_until_their_group_has_answered() {
+async fn encrypted_records_hold_memory_until_their_group_responds() {
     const MEMORY_BYTES: usize = 10_000;
     let (mut world, _) = world();
     let memory = MemoryBudget::new(MEMORY_BYTES);
@@ -303,16 +303,16 @@ async fn sealed_records_cost_memory_until_their_group_has_answered() {
     let others = memory.charge(MEMORY_BYTES).expect("all of it");
     assert_eq!(put(&world, "orders", &texts).await, Err(ErrorCode::ServiceUnavailable), "to be sent again");
     assert_eq!(world.storage.kept.lock().as_ref().map(Vec::len), Some(1), "nothing was written");
-    let given_back = async {
+    let returned = async {
         world.pass(Duration::from_secs(2)).await;
         drop(others);
     };
-    let (stored, ()) = futures::future::join(put(&world, "orders", &texts), given_back).await;
+    let (stored, ()) = futures::future::join(put(&world, "orders", &texts), returned).await;
     assert_eq!(stored, Ok(vec![true]), "it has waited for them");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscriber_whose_records_cannot_be_opened_yet_is_not_told_to_be_at_the_tip() {
+async fn a_subscriber_sees_lag_while_its_records_cannot_be_decrypted() {
     const MEMORY_BYTES: usize = 10_000;
     let (mut world, _) = world();
     let memory = MemoryBudget::new(MEMORY_BYTES);
@@ -336,7 +336,7 @@ async fn a_subscriber_whose_records_cannot_be_opened_yet_is_not_told_to_be_at_th
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_that_goes_on_to_a_child_stays_as_it_was_sealed() {
+async fn a_record_rerouted_to_a_child_keeps_its_ciphertext() {
     let (mut world, _) = world();
     start(&world, 1, "alias/orders").await.expect("a key");
     let uid = world.gateway.view.load().map.streams().next().expect("one").stream.uid;
@@ -360,7 +360,7 @@ async fn a_record_that_goes_on_to_a_child_stays_as_it_was_sealed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_data_key_that_this_node_has_not_heard_of_is_asked_for() {
+async fn an_unknown_data_key_refreshes_the_view() {
     let (world, _) = world();
     start(&world, 1, "alias/orders").await.expect("a key");
     put(&world, "orders", &["one"]).await.expect("stored");
@@ -382,7 +382,7 @@ async fn a_data_key_that_this_node_has_not_heard_of_is_asked_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_data_key_seals_for_a_month_and_is_replaced() {
+async fn a_data_key_is_rotated_after_a_month() {
     let (world, _) = world();
     start(&world, 1, "alias/orders").await.expect("a key");
     let keys = || {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use super::world::{START, context};
 
 /// A gateway and its metadata leader.
-pub struct Led {
+pub struct Harness {
     pub gateway: Gateway,
     pub leader: Leader,
 }
@@ -44,7 +44,7 @@ struct State {
     proposals: u32,
 }
 
-impl Led {
+impl Harness {
     /// A cluster at feature level `level`. Requires a runtime with paused time.
     pub fn at_level(level: u16) -> Self {
         let env = Env::simulated(START, 1);
@@ -63,12 +63,12 @@ impl Led {
             now: START,
         };
         leader.apply(&bootstrap).expect("the first bootstrap");
-        Led { gateway, leader }
+        Harness { gateway, leader }
     }
 
     /// A cluster at this build's feature level.
     pub fn new() -> Self {
-        Led::at_level(anabranch_catalog::FEATURE_LEVEL)
+        Harness::at_level(anabranch_catalog::FEATURE_LEVEL)
     }
 
     /// Creates a stream without tags.
@@ -172,7 +172,7 @@ impl Leader {
                 CreateStreamReply::Created
             }
             Err(CreateStreamError::Exists { .. }) => CreateStreamReply::Exists,
-            Err(refused) => panic!("{refused}"),
+            Err(rejected) => panic!("{rejected}"),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Shard-level metrics exist only while they are enabled.
 
-use super::world::{Reads, World, context, named};
+use super::world::{ScriptedReads, World, context, named};
 use anabranch_api::{
     DisableEnhancedMonitoring, EnableEnhancedMonitoring, ErrorCode, IteratorStart, Kinesis, PutEntry, PutRecord,
     RequestContext,
@@ -50,7 +50,7 @@ fn sample(name: &str, value: &str) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_written_is_counted_while_it_is_switched_on() {
+async fn writes_are_counted_while_their_metrics_are_enabled() {
     let mut world = World::new();
     world.active("orders", 1);
     put(&world).await;
@@ -76,21 +76,21 @@ async fn what_is_written_is_counted_while_it_is_switched_on() {
     disable(&world, 4, ShardMetrics::ALL).await;
     assert_eq!(shown(&world), Vec::<String>::new());
     enable(&world, 5, bytes).await.expect("active");
-    assert_eq!(shown(&world), Vec::<String>::new(), "what was switched off is forgotten");
+    assert_eq!(shown(&world), Vec::<String>::new(), "disabled metrics are dropped");
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_read_is_counted_and_so_is_what_was_refused() {
+async fn successful_and_throttled_reads_are_counted() {
     let record = || RecordOut {
-        counter: Reads::TIP,
+        counter: ScriptedReads::TIP,
         arrival: Timestamp::EPOCH,
         partition_key: Some(Bytes::from_static(b"k")),
         data: Bytes::from_static(b"ten bytes!"),
     };
-    let reads = Reads::answering(move |nth, request| {
+    let reads = ScriptedReads::scripted(move |nth, request| {
         let reply =
             ReadReply { records: vec![record()], next: request.from, millis_behind_latest: 1_500, ended: false };
-        let throttled = NodeError::Throttled { bucket: Reads::BUCKET, retry_after: Duration::from_secs(1) };
+        let throttled = NodeError::Throttled { bucket: ScriptedReads::BUCKET, retry_after: Duration::from_secs(1) };
         (Duration::ZERO, if nth == 1 { Err(throttled) } else { Ok(reply) })
     });
     let mut world = World::over(FEATURE_LEVEL, reads);
@@ -111,8 +111,8 @@ async fn what_is_read_is_counted_and_so_is_what_was_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reader_at_the_tip_hides_none_that_lags_and_one_that_has_gone_is_forgotten() {
-    let reads = Reads::answering(|nth, request| {
+async fn iterator_age_reports_the_slowest_recent_reader() {
+    let reads = ScriptedReads::scripted(|nth, request| {
         let millis_behind_latest = if nth == 0 { 90_000 } else { 0 };
         (Duration::ZERO, Ok(ReadReply { records: Vec::new(), next: request.from, millis_behind_latest, ended: false }))
     });
@@ -131,7 +131,7 @@ async fn a_reader_at_the_tip_hides_none_that_lags_and_one_that_has_gone_is_forgo
 }
 
 #[tokio::test(start_paused = true)]
-async fn metrics_wait_until_every_node_knows_them() {
+async fn enhanced_monitoring_needs_every_node_to_support_it() {
     let mut world = World::of_level(6);
     world.active("orders", 1);
     assert_eq!(enable(&world, 1, ShardMetrics::ALL).await, Err(ErrorCode::ServiceUnavailable));

@@ -10,7 +10,7 @@ async fn list_shards(world: &World, page: ShardPage) -> Result<(usize, Option<St
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_or_an_arn_beside_a_token_names_the_tokens_stream() {
+async fn a_name_or_arn_sent_with_a_token_must_match_its_stream() {
     let mut world = World::new();
     world.active("orders", 2);
     world.active("parcels", 1);
@@ -40,7 +40,7 @@ async fn a_name_or_an_arn_beside_a_token_names_the_tokens_stream() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_beside_a_token_of_streams_still_bounds_the_page() {
+async fn a_name_sent_with_a_stream_token_still_bounds_the_page() {
     let mut world = World::new();
     for name in ["a", "b", "c", "d"] {
         world.active(name, 1);

@@ -1,6 +1,6 @@
 //! Putting, getting and deleting resource policies.
 
-use super::leader::{Led, call};
+use super::leader::{Harness, call};
 use super::world::named;
 use anabranch_api::*;
 use anabranch_types::{AccountId, ConsumerName, Tags};
@@ -18,7 +18,7 @@ pub fn policy(resource: &str, action: &str) -> String {
     )
 }
 
-impl Led {
+impl Harness {
     async fn put(&self, request: u128, resource: &str, policy: &str) -> Result<(), ApiError> {
         let policy = PutResourcePolicy { resource: arn(resource), policy: policy.to_owned() };
         self.gateway.put_resource_policy(&call(request), policy).await
@@ -28,7 +28,7 @@ impl Led {
         self.gateway.get_resource_policy(&call(0), GetResourcePolicy { resource: arn(resource) }).await
     }
 
-    async fn take_off(&self, request: u128, resource: &str) -> Result<(), ApiError> {
+    async fn delete_policy(&self, request: u128, resource: &str) -> Result<(), ApiError> {
         self.gateway.delete_resource_policy(&call(request), DeleteResourcePolicy { resource: arn(resource) }).await
     }
 
@@ -42,30 +42,30 @@ impl Led {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_policy_is_given_back_as_it_was_written_until_it_is_taken_off() {
-    let led = Led::new();
-    led.create("orders").await;
-    let consumer = led.consumer().await;
+async fn a_policy_is_returned_verbatim_until_it_is_deleted() {
+    let harness = Harness::new();
+    harness.create("orders").await;
+    let consumer = harness.consumer().await;
     let (own, other) = (policy(STREAM, "kinesis:PutRecord"), policy(&consumer, "kinesis:SubscribeToShard"));
     for resource in [STREAM, &consumer] {
-        assert_eq!(led.policy(resource).await.as_deref(), Ok("{}"));
+        assert_eq!(harness.policy(resource).await.as_deref(), Ok("{}"));
         let absent = messages::no_resource_policy(resource);
-        assert_eq!(led.take_off(1, resource).await, Err(absent));
+        assert_eq!(harness.delete_policy(1, resource).await, Err(absent));
     }
-    led.put(2, STREAM, &own).await.expect("a policy");
-    led.put(3, &consumer, &other).await.expect("a policy");
-    assert_eq!((led.policy(STREAM).await, led.policy(&consumer).await), (Ok(own), Ok(other.clone())));
-    led.take_off(4, STREAM).await.expect("it has one");
-    assert_eq!((led.policy(STREAM).await.as_deref(), led.policy(&consumer).await), (Ok("{}"), Ok(other)));
+    harness.put(2, STREAM, &own).await.expect("a policy");
+    harness.put(3, &consumer, &other).await.expect("a policy");
+    assert_eq!((harness.policy(STREAM).await, harness.policy(&consumer).await), (Ok(own), Ok(other.clone())));
+    harness.delete_policy(4, STREAM).await.expect("it has one");
+    assert_eq!((harness.policy(STREAM).await.as_deref(), harness.policy(&consumer).await), (Ok("{}"), Ok(other)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_no_policy_of_the_resource_is_refused_and_changes_nothing() {
-    let led = Led::new();
-    led.create("orders").await;
+async fn an_invalid_policy_is_rejected_and_changes_nothing() {
+    let harness = Harness::new();
+    harness.create("orders").await;
     let good = policy(STREAM, "kinesis:PutRecord");
-    led.put(1, STREAM, &good).await.expect("a policy");
-    let proposals = led.leader.proposals();
+    harness.put(1, STREAM, &good).await.expect("a policy");
+    let proposals = harness.leader.proposals();
     for (text, message) in [
         ("{not json", "Policy validation error: This policy contains invalid Json".to_owned()),
         (&*good.replace("Allow", "Maybe"), "Policy validation error: Invalid effect: Maybe".to_owned()),
@@ -77,36 +77,36 @@ async fn what_is_no_policy_of_the_resource_is_refused_and_changes_nothing() {
                 .to_owned(),
         ),
     ] {
-        let error = led.put(2, STREAM, text).await.expect_err(text);
+        let error = harness.put(2, STREAM, text).await.expect_err(text);
         assert_eq!((error.code, &*error.message), (ErrorCode::InvalidArgument, &*message));
     }
-    assert_eq!(led.leader.proposals(), proposals);
-    assert_eq!(led.policy(STREAM).await, Ok(good));
+    assert_eq!(harness.leader.proposals(), proposals);
+    assert_eq!(harness.policy(STREAM).await, Ok(good));
 }
 
 #[tokio::test(start_paused = true)]
-async fn policies_of_what_is_not_there_are_not_there() {
-    let led = Led::new();
+async fn policy_calls_on_missing_resources_fail_as_not_found() {
+    let harness = Harness::new();
     let name = anabranch_types::StreamName::new("orders").expect("valid");
     let absent = Err(messages::stream_not_found(&name, AccountId::DEFAULT));
-    assert_eq!(led.put(1, STREAM, &policy(STREAM, "kinesis:PutRecord")).await, absent);
-    assert_eq!(led.policy(STREAM).await, Err(messages::stream_not_found(&name, AccountId::DEFAULT)));
-    assert_eq!(led.take_off(2, STREAM).await, absent);
-    led.create("orders").await;
+    assert_eq!(harness.put(1, STREAM, &policy(STREAM, "kinesis:PutRecord")).await, absent);
+    assert_eq!(harness.policy(STREAM).await, Err(messages::stream_not_found(&name, AccountId::DEFAULT)));
+    assert_eq!(harness.delete_policy(2, STREAM).await, absent);
+    harness.create("orders").await;
     let consumer = format!("{STREAM}/consumer/audit:1");
     let error =
-        led.put(3, &consumer, &policy(&consumer, "kinesis:SubscribeToShard")).await.expect_err("not registered");
+        harness.put(3, &consumer, &policy(&consumer, "kinesis:SubscribeToShard")).await.expect_err("not registered");
     assert_eq!(error.code, ErrorCode::ResourceNotFound);
     let channel = "arn:aws:kinesis:eu-west-1:000000000000:channel/orders";
-    let error = led.put(4, channel, &policy(channel, "kinesis:PutRecord")).await.expect_err("there are none");
+    let error = harness.put(4, channel, &policy(channel, "kinesis:PutRecord")).await.expect_err("there are none");
     assert_eq!(error.code, ErrorCode::ResourceNotFound);
 }
 
 #[tokio::test(start_paused = true)]
-async fn policies_wait_until_every_node_knows_them() {
-    let led = Led::at_level(6);
-    led.create("orders").await;
-    let error = led.put(1, STREAM, &policy(STREAM, "kinesis:PutRecord")).await.expect_err("of level 7");
+async fn policies_need_every_node_to_support_them() {
+    let harness = Harness::at_level(6);
+    harness.create("orders").await;
+    let error = harness.put(1, STREAM, &policy(STREAM, "kinesis:PutRecord")).await.expect_err("of level 7");
     assert_eq!(error.code, ErrorCode::ServiceUnavailable);
-    assert_eq!(led.policy(STREAM).await.as_deref(), Ok("{}"));
+    assert_eq!(harness.policy(STREAM).await.as_deref(), Ok("{}"));
 }

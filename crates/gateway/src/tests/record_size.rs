@@ -1,6 +1,6 @@
 //! The maximum record size.
 
-use super::leader::{Led, call, create_stream};
+use super::leader::{Harness, call, create_stream};
 use super::world::{World, context, named};
 use anabranch_api::{
     ApiError, CreateStream, DescribeStreamSummary, ErrorCode, Kinesis, PutEntry, PutRecord, PutRecords, RequestContext,
@@ -34,7 +34,7 @@ async fn puts(world: &World, bytes: usize) -> [Option<ErrorCode>; 2] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_takes_records_as_large_as_it_says() {
+async fn a_stream_accepts_records_up_to_its_maximum_size() {
     let mut world = World::new();
     world.active("orders", 1);
     for (call, mib) in [(1, 1), (2, 10), (3, 2)] {
@@ -49,7 +49,7 @@ async fn a_stream_takes_records_as_large_as_it_says() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_is_refused() {
+async fn invalid_record_size_changes_are_rejected() {
     let mut world = World::new();
     let code = |result: Result<(), ApiError>| result.map_err(|error| (error.code, error.message.into_owned()));
     let absent = format!("Stream orders under account {} not found.", AccountId::DEFAULT);
@@ -65,31 +65,32 @@ async fn what_cannot_be_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_is_made_with_the_size_that_its_creator_wants() {
-    let led = Led::new();
+async fn a_stream_is_created_with_the_requested_record_size() {
+    let harness = Harness::new();
     let request = CreateStream { max_record_kib: 10_240, ..create_stream("orders") };
-    led.leader.fail(NodeError::Unavailable { reason: "no leader".to_owned() });
-    let error = led.gateway.create_stream(&call(1), request.clone()).await.expect_err("made, and not sized");
+    harness.leader.fail(NodeError::Unavailable { reason: "no leader".to_owned() });
+    let error =
+        harness.gateway.create_stream(&call(1), request.clone()).await.expect_err("created, but without its size");
     assert_eq!(error.code, ErrorCode::ServiceUnavailable);
     let size = async || {
         let summary = DescribeStreamSummary { stream: named("orders") };
-        led.gateway.describe_stream_summary(&context(), summary).await.expect("a stream").max_record_kib
+        harness.gateway.describe_stream_summary(&context(), summary).await.expect("a stream").max_record_kib
     };
     assert_eq!(size().await, 1_024);
-    led.gateway.create_stream(&call(1), request).await.expect("completed by the same call");
+    harness.gateway.create_stream(&call(1), request).await.expect("completed by the same call");
     assert_eq!(size().await, 10_240);
 
-    let older = Led::at_level(5);
+    let older = Harness::at_level(5);
     let request = CreateStream { max_record_kib: 2_048, ..create_stream("orders") };
     let error = older.gateway.create_stream(&call(1), request).await.expect_err("of level 6");
     assert_eq!(error.code, ErrorCode::ServiceUnavailable);
 }
 
 #[tokio::test(start_paused = true)]
-async fn i12_a_size_that_was_changed_is_not_asked_for_again_because_the_leader_is_gone() {
-    let led = Led::new();
-    led.create("orders").await;
-    led.leader.end_after_proposal();
+async fn i12_a_committed_size_change_succeeds_even_if_the_leader_then_disappears() {
+    let harness = Harness::new();
+    harness.create("orders").await;
+    harness.leader.end_after_proposal();
     let request = UpdateMaxRecordSize { stream: named("orders"), max_record_kib: 2_048 };
-    assert_eq!(led.gateway.update_max_record_size(&call(1), request).await, Ok(()));
+    assert_eq!(harness.gateway.update_max_record_size(&call(1), request).await, Ok(()));
 }

@@ -1,6 +1,6 @@
 //! Puts and reads during a reshard (D7, I4, I12).
 
-use super::world::{Reads, Shards, World, context, named};
+use super::world::{FakeStorage, ScriptedReads, World, context, named};
 use crate::GatewayOptions;
 use anabranch_api::{
     ApiError, ErrorCode, GetRecords, GetRecordsOutput, GetShardIterator, IteratorStart, Kinesis, PutEntry, PutRecords,
@@ -60,26 +60,29 @@ async fn records_of_a_sealed_shard_wait_for_its_children_and_keep_their_order() 
     let epochs = results.iter().map(|result| result.as_ref().expect("stored").sequence_number.epoch.shard);
     assert_eq!(epochs.collect::<Vec<_>>(), shards(&results), "numbers are the children's");
     let puts = world.storage.puts.lock();
-    let (refused, children) = puts.split_first().expect("several puts");
-    assert_eq!(refused.1, PARENT);
+    let (rejected, children) = puts.split_first().expect("several puts");
+    assert_eq!(rejected.1, PARENT);
     let texts = |of: &[Bytes]| of.iter().map(|data| String::from_utf8_lossy(data).into_owned()).collect::<Vec<_>>();
     assert_eq!((children[0].1, texts(&children[0].2)), (ShardId(1), ["5", "7", "6"].map(str::to_owned).to_vec()));
     assert_eq!(children[1].1, ShardId(2));
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_goes_to_a_child_is_a_request_of_its_own() {
+async fn records_rerouted_to_a_child_get_a_new_request_id() {
     let mut world = World::new();
     let uid = world.active("orders", 1).stream.uid;
     world.seal(uid, SPLIT);
     put_into_the_pause(&mut world, uid, &[1, MIDDLE.0]).await;
     let calls: Vec<RequestId> = world.storage.puts.lock().iter().map(|(call, ..)| *call).collect();
     assert_eq!(calls[0], context().request_id);
-    assert!(calls[1..].iter().all(|call| *call != calls[0]), "the group remembers it as refused: {calls:?}");
+    assert!(
+        calls[1..].iter().all(|call| *call != calls[0]),
+        "the group would deduplicate the rejected request: {calls:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_merge_takes_what_waits_for_both_of_its_parents() {
+async fn a_merged_child_receives_the_parked_records_of_both_parents() {
     let mut world = World::new();
     let uid = world.active("orders", 2).stream.uid;
     world.seal(uid, ReshardStep::Merge { parent: ShardId(1), adjacent: PARENT });
@@ -95,14 +98,14 @@ async fn records_that_wait_too_long_fail_alone() {
     let begun = world.gateway.env.clock.monotonic();
     let results = put(&world, &[1, MIDDLE.0]).await;
     let waited = world.gateway.env.clock.monotonic() - begun;
-    assert_eq!(results[0].as_ref().expect_err("nobody opened the children").code, ErrorCode::InternalFailure);
+    assert_eq!(results[0].as_ref().expect_err("the children never opened").code, ErrorCode::InternalFailure);
     assert_eq!(results[1].as_ref().expect("its shard is open").shard, ShardId(1));
     assert!(waited >= Duration::from_secs(5) && waited < Duration::from_secs(6), "{waited:?}");
 }
 
 /// A gateway over two groups that allows no bytes in flight to a stalled group.
 fn without_room_for_silent_groups() -> World {
-    let storage = Arc::new(Shards::default());
+    let storage = Arc::new(FakeStorage::default());
     let options = GatewayOptions { group_bytes_max: 0, ..GatewayOptions::default() };
     World { storage: Arc::clone(&storage), ..World::of_groups(2, FEATURE_LEVEL, storage, options) }
 }
@@ -118,7 +121,7 @@ async fn put_later(world: &World, keys: &[u128], later: u128) -> Result<PutRecor
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_group_that_has_answered_is_not_taken_for_one_that_does_not_by_a_call_that_waits_for_both() {
+async fn a_slow_sibling_group_does_not_make_a_responsive_group_look_stalled() {
     let mut world = without_room_for_silent_groups();
     let map = world.active("orders", 8);
     let first = map.shards()[0];
@@ -126,26 +129,26 @@ async fn a_group_that_has_answered_is_not_taken_for_one_that_does_not_by_a_call_
     *world.storage.silent.lock() = Some(other.group);
     let both = [first.range.start().0, other.range.start().0];
     let later = put_later(&world, &both, first.range.start().0).await;
-    assert!(later.expect("its group answers").results[0].is_ok());
+    assert!(later.expect("its group responds").results[0].is_ok());
     let silent = put_later(&world, &both, other.range.start().0).await;
-    assert_eq!(silent.expect_err("there is no room for more").code, ErrorCode::ServiceUnavailable);
+    assert_eq!(silent.expect_err("the backlog is full").code, ErrorCode::ServiceUnavailable);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_put_that_waits_for_children_holds_room_as_one_that_is_not_answered() {
+async fn a_parked_put_keeps_its_backlog_permit() {
     let mut world = without_room_for_silent_groups();
     let uid = world.active("orders", 2).stream.uid;
     world.seal(uid, SPLIT_OF_TWO);
-    let refused = put_later(&world, &[1], 2).await.expect_err("enough waits for this group");
-    assert_eq!(refused.code, ErrorCode::ServiceUnavailable);
+    let rejected = put_later(&world, &[1], 2).await.expect_err("enough waits for this group");
+    assert_eq!(rejected.code, ErrorCode::ServiceUnavailable);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_reader_whose_shard_ends_while_it_waits_does_not_wait_a_second_time() {
-    let sealed_after = Duration::from_secs(2);
-    let storage = Reads::answering(move |_, read| {
+    let seal_delay = Duration::from_secs(2);
+    let storage = ScriptedReads::scripted(move |_, read| {
         let reply = ReadReply { records: Vec::new(), next: read.from, millis_behind_latest: 0, ended: true };
-        (sealed_after, Ok(reply))
+        (seal_delay, Ok(reply))
     });
     let mut world = World::over(FEATURE_LEVEL, storage);
     world.active("orders", 1);
@@ -174,7 +177,7 @@ async fn a_sealed_shard_has_no_end_before_it_has_children() {
     let waiting = read(&world, &iterator, Duration::from_secs(3)).await;
     assert!(waiting.next.is_some() && waiting.child_shards.is_empty());
     let waited = world.gateway.env.clock.monotonic() - begun;
-    assert!(waited >= Duration::from_secs(3), "a follower does not ask again and again: {waited:?}");
+    assert!(waited >= Duration::from_secs(3), "a long poll does not spin: {waited:?}");
     world.commit(uid);
     let after = read(&world, &iterator, Duration::ZERO).await;
     assert_eq!(after.next, None);
@@ -182,7 +185,7 @@ async fn a_sealed_shard_has_no_end_before_it_has_children() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_child_that_other_nodes_know_first_is_asked_for_before_it_is_said_not_to_exist() {
+async fn an_unknown_child_refreshes_the_view_before_it_is_reported_missing() {
     let mut world = World::new();
     let uid = world.active("orders", 1).stream.uid;
     world.seal(uid, SPLIT);

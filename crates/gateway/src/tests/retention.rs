@@ -44,7 +44,7 @@ fn finish(world: &mut World) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_is_recorded_when_the_call_returns_and_shown_when_every_group_knows_it() {
+async fn a_change_is_committed_on_return_and_reported_once_every_group_applies_it() {
     let mut world = World::new();
     world.active("orders", 1);
     // No controller runs, so the call returns after its timeout.
@@ -96,41 +96,41 @@ async fn a_stream_is_named_by_its_arn_as_well() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_is_refused_in_the_words_of_the_service() {
+async fn invalid_retention_changes_are_rejected_with_the_aws_messages() {
     let mut world = World::new();
-    let refused = |result: Result<(), ApiError>| {
-        let error = result.expect_err("refused");
+    let rejected = |result: Result<(), ApiError>| {
+        let error = result.expect_err("rejected");
         (error.code, error.message.into_owned())
     };
     let short = "Minimum allowed retention period is 24 hours. Requested retention period (23 hours) is too short.";
     let invalid = |text: &str| (ErrorCode::InvalidArgument, text.to_owned());
     // The range is checked before the stream is looked up.
-    assert_eq!(refused(increase(&world, named("orders"), 23).await), invalid(short));
-    assert_eq!(refused(decrease_by(&world, 1, named("orders"), 23).await), invalid(short));
-    assert!(refused(decrease_by(&world, 1, named("orders"), -5).await).1.contains("(-5 hours) is too short."));
+    assert_eq!(rejected(increase(&world, named("orders"), 23).await), invalid(short));
+    assert_eq!(rejected(decrease_by(&world, 1, named("orders"), 23).await), invalid(short));
+    assert!(rejected(decrease_by(&world, 1, named("orders"), -5).await).1.contains("(-5 hours) is too short."));
     let long = "Maximum allowed retention period is 8760 hours. Requested retention period (8761 hours) is too long.";
-    assert_eq!(refused(increase(&world, named("orders"), 8_761).await), invalid(long));
+    assert_eq!(rejected(increase(&world, named("orders"), 8_761).await), invalid(long));
     let absent = format!("Stream orders under account {} not found.", AccountId::DEFAULT);
     let absent = (ErrorCode::ResourceNotFound, absent);
-    assert_eq!(refused(increase(&world, named("orders"), 48).await), absent);
+    assert_eq!(rejected(increase(&world, named("orders"), 48).await), absent);
     let uid = world.create("orders", 1);
     let state = |state| {
         let text = format!("Stream orders under account {} not ACTIVE, instead in state {state}", AccountId::DEFAULT);
         (ErrorCode::ResourceInUse, text)
     };
-    assert_eq!(refused(increase(&world, named("orders"), 48).await), state("CREATING"));
+    assert_eq!(rejected(increase(&world, named("orders"), 48).await), state("CREATING"));
     world.activate(uid);
     increase(&world, named("orders"), 48).await.expect("active");
-    assert_eq!(refused(increase_by(&world, 2, named("orders"), 72).await), state("UPDATING"));
+    assert_eq!(rejected(increase_by(&world, 2, named("orders"), 72).await), state("UPDATING"));
     finish(&mut world);
     let shorter = "Requested retention period (47 hours) for stream orders can not be shorter than existing retention \
                    period (48 hours). Use DecreaseRetentionPeriod API.";
-    assert_eq!(refused(increase_by(&world, 3, named("orders"), 47).await), invalid(shorter));
+    assert_eq!(rejected(increase_by(&world, 3, named("orders"), 47).await), invalid(shorter));
     let longer = "Requested retention period (49 hours) for stream orders can not be longer than existing retention \
                   period (48 hours). Use IncreaseRetentionPeriod API.";
-    assert_eq!(refused(decrease_by(&world, 4, named("orders"), 49).await), invalid(longer));
+    assert_eq!(rejected(decrease_by(&world, 4, named("orders"), 49).await), invalid(longer));
     world.delete("orders");
-    assert_eq!(refused(increase_by(&world, 5, named("orders"), 72).await), state("DELETING"));
+    assert_eq!(rejected(increase_by(&world, 5, named("orders"), 72).await), state("DELETING"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,6 @@
 //! The limits and error messages of UpdateShardCount.
 
-use super::leader::{Led, call};
+use super::leader::{Harness, call};
 use super::world::{START, named};
 use anabranch_api::{ApiError, ErrorCode, Kinesis, UpdateShardCount};
 use anabranch_catalog::{ActivateStream, CreateStream, FEATURE_LEVEL, ScalingRules};
@@ -12,9 +12,9 @@ fn number(count: u32) -> NonZeroU32 {
 }
 
 /// A gateway with `rules`, and a stream `orders` of four shards.
-fn with_orders(level: u16, rules: ScalingRules) -> Led {
-    let mut led = Led::at_level(level);
-    led.gateway.options.scaling = rules;
+fn with_orders(level: u16, rules: ScalingRules) -> Harness {
+    let mut harness = Harness::at_level(level);
+    harness.gateway.options.scaling = rules;
     let create = CreateStream {
         account: AccountId::DEFAULT,
         name: StreamName::new("orders").expect("valid"),
@@ -23,18 +23,18 @@ fn with_orders(level: u16, rules: ScalingRules) -> Led {
         shard_limit: 20_000,
         request: RequestId(1),
     };
-    let uid = led.leader.apply(&create).expect("a new stream").uid;
-    led.leader.apply(&ActivateStream { uid }).expect("created");
-    led
+    let uid = harness.leader.apply(&create).expect("a new stream").uid;
+    harness.leader.apply(&ActivateStream { uid }).expect("created");
+    harness
 }
 
 /// Returns the accepted target shard count.
-async fn scale(led: &Led, target: u32) -> Result<u32, ApiError> {
+async fn scale(harness: &Harness, target: u32) -> Result<u32, ApiError> {
     let request = UpdateShardCount { stream: named("orders"), target: number(target) };
-    led.gateway.update_shard_count(&call(u128::from(target) + 100), request).await.map(|begun| begun.target)
+    harness.gateway.update_shard_count(&call(u128::from(target) + 100), request).await.map(|begun| begun.target)
 }
 
-fn refused(message: &'static str) -> Result<u32, ApiError> {
+fn rejected(message: &'static str) -> Result<u32, ApiError> {
     Err(ApiError::new(ErrorCode::InvalidArgument, message))
 }
 
@@ -45,23 +45,23 @@ const BELOW_HALF: &str = "UpdateShardCount cannot scale down below half your cur
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_is_at_most_doubled_and_at_most_halved() {
-    let led = with_orders(FEATURE_LEVEL, ScalingRules::AWS);
-    assert_eq!(scale(&led, 9).await, refused(ABOVE_DOUBLE));
-    assert_eq!(scale(&led, 1).await, refused(BELOW_HALF));
-    assert_eq!(scale(&led, 10_001).await.map_err(|error| error.code), Err(ErrorCode::LimitExceeded));
-    assert_eq!(scale(&led, 8).await, Ok(8));
+    let harness = with_orders(FEATURE_LEVEL, ScalingRules::AWS);
+    assert_eq!(scale(&harness, 9).await, rejected(ABOVE_DOUBLE));
+    assert_eq!(scale(&harness, 1).await, rejected(BELOW_HALF));
+    assert_eq!(scale(&harness, 10_001).await.map_err(|error| error.code), Err(ErrorCode::LimitExceeded));
+    assert_eq!(scale(&harness, 8).await, Ok(8));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_by_other_rules_says_them() {
-    let led = with_orders(FEATURE_LEVEL, ScalingRules { growth_max: 3, shrinking_max: 3, ..ScalingRules::AWS });
+async fn an_error_under_custom_limits_states_those_limits() {
+    let harness = with_orders(FEATURE_LEVEL, ScalingRules { growth_max: 3, shrinking_max: 3, ..ScalingRules::AWS });
     let above = "UpdateShardCount cannot scale up over 3 times your current open shard count. Current open shard \
                  count: 4 Target shard count: 13";
-    assert_eq!(scale(&led, 13).await, refused(above));
+    assert_eq!(scale(&harness, 13).await, rejected(above));
     let below = "UpdateShardCount cannot scale down below 1/3 of your current open shard count. Current open shard \
                  count: 4 Target shard count: 1";
-    assert_eq!(scale(&led, 1).await, refused(below));
-    assert_eq!(scale(&led, 12).await, Ok(12));
+    assert_eq!(scale(&harness, 1).await, rejected(below));
+    assert_eq!(scale(&harness, 12).await, Ok(12));
 }
 
 #[tokio::test(start_paused = true)]
@@ -72,7 +72,7 @@ async fn without_rules_a_stream_is_brought_to_any_count() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_with_an_older_node_keeps_the_rules_of_aws() {
-    let led = with_orders(6, ScalingRules::NONE);
-    assert_eq!(scale(&led, 9).await, refused(ABOVE_DOUBLE));
-    assert_eq!(scale(&led, 1).await, refused(BELOW_HALF));
+    let harness = with_orders(6, ScalingRules::NONE);
+    assert_eq!(scale(&harness, 9).await, rejected(ABOVE_DOUBLE));
+    assert_eq!(scale(&harness, 1).await, rejected(BELOW_HALF));
 }

@@ -24,7 +24,7 @@ async fn answers(world: &World) -> [Option<ErrorCode>; 3] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_and_writes_find_no_stream_that_is_not_there_yet_or_any_more() {
+async fn reads_and_writes_do_not_find_a_creating_or_deleting_stream() {
     let mut world = World::new();
     let not_found = [Some(ErrorCode::ResourceNotFound); 3];
     assert_eq!(answers(&world).await, not_found);
@@ -39,19 +39,19 @@ async fn reads_and_writes_find_no_stream_that_is_not_there_yet_or_any_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_leader_of_the_catalog_is_asked_before_a_stream_is_said_not_to_exist() {
+async fn an_unknown_stream_refreshes_the_view_before_it_is_reported_missing() {
     let mut world = World::new();
     world.active("orders", 1);
     let known = world.iterator("orders", IteratorStart::TrimHorizon).await;
     assert!(known.is_ok());
-    assert_eq!(world.asked(), 0, "what this node knows needs no question");
+    assert_eq!(world.asked(), 0, "a known stream needs no refresh");
     let unknown = world.iterator("invoices", IteratorStart::TrimHorizon).await;
     assert_eq!(unknown.err(), Some(ErrorCode::ResourceNotFound));
     assert_eq!(world.asked(), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_shard_that_cannot_be_is_missed_before_its_stream() {
+async fn a_malformed_shard_id_is_reported_before_a_missing_stream() {
     let world = World::new();
     let (name, account) = (StreamName::new("orders").expect("valid"), AccountId::DEFAULT);
     let iterator = async |shard: &str| {

@@ -1,6 +1,6 @@
 //! Subscriptions over scripted storage.
 
-use super::world::{Reads, World, context};
+use super::world::{ScriptedReads, World, context};
 use anabranch_api::{
     ApiError, ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, SubscribeToShard,
     SubscribeToShardEvent, messages,
@@ -24,7 +24,7 @@ fn call(id: u128) -> RequestContext {
 }
 
 /// A stream of one shard with a consumer.
-async fn subscribed(reads: Arc<Reads>) -> Subscribed {
+async fn subscribed(reads: Arc<ScriptedReads>) -> Subscribed {
     let mut world = World::over(FEATURE_LEVEL, reads);
     world.active("orders", 1);
     let stream = StreamArn::parse("arn:aws:kinesis:eu-west-1:000000000000:stream/orders").expect("an arn");
@@ -84,8 +84,8 @@ fn nothing(request: &ReadRequest) -> ReadReply {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscription_goes_on_where_the_last_event_ended() {
-    let reads = Reads::answering(|nth, request| match nth {
+async fn a_subscription_continues_where_the_last_event_ended() {
+    let reads = ScriptedReads::scripted(|nth, request| match nth {
         0 => (Duration::ZERO, Ok(reply(1, 3))),
         1 => (Duration::from_secs(2), Ok(reply(3, 4))),
         _ => (request.wait_max, Ok(nothing(request))),
@@ -97,7 +97,7 @@ async fn a_subscription_goes_on_where_the_last_event_ended() {
     let (data, continuation) = subscribed.told(&mut subscription).await;
     assert_eq!((data.as_str(), continuation.map(|number| number.counter)), ("<3>", Some(counter(3))));
     let before = subscribed.elapsed();
-    assert_eq!(subscribed.told(&mut subscription).await, (String::new(), continuation), "nothing new, and so it says");
+    assert_eq!(subscribed.told(&mut subscription).await, (String::new(), continuation), "an empty event");
     assert_eq!(subscribed.elapsed() - before, Duration::from_secs(5));
     let seen = reads.seen();
     let froms: Vec<Counter> = seen.iter().map(|read| read.from).collect();
@@ -109,21 +109,21 @@ async fn a_subscription_goes_on_where_the_last_event_ended() {
 
 #[tokio::test(start_paused = true)]
 async fn a_continuation_is_where_a_new_subscription_begins() {
-    let reads = Reads::answering(|_, request| (request.wait_max, Ok(nothing(request))));
+    let reads = ScriptedReads::scripted(|_, request| (request.wait_max, Ok(nothing(request))));
     let subscribed = subscribed(Arc::clone(&reads)).await;
     let mut subscription = subscribed.open(IteratorStart::Latest).await.expect("a consumer and a shard");
     let (_, continuation) = subscribed.told(&mut subscription).await;
     let again = IteratorStart::AfterSequenceNumber(continuation.expect("the shard is open"));
     subscribed.open(again).await.expect("a number of this shard");
     let seen = reads.seen();
-    assert_eq!(seen[0].from, Reads::TIP);
-    assert_eq!(seen[seen.len() - 1].from, Reads::TIP, "no record is left out, none comes twice");
+    assert_eq!(seen[0].from, ScriptedReads::TIP);
+    assert_eq!(seen[seen.len() - 1].from, ScriptedReads::TIP, "no record is left out, none comes twice");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_continuation_of_no_record_does_not_tell_the_time_of_a_node_whose_clock_may_be_wrong() {
+async fn a_continuation_without_a_record_does_not_carry_the_nodes_time() {
     // A node whose clock is 26 hours ahead must not issue a continuation that other nodes reject.
-    let reads = Reads::answering(|_, request| (request.wait_max, Ok(nothing(request))));
+    let reads = ScriptedReads::scripted(|_, request| (request.wait_max, Ok(nothing(request))));
     let subscribed = subscribed(reads).await;
     subscribed.world.pass(Duration::from_secs(60)).await;
     let mut subscription = subscribed.open(IteratorStart::Latest).await.expect("a consumer and a shard");
@@ -133,7 +133,7 @@ async fn a_continuation_of_no_record_does_not_tell_the_time_of_a_node_whose_cloc
 
 #[tokio::test(start_paused = true)]
 async fn a_subscription_lasts_five_minutes() {
-    let reads = Reads::answering(|_, request| (request.wait_max, Ok(nothing(request))));
+    let reads = ScriptedReads::scripted(|_, request| (request.wait_max, Ok(nothing(request))));
     let subscribed = subscribed(reads).await;
     let mut subscription = subscribed.open(IteratorStart::Latest).await.expect("a consumer and a shard");
     let begun = subscribed.elapsed();
@@ -149,8 +149,8 @@ async fn a_subscription_lasts_five_minutes() {
 
 #[tokio::test(start_paused = true)]
 async fn a_throttled_subscription_waits_and_loses_nothing() {
-    let reads = Reads::answering(|nth, request| {
-        let (bucket, retry_after) = (Reads::BUCKET, Duration::from_secs(3));
+    let reads = ScriptedReads::scripted(|nth, request| {
+        let (bucket, retry_after) = (ScriptedReads::BUCKET, Duration::from_secs(3));
         match nth {
             0 | 2 | 3 => (Duration::ZERO, Err(NodeError::Throttled { bucket, retry_after })),
             1 => (Duration::ZERO, Ok(reply(1, 2))),
@@ -159,7 +159,8 @@ async fn a_throttled_subscription_waits_and_loses_nothing() {
         }
     });
     let subscribed = subscribed(reads).await;
-    let mut subscription = subscribed.open(IteratorStart::TrimHorizon).await.expect("debt is no refusal");
+    let mut subscription =
+        subscribed.open(IteratorStart::TrimHorizon).await.expect("throttling does not reject the subscription");
     assert_eq!(subscribed.told(&mut subscription).await.0, "<1>");
     let before = subscribed.elapsed();
     assert_eq!(subscribed.told(&mut subscription).await.0, "", "five seconds are over");
@@ -168,9 +169,9 @@ async fn a_throttled_subscription_waits_and_loses_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_group_that_does_not_answer_is_asked_again_and_at_last_given_up() {
+async fn an_unresponsive_group_is_retried_until_the_subscription_ends() {
     let away = || NodeError::Unavailable { reason: "it drains".to_owned() };
-    let reads = Reads::answering(move |nth, _| match nth {
+    let reads = ScriptedReads::scripted(move |nth, _| match nth {
         0 => (Duration::ZERO, Ok(reply(1, 2))),
         1..=4 => (Duration::ZERO, Err(away())),
         5 => (Duration::ZERO, Ok(reply(2, 3))),
@@ -181,12 +182,12 @@ async fn a_group_that_does_not_answer_is_asked_again_and_at_last_given_up() {
     assert_eq!(subscribed.told(&mut subscription).await.0, "<1>");
     assert_eq!(subscribed.told(&mut subscription).await.0, "<2>", "it goes on by itself");
     assert_eq!(subscribed.told(&mut subscription).await.0, "", "the client does not wait without a word");
-    assert_eq!(subscribed.next(&mut subscription).await, Ok(None), "a clean end: the client subscribes anew");
+    assert_eq!(subscribed.next(&mut subscription).await, Ok(None), "a clean end: the client subscribes again");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_hears_something_in_time_while_the_group_has_no_leader() {
-    let reads = Reads::answering(|nth, request| match nth {
+async fn a_client_gets_heartbeats_while_the_group_has_no_leader() {
+    let reads = ScriptedReads::scripted(|nth, request| match nth {
         0 => (Duration::ZERO, Ok(reply(1, 2))),
         _ => (Duration::ZERO, Err(NodeError::NotLeader { group: request.group, leader: None })),
     });
@@ -200,19 +201,20 @@ async fn a_client_hears_something_in_time_while_the_group_has_no_leader() {
         heard = subscribed.elapsed();
     }
     let lasted = subscribed.elapsed() - begun;
-    assert!(lasted <= Duration::from_secs(20), "it ends for the client to ask anew, not only after {lasted:?}");
+    assert!(lasted <= Duration::from_secs(20), "it must end so that the client retries, but lasted {lasted:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscription_that_nobody_answers_is_to_be_asked_for_again() {
-    let reads = Reads::answering(|_, _| (Duration::ZERO, Err(NodeError::Unknown { reason: "it broke".to_owned() })));
-    let refused = subscribed(reads).await.open(IteratorStart::TrimHorizon).await.map(drop);
-    assert_eq!(refused.map_err(|error| error.code), Err(ErrorCode::ServiceUnavailable));
+async fn subscribing_to_an_unresponsive_group_is_retryable() {
+    let reads =
+        ScriptedReads::scripted(|_, _| (Duration::ZERO, Err(NodeError::Unknown { reason: "it broke".to_owned() })));
+    let rejected = subscribed(reads).await.open(IteratorStart::TrimHorizon).await.map(drop);
+    assert_eq!(rejected.map_err(|error| error.code), Err(ErrorCode::ServiceUnavailable));
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_consumers_end_is_the_subscriptions_end_at_once() {
-    let reads = Reads::answering(|_, request| (request.wait_max, Ok(nothing(request))));
+async fn deregistering_a_consumer_ends_its_subscription_at_once() {
+    let reads = ScriptedReads::scripted(|_, request| (request.wait_max, Ok(nothing(request))));
     let subscribed = subscribed(reads).await;
     let mut subscription = subscribed.open(IteratorStart::Latest).await.expect("a consumer and a shard");
     subscribed.told(&mut subscription).await;
@@ -227,21 +229,21 @@ async fn the_consumers_end_is_the_subscriptions_end_at_once() {
     assert_eq!(event, Err(messages::consumer_arn_not_found(&subscribed.arn)));
     assert_eq!(subscribed.elapsed() - before, Duration::from_secs(1));
     assert_eq!(subscribed.next(&mut subscription).await, Ok(None));
-    let refused = subscribed.open(IteratorStart::Latest).await.map(drop);
-    assert_eq!(refused, Err(messages::consumer_arn_not_found(&subscribed.arn)));
+    let rejected = subscribed.open(IteratorStart::Latest).await.map(drop);
+    assert_eq!(rejected, Err(messages::consumer_arn_not_found(&subscribed.arn)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_second_subscription_is_refused_or_ends_the_first() {
+async fn a_second_subscription_is_rejected_or_ends_the_first() {
     let retry_after = Duration::from_secs(3);
-    let reads = Reads::answering(move |nth, request| match nth {
+    let reads = ScriptedReads::scripted(move |nth, request| match nth {
         0 => (Duration::ZERO, Err(NodeError::SubscriptionInUse { retry_after })),
         1 => (Duration::ZERO, Ok(nothing(request))),
         _ => (Duration::ZERO, Err(NodeError::SubscriptionTakenOver)),
     });
     let subscribed = subscribed(reads).await;
-    let refused = subscribed.open(IteratorStart::Latest).await.map(drop);
-    assert_eq!(refused, Err(messages::subscription_in_use(&subscribed.arn, ShardId(0), retry_after)));
+    let rejected = subscribed.open(IteratorStart::Latest).await.map(drop);
+    assert_eq!(rejected, Err(messages::subscription_in_use(&subscribed.arn, ShardId(0), retry_after)));
     let mut subscription = subscribed.open(IteratorStart::Latest).await.expect("the place is free");
     subscribed.told(&mut subscription).await;
     let over = messages::subscription_taken_over(&subscribed.arn, ShardId(0));
@@ -250,8 +252,8 @@ async fn a_second_subscription_is_refused_or_ends_the_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_start_by_a_clock_that_is_a_little_ahead_is_taken() {
-    let reads = Reads::answering(|_, request| (request.wait_max, Ok(nothing(request))));
+async fn a_start_timestamp_slightly_in_the_future_is_accepted() {
+    let reads = ScriptedReads::scripted(|_, request| (request.wait_max, Ok(nothing(request))));
     let subscribed = subscribed(reads).await;
     let start = IteratorStart::AtTimestamp(subscribed.world.gateway.now().plus(Duration::from_secs(300)));
     subscribed.open(start).await.expect("the client's clock and this node's differ");
@@ -259,8 +261,8 @@ async fn a_start_by_a_clock_that_is_a_little_ahead_is_taken() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shards_and_positions_that_are_none_are_refused() {
-    let reads = Reads::answering(|_, request| (request.wait_max, Ok(nothing(request))));
+async fn invalid_shards_and_positions_are_rejected() {
+    let reads = ScriptedReads::scripted(|_, request| (request.wait_max, Ok(nothing(request))));
     let subscribed = subscribed(reads).await;
     let code =
         async |shard: &str, start| subscribed.open_shard(shard, start).await.map(drop).map_err(|error| error.code);
@@ -274,8 +276,8 @@ async fn shards_and_positions_that_are_none_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_end_of_a_shard_is_told_with_its_children_once_they_are_open() {
-    let reads = Reads::answering(|nth, request| {
+async fn the_end_of_a_shard_is_delivered_with_its_children_once_they_are_open() {
+    let reads = ScriptedReads::scripted(|nth, request| {
         let ended = ReadReply { ended: true, ..nothing(request) };
         match nth {
             0 => (Duration::ZERO, Ok(ReadReply { ended: true, ..reply(1, 2) })),

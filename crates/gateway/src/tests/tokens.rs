@@ -40,7 +40,7 @@ fn world() -> World {
 }
 
 #[tokio::test(start_paused = true)]
-async fn tokens_open_for_five_minutes_also_over_a_rotation() {
+async fn tokens_are_valid_for_five_minutes_even_across_a_rotation() {
     let mut world = world();
     let iterator = world.iterator("orders", IteratorStart::Latest).await.expect("an active stream");
     let (shards, streams) = page_tokens(&world).await;
@@ -55,7 +55,7 @@ async fn tokens_open_for_five_minutes_also_over_a_rotation() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_sleeps_over_rotations_hears_that_the_token_expired() {
+async fn a_token_held_across_rotations_is_reported_as_expired() {
     let mut world = world();
     let iterator = world.iterator("orders", IteratorStart::Latest).await.expect("an active stream");
     let (shards, streams) = page_tokens(&world).await;
@@ -70,7 +70,7 @@ async fn who_sleeps_over_rotations_hears_that_the_token_expired() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_of_a_key_that_was_never_made_is_invalid() {
+async fn a_token_of_an_unknown_key_is_invalid() {
     let mut other = world();
     for _ in 0..2 {
         other.rotate();
@@ -85,7 +85,7 @@ async fn a_token_of_a_key_that_was_never_made_is_invalid() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn quotes_around_an_iterator_are_the_doors_to_take_off() {
+async fn the_gateway_does_not_strip_quotes_from_an_iterator() {
     let world = world();
     let ShardIterator(iterator) = world.iterator("orders", IteratorStart::Latest).await.expect("an active stream");
     for quoted in [format!("\"{iterator}\""), format!("\"\"{iterator}"), format!("{iterator}\"")] {

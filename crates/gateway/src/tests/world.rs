@@ -32,8 +32,8 @@ pub const START: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 pub struct World {
     pub gateway: Arc<Gateway>,
     /// The storage that [`World::of_level`] uses.
-    pub storage: Arc<Shards>,
-    pub metadata: Silent,
+    pub storage: Arc<FakeStorage>,
+    pub metadata: FakeMetadata,
 }
 
 /// A context with a distant deadline.
@@ -59,7 +59,7 @@ impl World {
 
     /// A cluster at `feature_level`.
     pub fn of_level(feature_level: u16) -> Self {
-        let storage = Arc::new(Shards::default());
+        let storage = Arc::new(FakeStorage::default());
         World { storage: Arc::clone(&storage), ..World::over(feature_level, storage) }
     }
 
@@ -78,7 +78,7 @@ impl World {
         let env = Env::simulated(START, 1);
         let view = ViewWatch::new(ClusterView { map: Arc::default(), keys: None, feature_level: 0 });
         let router = Router::new(BTreeMap::from([(NodeId(1), storage)]), env.clone());
-        let metadata = Silent { asked: Arc::default(), log: Arc::default(), view: view.clone() };
+        let metadata = FakeMetadata { asked: Arc::default(), log: Arc::default(), view: view.clone() };
         let gateway = Gateway::new(view, router, Arc::new(metadata.clone()), env, options);
         let mut world = World { gateway: Arc::new(gateway), storage: Arc::default(), metadata };
         world.apply(Bootstrap {
@@ -101,7 +101,7 @@ impl World {
 
     pub fn apply<C: Command<Error: std::fmt::Debug>>(&mut self, command: C) -> C::Output {
         let outcome = self.metadata.apply(&command.encode());
-        C::decode_outcome(&outcome).expect("an outcome of this command").expect("not refused")
+        C::decode_outcome(&outcome).expect("an outcome of this command").expect("not rejected")
     }
 
     /// Creates a stream that stays in `Creating`.
@@ -191,7 +191,7 @@ impl World {
 
 /// Fake storage that accepts every record for an open shard, and by default discards it.
 #[derive(Default)]
-pub struct Shards {
+pub struct FakeStorage {
     pub closed: Mutex<BTreeSet<ShardId>>,
     /// Puts to this group never complete.
     pub silent: Mutex<Option<GroupId>>,
@@ -203,7 +203,7 @@ pub struct Shards {
     pub kept: Mutex<Option<Vec<RecordOut>>>,
 }
 
-impl Shards {
+impl FakeStorage {
     fn keep(&self, item: &PutItem, arrival: Timestamp) {
         if let Some(kept) = &mut *self.kept.lock() {
             for record in &item.records {
@@ -221,22 +221,22 @@ fn taken(request: &PutRequest) -> PutReply {
     PutReply { results: request.items.iter().map(|item| vec![stored; item.records.len()]).collect() }
 }
 
-impl StorageNode for Shards {
+impl StorageNode for FakeStorage {
     fn put(&self, request: Arc<PutRequest>, _: Attempt) -> BoxFuture<'_, Result<PutReply, NodeError>> {
         if *self.silent.lock() == Some(request.group) {
             return Box::pin(pending());
         }
         let mut reply = taken(&request);
         if self.clock.lock().is_some_and(|now| request.issued > now.plus(Duration::from_secs(10))) {
-            reply.results.iter_mut().for_each(|fates| fates.fill(RecordResult::TooOld));
+            reply.results.iter_mut().for_each(|results| results.fill(RecordResult::TooOld));
             return Box::pin(ready(Ok(reply)));
         }
-        for (item, fates) in request.items.iter().zip(&mut reply.results) {
+        for (item, results) in request.items.iter().zip(&mut reply.results) {
             // Copy the data as a log would, so that the call's memory is released when it returns.
             let data = item.records.iter().map(|record| Bytes::copy_from_slice(&record.data)).collect();
             self.puts.lock().push((request.request_id, item.shard.shard, data));
             if self.closed.lock().contains(&item.shard.shard) {
-                fates.fill(RecordResult::Closed);
+                results.fill(RecordResult::Closed);
             } else {
                 self.keep(item, request.issued);
             }
@@ -291,26 +291,26 @@ impl StorageNode for Shards {
     }
 }
 
-type Answer = dyn Fn(usize, &ReadRequest) -> (Duration, Result<ReadReply, NodeError>) + Send + Sync;
+type ReadScript = dyn Fn(usize, &ReadRequest) -> (Duration, Result<ReadReply, NodeError>) + Send + Sync;
 
-/// Fake storage with scripted reads. Everything else is as in [`Shards`].
-pub struct Reads {
+/// Fake storage with scripted reads. Everything else is as in [`FakeStorage`].
+pub struct ScriptedReads {
     env: Env,
     seen: Mutex<Vec<ReadRequest>>,
-    answer: Box<Answer>,
+    answer: Box<ReadScript>,
 }
 
-impl Reads {
+impl ScriptedReads {
     /// The position of `Latest`.
     pub const TIP: Counter = Counter::from_bits(7 << 16).expect("63 bits");
     /// The bucket that a throttled read reports.
     pub const BUCKET: Bucket = Bucket::ReadBytes;
 
     /// `answer` gives the delay and the result of each read, numbered from 0.
-    pub fn answering(
+    pub fn scripted(
         answer: impl Fn(usize, &ReadRequest) -> (Duration, Result<ReadReply, NodeError>) + Send + Sync + 'static,
     ) -> Arc<Self> {
-        Arc::new(Reads { env: Env::simulated(START, 1), seen: Mutex::default(), answer: Box::new(answer) })
+        Arc::new(ScriptedReads { env: Env::simulated(START, 1), seen: Mutex::default(), answer: Box::new(answer) })
     }
 
     /// The reads so far.
@@ -319,7 +319,7 @@ impl Reads {
     }
 }
 
-impl StorageNode for Reads {
+impl StorageNode for ScriptedReads {
     fn put(&self, request: Arc<PutRequest>, _: Attempt) -> BoxFuture<'_, Result<PutReply, NodeError>> {
         Box::pin(ready(Ok(taken(&request))))
     }
@@ -370,7 +370,7 @@ impl StorageNode for Reads {
 /// A fake metadata service. It applies proposals and counts version queries. Tests create and delete streams
 /// themselves.
 #[derive(Clone)]
-pub struct Silent {
+pub struct FakeMetadata {
     asked: Arc<AtomicU32>,
     log: Arc<Mutex<Log>>,
     view: ViewWatch,
@@ -384,7 +384,7 @@ struct Log {
     held_back: Option<ClusterView>,
 }
 
-impl Silent {
+impl FakeMetadata {
     /// Applies a command and publishes the new view to the gateway.
     fn apply(&self, command: &Bytes) -> Bytes {
         let mut log = self.log.lock();
@@ -402,7 +402,7 @@ impl Silent {
     }
 }
 
-impl MetadataNode for Silent {
+impl MetadataNode for FakeMetadata {
     fn create_stream(
         &self,
         _: RequestId,

@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn an_iterator_opens_under_the_current_and_the_previous_key() {
+    fn an_iterator_decrypts_under_the_current_and_the_previous_key() {
         let token = position().encrypt(&key(1), &SeededRandom::new(1));
         assert!(token.len() <= 512, "an iterator has at most 512 characters");
         assert_eq!(decrypt(&token, &keys(2)), Ok(position()));
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn an_iterator_of_another_secret_or_of_a_key_never_made_does_not_open() {
+    fn an_iterator_of_another_secret_or_an_unknown_key_is_invalid() {
         let never_made = position().encrypt(&key(4), &SeededRandom::new(1));
         assert_eq!(decrypt(&never_made, &keys(3)), INVALID_TOKEN);
         let token = position().encrypt(&key(1), &SeededRandom::new(1));
@@ -112,14 +112,14 @@ mod tests {
     }
 
     #[test]
-    fn a_page_token_does_not_open_as_an_iterator() {
+    fn a_page_token_is_invalid_as_an_iterator() {
         let page = cipher::encrypt(Purpose::Page, &[1; 40], &key(1), &SeededRandom::new(1));
         assert_eq!(decrypt(&page, &keys(1)), INVALID_TOKEN);
     }
 
     proptest! {
         #[test]
-        fn a_changed_or_cut_iterator_does_not_open(at in 0usize..200, bit in 0u8..8) {
+        fn a_modified_or_truncated_iterator_is_invalid(at in 0usize..200, bit in 0u8..8) {
             let mut token = position().encrypt(&key(1), &SeededRandom::new(1)).into_bytes();
             let at = at % token.len();
             token[at] ^= 1 << bit;
@@ -131,7 +131,7 @@ mod tests {
         }
 
         #[test]
-        fn any_text_is_refused_without_panic(text in ".{0,600}") {
+        fn any_text_is_rejected_without_panic(text in ".{0,600}") {
             prop_assert_eq!(decrypt(&text, &keys(1)), INVALID_TOKEN);
         }
     }

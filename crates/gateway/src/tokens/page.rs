@@ -151,7 +151,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_page_of_consumers_opens_as_it_was_sealed(uid: u64, name in "[a-zA-Z0-9_.-]{1,128}", issued in 0u64..1 << 40) {
+        fn a_consumer_page_token_round_trips(uid: u64, name in "[a-zA-Z0-9_.-]{1,128}", issued in 0u64..1 << 40) {
             let cursor = Cursor::Consumers { stream: StreamUid(uid), after: ConsumerName::new(&name).expect("valid") };
             let page = Page { issued: Timestamp::from_millis(issued), cursor };
             let token = page.encrypt(&keys().current, &SeededRandom::new(uid));
@@ -159,7 +159,7 @@ mod tests {
         }
 
         #[test]
-        fn a_page_of_shards_opens_as_it_was_sealed(uid: u64, after in 0u32..1 << 31, kind in 1u8..7, value in 0u64..1 << 31) {
+        fn a_shard_page_token_round_trips(uid: u64, after in 0u32..1 << 31, kind in 1u8..7, value in 0u64..1 << 31) {
             let filter = filter_in(kind, value).expect("known kind");
             let as_of = Timestamp::from_millis(value / 2);
             let cursor = Cursor::Shards { stream: StreamUid(uid), after: ShardId(after), as_of, filter };
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_of_streams_opens_as_it_was_sealed() {
+    fn a_stream_page_token_round_trips() {
         let cursor = Cursor::Streams { after: StreamName::new("orders").expect("valid") };
         let page = Page { issued: Timestamp::from_millis(5), cursor };
         let token = page.encrypt(&keys().current, &SeededRandom::new(1));

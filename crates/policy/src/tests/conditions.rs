@@ -99,7 +99,7 @@ fn all_conditions_have_to_hold() {
 }
 
 #[test]
-fn a_value_that_is_not_there_fits_nothing_and_ends_no_if_exists() {
+fn an_absent_value_matches_nothing_but_satisfies_if_exists() {
     let call = Call { source: Source::default(), path: None, tags: Tags::new(), ..Call::default() };
     for key in ["aws:SourceIp", "aws:ResourceAccount", "aws:ResourceTag/team", "aws:PrincipalTag/team", "aws:SourceVpc"]
     {
@@ -113,7 +113,7 @@ fn a_value_that_is_not_there_fits_nothing_and_ends_no_if_exists() {
 }
 
 #[test]
-fn what_cannot_be_compared_here_is_refused_and_not_passed_over() {
+fn unsupported_conditions_are_rejected_instead_of_ignored() {
     let refused = |condition: &str| {
         let fields = format!(r#""Effect": "Deny", "Action": "*", "Resource": "*", "Condition": {{{condition}}}"#);
         Policy::parse_identity(&statement(&fields)).expect_err(condition).to_string()

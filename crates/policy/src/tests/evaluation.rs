@@ -15,7 +15,7 @@ fn resource_policy(effect: &str, principal: &str) -> String {
 }
 
 #[test]
-fn who_has_no_policies_may_do_everything_and_who_has_some_what_they_allow() {
+fn a_caller_without_policies_may_do_everything_and_others_only_what_is_allowed() {
     let call = Call::default();
     assert_eq!(call.decide(None, None), Ok(()));
     assert_eq!(call.decide(Some(&[]), None), Err(Denial::NotAllowed));
@@ -24,7 +24,7 @@ fn who_has_no_policies_may_do_everything_and_who_has_some_what_they_allow() {
 }
 
 #[test]
-fn a_deny_wins_wherever_it_stands() {
+fn a_deny_wins_in_any_position() {
     let call = Call::default();
     for policies in [[DENY_PUTS, ALLOW_ALL], [ALLOW_ALL, DENY_PUTS]] {
         assert_eq!(call.decide(Some(&policies), None), Err(Denial::DeniedByIdentity));
@@ -34,11 +34,11 @@ fn a_deny_wins_wherever_it_stands() {
     assert_eq!(call.decide(Some(&[DENY_PUTS]), Some(&allowing)), Err(Denial::DeniedByIdentity));
     assert_eq!(call.decide(Some(&[ALLOW_ALL]), Some(&denying)), Err(Denial::DeniedByResource));
     assert_eq!(call.decide(None, Some(&denying)), Err(Denial::DeniedByResource));
-    assert_eq!(call.decide(Some(&[DENY_PUTS]), Some(&denying)), Err(Denial::DeniedByIdentity), "told first");
+    assert_eq!(call.decide(Some(&[DENY_PUTS]), Some(&denying)), Err(Denial::DeniedByIdentity), "reported first");
 }
 
 #[test]
-fn a_resource_policy_allows_a_user_and_leaves_an_account_to_itself() {
+fn a_resource_policy_allows_a_user_but_only_delegates_to_an_account() {
     let call = Call::default();
     let decide = |principal: &str, identity| call.decide(identity, Some(&resource_policy("Allow", principal)));
     let nothing: Option<&[&str]> = Some(&[]);
@@ -56,7 +56,7 @@ fn a_resource_policy_allows_a_user_and_leaves_an_account_to_itself() {
 }
 
 #[test]
-fn actions_are_meant_by_name_or_pattern_in_any_case() {
+fn actions_match_by_name_or_pattern_ignoring_case() {
     let call = Call::default();
     let decide = |action: &str| {
         call.decide(Some(&[&statement(&format!(r#""Effect": "Allow", {action}, "Resource": "*""#))]), None).is_ok()
@@ -83,7 +83,7 @@ fn actions_are_meant_by_name_or_pattern_in_any_case() {
 }
 
 #[test]
-fn resources_are_meant_by_arn_or_pattern_or_as_all_others() {
+fn resources_match_by_arn_pattern_or_negation() {
     let orders = "arn:aws:kinesis:us-east-1:000000000042:stream/orders";
     let decide = |field: &str, names: &str, path| {
         let policy = statement(&format!(r#""Effect": "Allow", "Action": "kinesis:*", "{field}": {names}"#));
@@ -99,7 +99,7 @@ fn resources_are_meant_by_arn_or_pattern_or_as_all_others() {
 }
 
 #[test]
-fn what_an_identity_policy_cannot_mean_is_refused() {
+fn invalid_identity_policies_are_rejected() {
     let refused = |text: &str| Policy::parse_identity(text).expect_err(text).to_string();
     let of = |fields: &str| refused(&statement(fields));
     assert_eq!(refused("{"), "This policy contains invalid Json");

@@ -130,7 +130,7 @@ proptest! {
     }
 
     #[test]
-    fn any_document_is_judged_by_or_refused(text in prop_oneof![any_json(), "\\PC{0,80}"], call in call()) {
+    fn any_document_is_either_usable_or_rejected(text in prop_oneof![any_json(), "\\PC{0,80}"], call in call()) {
         let policies = [Policy::parse_identity(&text), Policy::parse_resource(&text), Policy::validate_resource(&text, "a", STREAM_ACTIONS)];
         for policy in policies {
             match policy {

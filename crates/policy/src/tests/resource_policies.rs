@@ -25,7 +25,7 @@ fn document(fields: &str) -> String {
 }
 
 #[test]
-fn the_form_of_a_document_is_judged_in_the_services_words() {
+fn malformed_documents_are_rejected_with_the_aws_messages() {
     let size = "Resource policy size should be greater than 0 and less than 20000 bytes";
     let sid = document(r#""Sid": 5"#);
     for (text, message) in [
@@ -49,7 +49,7 @@ fn the_form_of_a_document_is_judged_in_the_services_words() {
 }
 
 #[test]
-fn what_a_statement_may_not_say_is_told_with_its_place() {
+fn a_prohibited_statement_is_reported_with_its_position() {
     for (fields, rule) in [
         (r#""Sid": "a b""#, "The following Statement Ids are invalid: a b, "),
         (
@@ -80,7 +80,7 @@ fn what_a_statement_may_not_say_is_told_with_its_place() {
 }
 
 #[test]
-fn a_name_that_comes_twice_is_told_at_the_second_statement() {
+fn a_duplicate_sid_is_reported_at_the_second_statement() {
     let statement = format!(
         r#"{{"Sid": "a", "Effect": "Allow", "Principal": {{"AWS": "000000000042"}}, "Action": "kinesis:GetRecords", "Resource": "{ARN}"}}"#
     );
@@ -94,7 +94,7 @@ fn a_name_that_comes_twice_is_told_at_the_second_statement() {
 }
 
 #[test]
-fn principals_that_cannot_be_are_refused() {
+fn invalid_principals_are_rejected() {
     for principals in [r#""alice""#, "[]", r#"["000000000042", "arn:aws:iam::000000000042:user/*"]"#] {
         let text = document(&format!(r#""Principal": {{"AWS": {principals}}}"#));
         assert_eq!(refused(&text), "Invalid principal in policy document.");
@@ -102,7 +102,7 @@ fn principals_that_cannot_be_are_refused() {
 }
 
 #[test]
-fn what_the_service_takes_is_taken() {
+fn policies_that_aws_accepts_are_accepted() {
     let text = document(
         r#""Sid": "a1", "Principal": {"AWS": ["000000000042", "arn:aws:iam::000000000042:role/reader"]}, "Condition": {"StringEquals": {"aws:PrincipalTag/marker": "é"}}"#,
     );

@@ -19,9 +19,9 @@ proptest! {
             command_reads_back(&SetShardMetrics { uid, metrics: before, direction, request });
         }
         outcome_reads_back::<SetShardMetrics>(&Ok(ShardMetricsSet { version: MapVersion(uid.0), before, after }));
-        for refused in [SetShardMetricsError::NotBootstrapped, SetShardMetricsError::FeatureLevel { cluster, needed },
+        for rejected in [SetShardMetricsError::NotBootstrapped, SetShardMetricsError::FeatureLevel { cluster, needed },
                         SetShardMetricsError::NoStream { uid }, SetShardMetricsError::Status { status }] {
-            outcome_reads_back::<SetShardMetrics>(&Err(refused));
+            outcome_reads_back::<SetShardMetrics>(&Err(rejected));
         }
     }
 
@@ -36,9 +36,9 @@ proptest! {
             command_reads_back(&UpdateAccountSettings { account, commitment, now, request });
         }
         outcome_reads_back::<UpdateAccountSettings>(&Ok(Recorded { version: MapVersion(1) }));
-        for refused in [UpdateAccountSettingsError::NotBootstrapped,
+        for rejected in [UpdateAccountSettingsError::NotBootstrapped,
                         UpdateAccountSettingsError::FeatureLevel { cluster, needed }] {
-            outcome_reads_back::<UpdateAccountSettings>(&Err(refused));
+            outcome_reads_back::<UpdateAccountSettings>(&Err(rejected));
         }
     }
 }
@@ -59,9 +59,9 @@ proptest! {
 }
 
 #[test]
-fn a_bit_that_stands_for_no_metric_is_refused() {
+fn a_bit_that_stands_for_no_metric_is_rejected() {
     let fields = [&[0; 8][..], &[0x80, 1], &[0; 16]].concat();
     let reason = DecodeError::Invalid { what: "metrics of shards" };
-    let refused = UnknownCommand::Malformed { version: 1, kind: CommandKind::SetShardMetrics, reason };
-    assert_eq!(decode::<SetShardMetrics>(&fields), Err(refused));
+    let rejected = UnknownCommand::Malformed { version: 1, kind: CommandKind::SetShardMetrics, reason };
+    assert_eq!(decode::<SetShardMetrics>(&fields), Err(rejected));
 }

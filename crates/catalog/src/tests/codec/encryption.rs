@@ -17,11 +17,11 @@ proptest! {
 
     #[test]
     fn every_row_of_encryption_reads_back(master in key_id(), wrapped in wrapped(), now in time(), key in any::<u32>(),
-                                          is_sealing: bool, recent in proptest::collection::vec(any::<u128>(), 0..4)) {
+                                          is_encrypted: bool, recent in proptest::collection::vec(any::<u128>(), 0..4)) {
         let key = DataKeyId(key);
         row_reads_back(&StreamKey { id: key, wrapped, created: now });
         let recent = recent.into_iter().map(RequestId).collect();
-        let active_key = is_sealing.then_some(ActiveKey { key, master });
+        let active_key = is_encrypted.then_some(ActiveKey { key, master });
         row_reads_back(&EncryptionSetting { active_key, switched: vec![now], recent });
     }
 
@@ -40,25 +40,25 @@ proptest! {
         let ([cluster, needed], uid, key) = (levels, StreamUid(ids[0]), DataKeyId(limit));
         let (recorded, status) = (Recorded { version: MapVersion(ids[1]) }, StreamStatus::Updating);
         outcome_reads_back::<StartStreamEncryption>(&Ok(recorded));
-        for refused in [StartStreamEncryptionError::NotBootstrapped,
+        for rejected in [StartStreamEncryptionError::NotBootstrapped,
                         StartStreamEncryptionError::FeatureLevel { cluster, needed },
                         StartStreamEncryptionError::NoStream { uid }, StartStreamEncryptionError::Status { status },
                         StartStreamEncryptionError::TooOften { until },
                         StartStreamEncryptionError::KeyLimit { limit }] {
-            outcome_reads_back::<StartStreamEncryption>(&Err(refused));
+            outcome_reads_back::<StartStreamEncryption>(&Err(rejected));
         }
         outcome_reads_back::<StopStreamEncryption>(&Ok(recorded));
-        for refused in [StopStreamEncryptionError::NotBootstrapped,
+        for rejected in [StopStreamEncryptionError::NotBootstrapped,
                         StopStreamEncryptionError::FeatureLevel { cluster, needed },
                         StopStreamEncryptionError::NoStream { uid }, StopStreamEncryptionError::Status { status },
                         StopStreamEncryptionError::TooOften { until }] {
-            outcome_reads_back::<StopStreamEncryption>(&Err(refused));
+            outcome_reads_back::<StopStreamEncryption>(&Err(rejected));
         }
         outcome_reads_back::<RotateDataKey>(&Ok(recorded));
-        for refused in [RotateDataKeyError::NotBootstrapped, RotateDataKeyError::FeatureLevel { cluster, needed },
+        for rejected in [RotateDataKeyError::NotBootstrapped, RotateDataKeyError::FeatureLevel { cluster, needed },
                         RotateDataKeyError::NoStream { uid }, RotateDataKeyError::NotActiveKey { key },
                         RotateDataKeyError::KeyLimit { limit }] {
-            outcome_reads_back::<RotateDataKey>(&Err(refused));
+            outcome_reads_back::<RotateDataKey>(&Err(rejected));
         }
     }
 }

@@ -36,29 +36,29 @@ proptest! {
         let (uid, version) = (StreamUid(ids[0]), MapVersion(ids[1]));
         let reason = CreateStreamError::Exists { status };
         outcome_reads_back::<CreateOnDemandStream>(&Ok(StreamCreated { uid, version }));
-        for refused in [CreateOnDemandStreamError::NotBootstrapped,
+        for rejected in [CreateOnDemandStreamError::NotBootstrapped,
                         CreateOnDemandStreamError::FeatureLevel { cluster, needed },
                         CreateOnDemandStreamError::Stream { reason },
                         CreateOnDemandStreamError::StreamLimit { current, limit },
                         CreateOnDemandStreamError::WarmThroughput { max: most }] {
-            outcome_reads_back::<CreateOnDemandStream>(&Err(refused));
+            outcome_reads_back::<CreateOnDemandStream>(&Err(rejected));
         }
         outcome_reads_back::<UpdateStreamMode>(&Ok(Recorded { version }));
-        for refused in [UpdateStreamModeError::NotBootstrapped,
+        for rejected in [UpdateStreamModeError::NotBootstrapped,
                         UpdateStreamModeError::FeatureLevel { cluster, needed },
                         UpdateStreamModeError::NoStream { uid }, UpdateStreamModeError::Status { status },
                         UpdateStreamModeError::StreamLimit { current, limit },
                         UpdateStreamModeError::WarmThroughput { max: most },
                         UpdateStreamModeError::TooOften { until }] {
-            outcome_reads_back::<UpdateStreamMode>(&Err(refused));
+            outcome_reads_back::<UpdateStreamMode>(&Err(rejected));
         }
         outcome_reads_back::<UpdateWarmThroughput>(&Ok(Recorded { version }));
-        for refused in [UpdateWarmThroughputError::NotBootstrapped,
+        for rejected in [UpdateWarmThroughputError::NotBootstrapped,
                         UpdateWarmThroughputError::FeatureLevel { cluster, needed },
                         UpdateWarmThroughputError::NoStream { uid },
                         UpdateWarmThroughputError::Status { status }, UpdateWarmThroughputError::Mode { mode },
                         UpdateWarmThroughputError::WarmThroughput { max: most }] {
-            outcome_reads_back::<UpdateWarmThroughput>(&Err(refused));
+            outcome_reads_back::<UpdateWarmThroughput>(&Err(rejected));
         }
     }
 }

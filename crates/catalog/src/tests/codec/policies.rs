@@ -22,16 +22,16 @@ proptest! {
         command_reads_back(&RemovePolicy { uid, consumer, request });
         let recorded = Recorded { version: MapVersion(ids[3]) };
         outcome_reads_back::<SetPolicy>(&Ok(recorded));
-        for refused in [SetPolicyError::NotBootstrapped, SetPolicyError::FeatureLevel { cluster, needed },
+        for rejected in [SetPolicyError::NotBootstrapped, SetPolicyError::FeatureLevel { cluster, needed },
                         SetPolicyError::NoStream { uid }, SetPolicyError::Deleting { uid },
                         SetPolicyError::NoConsumer { id }, SetPolicyError::Size { bytes, limit }] {
-            outcome_reads_back::<SetPolicy>(&Err(refused));
+            outcome_reads_back::<SetPolicy>(&Err(rejected));
         }
         outcome_reads_back::<RemovePolicy>(&Ok(recorded));
-        for refused in [RemovePolicyError::NotBootstrapped, RemovePolicyError::FeatureLevel { cluster, needed },
+        for rejected in [RemovePolicyError::NotBootstrapped, RemovePolicyError::FeatureLevel { cluster, needed },
                         RemovePolicyError::NoStream { uid }, RemovePolicyError::Deleting { uid },
                         RemovePolicyError::NoPolicy { consumer }] {
-            outcome_reads_back::<RemovePolicy>(&Err(refused));
+            outcome_reads_back::<RemovePolicy>(&Err(rejected));
         }
     }
 }

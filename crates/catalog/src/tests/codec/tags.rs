@@ -42,10 +42,10 @@ proptest! {
         }
         outcome_reads_back::<TagConsumer>(&Ok(Recorded { version: MapVersion(ids[2]) }));
         let [cluster, needed] = levels;
-        for refused in [TagConsumerError::NotBootstrapped, TagConsumerError::FeatureLevel { cluster, needed },
+        for rejected in [TagConsumerError::NotBootstrapped, TagConsumerError::FeatureLevel { cluster, needed },
                         TagConsumerError::NoStream { uid }, TagConsumerError::Deleting { uid },
                         TagConsumerError::NoConsumer { id }, TagConsumerError::TagLimit { requested, limit }] {
-            outcome_reads_back::<TagConsumer>(&Err(refused));
+            outcome_reads_back::<TagConsumer>(&Err(rejected));
         }
     }
 
@@ -55,15 +55,15 @@ proptest! {
         let ([cluster, needed], [requested, limit], uid) = (levels, numbers, StreamUid(ids[0]));
         let recorded = Recorded { version: MapVersion(ids[1]) };
         outcome_reads_back::<TagStream>(&Ok(recorded));
-        for refused in [TagStreamError::NotBootstrapped, TagStreamError::FeatureLevel { cluster, needed },
+        for rejected in [TagStreamError::NotBootstrapped, TagStreamError::FeatureLevel { cluster, needed },
                         TagStreamError::NoStream { uid }, TagStreamError::Deleting { uid },
                         TagStreamError::TagLimit { requested, limit }] {
-            outcome_reads_back::<TagStream>(&Err(refused));
+            outcome_reads_back::<TagStream>(&Err(rejected));
         }
         outcome_reads_back::<UntagStream>(&Ok(recorded));
-        for refused in [UntagStreamError::NotBootstrapped, UntagStreamError::FeatureLevel { cluster, needed },
+        for rejected in [UntagStreamError::NotBootstrapped, UntagStreamError::FeatureLevel { cluster, needed },
                         UntagStreamError::NoStream { uid }, UntagStreamError::Deleting { uid }] {
-            outcome_reads_back::<UntagStream>(&Err(refused));
+            outcome_reads_back::<UntagStream>(&Err(rejected));
         }
     }
 }
@@ -74,12 +74,12 @@ fn read<C: Command>(list: &[u8]) -> Result<C, UnknownCommand> {
 }
 
 #[test]
-fn tags_out_of_order_or_twice_are_refused() {
-    let refused = |what| DecodeError::Invalid { what };
+fn tags_out_of_order_or_twice_are_rejected() {
+    let rejected = |what| DecodeError::Invalid { what };
     for keys in [*b"\0\x01b\0\x01a", *b"\0\x01a\0\x01a"] {
         let list = [&[0, 0, 0, 2], &keys[..]].concat();
         let kind = CommandKind::UntagStream;
-        let reason = refused("set");
+        let reason = rejected("set");
         assert_eq!(read::<UntagStream>(&list), Err(UnknownCommand::Malformed { version: 1, kind, reason }));
     }
     let ordered = read::<UntagStream>(b"\0\0\0\x02\0\x01a\0\x01b").expect("in order");
@@ -87,13 +87,13 @@ fn tags_out_of_order_or_twice_are_refused() {
     for tags in [*b"\0\x01b\0\0\0\x01a\0\0", *b"\0\x01a\0\0\0\x01a\0\0"] {
         let list = [&[0, 0, 0, 2], &tags[..]].concat();
         let kind = CommandKind::TagStream;
-        let reason = refused("map");
+        let reason = rejected("map");
         assert_eq!(read::<TagStream>(&list), Err(UnknownCommand::Malformed { version: 1, kind, reason }));
     }
 }
 
 #[test]
-fn keys_and_values_of_no_tag_are_refused() {
+fn invalid_tag_keys_and_values_are_rejected() {
     let reason = |command: Result<TagStream, UnknownCommand>| match command {
         Err(UnknownCommand::Malformed { reason, .. }) => reason,
         other => panic!("{other:?}"),

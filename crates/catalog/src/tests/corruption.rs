@@ -73,7 +73,7 @@ fn a_closed_shard_without_children_breaks_the_tiling() {
 }
 
 #[test]
-fn shards_outside_data_groups_are_refused() {
+fn shards_outside_data_groups_are_rejected() {
     for group in [0, 3] {
         let rows = change_shard(0, |shard| shard.group = GroupId(group));
         assert_eq!(broken_rule(rows), "a shard lives in a data group");
@@ -81,7 +81,7 @@ fn shards_outside_data_groups_are_refused() {
 }
 
 #[test]
-fn ids_that_were_never_handed_out_are_refused() {
+fn ids_that_were_never_assigned_are_rejected() {
     let rules: Vec<&str> = (0..4)
         .map(|which| {
             let mut rows = rows();
@@ -109,7 +109,7 @@ fn ids_that_were_never_handed_out_are_refused() {
 }
 
 #[test]
-fn a_shard_below_its_deleted_predecessor_is_refused() {
+fn a_shard_below_its_deleted_predecessor_is_rejected() {
     let mut rows = rows();
     let floor = crate::rows::CreatedFloor { created_s: START.as_secs() };
     rows.insert(RowKey::CreatedFloor(ACCOUNT, stream_name("s")).encode(), encode_value(&floor));
@@ -117,7 +117,7 @@ fn a_shard_below_its_deleted_predecessor_is_refused() {
 }
 
 #[test]
-fn nodes_and_groups_that_contradict_each_other_are_refused() {
+fn nodes_and_groups_that_contradict_each_other_are_rejected() {
     let mut two_alike = rows();
     change(&mut two_alike, &RowKey::Counters, |counters: &mut crate::cluster::Counters| counters.next_node.0 = 9);
     let mut node: Node = decode_value(&two_alike[&RowKey::Node(NodeId(1)).encode()]).expect("written");
@@ -178,14 +178,14 @@ fn nodes_and_groups_that_contradict_each_other_are_refused() {
 }
 
 #[test]
-fn rows_without_their_cluster_are_refused() {
+fn rows_without_their_cluster_are_rejected() {
     let mut rows = rows();
     rows.remove(&RowKey::Cluster.encode());
     assert_eq!(broken_rule(rows), "nothing exists before the bootstrap");
 }
 
 #[test]
-fn token_keys_out_of_order_are_refused() {
+fn token_keys_out_of_order_are_rejected() {
     let mut missing = rows();
     missing.remove(&RowKey::TokenKeys.encode());
     assert_eq!(broken_rule(missing), "a bootstrapped cluster has a token key");
@@ -195,7 +195,7 @@ fn token_keys_out_of_order_are_refused() {
 }
 
 #[test]
-fn two_streams_of_one_name_are_refused() {
+fn two_streams_of_one_name_are_rejected() {
     let mut world = World::bootstrapped();
     world.active("s", 1, START);
     world.active("t", 1, START);
@@ -205,14 +205,14 @@ fn two_streams_of_one_name_are_refused() {
 }
 
 #[test]
-fn shards_of_no_stream_are_refused() {
+fn shards_of_no_stream_are_rejected() {
     let mut rows = rows();
     rows.remove(&RowKey::Stream(StreamUid(1)).encode());
     assert_eq!(load(rows), Err(LoadError::Orphans { uid: StreamUid(1) }));
 }
 
 #[test]
-fn rows_of_reshards_of_no_stream_are_refused() {
+fn rows_of_reshards_of_no_stream_are_rejected() {
     for key in [RowKey::ReshardHistory(StreamUid(1)), RowKey::Round(StreamUid(1))] {
         let mut rows = resharding();
         let kept = rows[&key.encode()].clone();
@@ -223,7 +223,7 @@ fn rows_of_reshards_of_no_stream_are_refused() {
 }
 
 #[test]
-fn tags_of_no_stream_are_refused() {
+fn tags_of_no_stream_are_rejected() {
     let mut rows = tagged();
     let key = RowKey::Tagging(StreamUid(1)).encode();
     let kept = rows[&key].clone();
@@ -233,7 +233,7 @@ fn tags_of_no_stream_are_refused() {
 }
 
 #[test]
-fn more_tags_or_calls_than_a_stream_can_have_are_refused() {
+fn more_tags_or_calls_than_a_stream_can_have_are_rejected() {
     let rule = "a stream's tags and their recent calls are bounded";
     let key = RowKey::Tagging(StreamUid(1));
     let mut rows = tagged();
@@ -245,7 +245,7 @@ fn more_tags_or_calls_than_a_stream_can_have_are_refused() {
 }
 
 #[test]
-fn rows_of_encryption_that_do_not_fit_together_are_refused() {
+fn rows_of_encryption_that_do_not_fit_together_are_rejected() {
     let encrypted = || {
         let mut world = World::bootstrapped();
         let uid = world.active("s", 1, START);
@@ -296,7 +296,7 @@ fn tagged() -> Rows {
 }
 
 #[test]
-fn a_mode_that_cannot_be_is_refused() {
+fn an_invalid_capacity_row_is_rejected() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     let (mode, request) = (StreamMode::OnDemand, RequestId(1));
@@ -335,7 +335,7 @@ fn change_round(edit: impl Fn(&mut Round)) -> &'static str {
 }
 
 #[test]
-fn a_round_that_could_not_be_committed_is_refused() {
+fn a_round_that_could_not_be_committed_is_rejected() {
     assert_eq!(change_round(|round| round.children.truncate(1)), "I6: open ranges tile the hash key space");
     let full = change_round(|round| round.children[0].range = HashKeyRange::FULL);
     assert_eq!(full, "I6: open ranges tile the hash key space");
@@ -364,7 +364,7 @@ fn a_round_that_could_not_be_committed_is_refused() {
 }
 
 #[test]
-fn a_status_that_hides_or_pretends_a_reshard_is_refused() {
+fn a_status_that_hides_or_pretends_a_reshard_is_rejected() {
     let mut rows = resharding();
     change(&mut rows, &RowKey::Stream(StreamUid(1)), |stream: &mut Stream| stream.status = StreamStatus::Active);
     assert_eq!(broken_rule(rows), "a stream is updating while it is resharded or its retention changed");
@@ -374,7 +374,7 @@ fn a_status_that_hides_or_pretends_a_reshard_is_refused() {
 }
 
 #[test]
-fn a_history_without_bounds_or_order_is_refused() {
+fn a_history_without_bounds_or_order_is_rejected() {
     let history = |edit: fn(&mut ReshardHistory)| {
         let mut rows = resharding();
         change(&mut rows, &RowKey::ReshardHistory(StreamUid(1)), edit);
@@ -389,7 +389,7 @@ fn a_history_without_bounds_or_order_is_refused() {
 }
 
 #[test]
-fn a_row_under_another_rows_key_is_refused() {
+fn a_row_under_another_rows_key_is_rejected() {
     let mut rows = rows();
     let moved = rows[&RowKey::Shard(StreamUid(1), ShardId(0)).encode()].clone();
     let key = RowKey::Shard(StreamUid(1), ShardId(1)).encode();
@@ -398,7 +398,7 @@ fn a_row_under_another_rows_key_is_refused() {
 }
 
 #[test]
-fn a_newer_row_is_refused_with_both_versions() {
+fn a_newer_row_is_rejected_with_both_versions() {
     let mut rows = rows();
     let row = rows.get_mut(&RowKey::Stream(StreamUid(1)).encode()).expect("a row of the catalog");
     *row = [&[3], &row[1..]].concat().into();
@@ -407,7 +407,7 @@ fn a_newer_row_is_refused_with_both_versions() {
 }
 
 #[test]
-fn a_row_of_a_higher_version_than_it_needs_is_refused() {
+fn a_row_of_a_higher_version_than_it_needs_is_rejected() {
     let mut rows = rows();
     let row = rows.get_mut(&RowKey::Node(NodeId(1)).encode()).expect("a row of the catalog");
     // Version 1 can represent an active node without a zone, and equal catalogs must have equal rows.
@@ -417,7 +417,7 @@ fn a_row_of_a_higher_version_than_it_needs_is_refused() {
 }
 
 #[test]
-fn a_row_of_an_unknown_kind_is_refused() {
+fn a_row_of_an_unknown_kind_is_rejected() {
     let mut rows = rows();
     let key = Bytes::from_static(&[200, 1]);
     rows.insert(key.clone(), Bytes::new());
@@ -426,7 +426,7 @@ fn a_row_of_an_unknown_kind_is_refused() {
 }
 
 #[test]
-fn a_row_that_comes_twice_is_refused() {
+fn a_row_that_comes_twice_is_rejected() {
     let stored = rows();
     for (key, value) in &stored {
         let twice = stored.clone().into_iter().chain([(key.clone(), value.clone())]);
@@ -439,7 +439,7 @@ fn a_row_that_comes_twice_is_refused() {
 }
 
 #[test]
-fn counters_without_room_for_a_cluster_s_life_are_refused() {
+fn counters_near_overflow_are_rejected() {
     let edits: [fn(&mut crate::cluster::Counters); 6] = [
         |counters| counters.changed_at = u64::MAX,
         |counters| counters.next_node = NodeId(u64::MAX),
@@ -459,14 +459,14 @@ fn counters_without_room_for_a_cluster_s_life_are_refused() {
 }
 
 #[test]
-fn counters_of_no_entry_are_no_row() {
+fn a_counters_row_without_a_log_index_is_rejected() {
     let counters = encode_value(&crate::cluster::Counters::default());
     let rows = Rows::from([(RowKey::Counters.encode(), counters)]);
     assert!(matches!(load(rows), Err(LoadError::Value { .. })));
 }
 
 #[test]
-fn token_keys_and_floors_that_nothing_made_are_refused() {
+fn impossible_token_keys_and_floors_are_rejected() {
     let mut token_rows = rows();
     change(&mut token_rows, &RowKey::TokenKeys, |keys: &mut TokenKeys| keys.current.id = 0);
     assert_eq!(broken_rule(token_rows), "token keys count from 1");
@@ -477,14 +477,14 @@ fn token_keys_and_floors_that_nothing_made_are_refused() {
 }
 
 #[test]
-fn a_shard_merged_from_one_shard_is_refused() {
+fn a_shard_merged_from_one_shard_is_rejected() {
     let parents = Parents::Merge { parent: ShardId(0), adjacent: ShardId(0) };
     let rows = change_shard(3, |shard| shard.parents = parents);
     assert_eq!(broken_rule(rows), "a merge takes two shards");
 }
 
 #[test]
-fn changes_of_a_retention_that_nobody_made_are_refused() {
+fn impossible_retention_changes_are_rejected() {
     let changed = |change: fn(&mut Stream)| {
         let mut world = World::bootstrapped();
         let uid = world.active("s", 1, START);
@@ -507,7 +507,7 @@ fn changes_of_a_retention_that_nobody_made_are_refused() {
 }
 
 #[test]
-fn a_row_of_a_stream_in_a_higher_version_than_it_needs_is_refused() {
+fn a_row_of_a_stream_in_a_higher_version_than_it_needs_is_rejected() {
     let mut rows = rows();
     let row = rows.get_mut(&RowKey::Stream(StreamUid(1)).encode()).expect("a stream");
     let mut bytes = row.to_vec();
@@ -518,7 +518,7 @@ fn a_row_of_a_stream_in_a_higher_version_than_it_needs_is_refused() {
 }
 
 #[test]
-fn metrics_and_accounts_that_no_command_leaves_are_refused() {
+fn impossible_monitoring_and_account_rows_are_rejected() {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);
     let (metrics, direction, request) = (ShardMetrics::ALL, MetricsChange::Enable, RequestId(1));
