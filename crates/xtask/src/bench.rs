@@ -7,11 +7,11 @@ mod cell;
 mod cluster;
 mod compare;
 mod contestant;
-mod floors;
+mod deployment;
 mod full;
+mod http;
 mod numbers;
 mod options;
-mod page;
 mod plot;
 mod processes;
 mod published;
@@ -21,7 +21,7 @@ mod samples;
 mod server;
 mod sync_probe;
 mod table;
-mod target;
+mod targets;
 mod three_nodes;
 mod three_nodes_table;
 mod usage;
@@ -34,10 +34,10 @@ use crate::workspace::{self, Workspace};
 use anyhow::ensure;
 use std::path::PathBuf;
 
-pub use options::{Options, What};
+pub use options::{Options, Suite};
 
 /// What every part of a bench needs.
-struct Setting<'a> {
+struct Harness<'a> {
     workspace: &'a Workspace,
     /// The server under test, release profile.
     server: PathBuf,
@@ -53,19 +53,19 @@ struct Setting<'a> {
 ///
 /// # Errors
 /// When something cannot be built or started, or a floor is missed.
-pub fn bench(workspace: &Workspace, what: What, options: Options) -> anyhow::Result<()> {
+pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::Result<()> {
     prerequisites::ensure(workspace, Purpose::Test)?;
-    let setting = Setting::prepare(workspace, options)?;
-    match what {
-        What::Quick => quick::quick(&setting),
-        What::Compare => compare::compare(&setting),
-        What::Full => full::full(&setting),
+    let harness = Harness::prepare(workspace, options)?;
+    match suite {
+        Suite::Quick => quick::quick(&harness),
+        Suite::Compare => compare::compare(&harness),
+        Suite::Full => full::full(&harness),
     }
 }
 
-impl<'a> Setting<'a> {
+impl<'a> Harness<'a> {
     /// Builds both binaries, or takes them `as_built`.
-    fn prepare(workspace: &'a Workspace, options: Options) -> anyhow::Result<Setting<'a>> {
+    fn prepare(workspace: &'a Workspace, options: Options) -> anyhow::Result<Harness<'a>> {
         let release = Builder::new(workspace, Profile::Release);
         let (server, client) = (release.program("anabranch"), release.tooling_program("anabranch-bench"));
         if !options.as_built {
@@ -77,7 +77,7 @@ impl<'a> Setting<'a> {
         }
         let folder = workspace.target().join("bench");
         std::fs::create_dir_all(&folder)?;
-        probe::ensure_room(&folder)?;
-        Ok(Setting { workspace, server, client, folder, options })
+        probe::ensure_free_space(&folder)?;
+        Ok(Harness { workspace, server, client, folder, options })
     }
 }

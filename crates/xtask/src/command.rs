@@ -28,7 +28,7 @@ pub enum Command {
     Run { args: Vec<String> },
     Test { part: Option<test::Part>, full: bool },
     Build { release: bool },
-    Bench { what: bench::What, options: bench::Options },
+    Bench { what: bench::Suite, options: bench::Options },
     Show { name: Option<String> },
     Sim { words: Vec<String> },
     Chaos { words: Vec<String> },
@@ -64,7 +64,7 @@ impl Command {
             ["build"] => Ok(Command::Build { release: false }),
             ["build", "--release"] => Ok(Command::Build { release: true }),
             ["bench", what, options @ ..] => {
-                Ok(Command::Bench { what: bench::What::parse(what)?, options: bench::Options::parse(options)? })
+                Ok(Command::Bench { what: bench::Suite::parse(what)?, options: bench::Options::parse(options)? })
             }
             ["show"] => Ok(Command::Show { name: None }),
             ["show", name] => Ok(Command::Show { name: Some((*name).to_owned()) }),

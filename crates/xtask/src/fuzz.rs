@@ -29,7 +29,7 @@ const INPUT_SECONDS_MAX: u32 = 10;
 /// More memory than this is a finding.
 const MEMORY_MIB_MAX: u32 = 1024;
 /// How often a search tells how far it is.
-const TOLD_EVERY: Duration = Duration::from_secs(20);
+const REPORT_INTERVAL: Duration = Duration::from_secs(20);
 /// Counters at every edge of our code and of what it depends on, as libFuzzer reads them; checks of overflow too.
 const INSTRUMENTED: &str = "--cfg tokio_unstable -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
@@ -40,15 +40,15 @@ const INSTRUMENTED: &str = "--cfg tokio_unstable -Cpasses=sancov-module -Cllvm-a
 /// # Errors
 /// When the build fails, words are not understood, or a target failed.
 pub fn fuzz(workspace: &Workspace, words: &[String]) -> anyhow::Result<()> {
-    let asked = asked(words)?;
+    let options = parse_options(words)?;
     prerequisites::ensure(workspace, Purpose::Test)?;
     let program = build(workspace)?;
     let known = targets(workspace, &program)?;
-    let chosen = if asked.targets.is_empty() { known.clone() } else { asked.targets };
+    let chosen = if options.targets.is_empty() { known.clone() } else { options.targets };
     if let Some(unknown) = chosen.iter().find(|name| !known.contains(name)) {
         bail!("no target is called {unknown}; there are {}", known.join(", "));
     }
-    let seconds = ((asked.minutes * 60.0) / chosen.len() as f64).ceil().max(1.0) as u64;
+    let seconds = ((options.minutes * 60.0) / chosen.len() as f64).ceil().max(1.0) as u64;
     eprintln!("   {} targets, {seconds} s each", chosen.len());
     let mut found = Vec::new();
     for name in chosen {
@@ -56,7 +56,7 @@ pub fn fuzz(workspace: &Workspace, words: &[String]) -> anyhow::Result<()> {
         let search = Search { workspace, program: &program, corpus: &corpus };
         search.run(seconds)?;
         found.extend(corpus.take_findings()?);
-        if asked.grow {
+        if options.grow {
             search.grow()?;
         }
     }
@@ -71,30 +71,30 @@ pub fn fuzz(workspace: &Workspace, words: &[String]) -> anyhow::Result<()> {
 
 /// What the command line asks for.
 #[derive(Debug, PartialEq)]
-struct Asked {
+struct Options {
     minutes: f64,
     grow: bool,
     /// None is all.
     targets: Vec<String>,
 }
 
-fn asked(words: &[String]) -> anyhow::Result<Asked> {
-    let mut asked = Asked { minutes: MINUTES_DEFAULT, grow: false, targets: Vec::new() };
+fn parse_options(words: &[String]) -> anyhow::Result<Options> {
+    let mut options = Options { minutes: MINUTES_DEFAULT, grow: false, targets: Vec::new() };
     let mut words = words.iter();
     while let Some(word) = words.next() {
         match word.as_str() {
             "--minutes" => {
                 let minutes: Option<f64> = words.next().and_then(|word| word.parse().ok());
-                asked.minutes = minutes.filter(|minutes| *minutes > 0.0).context("--minutes wants a number")?;
+                options.minutes = minutes.filter(|minutes| *minutes > 0.0).context("--minutes wants a number")?;
             }
-            "--grow" => asked.grow = true,
+            "--grow" => options.grow = true,
             option if option.starts_with('-') => {
                 bail!("{option} is not understood: --minutes M, --grow and names of targets")
             }
-            name => asked.targets.push(name.to_owned()),
+            name => options.targets.push(name.to_owned()),
         }
     }
-    Ok(asked)
+    Ok(options)
 }
 
 /// Builds the program into a target directory of its own, since every dependency is built with counters. The triple is
@@ -141,15 +141,15 @@ impl Search<'_> {
         fuzzer.arg(format!("-artifact_prefix={}/", self.corpus.findings().display()));
         fuzzer.arg(self.corpus.work()).arg(self.corpus.kept());
         let mut fuzzer = fuzzer.stderr(Stdio::piped()).stdout(Stdio::null()).spawn().context("start the fuzzer")?;
-        let told = fuzzer.stderr.take().context("the fuzzer's stderr is a pipe")?;
-        let (mut report, mut last_told) = (Report::default(), Instant::now());
-        for line in BufReader::new(told).split(b'\n') {
+        let stderr = fuzzer.stderr.take().context("the fuzzer's stderr is a pipe")?;
+        let (mut report, mut last_report) = (Report::default(), Instant::now());
+        for line in BufReader::new(stderr).split(b'\n') {
             // A panic's message may hold anything.
             let line = String::from_utf8_lossy(&line?).into_owned();
             report.take(&line);
-            if last_told.elapsed() >= TOLD_EVERY {
+            if last_report.elapsed() >= REPORT_INTERVAL {
                 eprintln!("   {}: {report}", self.corpus.target());
-                last_told = Instant::now();
+                last_report = Instant::now();
             }
         }
         let status = fuzzer.wait()?;
@@ -182,15 +182,15 @@ impl Search<'_> {
 mod tests {
     use super::*;
 
-    fn parse(line: &str) -> anyhow::Result<Asked> {
-        asked(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
+    fn parse(line: &str) -> anyhow::Result<Options> {
+        parse_options(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
     }
 
     #[test]
     fn minutes_growth_and_targets_are_read_in_any_order_and_nothing_else() {
-        let all = Asked { minutes: MINUTES_DEFAULT, grow: false, targets: Vec::new() };
+        let all = Options { minutes: MINUTES_DEFAULT, grow: false, targets: Vec::new() };
         assert_eq!(parse("").expect("nothing is needed"), all);
-        let some = Asked { minutes: 0.5, grow: true, targets: vec!["a-b".to_owned(), "c".to_owned()] };
+        let some = Options { minutes: 0.5, grow: true, targets: vec!["a-b".to_owned(), "c".to_owned()] };
         assert_eq!(parse("a-b --grow --minutes 0.5 c").expect("everything"), some);
         for line in ["--minutes", "--minutes x", "--minutes 0", "--jobs 2"] {
             assert!(parse(line).is_err(), "{line}");

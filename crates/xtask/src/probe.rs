@@ -12,7 +12,7 @@ const SYNCS: usize = 64;
 const DISK_MEBIBYTES: usize = 256;
 /// Nodes take puts again, once they have refused them, when this part of the file system is available: the server's
 /// `disk_watch.rs`.
-const TAKEN_ABOVE_PERCENT: u64 = 6;
+const FREE_PERCENT_MIN: u64 = 6;
 /// What the data of servers under load grows to at the most, roughly.
 const RUN_BYTES: u64 = 16 << 30;
 
@@ -46,7 +46,7 @@ pub fn text(folder: &Path) -> anyhow::Result<String> {
 ///
 /// # Errors
 /// When `folder` has too little room, or cannot be looked at.
-pub fn ensure_room(folder: &Path) -> anyhow::Result<()> {
+pub fn ensure_free_space(folder: &Path) -> anyhow::Result<()> {
     let disk = rustix::fs::statvfs(folder)?;
     let available = disk.f_bavail.saturating_mul(disk.f_frsize);
     let missing = missing_bytes(disk.f_blocks.saturating_mul(disk.f_frsize), available);
@@ -61,7 +61,7 @@ pub fn ensure_room(folder: &Path) -> anyhow::Result<()> {
 }
 
 fn missing_bytes(all: u64, available: u64) -> u64 {
-    (all / 100 * TAKEN_ABOVE_PERCENT + RUN_BYTES).saturating_sub(available)
+    (all / 100 * FREE_PERCENT_MIN + RUN_BYTES).saturating_sub(available)
 }
 
 /// Bytes per second that can be written in order when every MiB is synced, in `folder`.

@@ -40,8 +40,8 @@ const SHOWS: &[Show] = &[
         about: "three runs of 20 killed leaders, and restarts by plan: how long a group takes no put",
         run: |workspace| {
             let (runs, kills) = (("ANABRANCH_FAILOVER_RUNS", "3"), ("ANABRANCH_FAILOVER_KILLS", "20"));
-            let (rounds, judge) = (("ANABRANCH_FAILOVER_ROUNDS", "3"), ("ANABRANCH_FAILOVER_JUDGE", "1"));
-            aws(workspace, "test_failover.py", &[runs, kills, rounds, judge])
+            let (rounds, enforce) = (("ANABRANCH_FAILOVER_ROUNDS", "3"), ("ANABRANCH_FAILOVER_JUDGE", "1"));
+            aws(workspace, "test_failover.py", &[runs, kills, rounds, enforce])
         },
     },
     Show {
@@ -69,9 +69,9 @@ const SHOWS: &[Show] = &[
         name: "reshards",
         about: "1 to 64 shards and back, then 100 splits and merges, nodes killed: how long a range takes no put",
         run: |workspace| {
-            let (reshards, judge) = (("ANABRANCH_RESHARDS", "100"), ("ANABRANCH_RESHARDS_JUDGE", "1"));
+            let (reshards, enforce) = (("ANABRANCH_RESHARDS", "100"), ("ANABRANCH_RESHARDS_JUDGE", "1"));
             let targets = ("ANABRANCH_RESHARDS_TARGETS", "2,4,8,16,32,64,32,16,8");
-            aws(workspace, "test_reshards.py", &[targets, reshards, judge])
+            aws(workspace, "test_reshards.py", &[targets, reshards, enforce])
         },
     },
     Show {
@@ -88,8 +88,8 @@ const SHOWS: &[Show] = &[
         name: "subscribers",
         about: "50 subscriptions to one shard, its leader killed: how soon each record reaches each of them",
         run: |workspace| {
-            let (count, judge) = (("ANABRANCH_SUBSCRIBERS", "50"), ("ANABRANCH_SUBSCRIBERS_JUDGE", "1"));
-            aws(workspace, "test_subscribers.py", &[count, judge, ("ANABRANCH_SUBSCRIBED_RECORDS", "300")])
+            let (count, enforce) = (("ANABRANCH_SUBSCRIBERS", "50"), ("ANABRANCH_SUBSCRIBERS_JUDGE", "1"));
+            aws(workspace, "test_subscribers.py", &[count, enforce, ("ANABRANCH_SUBSCRIBED_RECORDS", "300")])
         },
     },
     Show {

@@ -1,11 +1,11 @@
 //! Bytes to disk per byte of record data, over a run long enough for flushes, merges and
 //! recycled log segments, until the server has stopped.
 
-use super::Setting;
+use super::Harness;
 use super::cell::{self, RECORD_BYTES};
 use super::contestant::Contestant;
+use super::deployment::Deployment;
 use super::server::{self, Server};
-use super::target::Target;
 use super::usage;
 use anyhow::Context;
 use serde_json::Value;
@@ -56,18 +56,18 @@ impl Amplification {
 ///
 /// # Errors
 /// When the server or the client fails.
-pub fn measure(setting: &Setting) -> anyhow::Result<Amplification> {
-    let disk_before = usage::disk_written_bytes(&setting.folder).unwrap_or(0);
-    let server = Server::start(setting, Contestant::Anabranch, server::SHARDS)?;
-    let total = if setting.options.trial { TRIAL_BYTES } else { TOTAL_BYTES };
+pub fn measure(harness: &Harness) -> anyhow::Result<Amplification> {
+    let disk_before = usage::disk_written_bytes(&harness.folder).unwrap_or(0);
+    let server = Server::start(harness, Contestant::Anabranch, server::SHARDS)?;
+    let total = if harness.options.trial { TRIAL_BYTES } else { TOTAL_BYTES };
     let (total, record) = (total.to_string(), RECORD_BYTES.to_string());
     let arguments =
         ["put", "--records", "500", "--connections", "8", "--total-bytes", &total, "--record-bytes", &record];
-    let raw = cell::client(setting, &server, &arguments.map(str::to_owned))?;
+    let raw = cell::client(harness, &server, &arguments.map(str::to_owned))?;
     let number = |name: &str| raw.get(name).and_then(Value::as_f64).with_context(|| format!("no {name} in {raw}"));
     let syncs = server.syncs()?.unwrap_or(0);
     let used = server.stop()?;
-    let disk_after = usage::disk_written_bytes(&setting.folder).unwrap_or(0);
+    let disk_after = usage::disk_written_bytes(&harness.folder).unwrap_or(0);
     Ok(Amplification {
         record_bytes: number("all_records")? as u64 * u64::from(RECORD_BYTES),
         process_bytes: used.disk_bytes,

@@ -1,8 +1,8 @@
 //! One cell: one load on one contestant, and what both sides counted.
 
-use super::Setting;
+use super::Harness;
+use super::deployment::Deployment;
 use super::server::STREAM;
-use super::target::Target;
 use crate::workspace;
 use anyhow::Context;
 use serde_json::Value;
@@ -95,22 +95,27 @@ impl Sample {
     }
 }
 
-/// Puts `load` on `target` for the time of one cell, as fast as it goes.
+/// Puts `load` on `deployment` for the time of one cell, as fast as it goes.
 ///
 /// # Errors
 /// When the client fails.
-pub fn run(setting: &Setting, target: &dyn Target, load: Load) -> anyhow::Result<Sample> {
-    measure(setting, target, load.arguments(), RECORD_BYTES)
+pub fn run(harness: &Harness, deployment: &dyn Deployment, load: Load) -> anyhow::Result<Sample> {
+    measure(harness, deployment, load.arguments(), RECORD_BYTES)
 }
 
 /// The same in an open loop, with requests due at this rate.
 ///
 /// # Errors
 /// When the client fails.
-pub fn run_at(setting: &Setting, target: &dyn Target, load: Load, records_per_second: f64) -> anyhow::Result<Sample> {
+pub fn run_at(
+    harness: &Harness,
+    deployment: &dyn Deployment,
+    load: Load,
+    records_per_second: f64,
+) -> anyhow::Result<Sample> {
     let mut arguments = load.arguments();
     arguments.extend(["--records-per-second".to_owned(), records_per_second.to_string()]);
-    measure(setting, target, arguments, RECORD_BYTES)
+    measure(harness, deployment, arguments, RECORD_BYTES)
 }
 
 /// Runs the load generator with these arguments, and those that say which stream, for how long and
@@ -119,17 +124,17 @@ pub fn run_at(setting: &Setting, target: &dyn Target, load: Load, records_per_se
 /// # Errors
 /// When the client fails.
 pub fn measure(
-    setting: &Setting,
-    target: &dyn Target,
+    harness: &Harness,
+    deployment: &dyn Deployment,
     mut arguments: Vec<String>,
     record_bytes: u32,
 ) -> anyhow::Result<Sample> {
-    let (seconds, warm_up) = (setting.options.seconds().to_string(), setting.options.warm_up_seconds().to_string());
+    let (seconds, warm_up) = (harness.options.seconds().to_string(), harness.options.warm_up_seconds().to_string());
     let more = ["--seconds", &seconds, "--warm-up-seconds", &warm_up, "--record-bytes", &record_bytes.to_string()];
     arguments.extend(more.map(str::to_owned));
-    let (started, before, syncs_before) = (Instant::now(), target.usage()?, target.syncs()?);
-    let raw = client(setting, target, &arguments)?;
-    let (elapsed, used, syncs) = (started.elapsed().as_secs_f64(), target.usage()? - before, target.syncs()?);
+    let (started, before, syncs_before) = (Instant::now(), deployment.usage()?, deployment.syncs()?);
+    let raw = client(harness, deployment, &arguments)?;
+    let (elapsed, used, syncs) = (started.elapsed().as_secs_f64(), deployment.usage()? - before, deployment.syncs()?);
     let number = |name: &str| raw.get(name).and_then(Value::as_f64).with_context(|| format!("no {name} in {raw}"));
     let gib = number("all_records")? * f64::from(record_bytes) / (1u64 << 30) as f64;
     Ok(Sample {
@@ -140,7 +145,7 @@ pub fn measure(
         disk_bytes_per_byte: (gib > 0.0).then(|| used.disk_bytes as f64 / (gib * (1u64 << 30) as f64)),
         client_cpu_share: number("client_cpu_seconds")? / elapsed,
         syncs_per_second: syncs.zip(syncs_before).map(|(after, before)| after.saturating_sub(before) as f64 / elapsed),
-        resident_bytes: target.resident_bytes()?,
+        resident_bytes: deployment.resident_bytes()?,
         refused: (number("refused")? + number("errors")? + number("missed")?) as u64,
         raw,
     })
@@ -150,16 +155,16 @@ pub fn measure(
 ///
 /// # Errors
 /// When it fails.
-pub fn client(setting: &Setting, target: &dyn Target, arguments: &[String]) -> anyhow::Result<Value> {
-    let mut client = client_command(setting, target, arguments);
+pub fn client(harness: &Harness, deployment: &dyn Deployment, arguments: &[String]) -> anyhow::Result<Value> {
+    let mut client = client_command(harness, deployment, arguments);
     let line = workspace::stdout_of(&mut client)?;
     serde_json::from_str(line.trim()).with_context(|| format!("the client printed {line:?}"))
 }
 
 /// The load generator, with what it has to be told of the target.
-pub fn client_command(setting: &Setting, target: &dyn Target, arguments: &[String]) -> Command {
-    let mut client = Command::new(&setting.client);
-    client.args(arguments).args(["--stream", STREAM, "--shards", &target.shards().to_string()]);
-    client.args(["--address", &target.addresses()]);
+pub fn client_command(harness: &Harness, deployment: &dyn Deployment, arguments: &[String]) -> Command {
+    let mut client = Command::new(&harness.client);
+    client.args(arguments).args(["--stream", STREAM, "--shards", &deployment.shards().to_string()]);
+    client.args(["--address", &deployment.addresses()]);
     client
 }

@@ -4,13 +4,13 @@ mod anabranch;
 mod jetstream;
 mod kafka;
 mod pages;
+mod participant;
 mod replicated;
 mod results;
 mod single;
-mod turns;
-mod verdicts;
+mod targets;
 
-use super::Setting;
+use super::Harness;
 use super::contestant::Contestant;
 use super::published::Run;
 use super::{amplification, amplification::Amplification};
@@ -33,21 +33,21 @@ struct Measured {
 /// # Errors
 /// When we cannot be measured, or a floor is missed. A rival that cannot be installed or fails is
 /// told in the page, and the floor beside it is missed.
-pub fn compare(setting: &Setting) -> anyhow::Result<()> {
+pub fn compare(harness: &Harness) -> anyhow::Result<()> {
     let mut measured = Measured::default();
-    let rivals = turns::installed(&replicated::ALL, setting, &mut measured.replicated);
-    let mut single = turns::installed(&Contestant::EMULATORS, setting, &mut measured.single);
+    let rivals = participant::installed(&replicated::ALL, harness, &mut measured.replicated);
+    let mut single = participant::installed(&Contestant::EMULATORS, harness, &mut measured.single);
     single.extend(Contestant::LIMITS);
-    let run = Run::begin(setting, "compare", setting.options.repeats())?;
-    for repeat in 0..setting.options.repeats() {
-        measured.disk.push(probe::disk_bytes_per_second(&setting.folder)?);
-        turns::repeat(&single, setting, repeat, &mut measured.single)?;
-        turns::repeat(&rivals, setting, repeat, &mut measured.replicated)?;
+    let run = Run::begin(harness, "compare", harness.options.repeats())?;
+    for repeat in 0..harness.options.repeats() {
+        measured.disk.push(probe::disk_bytes_per_second(&harness.folder)?);
+        participant::repeat(&single, harness, repeat, &mut measured.single)?;
+        participant::repeat(&rivals, harness, repeat, &mut measured.replicated)?;
     }
     eprintln!("   write amplification");
-    measured.amplification = amplification::measure(setting).context("write amplification")?;
-    results::keep(setting, "compare", &[&measured.replicated, &measured.single])?;
-    let verdicts = verdicts::judge(&measured);
+    measured.amplification = amplification::measure(harness).context("write amplification")?;
+    results::save_raw(harness, "compare", &[&measured.replicated, &measured.single])?;
+    let verdicts = targets::check(&measured);
     run.publish("Beside others", &pages::body(&measured, &verdicts), &pages::plots(&measured))?;
     let missed = verdicts.iter().filter(|(holds, _)| !holds).count();
     if missed > 0 {

@@ -1,6 +1,6 @@
 //! Who takes part, with which promise, and how each is started.
 
-use super::{Setting, rivals};
+use super::{Harness, rivals};
 use anyhow::bail;
 use std::fs;
 use std::path::Path;
@@ -94,12 +94,12 @@ impl Contestant {
     ///
     /// # Errors
     /// Says why a rival could not be installed.
-    pub fn install(self, setting: &Setting) -> anyhow::Result<()> {
+    pub fn install(self, harness: &Harness) -> anyhow::Result<()> {
         match self {
-            Contestant::FerrokinesisMemory | Contestant::FerrokinesisDisk => rivals::ferrokinesis(setting).map(drop),
-            Contestant::Kinesalite => rivals::kinesalite(setting).map(drop),
-            Contestant::KinesisMock => rivals::kinesis_mock(setting).map(drop),
-            Contestant::Moto => rivals::moto(setting).map(drop),
+            Contestant::FerrokinesisMemory | Contestant::FerrokinesisDisk => rivals::ferrokinesis(harness).map(drop),
+            Contestant::Kinesalite => rivals::kinesalite(harness).map(drop),
+            Contestant::KinesisMock => rivals::kinesis_mock(harness).map(drop),
+            Contestant::Moto => rivals::moto(harness).map(drop),
             Contestant::Anabranch | Contestant::NullPipeline | Contestant::Sink => Ok(()),
         }
     }
@@ -108,18 +108,18 @@ impl Contestant {
     ///
     /// # Errors
     /// When its files cannot be written.
-    pub fn command(self, setting: &Setting, data: &Path, port: u16) -> anyhow::Result<Command> {
+    pub fn command(self, harness: &Harness, data: &Path, port: u16) -> anyhow::Result<Command> {
         let port = port.to_string();
         let address = format!("127.0.0.1:{port}");
         let mut command = match self {
-            Contestant::Anabranch => Command::new(&setting.server),
+            Contestant::Anabranch => Command::new(&harness.server),
             Contestant::FerrokinesisMemory | Contestant::FerrokinesisDisk => {
-                Command::new(rivals::ferrokinesis(setting)?)
+                Command::new(rivals::ferrokinesis(harness)?)
             }
-            Contestant::Kinesalite => Command::new(rivals::kinesalite(setting)?),
+            Contestant::Kinesalite => Command::new(rivals::kinesalite(harness)?),
             Contestant::KinesisMock => Command::new("node"),
-            Contestant::Moto => Command::new(rivals::moto(setting)?),
-            Contestant::NullPipeline | Contestant::Sink => Command::new(&setting.client),
+            Contestant::Moto => Command::new(rivals::moto(harness)?),
+            Contestant::NullPipeline | Contestant::Sink => Command::new(&harness.client),
         };
         match self {
             Contestant::Anabranch => {
@@ -135,7 +135,7 @@ impl Contestant {
             // It finds its own files beside where it is started, and serves TLS on another port.
             Contestant::KinesisMock => command
                 .arg("main.js")
-                .current_dir(rivals::kinesis_mock(setting)?)
+                .current_dir(rivals::kinesis_mock(harness)?)
                 .envs([("KINESIS_MOCK_PLAIN_PORT", port.as_str()), ("KINESIS_MOCK_TLS_PORT", "0")])
                 .envs([("SHARD_LIMIT", "1000"), ("CREATE_STREAM_DURATION", "5ms"), ("LOG_LEVEL", "ERROR")]),
             Contestant::Moto => command.args(["-p", &port]),

@@ -4,7 +4,7 @@ mod idle;
 mod matrix;
 mod pages;
 
-use super::Setting;
+use super::Harness;
 use super::amplification::{self, Amplification};
 use super::published::Run;
 use anyhow::{Context, bail};
@@ -27,31 +27,31 @@ struct Measured {
 ///
 /// # Errors
 /// When a cell could not be measured; the page has the others all the same.
-pub fn full(setting: &Setting) -> anyhow::Result<()> {
-    let plan = Plan::of(setting.options);
+pub fn full(harness: &Harness) -> anyhow::Result<()> {
+    let plan = Plan::of(harness.options);
     let shapes = plan.shapes();
-    eprintln!("   {} cells, about {:.0} minutes", plan.cells(), plan.estimate(setting.options).as_secs_f64() / 60.0);
-    let run = Run::begin(setting, "full", 1)?;
+    eprintln!("   {} cells, about {:.0} minutes", plan.cells(), plan.estimate(harness.options).as_secs_f64() / 60.0);
+    let run = Run::begin(harness, "full", 1)?;
     let started = Instant::now();
     let mut measured = Measured::default();
     for (index, shape) in shapes.iter().enumerate() {
-        tell(started, index, shapes.len(), *shape);
-        if let Err(error) = matrix::measure(setting, &plan, *shape, &mut measured) {
+        report_progress(started, index, shapes.len(), *shape);
+        if let Err(error) = matrix::measure(harness, &plan, *shape, &mut measured) {
             measured.fail(&shape.name(), &error);
         }
     }
     for shards in &plan.idle_shards {
-        match idle::measure(setting, *shards) {
+        match idle::measure(harness, *shards) {
             Ok(idle) => measured.idle.push(idle),
             Err(error) => measured.fail(&format!("{shards} idle shards"), &error),
         }
     }
     eprintln!("   write amplification");
-    match amplification::measure(setting) {
+    match amplification::measure(harness) {
         Ok(amplification) => measured.amplification = Some(amplification),
         Err(error) => measured.fail("write amplification", &error),
     }
-    keep(setting, &measured).context("keep the raw output")?;
+    save_raw(harness, &measured).context("keep the raw output")?;
     run.publish(
         "Speed and cost of one and of three nodes",
         &pages::body(&plan, &measured),
@@ -72,7 +72,7 @@ impl Measured {
     }
 }
 
-fn tell(started: Instant, done: usize, all: usize, shape: Shape) {
+fn report_progress(started: Instant, done: usize, all: usize, shape: Shape) {
     let elapsed = started.elapsed();
     let left = (done > 0).then(|| elapsed / done as u32 * (all - done) as u32);
     let left = left.map_or(String::new(), |left: Duration| format!(", {:.0} minutes left", left.as_secs_f64() / 60.0));
@@ -80,8 +80,8 @@ fn tell(started: Instant, done: usize, all: usize, shape: Shape) {
 }
 
 /// A line for each cell.
-fn keep(setting: &Setting, measured: &Measured) -> anyhow::Result<()> {
-    let mut file = File::create(setting.folder.join("full.jsonl"))?;
+fn save_raw(harness: &Harness, measured: &Measured) -> anyhow::Result<()> {
+    let mut file = File::create(harness.folder.join("full.jsonl"))?;
     for cell in &measured.cells {
         writeln!(file, "{}", cell.raw())?;
     }

@@ -2,7 +2,7 @@
 
 /// Which bench.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum What {
+pub enum Suite {
     /// The emulators, one node and three nodes, in eight minutes.
     Quick,
     /// Three replicas and one durable node beside rivals.
@@ -20,16 +20,16 @@ pub struct Options {
     pub trial: bool,
 }
 
-impl What {
+impl Suite {
     /// Reads its name.
     ///
     /// # Errors
     /// Names the ones there are.
-    pub fn parse(word: &str) -> Result<What, String> {
+    pub fn parse(word: &str) -> Result<Suite, String> {
         match word {
-            "quick" => Ok(What::Quick),
-            "compare" => Ok(What::Compare),
-            "full" => Ok(What::Full),
+            "quick" => Ok(Suite::Quick),
+            "compare" => Ok(Suite::Compare),
+            "full" => Ok(Suite::Full),
             other => Err(format!("bench: {other:?} is none of quick, compare, full")),
         }
     }
@@ -69,8 +69,8 @@ impl Options {
 
     /// The options as one types them, each with a space before it.
     pub fn spelled(self) -> String {
-        let said = [(self.as_built, " --as-built"), (self.trial, " --trial")];
-        said.iter().filter(|(is_said, _)| *is_said).map(|(_, word)| *word).collect()
+        let output = [(self.as_built, " --as-built"), (self.trial, " --trial")];
+        output.iter().filter(|(is_set, _)| *is_set).map(|(_, word)| *word).collect()
     }
 }
 
@@ -89,8 +89,8 @@ mod tests {
     #[test]
     fn an_unknown_word_is_named() {
         assert!(Options::parse(&["--fast"]).expect_err("unknown").contains("--fast"));
-        assert!(What::parse("slow").expect_err("unknown").contains("slow"));
-        assert_eq!(What::parse("compare"), Ok(What::Compare));
+        assert!(Suite::parse("slow").expect_err("unknown").contains("slow"));
+        assert_eq!(Suite::parse("compare"), Ok(Suite::Compare));
     }
 
     #[test]

@@ -7,17 +7,17 @@ pub use bars::{Bar, Bars};
 pub use lines::{Line, Lines};
 
 /// Ink of text and axes: as far from white as from black.
-const INK: &str = "#768390";
+const TEXT_COLOUR: &str = "#768390";
 /// The finer lines.
 const GRID: &str = "#768390\" stroke-opacity=\"0.3";
 /// Ours first; all of them can be told apart on both grounds, also by those who see red and green alike.
 const COLOURS: [&str; 8] = ["#2f81f7", "#d4813c", "#3d9a6b", "#b56bc4", "#8b949e", "#c9a227", "#4bb0c4", "#d16877"];
 
 /// The picture around `body`.
-fn picture(width: f64, height: f64, title: &str, body: &str) -> String {
+fn document(width: f64, height: f64, title: &str, body: &str) -> String {
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" \
-         font-family=\"system-ui, -apple-system, 'Segoe UI', 'DejaVu Sans', sans-serif\" font-size=\"13\" fill=\"{INK}\">\n\
+         font-family=\"system-ui, -apple-system, 'Segoe UI', 'DejaVu Sans', sans-serif\" font-size=\"13\" fill=\"{TEXT_COLOUR}\">\n\
          <title>{title}</title>\n<text x=\"12\" y=\"24\" font-size=\"15\" font-weight=\"600\">{title}</text>\n{body}</svg>\n",
         title = escaped(title)
     )
@@ -51,6 +51,6 @@ mod tests {
 
     #[test]
     fn signs_of_the_language_are_text() {
-        assert!(picture(1.0, 1.0, "a < b & c", "").contains("<title>a &lt; b &amp; c</title>"));
+        assert!(document(1.0, 1.0, "a < b & c", "").contains("<title>a &lt; b &amp; c</title>"));
     }
 }

@@ -1,6 +1,6 @@
 //! The processes of a rival's cluster, started with fresh data and ended by their ids.
 
-use super::Setting;
+use super::Harness;
 use crate::workspace;
 use anyhow::{Context, bail};
 use std::fs::{self, File};
@@ -10,8 +10,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// How long a cluster may take to listen.
-const PATIENCE: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Running processes. Dropped, they are killed and their data removed.
 pub struct Processes {
@@ -30,7 +30,7 @@ impl Processes {
     /// # Errors
     /// When one does not start.
     pub fn start(
-        setting: &Setting,
+        harness: &Harness,
         name: &str,
         data: PathBuf,
         commands: Vec<Command>,
@@ -38,14 +38,14 @@ impl Processes {
     ) -> anyhow::Result<Processes> {
         let mut processes = Processes { children: Vec::new(), command_lines: Vec::new(), addresses, data };
         for (index, mut command) in commands.into_iter().enumerate() {
-            let log = File::create(setting.folder.join(format!("{name}-{}.log", index + 1)))?;
+            let log = File::create(harness.folder.join(format!("{name}-{}.log", index + 1)))?;
             command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
             let command_line = workspace::spelled(&command);
             processes.children.push(command.spawn().with_context(|| format!("start {command_line}"))?);
             processes.command_lines.push(command_line);
         }
         let addresses = processes.addresses.clone();
-        processes.await_that("listens", || addresses.iter().all(|address| TcpStream::connect(address).is_ok()))?;
+        processes.wait_until("listens", || addresses.iter().all(|address| TcpStream::connect(address).is_ok()))?;
         Ok(processes)
     }
 
@@ -53,18 +53,18 @@ impl Processes {
     ///
     /// # Errors
     /// When a process ends before it is so, or it takes too long.
-    pub fn await_that(&mut self, what: &str, is_so: impl Fn() -> bool) -> anyhow::Result<()> {
-        let deadline = Instant::now() + PATIENCE;
-        while !is_so() {
+    pub fn wait_until(&mut self, what: &str, condition: impl Fn() -> bool) -> anyhow::Result<()> {
+        let deadline = Instant::now() + TIMEOUT;
+        while !condition() {
             for (child, command_line) in self.children.iter_mut().zip(&self.command_lines) {
                 if let Some(status) = child.try_wait()? {
                     bail!("{command_line} ended with {status} before it {what}");
                 }
             }
             if Instant::now() > deadline {
-                bail!("not so within {PATIENCE:?}: every process of {:?} {what}", self.command_lines);
+                bail!("not so within {TIMEOUT:?}: every process of {:?} {what}", self.command_lines);
             }
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
@@ -97,8 +97,8 @@ impl Drop for Processes {
 ///
 /// # Errors
 /// When it cannot be made.
-pub fn fresh_folder(setting: &Setting, name: &str) -> anyhow::Result<PathBuf> {
-    let folder = setting.folder.join(name);
+pub fn fresh_folder(harness: &Harness, name: &str) -> anyhow::Result<PathBuf> {
+    let folder = harness.folder.join(name);
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }

@@ -1,6 +1,6 @@
 //! Pages of a run: with all that makes numbers a result, without the paths of this machine.
 
-use super::Setting;
+use super::Harness;
 use crate::probe;
 use crate::workspace::{self, Workspace};
 use anyhow::Context;
@@ -13,7 +13,7 @@ const FOLDER: &str = "docs/benchmarks";
 
 /// A run that will be published.
 pub struct Run<'a> {
-    setting: &'a Setting<'a>,
+    harness: &'a Harness<'a>,
     name: &'static str,
     repeats: usize,
     machine_before: String,
@@ -25,10 +25,10 @@ impl<'a> Run<'a> {
     ///
     /// # Errors
     /// When the disk cannot be written.
-    pub fn begin(setting: &'a Setting, name: &'static str, repeats: usize) -> anyhow::Result<Run<'a>> {
-        let machine_before = probe::text(&setting.folder)?;
+    pub fn begin(harness: &'a Harness, name: &'static str, repeats: usize) -> anyhow::Result<Run<'a>> {
+        let machine_before = probe::text(&harness.folder)?;
         eprintln!("   machine: {machine_before}");
-        Ok(Run { setting, name, repeats, machine_before, started: Instant::now() })
+        Ok(Run { harness, name, repeats, machine_before, started: Instant::now() })
     }
 
     /// Writes page and plots, prints the page, and says where they are: in the docs, or of a trial in
@@ -37,8 +37,8 @@ impl<'a> Run<'a> {
     /// # Errors
     /// When they cannot be written.
     pub fn publish(&self, title: &str, body: &str, plots: &[(String, String)]) -> anyhow::Result<()> {
-        let (workspace, options) = (self.setting.workspace, self.setting.options);
-        let machine_after = probe::text(&self.setting.folder)?;
+        let (workspace, options) = (self.harness.workspace, self.harness.options);
+        let machine_after = probe::text(&self.harness.folder)?;
         let as_built = if options.as_built { ", binaries as an earlier build left them" } else { "" };
         let head = format!(
             "# {title}\n\nWritten by `cargo xtask bench {}{}`; [how it measures](../BENCH.md).\n\n| | |\n|---|---|\n\
@@ -56,7 +56,7 @@ impl<'a> Run<'a> {
             self.started.elapsed().as_secs_f64(),
         );
         let page = self.without_paths(&format!("{head}\n{body}"));
-        let folder = if options.trial { self.setting.folder.join("trial") } else { workspace.root().join(FOLDER) };
+        let folder = if options.trial { self.harness.folder.join("trial") } else { workspace.root().join(FOLDER) };
         fs::create_dir_all(&folder)?;
         for (name, plot) in plots {
             fs::write(folder.join(name), plot)?;
@@ -68,7 +68,7 @@ impl<'a> Run<'a> {
     }
 
     fn without_paths(&self, text: &str) -> String {
-        let workspace = self.setting.workspace;
+        let workspace = self.harness.workspace;
         let home = std::env::var_os("HOME").map(PathBuf::from);
         let known =
             [(Some(workspace.target().to_owned()), "$TARGET"), (Some(workspace.root().to_owned()), "."), (home, "~")];

@@ -1,12 +1,12 @@
 //! `cargo xtask bench quick`: every contestant, every load, three times, in turn.
 
-use super::Setting;
+use super::Harness;
 use super::cell::{self, Load};
 use super::contestant::Contestant;
 use super::samples::Samples;
 use super::server::{self, Server};
 use super::three_nodes::ThreeNodes;
-use super::{amplification, floors, published, table, three_nodes_table};
+use super::{amplification, published, table, targets, three_nodes_table};
 use crate::probe;
 use anyhow::{Context, bail};
 use serde_json::json;
@@ -27,27 +27,27 @@ const LOADS: [Load; 5] = [
 ///
 /// # Errors
 /// When something cannot be built or started, or a floor is missed.
-pub fn quick(setting: &Setting) -> anyhow::Result<()> {
+pub fn quick(harness: &Harness) -> anyhow::Result<()> {
     let contestants: Vec<Contestant> =
-        Contestant::ALL.into_iter().filter(|contestant| takes_part(*contestant, setting)).collect();
+        Contestant::ALL.into_iter().filter(|contestant| takes_part(*contestant, harness)).collect();
     let started = Instant::now();
-    let before = machine(&setting.folder)?;
-    let mut raw = File::create(setting.folder.join("quick.jsonl"))?;
-    let (samples, three, command_lines) = measure(setting, &contestants, &mut raw)?;
+    let before = machine(&harness.folder)?;
+    let mut raw = File::create(harness.folder.join("quick.jsonl"))?;
+    let (samples, three, command_lines) = measure(harness, &contestants, &mut raw)?;
     eprintln!("   write amplification");
-    let cost = amplification::measure(setting).context("write amplification")?;
-    let after = machine(&setting.folder)?;
+    let cost = amplification::measure(harness).context("write amplification")?;
+    let after = machine(&harness.folder)?;
 
     let mut rows = contestants.clone();
     rows.push(Contestant::Sink);
-    let mut verdicts = floors::judge(&LOADS, &samples, &cost);
-    verdicts.extend(floors::judge_three_nodes(&three, &samples));
+    let mut verdicts = targets::check(&LOADS, &samples, &cost);
+    verdicts.extend(targets::check_three_nodes(&three, &samples));
     let mut page = format!(
         "commit {}{}, release profile, 64 shards (three nodes: 8), limits off, {} repeats in turn, {:.0} s in all\n\n\
          - before: {before}\n- after: {after}\n",
-        published::commit(setting.workspace)?,
-        if setting.options.as_built { " (binaries as an earlier build left them)" } else { "" },
-        setting.options.repeats(),
+        published::commit(harness.workspace)?,
+        if harness.options.as_built { " (binaries as an earlier build left them)" } else { "" },
+        harness.options.repeats(),
         started.elapsed().as_secs_f64()
     );
     page += &table::classes(&command_lines);
@@ -58,7 +58,7 @@ pub fn quick(setting: &Setting) -> anyhow::Result<()> {
     for (holds, line) in &verdicts {
         page += &format!("- {} {line}\n", if *holds { "reached" } else { "MISSED" });
     }
-    let path = setting.folder.join("quick.md");
+    let path = harness.folder.join("quick.md");
     fs::write(&path, &page)?;
     println!("{page}\nkept as {}", path.display());
     let missed = verdicts.iter().filter(|(holds, _)| !holds).count();
@@ -76,21 +76,21 @@ fn machine(folder: &Path) -> anyhow::Result<String> {
     Ok(machine)
 }
 
-fn takes_part(contestant: Contestant, setting: &Setting) -> bool {
-    contestant.install(setting).inspect_err(|error| eprintln!("   without {}: {error:#}", contestant.name())).is_ok()
+fn takes_part(contestant: Contestant, harness: &Harness) -> bool {
+    contestant.install(harness).inspect_err(|error| eprintln!("   without {}: {error:#}", contestant.name())).is_ok()
 }
 
 type Started = Vec<(Contestant, String)>;
 
 /// Every repeat starts each contestant afresh, another one first, and three nodes behind them.
 fn measure(
-    setting: &Setting,
+    harness: &Harness,
     contestants: &[Contestant],
     raw: &mut File,
 ) -> anyhow::Result<(Samples, ThreeNodes, Started)> {
     let (mut samples, mut three) = (Samples::default(), ThreeNodes::default());
     let mut command_lines = Started::new();
-    let repeats = setting.options.repeats();
+    let repeats = harness.options.repeats();
     for repeat in 0..repeats {
         let mut order = contestants.to_vec();
         order.rotate_left(repeat % contestants.len());
@@ -98,7 +98,7 @@ fn measure(
             order.push(Contestant::Sink);
         }
         for contestant in order {
-            let server = Server::start(setting, contestant, server::SHARDS)?;
+            let server = Server::start(harness, contestant, server::SHARDS)?;
             if repeat == 0 {
                 command_lines.push((contestant, server.command_line.clone()));
             }
@@ -107,7 +107,7 @@ fn measure(
                     continue;
                 }
                 let name = contestant.name();
-                let sample = cell::run(setting, &server, load).with_context(|| format!("{name}: {}", load.name()))?;
+                let sample = cell::run(harness, &server, load).with_context(|| format!("{name}: {}", load.name()))?;
                 eprintln!("   {}/{repeats} {name}: {}: {:.0}/s", repeat + 1, load.name(), sample.records_per_second);
                 writeln!(
                     raw,
@@ -119,7 +119,7 @@ fn measure(
             // Its data is dropped with it: an orderly stop is measured once, by the amplification.
             drop(server);
         }
-        three.repeat(setting, repeat, raw)?;
+        three.repeat(harness, repeat, raw)?;
     }
     Ok((samples, three, command_lines))
 }

@@ -1,6 +1,6 @@
 //! Installs rivals under the target directory, once.
 
-use super::Setting;
+use super::Harness;
 use crate::workspace::{self, Workspace};
 use anyhow::{Context, ensure};
 use std::fs;
@@ -19,11 +19,11 @@ const MOTO_VERSION: &str = "5.2.5";
 ///
 /// # Errors
 /// When it cannot be fetched or built.
-pub fn ferrokinesis(setting: &Setting) -> anyhow::Result<PathBuf> {
-    let root = setting.workspace.target().join("rivals");
+pub fn ferrokinesis(harness: &Harness) -> anyhow::Result<PathBuf> {
+    let root = harness.workspace.target().join("rivals");
     let binary = root.join("bin/ferrokinesis");
     if !binary.is_file() {
-        let mut cargo = setting.workspace.command("cargo");
+        let mut cargo = harness.workspace.command("cargo");
         cargo.args(["install", "ferrokinesis@0.7.0", "--locked", "--root"]).arg(&root);
         workspace::run(cargo.env("CARGO_TARGET_DIR", root.join("build"))).context("install ferrokinesis")?;
     }
@@ -35,12 +35,12 @@ pub fn ferrokinesis(setting: &Setting) -> anyhow::Result<PathBuf> {
 ///
 /// # Errors
 /// When npm is missing or cannot fetch it.
-pub fn kinesalite(setting: &Setting) -> anyhow::Result<PathBuf> {
-    let root = setting.workspace.target().join("rivals");
+pub fn kinesalite(harness: &Harness) -> anyhow::Result<PathBuf> {
+    let root = harness.workspace.target().join("rivals");
     let command = root.join("node_modules/.bin/kinesalite");
     if !command.is_file() {
         std::fs::create_dir_all(&root)?;
-        let mut npm = setting.workspace.command("npm");
+        let mut npm = harness.workspace.command("npm");
         npm.args(["install", "kinesalite@3.3.3", "--omit=optional", "--no-audit", "--no-fund", "--prefix"]).arg(&root);
         workspace::run(npm.stdout(std::io::stderr())).context("install kinesalite")?;
     }
@@ -52,11 +52,11 @@ pub fn kinesalite(setting: &Setting) -> anyhow::Result<PathBuf> {
 ///
 /// # Errors
 /// When npm is missing or cannot fetch it.
-pub fn kinesis_mock(setting: &Setting) -> anyhow::Result<PathBuf> {
-    let root = folder(setting.workspace, "kinesis-mock", KINESIS_MOCK_VERSION)?;
+pub fn kinesis_mock(harness: &Harness) -> anyhow::Result<PathBuf> {
+    let root = folder(harness.workspace, "kinesis-mock", KINESIS_MOCK_VERSION)?;
     let package = root.join("node_modules/kinesis-local");
     if !package.join("main.js").is_file() {
-        let mut npm = setting.workspace.command("npm");
+        let mut npm = harness.workspace.command("npm");
         npm.args(["install", &format!("kinesis-local@{KINESIS_MOCK_VERSION}"), "--no-audit", "--no-fund", "--prefix"]);
         workspace::run(npm.arg(&root).stdout(std::io::stderr())).context("install kinesis-mock")?;
     }
@@ -68,13 +68,13 @@ pub fn kinesis_mock(setting: &Setting) -> anyhow::Result<PathBuf> {
 ///
 /// # Errors
 /// When Python is missing or pip cannot fetch it.
-pub fn moto(setting: &Setting) -> anyhow::Result<PathBuf> {
-    let root = folder(setting.workspace, "moto", MOTO_VERSION)?;
+pub fn moto(harness: &Harness) -> anyhow::Result<PathBuf> {
+    let root = folder(harness.workspace, "moto", MOTO_VERSION)?;
     let command = root.join("bin/moto_server");
     if !command.is_file() {
-        let mut python = setting.workspace.command("python3");
+        let mut python = harness.workspace.command("python3");
         workspace::run(python.args(["-m", "venv"]).arg(&root)).context("an environment for moto")?;
-        let mut pip = setting.workspace.command(root.join("bin/pip"));
+        let mut pip = harness.workspace.command(root.join("bin/pip"));
         pip.args(["install", "--quiet", &format!("moto[server]=={MOTO_VERSION}")]);
         workspace::run(pip.stdout(std::io::stderr())).context("install moto")?;
     }
@@ -86,11 +86,11 @@ pub fn moto(setting: &Setting) -> anyhow::Result<PathBuf> {
 ///
 /// # Errors
 /// When Go is missing or cannot fetch or build it.
-pub fn nats_server(setting: &Setting) -> anyhow::Result<PathBuf> {
-    let root = folder(setting.workspace, "nats", NATS_VERSION)?;
+pub fn nats_server(harness: &Harness) -> anyhow::Result<PathBuf> {
+    let root = folder(harness.workspace, "nats", NATS_VERSION)?;
     let binary = root.join("nats-server");
     if !binary.is_file() {
-        let mut go = setting.workspace.command("go");
+        let mut go = harness.workspace.command("go");
         go.args(["install", &format!("github.com/nats-io/nats-server/v2@v{NATS_VERSION}")]);
         workspace::run(go.env("GOBIN", &root)).context("install nats-server")?;
     }
@@ -102,14 +102,14 @@ pub fn nats_server(setting: &Setting) -> anyhow::Result<PathBuf> {
 ///
 /// # Errors
 /// When Java or Maven is missing, or it cannot be fetched.
-pub fn kafka(setting: &Setting) -> anyhow::Result<PathBuf> {
-    ensure!(workspace::works(setting.workspace.command("java").arg("-version")), "java is not installed");
-    let root = folder(setting.workspace, "kafka", KAFKA_VERSION)?;
+pub fn kafka(harness: &Harness) -> anyhow::Result<PathBuf> {
+    ensure!(workspace::works(harness.workspace.command("java").arg("-version")), "java is not installed");
+    let root = folder(harness.workspace, "kafka", KAFKA_VERSION)?;
     // Maven may end half-way: the jars count once this file is there.
     let (jars, complete) = (root.join("jars"), root.join("complete"));
     if !complete.is_file() {
         fs::write(root.join("pom.xml"), kafka_pom())?;
-        let mut mvn = setting.workspace.command("mvn");
+        let mut mvn = harness.workspace.command("mvn");
         mvn.args(["--quiet", "--batch-mode", "--file"]).arg(root.join("pom.xml"));
         mvn.args(["dependency:copy-dependencies", "-DincludeScope=runtime"]);
         mvn.arg(format!("-DoutputDirectory={}", jars.display()));

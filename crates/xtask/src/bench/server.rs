@@ -1,9 +1,9 @@
 //! One contestant, started with fresh data and stopped by its process id.
 
-use super::Setting;
+use super::Harness;
 use super::contestant::Contestant;
-use super::page;
-use super::target::Target;
+use super::deployment::Deployment;
+use super::http;
 use super::usage::{self, Usage};
 use crate::workspace;
 use anyhow::{Context, bail};
@@ -18,8 +18,8 @@ pub const STREAM: &str = "bench";
 /// Its shards where nothing else is said.
 pub const SHARDS: u32 = 64;
 /// How long a contestant may take to stop, flushes included.
-const STOP_PATIENCE: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A running contestant. Dropped, it is killed and its data removed.
 pub struct Server {
@@ -38,26 +38,27 @@ impl Server {
     ///
     /// # Errors
     /// When it does not start; what it printed lies in the bench folder.
-    pub fn start(setting: &Setting, contestant: Contestant, shards: u32) -> anyhow::Result<Server> {
-        let data = setting.folder.join("data");
+    pub fn start(harness: &Harness, contestant: Contestant, shards: u32) -> anyhow::Result<Server> {
+        let data = harness.folder.join("data");
         if data.exists() {
             fs::remove_dir_all(&data)?;
         }
         fs::create_dir_all(&data)?;
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
-        let mut command = contestant.command(setting, &data, port)?;
-        let log = fs::File::create(setting.folder.join("server.log"))?;
+        let mut command = contestant.command(harness, &data, port)?;
+        let log = fs::File::create(harness.folder.join("server.log"))?;
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         let command_line = workspace::spelled(&command);
         let child = command.spawn().with_context(|| format!("start {command_line}"))?;
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let server = Server { child, address, command_line, data, shards, counts_syncs: contestant.counts_syncs() };
-        server.await_that(|address| TcpStream::connect(address).is_ok())?;
+        server.wait_until(|address| TcpStream::connect(address).is_ok())?;
         if contestant.has_streams() {
             // Whoever has such a page says there when calls are served; the others serve by now.
-            server
-                .await_that(|address| page::get(address, "/health/ready").is_ok_and(|answer| !is_not_yet(&answer)))?;
-            let mut client = Command::new(&setting.client);
+            server.wait_until(|address| {
+                http::get(address, "/health/ready").is_ok_and(|response| !is_unavailable(&response))
+            })?;
+            let mut client = Command::new(&harness.client);
             client.args([
                 "stream",
                 "--stream",
@@ -72,13 +73,13 @@ impl Server {
         Ok(server)
     }
 
-    fn await_that(&self, serves: impl Fn(SocketAddr) -> bool) -> anyhow::Result<()> {
-        let deadline = Instant::now() + STOP_PATIENCE;
+    fn wait_until(&self, serves: impl Fn(SocketAddr) -> bool) -> anyhow::Result<()> {
+        let deadline = Instant::now() + STOP_TIMEOUT;
         while !serves(self.address) {
             if Instant::now() > deadline || usage::has_ended(self.child.id())? {
                 bail!("{} does not serve", self.command_line);
             }
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
@@ -90,12 +91,12 @@ impl Server {
     pub fn stop(mut self) -> anyhow::Result<Usage> {
         let pid = self.child.id();
         workspace::run(Command::new("kill").args(["-TERM", &pid.to_string()]))?;
-        let deadline = Instant::now() + STOP_PATIENCE;
+        let deadline = Instant::now() + STOP_TIMEOUT;
         while !usage::has_ended(pid)? {
             if Instant::now() > deadline {
                 bail!("{} does not stop", self.command_line);
             }
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_INTERVAL);
         }
         let usage = Usage::of(pid)?;
         self.child.wait()?;
@@ -103,7 +104,7 @@ impl Server {
     }
 }
 
-impl Target for Server {
+impl Deployment for Server {
     fn addresses(&self) -> String {
         self.address.to_string()
     }
@@ -120,7 +121,7 @@ impl Target for Server {
         if !self.counts_syncs {
             return Ok(None);
         }
-        Ok(page::syncs_in(&page::get(self.address, "/metrics")?))
+        Ok(http::syncs_in(&http::get(self.address, "/metrics")?))
     }
 }
 
@@ -134,6 +135,6 @@ impl Drop for Server {
 }
 
 /// Whether an answer says that calls are not served yet.
-fn is_not_yet(answer: &[u8]) -> bool {
-    answer.starts_with(b"HTTP/1.1 503")
+fn is_unavailable(response: &[u8]) -> bool {
+    response.starts_with(b"HTTP/1.1 503")
 }

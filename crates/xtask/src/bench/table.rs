@@ -36,7 +36,7 @@ fn row(load: Load, contestant: Contestant, samples: &Samples) -> Option<String> 
     let (cpu, syncs) = (known(|sample| sample.cpu_seconds_per_gib, 1), known(|sample| sample.syncs_per_second, 0));
     let refused: u64 = samples.of(load, contestant).iter().map(|sample| sample.refused).sum();
     let mut row = format!("| {} ", contestant.name());
-    write!(row, "| **{}** ({} to {}) ", thousands(rate.median), thousands(rate.least), thousands(rate.most)).ok()?;
+    write!(row, "| **{}** ({} to {}) ", thousands(rate.median), thousands(rate.min), thousands(rate.max)).ok()?;
     write!(row, "| {} ", share.map_or(String::new(), |share| format!("{:.0} %", share * 100.0))).ok()?;
     write!(row, "| {:.1} | {:.1} ", spread(|s| s.latency_p50_ms)?.median, spread(|s| s.latency_p99_ms)?.median).ok()?;
     writeln!(row, "| {cpu} | {syncs} | {:.0} % | {refused} |", spread(|s| s.client_cpu_share)?.median * 100.0).ok()?;

@@ -1,12 +1,12 @@
 //! Three nodes on this machine: how fast by each wire, and how soon a put is durable at half of that.
 
-use super::Setting;
+use super::Harness;
 use super::cell::{self, Load, RECORD_BYTES, Sample};
 use super::cluster::{self, Cluster};
 use super::contestant::Contestant;
+use super::deployment::{self, Deployment};
 use super::samples::Samples;
 use super::sync_probe::SyncProbe;
-use super::target::{self, Target};
 use anyhow::Context;
 use serde_json::{Value, json};
 use std::fs::File;
@@ -61,25 +61,25 @@ impl ThreeNodes {
     ///
     /// # Errors
     /// When the cluster or the client fails.
-    pub fn repeat(&mut self, setting: &Setting, repeat: usize, raw: &mut File) -> anyhow::Result<()> {
-        let cluster = Cluster::start(setting, cluster::NODES, cluster::SHARDS).context("three nodes")?;
+    pub fn repeat(&mut self, harness: &Harness, repeat: usize, raw: &mut File) -> anyhow::Result<()> {
+        let cluster = Cluster::start(harness, cluster::NODES, cluster::SHARDS).context("three nodes")?;
         self.command_line.clone_from(&cluster.command_line);
         let before = cluster.usage()?;
         // The first writes of a cluster open connections and files: they count for its costs only.
-        let mut records = all_records(&cell::run(setting, &cluster, LOADS[0].0).context("warm-up")?);
+        let mut records = all_records(&cell::run(harness, &cluster, LOADS[0].0).context("warm-up")?);
         let mut loads: Vec<Load> = LOADS.into_iter().flat_map(|(put, produce)| [put, produce]).collect();
         if repeat % 2 == 1 {
             // Each wire goes first once, as a cluster is not the same after gigabytes.
             loads.reverse();
         }
         for load in loads {
-            let sample = cell::run(setting, &cluster, load).with_context(|| format!("three nodes: {}", load.name()))?;
+            let sample = cell::run(harness, &cluster, load).with_context(|| format!("three nodes: {}", load.name()))?;
             records += all_records(&sample);
-            tell(raw, repeat, load, None, &sample)?;
+            report_progress(raw, repeat, load, None, &sample)?;
             if AT_HALF.contains(&load) {
-                let half = at_half(setting, &cluster, load, sample.records_per_second)?;
+                let half = at_half(harness, &cluster, load, sample.records_per_second)?;
                 records += all_records(&half.sample);
-                tell(raw, repeat, load, Some(half.offered), &half.sample)?;
+                report_progress(raw, repeat, load, Some(half.offered), &half.sample)?;
                 self.half.push(half);
             }
             self.closed.add(load, Contestant::Anabranch, sample);
@@ -104,11 +104,11 @@ impl ThreeNodes {
     }
 }
 
-fn at_half(setting: &Setting, cluster: &Cluster, load: Load, most: f64) -> anyhow::Result<AtHalf> {
-    let offered = most / 2.0;
-    target::rest(cluster)?;
-    let probe = SyncProbe::start(&setting.folder)?;
-    let sample = cell::run_at(setting, cluster, load, offered);
+fn at_half(harness: &Harness, cluster: &Cluster, load: Load, max: f64) -> anyhow::Result<AtHalf> {
+    let offered = max / 2.0;
+    deployment::wait_for_idle(cluster)?;
+    let probe = SyncProbe::start(&harness.folder)?;
+    let sample = cell::run_at(harness, cluster, load, offered);
     let sync_p50_ms = probe.stop()?;
     let sample = sample.with_context(|| format!("three nodes, at half: {}", load.name()))?;
     Ok(AtHalf { load, offered, sample, sync_p50_ms })
@@ -119,7 +119,13 @@ fn all_records(sample: &Sample) -> f64 {
     sample.raw.get("all_records").and_then(Value::as_f64).unwrap_or(0.0)
 }
 
-fn tell(raw: &mut File, repeat: usize, load: Load, offered: Option<f64>, sample: &Sample) -> anyhow::Result<()> {
+fn report_progress(
+    raw: &mut File,
+    repeat: usize,
+    load: Load,
+    offered: Option<f64>,
+    sample: &Sample,
+) -> anyhow::Result<()> {
     let at = offered.map_or(String::new(), |offered| format!(", {offered:.0}/s due"));
     eprintln!("   {} three nodes: {}{at}: {:.0}/s", repeat + 1, load.name(), sample.records_per_second);
     let line = json!({

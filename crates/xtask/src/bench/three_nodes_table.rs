@@ -2,9 +2,9 @@
 
 use super::cell::{Load, Sample};
 use super::contestant::Contestant;
-use super::floors;
 use super::numbers::{Spread, thousands};
 use super::samples::Samples;
+use super::targets;
 use super::three_nodes::{self, AtHalf, Cost, ThreeNodes};
 use std::fmt::Write;
 
@@ -39,7 +39,7 @@ fn fastest(load: Load, put: Load, three: &ThreeNodes, samples: &Samples) -> Opti
     let rate = spread(|sample| sample.records_per_second)?;
     let times = |other: Option<f64>| other.map_or(String::new(), |other| format!("{:.2}", rate.median / other));
     let mut row = format!("| {} ", load.name());
-    write!(row, "| **{}** ({} to {}) ", thousands(rate.median), thousands(rate.least), thousands(rate.most)).ok()?;
+    write!(row, "| **{}** ({} to {}) ", thousands(rate.median), thousands(rate.min), thousands(rate.max)).ok()?;
     write!(row, "| {} ", times(samples.rate(put, Contestant::Kinesalite))).ok()?;
     write!(row, "| {} ", times(samples.rate(put, Contestant::Anabranch))).ok()?;
     write!(row, "| {} ", times(three.rate(put))).ok()?;
@@ -63,7 +63,7 @@ fn at_half(load: Load, three: &ThreeNodes) -> Option<String> {
         median(|half| half.sample.latency_p50_ms)?,
         median(|half| half.sample.latency_p99_ms)?,
         median(|half| half.sync_p50_ms)?,
-        median(floors::put_ms_max)?,
+        median(targets::put_ms_max)?,
         known(&samples, |sample| sample.cpu_seconds_per_gib, 1),
         known(&samples, |sample| sample.disk_bytes_per_byte, 2),
     ))

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout_at};
 /// Records that one GetRecords asks for. Source: AWS GetRecords API reference, the most allowed.
 const RECORDS_MAX: u32 = 10_000;
 /// A node whose memory is used up refuses retryably, and clients try again a little later.
-const AGAIN_AFTER: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// Runs it and prints the report.
 ///
@@ -55,8 +55,8 @@ struct Reader {
 impl Reader {
     async fn read(mut self) -> anyhow::Result<Counts> {
         let mut counts = Counts::default();
-        let gives_up_at = self.window.gives_up_at();
-        match timeout_at(gives_up_at, self.read_all(&mut counts)).await {
+        let deadline = self.window.deadline();
+        match timeout_at(deadline, self.read_all(&mut counts)).await {
             Ok(result) => result.map(|()| counts),
             Err(_late) => Ok(counts),
         }
@@ -77,23 +77,23 @@ impl Reader {
             "{{\"ShardId\":\"shardId-{shard:012}\",\"ShardIteratorType\":\"TRIM_HORIZON\",\"StreamName\":\"{}\"}}",
             self.stream
         );
-        let answer = self.call("GetShardIterator", &iterator, counts).await?.context("GetShardIterator was refused")?;
-        let mut token = text_field(answer, b"\"ShardIterator\"");
+        let response = self.call("GetShardIterator", &iterator, counts).await?.context("GetShardIterator was refused")?;
+        let mut token = text_field(response, b"\"ShardIterator\"");
         while let Some(iterator) = token.take() {
             if !self.window.is_open() {
                 break;
             }
             let sent_at = Instant::now();
             let body = format!("{{\"Limit\":{RECORDS_MAX},\"ShardIterator\":\"{iterator}\"}}");
-            let Some(answer) = self.call("GetRecords", &body, counts).await? else {
+            let Some(response) = self.call("GetRecords", &body, counts).await? else {
                 token = Some(iterator);
-                sleep(AGAIN_AFTER).await;
+                sleep(RETRY_DELAY).await;
                 continue;
             };
-            let records = memmem::find_iter(answer, b"\"SequenceNumber\"").count() as u64;
-            let is_at_tip = number_is_zero(answer, b"\"MillisBehindLatest\"");
-            token = text_field(answer, b"\"NextShardIterator\"").filter(|_| !is_at_tip && records > 0);
-            let answer_bytes = answer.len() as u64;
+            let records = memmem::find_iter(response, b"\"SequenceNumber\"").count() as u64;
+            let is_at_tip = number_is_zero(response, b"\"MillisBehindLatest\"");
+            token = text_field(response, b"\"NextShardIterator\"").filter(|_| !is_at_tip && records > 0);
+            let answer_bytes = response.len() as u64;
             counts.all_records += records;
             if self.window.counts() {
                 counts.requests += 1;
@@ -109,11 +109,11 @@ impl Reader {
     async fn call(&mut self, operation: &str, body: &str, counts: &mut Counts) -> anyhow::Result<Option<&[u8]>> {
         self.signer.renew();
         self.signer.sign(operation, body.as_bytes(), &mut self.request);
-        let (status, answer) = self.connection.exchange(&self.request).await.context("read")?;
+        let (status, response) = self.connection.exchange(&self.request).await.context("read")?;
         if status == 200 {
-            return Ok(Some(answer));
+            return Ok(Some(response));
         }
-        let error = format!("{operation} was answered with {status}: {}", String::from_utf8_lossy(answer));
+        let error = format!("{operation} was answered with {status}: {}", String::from_utf8_lossy(response));
         ensure!(status == 503, error);
         counts.errors += u64::from(self.window.counts());
         counts.first_error.get_or_insert(error);
@@ -122,7 +122,7 @@ impl Reader {
 }
 
 /// What stands behind a field's name, without the colon and spaces.
-fn behind<'a>(body: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
+fn value_after<'a>(body: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
     let rest = &body[memmem::rfind(body, name)? + name.len()..];
     let start = rest.iter().position(|byte| !matches!(byte, b':' | b' '))?;
     Some(&rest[start..])
@@ -130,13 +130,13 @@ fn behind<'a>(body: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
 
 /// The text of a field that holds no escapes; none when it is missing or null.
 fn text_field(body: &[u8], name: &[u8]) -> Option<String> {
-    let text = behind(body, name)?.strip_prefix(b"\"")?;
+    let text = value_after(body, name)?.strip_prefix(b"\"")?;
     let end = memchr::memchr(b'"', text)?;
     String::from_utf8(text[..end].to_vec()).ok()
 }
 
 fn number_is_zero(body: &[u8], name: &[u8]) -> bool {
-    behind(body, name).is_some_and(|rest| rest.first() == Some(&b'0'))
+    value_after(body, name).is_some_and(|rest| rest.first() == Some(&b'0'))
 }
 
 #[cfg(test)]

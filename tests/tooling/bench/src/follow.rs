@@ -2,7 +2,7 @@
 //! measured, or in a closed loop from the oldest record to the tip, again and again.
 
 use crate::args::Args;
-use crate::link::{Hears, frame};
+use crate::link::{Responses, frame};
 use crate::report::{Counts, Report, gather};
 use crate::window::Window;
 use anabranch_proto::v1::starting_position::{Here, Start};
@@ -66,12 +66,12 @@ struct Followed {
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 struct Arrived {
     #[prost(message, optional, tag = "2")]
-    arrival: Option<Moment>,
+    arrival: Option<Timestamp>,
 }
 
 /// A `google.protobuf.Timestamp`.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-struct Moment {
+struct Timestamp {
     #[prost(int64, tag = "1")]
     seconds: i64,
     #[prost(int32, tag = "2")]
@@ -97,15 +97,15 @@ impl Reader {
     }
 
     async fn read_shard(&self, shard: usize, counts: &mut Counts) -> anyhow::Result<()> {
-        let mut hears = Hears::of_one_message(self.address, PATH, self.request(shard)).await?;
+        let mut responses = Responses::of_one_message(self.address, PATH, self.request(shard)).await?;
         let mut is_first = true;
         loop {
-            let answer = match timeout(EMPTY_AFTER, hears.message()).await {
-                Ok(answer) => answer?,
+            let response = match timeout(EMPTY_AFTER, responses.message()).await {
+                Ok(response) => response?,
                 Err(_silent) if self.is_tail => continue,
                 Err(_silent) => return Ok(()),
             };
-            let followed: Followed = answer.context("the shard was closed while it was followed")?;
+            let followed: Followed = response.context("the shard was closed while it was followed")?;
             let read = followed.records.len() as u64;
             counts.all_records += read;
             if self.window.counts() {
@@ -137,8 +137,8 @@ impl Reader {
 impl Arrived {
     /// Microseconds since 1970; 0 when the server did not say.
     fn us(self) -> u64 {
-        let moment = self.arrival.unwrap_or_default();
-        u64::try_from(moment.seconds * 1_000_000 + i64::from(moment.nanos) / 1000).unwrap_or(0)
+        let timestamp = self.arrival.unwrap_or_default();
+        u64::try_from(timestamp.seconds * 1_000_000 + i64::from(timestamp.nanos) / 1000).unwrap_or(0)
     }
 }
 
@@ -161,8 +161,8 @@ mod tests {
             data: "data".into(),
             ..v1::Record::default()
         };
-        let said = v1::FollowResponse { records: vec![record], millis_behind_latest: 9, child_shards: Vec::new() };
-        let heard = Followed::decode(&*said.encode_to_vec()).expect("the same fields");
-        assert_eq!((heard.records[0].us(), heard.millis_behind_latest), (7_005_000, 9));
+        let sent = v1::FollowResponse { records: vec![record], millis_behind_latest: 9, child_shards: Vec::new() };
+        let decoded = Followed::decode(&*sent.encode_to_vec()).expect("the same fields");
+        assert_eq!((decoded.records[0].us(), decoded.millis_behind_latest), (7_005_000, 9));
     }
 }

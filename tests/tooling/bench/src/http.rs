@@ -162,8 +162,8 @@ mod tests {
             for body in ["1", "2"] {
                 let (mut stream, _) = listener.accept().await.expect("a client");
                 stream.read_exact(&mut [0]).await.expect("a request");
-                let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: 1\r\nConnection: close\r\n\r\n{body}");
-                stream.write_all(answer.as_bytes()).await.expect("sent");
+                let response = format!("HTTP/1.1 200 OK\r\nContent-Length: 1\r\nConnection: close\r\n\r\n{body}");
+                stream.write_all(response.as_bytes()).await.expect("sent");
             }
         });
         let mut connection = Connection::open(address).await.expect("connected");

@@ -28,13 +28,13 @@ const SEND_BUFFER_BYTES: usize = 1 << 20;
 /// Both sides of the call.
 pub struct Link {
     /// Framed messages to the server; dropped, it ends the client's side.
-    pub says: mpsc::Sender<Bytes>,
+    pub requests_tx: mpsc::Sender<Bytes>,
     /// What the server says.
-    pub hears: Hears,
+    pub responses: Responses,
 }
 
 /// The server's side.
-pub struct Hears {
+pub struct Responses {
     body: Incoming,
     frames: Frames,
 }
@@ -45,26 +45,26 @@ impl Link {
     /// # Errors
     /// When nobody listens, or the server refuses the call.
     pub async fn open(address: SocketAddr, path: &str, first: Bytes) -> anyhow::Result<Link> {
-        let (says, said) = mpsc::channel(WAITING_MESSAGES);
-        says.send(first).await?;
-        Ok(Link { says, hears: Hears::of_call(address, path, said).await? })
+        let (requests_tx, requests_rx) = mpsc::channel(WAITING_MESSAGES);
+        requests_tx.send(first).await?;
+        Ok(Link { requests_tx, responses: Responses::of_call(address, path, requests_rx).await? })
     }
 }
 
-impl Hears {
+impl Responses {
     /// Connects and calls `path` with one framed message and no more: such a call begins once the
     /// server has heard that it was all.
     ///
     /// # Errors
     /// When nobody listens, or the server refuses the call.
-    pub async fn of_one_message(address: SocketAddr, path: &str, message: Bytes) -> anyhow::Result<Hears> {
-        let (says, said) = mpsc::channel(1);
-        says.send(message).await?;
-        drop(says);
-        Hears::of_call(address, path, said).await
+    pub async fn of_one_message(address: SocketAddr, path: &str, message: Bytes) -> anyhow::Result<Responses> {
+        let (requests_tx, requests_rx) = mpsc::channel(1);
+        requests_tx.send(message).await?;
+        drop(requests_tx);
+        Responses::of_call(address, path, requests_rx).await
     }
 
-    async fn of_call(address: SocketAddr, path: &str, said: mpsc::Receiver<Bytes>) -> anyhow::Result<Hears> {
+    async fn of_call(address: SocketAddr, path: &str, requests_rx: mpsc::Receiver<Bytes>) -> anyhow::Result<Responses> {
         let socket = TcpStream::connect(address).await.with_context(|| format!("connect to {address}"))?;
         socket.set_nodelay(true)?;
         let (mut sender, connection) = Builder::new(TokioExecutor::new())
@@ -75,17 +75,17 @@ impl Hears {
             .await?;
         // Its end ends the call, which is where it is told.
         tokio::spawn(connection);
-        let frames = stream::unfold(said, |mut said| async {
-            said.recv().await.map(|message| (Ok::<_, Infallible>(Frame::data(message)), said))
+        let frames = stream::unfold(requests_rx, |mut requests_rx| async {
+            requests_rx.recv().await.map(|message| (Ok::<_, Infallible>(Frame::data(message)), requests_rx))
         });
         let request = Request::post(format!("http://{address}{path}"))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(StreamBody::new(Box::pin(frames)))?;
-        let answer = sender.send_request(request).await.context("the call")?;
-        ensure!(answer.status() == 200, "the call was answered with {}", answer.status());
-        check(answer.headers())?;
-        Ok(Hears { body: answer.into_body(), frames: Frames::default() })
+        let response = sender.send_request(request).await.context("the call")?;
+        ensure!(response.status() == 200, "the call was answered with {}", response.status());
+        check(response.headers())?;
+        Ok(Responses { body: response.into_body(), frames: Frames::default() })
     }
 
     /// The next message; none when the server has ended the call well. Cancel-safe.
@@ -167,14 +167,14 @@ mod tests {
         let messages = ["a", "", "longer"].map(|text| frame(&text.to_owned()));
         let all = messages.concat();
         for piece in 1..=all.len() {
-            let (mut frames, mut heard) = (Frames::default(), Vec::new());
+            let (mut frames, mut decoded) = (Frames::default(), Vec::new());
             for bytes in all.chunks(piece) {
                 frames.push(bytes);
                 while let Some(message) = frames.next().expect("no error") {
-                    heard.push(String::decode(message).expect("text"));
+                    decoded.push(String::decode(message).expect("text"));
                 }
             }
-            assert_eq!(heard, ["a", "", "longer"], "pieces of {piece}");
+            assert_eq!(decoded, ["a", "", "longer"], "pieces of {piece}");
         }
     }
 

@@ -66,7 +66,7 @@ impl Pace {
     /// Cancel-safe: a slot that was not returned is another connection's.
     pub async fn next(&self) -> Option<Instant> {
         let Some(schedule) = &self.schedule else { return self.window.is_open().then(Instant::now) };
-        timeout_at(self.window.gives_up_at(), schedule.due.acquire()).await.ok()?.ok()?.forget();
+        timeout_at(self.window.deadline(), schedule.due.acquire()).await.ok()?.ok()?.forget();
         let slot = schedule.taken.replace(schedule.taken.get() + 1);
         (slot < schedule.slots).then(|| schedule.slot_at(slot))
     }
@@ -81,8 +81,8 @@ impl Pace {
     /// [`GRACE`]; none in a closed loop. `counted` is what all connections counted.
     pub fn missed(&self, counted: &[Counts], latencies: usize) -> Counts {
         let due = self.schedule.as_ref().map_or(0, |schedule| schedule.slots_since(self.window.counts_from()));
-        let answered: u64 = counted.iter().map(|counts| counts.requests + counts.errors).sum();
-        let missed = due.saturating_sub(answered);
+        let completed: u64 = counted.iter().map(|counts| counts.requests + counts.errors).sum();
+        let missed = due.saturating_sub(completed);
         let grace_us = u64::try_from(GRACE.as_micros()).unwrap_or(u64::MAX);
         Counts { missed, latencies_us: vec![grace_us; missed as usize * latencies], ..Counts::default() }
     }
@@ -132,8 +132,8 @@ mod tests {
     fn requests_without_an_answer_are_missed_and_slow() {
         let window = Window::open(&args("--seconds 2")).expect("a window");
         let pace = Pace { schedule: Some(Rc::new(Schedule::new(&window, 0.5))), window: window.clone() };
-        let answered = Counts { requests: 2, errors: 1, ..Counts::default() };
-        let missed = pace.missed(&[answered], 3);
+        let completed = Counts { requests: 2, errors: 1, ..Counts::default() };
+        let missed = pace.missed(&[completed], 3);
         assert_eq!((missed.missed, missed.latencies_us), (1, vec![1_000_000; 3]));
         assert_eq!(Pace { window, schedule: None }.missed(&[], 3).missed, 0);
     }

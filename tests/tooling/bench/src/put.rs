@@ -54,8 +54,8 @@ async fn send(
     let mut counts = Counts::default();
     while let Some(due) = pace.next().await {
         let exchange = connection.exchange(requests.next());
-        let Ok(answer) = timeout_at(window.gives_up_at(), exchange).await else { break };
-        let (status, body) = answer?;
+        let Ok(response) = timeout_at(window.deadline(), exchange).await else { break };
+        let (status, body) = response?;
         let refused = if status == 200 { refused(body).min(batch.records as u64) } else { batch.records as u64 };
         let stored = batch.records as u64 - refused;
         counts.all_records += stored;

@@ -125,8 +125,8 @@ fn percentile_ms(sorted_us: &[u64], per_mille: usize) -> f64 {
 /// Source: proc(5), stat, fields 14 and 15, in ticks of 10 ms.
 fn own_cpu_seconds() -> f64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    let behind_name = stat.rsplit(')').next().unwrap_or_default();
-    let ticks = behind_name.split_whitespace().skip(11).take(2).filter_map(|word| word.parse::<u64>().ok());
+    let after_name = stat.rsplit(')').next().unwrap_or_default();
+    let ticks = after_name.split_whitespace().skip(11).take(2).filter_map(|word| word.parse::<u64>().ok());
     ticks.sum::<u64>() as f64 / 100.0
 }
 

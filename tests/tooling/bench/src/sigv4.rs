@@ -26,7 +26,7 @@ pub struct Signer {
     /// `YYYYMMDDTHHMMSSZ`; servers take it for five minutes.
     date: String,
     key: hmac::Key,
-    made_at: Instant,
+    created_at: Instant,
 }
 
 impl Signer {
@@ -40,12 +40,12 @@ impl Signer {
         for part in [REGION, "kinesis", "aws4_request"] {
             key = hmac_sha256(&hmac_key(&key), part);
         }
-        Signer { host, date, key: hmac_key(&key), made_at: Instant::now() }
+        Signer { host, date, key: hmac_key(&key), created_at: Instant::now() }
     }
 
     /// Takes the time of this call for later signatures, once its own has become old: whether it did.
     pub fn renew(&mut self) -> bool {
-        let is_old = self.made_at.elapsed() > RENEWED_AFTER;
+        let is_old = self.created_at.elapsed() > RENEWED_AFTER;
         if is_old {
             *self = Signer::new(&self.host);
         }
@@ -97,7 +97,7 @@ mod tests {
     fn a_signature_is_renewed_before_servers_refuse_it() {
         let mut signer = Signer::at("127.0.0.1:4567".to_owned(), "20260102T030405Z".to_owned());
         assert!(!signer.renew());
-        signer.made_at -= RENEWED_AFTER + Duration::from_secs(1);
+        signer.created_at -= RENEWED_AFTER + Duration::from_secs(1);
         assert!(signer.renew());
         assert_ne!(signer.date, "20260102T030405Z");
         assert!(!signer.renew());

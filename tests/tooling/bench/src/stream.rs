@@ -9,46 +9,46 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
 /// How long a server may take to start and to make the stream: one of many shards takes its time.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// How long to wait before it is asked again.
-const ASK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Creates `--stream` with `--shards`, by the first node, and waits until it is active.
 ///
 /// # Errors
 /// When the server refuses, or takes longer than its time.
 pub async fn create(args: &Args) -> anyhow::Result<()> {
-    timeout(PATIENCE, create_and_wait(args)).await.context("the server takes longer than its time")?
+    timeout(TIMEOUT, create_and_wait(args)).await.context("the server takes longer than its time")?
 }
 
 async fn create_and_wait(args: &Args) -> anyhow::Result<()> {
     let (address, stream) = (args.addresses()?[0], args.text("stream")?);
     let shards: u32 = args.value("shards")?;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let mut connection = loop {
         match Connection::open(address).await {
             Ok(connection) => break connection,
             Err(error) if Instant::now() > deadline => return Err(error),
-            Err(_) => tokio::time::sleep(ASK_EVERY).await,
+            Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     };
     let mut request = Vec::new();
     let body = format!("{{\"StreamName\":\"{stream}\",\"ShardCount\":{shards}}}");
     Signer::new(address).sign("CreateStream", body.as_bytes(), &mut request);
-    let (status, answer) = connection.exchange(&request).await.context("CreateStream")?;
+    let (status, response) = connection.exchange(&request).await.context("CreateStream")?;
     if status != 200 {
-        bail!("CreateStream was answered with {status}: {}", String::from_utf8_lossy(answer));
+        bail!("CreateStream was answered with {status}: {}", String::from_utf8_lossy(response));
     }
     let body = format!("{{\"StreamName\":\"{stream}\"}}");
     Signer::new(address).sign("DescribeStreamSummary", body.as_bytes(), &mut request);
     loop {
-        let (_, answer) = connection.exchange(&request).await.context("DescribeStreamSummary")?;
-        if memmem::find(answer, b"\"ACTIVE\"").is_some() {
+        let (_, response) = connection.exchange(&request).await.context("DescribeStreamSummary")?;
+        if memmem::find(response, b"\"ACTIVE\"").is_some() {
             return Ok(());
         }
         if Instant::now() > deadline {
-            bail!("the stream did not become active: {}", String::from_utf8_lossy(answer));
+            bail!("the stream did not become active: {}", String::from_utf8_lossy(response));
         }
-        tokio::time::sleep(ASK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 pub const GRACE: Duration = Duration::from_secs(1);
 
 /// How long a run of so many bytes may take.
-const TOTAL_PATIENCE: Duration = Duration::from_secs(600);
+const TOTAL_BYTES_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The time of one run, shared by its connections.
 /// `begins_at <= counts_from <= ends_at`.
@@ -34,7 +34,7 @@ impl Window {
         let warm_up: f64 = args.value_or("warm-up-seconds", 0.0)?;
         let bytes: u64 = args.value_or("total-bytes", 0)?;
         ensure!((seconds > 0.0) != (bytes > 0), "give --seconds or --total-bytes");
-        let length = if bytes > 0 { TOTAL_PATIENCE } else { Duration::from_secs_f64(seconds) };
+        let length = if bytes > 0 { TOTAL_BYTES_TIMEOUT } else { Duration::from_secs_f64(seconds) };
         let begins_at = Instant::now();
         let counts_from = begins_at + Duration::from_secs_f64(warm_up);
         let bytes_max = (bytes > 0).then_some(bytes);
@@ -68,7 +68,7 @@ impl Window {
     }
 
     /// When an unanswered request is given up, so that one slow server does not hold up a bench.
-    pub fn gives_up_at(&self) -> tokio::time::Instant {
+    pub fn deadline(&self) -> tokio::time::Instant {
         (self.ends_at + GRACE).into()
     }
 

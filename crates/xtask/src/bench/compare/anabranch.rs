@@ -1,10 +1,10 @@
 //! Our part of three replicas: three nodes, by gRPC and by AWS JSON.
 
-use super::super::Setting;
+use super::super::Harness;
 use super::super::cell::{self, Load, RECORD_BYTES};
 use super::super::cluster::{self, Cluster};
-use super::super::target;
-use super::replicated::{MOST, OPEN, OPEN_RECORDS_PER_SECOND, READ, Replicated};
+use super::super::deployment;
+use super::replicated::{MAX_THROUGHPUT, OPEN, OPEN_RECORDS_PER_SECOND, READ, Replicated};
 use super::results::{Label, Results};
 use anyhow::Context;
 
@@ -24,23 +24,23 @@ const READERS: &str = "8";
 ///
 /// # Errors
 /// When the cluster or the client fails.
-pub fn measure(setting: &Setting, results: &mut Results) -> anyhow::Result<()> {
-    let cluster = Cluster::start(setting, cluster::NODES, cluster::SHARDS)?;
+pub fn measure(harness: &Harness, results: &mut Results) -> anyhow::Result<()> {
+    let cluster = Cluster::start(harness, cluster::NODES, cluster::SHARDS)?;
     let me = Replicated::Anabranch;
     results.started(&me.name(), &cluster.command_line);
-    let label = |title, way: String| Label { title, contestant: me.name(), way, durability: me.durability() };
+    let label = |title, method: String| Label { title, contestant: me.name(), method, durability: me.durability() };
     let due = f64::from(OPEN_RECORDS_PER_SECOND);
-    let open = cell::run_at(setting, &cluster, OPEN_LOAD, due).context("the open loop")?;
+    let open = cell::run_at(harness, &cluster, OPEN_LOAD, due).context("the open loop")?;
     results.add(&label(OPEN, "gRPC Produce, 16 streams".to_owned()), open);
     for load in LOADS {
-        let sample = cell::run(setting, &cluster, load).with_context(|| load.name())?;
-        results.add(&label(MOST, load.name()), sample);
+        let sample = cell::run(harness, &cluster, load).with_context(|| load.name())?;
+        results.add(&label(MAX_THROUGHPUT, load.name()), sample);
     }
-    target::rest(&cluster)?;
+    deployment::wait_for_idle(&cluster)?;
     let follow = ["follow", "--from", "trim_horizon", "--connections", READERS].map(str::to_owned).to_vec();
-    let sample = cell::measure(setting, &cluster, follow, RECORD_BYTES).context("gRPC Follow")?;
+    let sample = cell::measure(harness, &cluster, follow, RECORD_BYTES).context("gRPC Follow")?;
     results.add(&label(READ, format!("gRPC Follow, {READERS} connections")), sample);
-    let read = cell::run(setting, &cluster, Load::Read { connections: 8 }).context("GetRecords")?;
+    let read = cell::run(harness, &cluster, Load::Read { connections: 8 }).context("GetRecords")?;
     results.add(&label(READ, format!("GetRecords, {READERS} connections")), read);
     cluster.stop()
 }

@@ -1,12 +1,12 @@
 //! Three servers of NATS with JetStream, each record fsync'ed before its acknowledgement.
 
-use super::super::Setting;
+use super::super::Harness;
 use super::super::cell::{self, RECORD_BYTES, Sample};
+use super::super::deployment::Deployment;
 use super::super::processes::{self, Processes};
 use super::super::rivals;
 use super::super::server::STREAM;
-use super::super::target::Target;
-use super::replicated::{MOST, OPEN, OPEN_RECORDS_PER_SECOND, READ, Replicated};
+use super::replicated::{MAX_THROUGHPUT, OPEN, OPEN_RECORDS_PER_SECOND, READ, Replicated};
 use super::results::{Label, Results};
 use crate::workspace;
 use anyhow::Context;
@@ -29,7 +29,7 @@ struct JetStream {
     streams: u32,
 }
 
-impl Target for JetStream {
+impl Deployment for JetStream {
     fn addresses(&self) -> String {
         self.processes.joined_addresses()
     }
@@ -51,27 +51,27 @@ impl Target for JetStream {
 ///
 /// # Errors
 /// When the cluster or the client fails.
-pub fn measure(setting: &Setting, streams: u32, results: &mut Results) -> anyhow::Result<()> {
-    let cluster = start(setting, streams)?;
+pub fn measure(harness: &Harness, streams: u32, results: &mut Results) -> anyhow::Result<()> {
+    let cluster = start(harness, streams)?;
     let me = Replicated::JetStream { streams };
     results.started(&me.name(), &cluster.processes.command_lines[0]);
-    let label = |title, way: String| Label { title, contestant: me.name(), way, durability: me.durability() };
+    let label = |title, method: String| Label { title, contestant: me.name(), method, durability: me.durability() };
     let (window, connections) = OPEN_WINDOW;
     let rate = OPEN_RECORDS_PER_SECOND.to_string();
-    let sample = publish(setting, &cluster, OPEN_WINDOW, &["--records-per-second", &rate]).context("the open loop")?;
+    let sample = publish(harness, &cluster, OPEN_WINDOW, &["--records-per-second", &rate]).context("the open loop")?;
     results.add(&label(OPEN, format!("{connections} connections, {window} in flight each")), sample);
     for (window, connections) in WINDOWS {
-        let sample = publish(setting, &cluster, (window, connections), &[])?;
-        results.add(&label(MOST, format!("{connections} connections, {window} in flight each")), sample);
+        let sample = publish(harness, &cluster, (window, connections), &[])?;
+        results.add(&label(MAX_THROUGHPUT, format!("{connections} connections, {window} in flight each")), sample);
     }
     let read = ["jetstream-read", "--streams", &streams.to_string(), "--connections", READERS].map(str::to_owned);
-    let sample = cell::measure(setting, &cluster, read.to_vec(), RECORD_BYTES).context("pull consumers")?;
+    let sample = cell::measure(harness, &cluster, read.to_vec(), RECORD_BYTES).context("pull consumers")?;
     results.add(&label(READ, format!("{READERS} pull consumers")), sample);
     Ok(())
 }
 
 fn publish(
-    setting: &Setting,
+    harness: &Harness,
     cluster: &JetStream,
     (window, connections): (&str, &str),
     more: &[&str],
@@ -81,12 +81,12 @@ fn publish(
     arguments.extend(["--in-flight", window, "--connections", connections]);
     arguments.extend(more);
     let arguments = arguments.into_iter().map(str::to_owned).collect();
-    cell::measure(setting, cluster, arguments, RECORD_BYTES).context("publish")
+    cell::measure(harness, cluster, arguments, RECORD_BYTES).context("publish")
 }
 
-fn start(setting: &Setting, streams: u32) -> anyhow::Result<JetStream> {
-    let binary = rivals::nats_server(setting)?;
-    let data = processes::fresh_folder(setting, "jetstream")?;
+fn start(harness: &Harness, streams: u32) -> anyhow::Result<JetStream> {
+    let binary = rivals::nats_server(harness)?;
+    let data = processes::fresh_folder(harness, "jetstream")?;
     let addresses = processes::free_addresses(2 * SERVERS)?;
     let (clients, routes) = addresses.split_at(SERVERS);
     let mut commands = Vec::new();
@@ -97,9 +97,9 @@ fn start(setting: &Setting, streams: u32) -> anyhow::Result<JetStream> {
         command.arg("--config").arg(config);
         commands.push(command);
     }
-    let processes = Processes::start(setting, "jetstream", data, commands, clients.to_vec())?;
+    let processes = Processes::start(harness, "jetstream", data, commands, clients.to_vec())?;
     let cluster = JetStream { processes, streams };
-    let mut create = Command::new(&setting.client);
+    let mut create = Command::new(&harness.client);
     create.args(["jetstream-create", "--stream", STREAM, "--streams", &streams.to_string()]);
     create.args(["--replicas", &SERVERS.to_string(), "--address", &cluster.addresses()]);
     workspace::run(&mut create).context("create the streams")?;

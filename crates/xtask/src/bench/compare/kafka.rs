@@ -3,11 +3,11 @@
 mod brokers;
 mod performance;
 
-use super::super::Setting;
+use super::super::Harness;
 use super::super::cell::{RECORD_BYTES, Sample};
 use super::super::usage::Usage;
-use super::super::{target::Target, usage};
-use super::replicated::{MOST, OPEN, OPEN_RECORDS_PER_SECOND, READ, Replicated};
+use super::super::{deployment::Deployment, usage};
+use super::replicated::{MAX_THROUGHPUT, OPEN, OPEN_RECORDS_PER_SECOND, READ, Replicated};
 use super::results::{Label, Results};
 use anyhow::Context;
 use brokers::{Brokers, TOPIC};
@@ -32,30 +32,34 @@ const CLOSED: [&str; 3] = ["batch.size=65536", "linger.ms=5", "buffer.memory=167
 /// Nothing waits for company when it is the time of a record that counts.
 const OPEN_LOOP: [&str; 2] = ["batch.size=65536", "linger.ms=0"];
 /// How often the consumer tells how far it is.
-const TOLD_EVERY_MS: &str = "50";
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const REPORT_INTERVAL_MS: &str = "50";
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const GIB: f64 = (1u64 << 30) as f64;
 
 /// One repeat, on a cluster of its own.
 ///
 /// # Errors
 /// When the cluster or one of Kafka's tools fails.
-pub fn measure(setting: &Setting, flush: bool, results: &mut Results) -> anyhow::Result<()> {
-    let brokers = Brokers::start(setting, flush)?;
+pub fn measure(harness: &Harness, flush: bool, results: &mut Results) -> anyhow::Result<()> {
+    let brokers = Brokers::start(harness, flush)?;
     let me = Replicated::Kafka { flush };
     results.started(&me.name(), &brokers.command_line());
-    let label =
-        |title, way: &str| Label { title, contestant: me.name(), way: way.to_owned(), durability: me.durability() };
-    let divisor = if setting.options.trial { TRIAL_DIVISOR } else { 1 };
+    let label = |title, method: &str| Label {
+        title,
+        contestant: me.name(),
+        method: method.to_owned(),
+        durability: me.durability(),
+    };
+    let divisor = if harness.options.trial { TRIAL_DIVISOR } else { 1 };
 
     // The closed loop comes first: it makes the brokers warm for the others.
     let (warm_up, records) = (WARM_UP_RECORDS / divisor, (WARM_UP_RECORDS + COUNTED_RECORDS) / divisor);
-    let most = produce(&brokers, &CLOSED, None, records, warm_up).context("as fast as it goes")?;
-    results.add(&label(MOST, "ProducerPerformance, 1 producer, batches of 64 KiB, linger 5 ms"), most);
+    let max = produce(&brokers, &CLOSED, None, records, warm_up).context("as fast as it goes")?;
+    results.add(&label(MAX_THROUGHPUT, "ProducerPerformance, 1 producer, batches of 64 KiB, linger 5 ms"), max);
 
     let due = f64::from(OPEN_RECORDS_PER_SECOND);
     let open_warm_up = u64::from(OPEN_RECORDS_PER_SECOND) * OPEN_WARM_UP_SECONDS / divisor;
-    let open_records = open_warm_up + (due * setting.options.seconds()) as u64;
+    let open_records = open_warm_up + (due * harness.options.seconds()) as u64;
     let open = produce(&brokers, &OPEN_LOOP, Some(due), open_records, open_warm_up).context("the open loop")?;
     results.add(&label(OPEN, "ProducerPerformance, throughput 5,000, linger 0"), open);
 
@@ -79,7 +83,7 @@ fn produce(
     command.args(["--key-distribution", "random", "--record-key-range", KEYS]);
     command.args(["--bootstrap-server", &brokers.addresses(), "--command-property", "acks=all"]).args(properties);
     let ran = run(brokers, command)?;
-    let produced = Produced::parse(&ran.said)?;
+    let produced = Produced::parse(&ran.output)?;
     let mut sample = ran.sample(records as f64, produced.raw());
     sample.records_per_second = produced.records_per_second;
     (sample.latency_p50_ms, sample.latency_p99_ms) = (produced.p50_ms, produced.p99_ms);
@@ -90,36 +94,36 @@ fn consume(brokers: &Brokers, records: u64) -> anyhow::Result<Sample> {
     let mut command = brokers.tool("org.apache.kafka.tools.ConsumerPerformance");
     command.args(["--topic", TOPIC, "--bootstrap-server", &brokers.addresses(), "--hide-header"]);
     command.args(["--num-records", &records.to_string(), "--timeout", "20000"]);
-    command.args(["--show-detailed-stats", "--reporting-interval", TOLD_EVERY_MS]);
+    command.args(["--show-detailed-stats", "--reporting-interval", REPORT_INTERVAL_MS]);
     let ran = run(brokers, command)?;
-    let consumed = Consumed::parse(&ran.said)?;
+    let consumed = Consumed::parse(&ran.output)?;
     let mut sample = ran.sample(consumed.records, consumed.raw());
     sample.records_per_second = consumed.records_per_second;
     Ok(sample)
 }
 
 /// A tool's run, and what the brokers used meanwhile.
-struct Ran {
-    said: String,
+struct ToolRun {
+    output: String,
     brokers: Usage,
     tool: Usage,
     resident_bytes: u64,
     elapsed: f64,
 }
 
-fn run(brokers: &Brokers, mut command: Command) -> anyhow::Result<Ran> {
+fn run(brokers: &Brokers, mut command: Command) -> anyhow::Result<ToolRun> {
     let (started, before) = (Instant::now(), brokers.usage()?);
     let mut tool = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context("start java")?;
-    let said = read_all(&mut tool);
+    let output = read_all(&mut tool);
     // What it used is known until it is waited for.
     while !usage::has_ended(tool.id())? {
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
     }
     let used = Usage::of(tool.id())?;
     let status = tool.wait()?;
     anyhow::ensure!(status.success(), "{} ended with {status}", crate::workspace::spelled(&command));
-    Ok(Ran {
-        said: said?,
+    Ok(ToolRun {
+        output: output?,
         brokers: brokers.usage()? - before,
         tool: used,
         resident_bytes: brokers.resident_bytes()?,
@@ -132,7 +136,7 @@ fn read_all(tool: &mut Child) -> anyhow::Result<String> {
     Ok(std::io::read_to_string(output)?)
 }
 
-impl Ran {
+impl ToolRun {
     /// With the costs of all `records`, and no rate or times yet.
     fn sample(&self, records: f64, raw: serde_json::Value) -> Sample {
         let gib = records * f64::from(RECORD_BYTES) / GIB;

@@ -6,9 +6,9 @@ use super::super::numbers::{Spread, thousands};
 use super::super::plot::{Bar, Bars, Line, Lines};
 use super::super::table;
 use super::Measured;
-use super::replicated::{MOST, OPEN, READ, Replicated};
+use super::replicated::{MAX_THROUGHPUT, OPEN, READ, Replicated};
 use super::results::{Results, Row, Table};
-use super::verdicts;
+use super::targets;
 use std::fmt::Write;
 
 const MIB: f64 = (1u64 << 20) as f64;
@@ -35,8 +35,8 @@ pub fn body(measured: &Measured, verdicts: &[(bool, String)]) -> String {
     }
     text += "\n## Three replicas\n\n![acknowledged records](compare-replicas.svg)\n\n![time of a record](compare-times.svg)\n\n";
     text += NOTES;
-    text += &tables(&measured.replicated, &[MOST, OPEN, READ]);
-    text += &places(measured);
+    text += &tables(&measured.replicated, &[MAX_THROUGHPUT, OPEN, READ]);
+    text += &ratios(measured);
     text += "\n## One durable node, AWS JSON\n\n![records per second](compare-single.svg)\n\n64 shards, limits off.\n";
     let titles: Vec<&str> = measured.single.tables.iter().map(|table| table.title).collect();
     text += &tables(&measured.single, &titles);
@@ -79,11 +79,11 @@ fn one_row(row: &Row) -> Option<String> {
     Some(format!(
         "| {} | {} | {} | **{}** ({} to {}) | {} | {} | {} | {} | {:.0} | {:.0} % | {refused} |\n",
         row.contestant,
-        row.way,
+        row.method,
         row.durability,
         thousands(rate.median),
-        thousands(rate.least),
-        thousands(rate.most),
+        thousands(rate.min),
+        thousands(rate.max),
         times.join(" | "),
         known(|sample| sample.cpu_seconds_per_gib, 1),
         known(|sample| sample.disk_bytes_per_byte, 2),
@@ -102,7 +102,7 @@ fn percentiles(row: &Row) -> [Option<f64>; 4] {
 }
 
 /// Where we stand, whichever way it comes out.
-fn places(measured: &Measured) -> String {
+fn ratios(measured: &Measured) -> String {
     let mut text = "\nOurs by gRPC, times the best of each, as fast as it goes:\n\n| | × | an acknowledgement there means |\n|---|---|---|\n".to_owned();
     let others = [
         Replicated::JetStream { streams: 1 },
@@ -111,7 +111,7 @@ fn places(measured: &Measured) -> String {
         Replicated::Kafka { flush: false },
     ];
     for other in others {
-        let seen = verdicts::place(measured, other).map_or("not measured".to_owned(), |seen| format!("{seen:.2}"));
+        let seen = targets::ratio_to(measured, other).map_or("not measured".to_owned(), |seen| format!("{seen:.2}"));
         let _ = writeln!(text, "| {} | {seen} | {} |", other.name(), other.durability());
     }
     text
@@ -131,13 +131,13 @@ fn shares_of_null(single: &Results) -> String {
 
 fn disk(measured: &Measured) -> String {
     let Some(disk) = Spread::of(measured.disk.iter().copied()) else { return String::new() };
-    let enough = verdicts::disk_records_per_second(measured).map_or("unknown".to_owned(), thousands);
+    let enough = targets::disk_records_per_second(measured).map_or("unknown".to_owned(), thousands);
     format!(
         "\nThe disk takes {:.0} MiB/s ({:.0} to {:.0}) in order, each MiB synced: {enough} records/s of 1 KiB at our write \
          amplification.\n",
         disk.median / MIB,
-        disk.least / MIB,
-        disk.most / MIB
+        disk.min / MIB,
+        disk.max / MIB
     )
 }
 
@@ -168,7 +168,7 @@ pub fn plots(measured: &Measured) -> Vec<(String, String)> {
         (
             "compare-replicas.svg".to_owned(),
             bars(
-                measured.replicated.table(MOST),
+                measured.replicated.table(MAX_THROUGHPUT),
                 "Three replicas: acknowledged records of 1 KiB per second",
                 "Median, and least to most of the repeats. Hollow: acknowledged before any disk has it.",
                 |durability| durability.contains("memory"),
@@ -194,8 +194,8 @@ fn bars(table: Option<&Table>, title: &str, note: &str, is_hollow: fn(&str) -> b
     let is_limit = |row: &Row| Contestant::LIMITS.iter().any(|limit| row.contestant == limit.name());
     for row in rows.iter().filter(|row| !is_limit(row)) {
         let Some(spread) = row.spread(|sample| sample.records_per_second) else { continue };
-        let wire = row.way.split(' ').next().unwrap_or_default().replace("PutRecords", "AWS JSON");
-        let name = match row.is_ours() && wire == "gRPC" {
+        let protocol = row.method.split(' ').next().unwrap_or_default().replace("PutRecords", "AWS JSON");
+        let name = match row.is_ours() && protocol == "gRPC" {
             true => format!("{}, gRPC", row.contestant),
             false if row.is_ours() => format!("{}, AWS JSON", row.contestant),
             false => row.contestant.clone(),
@@ -218,7 +218,7 @@ fn times(table: Option<&Table>) -> String {
     Lines {
         title: "Three replicas: time of a record at 5,000 records/s due".to_owned(),
         unit: "milliseconds".to_owned(),
-        places: ["p50", "p95", "p99", "p99.9"].map(str::to_owned).into(),
+        categories: ["p50", "p95", "p99", "p99.9"].map(str::to_owned).into(),
         lines,
     }
     .svg()
@@ -234,12 +234,12 @@ mod tests {
     fn measured() -> Measured {
         let mut measured = Measured::default();
         let kafka = Replicated::Kafka { flush: false }.name();
-        for (contestant, way, rate) in [
+        for (contestant, method, rate) in [
             ("anabranch", "gRPC Produce 1", 2000.0),
             ("anabranch", "gRPC Produce 2", 3000.0),
             (&kafka, "1 producer", 6000.0),
         ] {
-            measured.replicated.add(&label(MOST, contestant, way), sample(rate));
+            measured.replicated.add(&label(MAX_THROUGHPUT, contestant, method), sample(rate));
         }
         measured.replicated.fail("JetStream is missing", &anyhow::anyhow!("no go"));
         measured

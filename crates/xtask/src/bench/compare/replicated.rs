@@ -1,12 +1,12 @@
 //! Three replicas: ours, JetStream's and Kafka's, each on three processes of this machine.
 
-use super::super::{Setting, rivals};
+use super::super::{Harness, rivals};
+use super::participant::Participant;
 use super::results::Results;
-use super::turns::TakesPart;
 use super::{anabranch, jetstream, kafka};
 
 /// As fast as it goes.
-pub const MOST: &str = "As fast as it goes";
+pub const MAX_THROUGHPUT: &str = "As fast as it goes";
 /// An open loop.
 pub const OPEN: &str = "5,000 records/s due";
 /// From the oldest record on.
@@ -63,7 +63,7 @@ impl Replicated {
     }
 }
 
-impl TakesPart for Replicated {
+impl Participant for Replicated {
     fn title(self) -> String {
         self.name()
     }
@@ -72,19 +72,19 @@ impl TakesPart for Replicated {
         self == Replicated::Anabranch
     }
 
-    fn prepare(self, setting: &Setting) -> anyhow::Result<()> {
+    fn prepare(self, harness: &Harness) -> anyhow::Result<()> {
         match self {
             Replicated::Anabranch => Ok(()),
-            Replicated::JetStream { .. } => rivals::nats_server(setting).map(drop),
-            Replicated::Kafka { .. } => rivals::kafka(setting).map(drop),
+            Replicated::JetStream { .. } => rivals::nats_server(harness).map(drop),
+            Replicated::Kafka { .. } => rivals::kafka(harness).map(drop),
         }
     }
 
-    fn measure(self, setting: &Setting, results: &mut Results) -> anyhow::Result<()> {
+    fn measure(self, harness: &Harness, results: &mut Results) -> anyhow::Result<()> {
         match self {
-            Replicated::Anabranch => anabranch::measure(setting, results),
-            Replicated::JetStream { streams } => jetstream::measure(setting, streams, results),
-            Replicated::Kafka { flush } => kafka::measure(setting, flush, results),
+            Replicated::Anabranch => anabranch::measure(harness, results),
+            Replicated::JetStream { streams } => jetstream::measure(harness, streams, results),
+            Replicated::Kafka { flush } => kafka::measure(harness, flush, results),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Samples of a run: tables of rows, in the order in which they were first measured.
 
-use super::super::Setting;
+use super::super::Harness;
 use super::super::cell::Sample;
 use super::super::numbers::Spread;
 use anyhow::Context;
@@ -34,7 +34,7 @@ pub struct Row {
     /// Whose it is.
     pub contestant: String,
     /// How its clients did it.
-    pub way: String,
+    pub method: String,
     /// What an acknowledgement promises.
     pub durability: &'static str,
     /// Its repeats.
@@ -49,7 +49,7 @@ pub struct Label {
     /// The contestant.
     pub contestant: String,
     /// How its clients did it.
-    pub way: String,
+    pub method: String,
     /// What an acknowledgement promises.
     pub durability: &'static str,
 }
@@ -59,21 +59,21 @@ impl Results {
     pub fn add(&mut self, label: &Label, sample: Sample) {
         eprintln!(
             "   {}: {}, {}: {:.0}/s, p50 {:.1} ms",
-            label.title, label.contestant, label.way, sample.records_per_second, sample.latency_p50_ms
+            label.title, label.contestant, label.method, sample.records_per_second, sample.latency_p50_ms
         );
         let at = self.tables.iter().position(|table| table.title == label.title).unwrap_or_else(|| {
             self.tables.push(Table { title: label.title, rows: Vec::new() });
             self.tables.len() - 1
         });
         let rows = &mut self.tables[at].rows;
-        let same = |row: &&mut Row| row.contestant == label.contestant && row.way == label.way;
+        let same = |row: &&mut Row| row.contestant == label.contestant && row.method == label.method;
         if let Some(row) = rows.iter_mut().find(same) {
             row.samples.push(sample);
             return;
         }
         rows.push(Row {
             contestant: label.contestant.clone(),
-            way: label.way.clone(),
+            method: label.method.clone(),
             durability: label.durability,
             samples: vec![sample],
         });
@@ -102,9 +102,9 @@ impl Results {
         self.tables.iter().find(|table| table.title == title)
     }
 
-    /// The best median rate in a table, of rows that `is_one` takes.
-    pub fn best(&self, title: &str, is_one: impl Fn(&Row) -> bool) -> Option<f64> {
-        let rows = self.table(title)?.rows.iter().filter(|row| is_one(row));
+    /// The best median rate in a table, of rows that `filter` takes.
+    pub fn best(&self, title: &str, filter: impl Fn(&Row) -> bool) -> Option<f64> {
+        let rows = self.table(title)?.rows.iter().filter(|row| filter(row));
         rows.filter_map(|row| Some(row.spread(|sample| sample.records_per_second)?.median)).max_by(f64::total_cmp)
     }
 }
@@ -130,15 +130,15 @@ impl Row {
 ///
 /// # Errors
 /// When the file cannot be written.
-pub fn keep(setting: &Setting, name: &str, all: &[&Results]) -> anyhow::Result<()> {
-    let path = setting.folder.join(format!("{name}.jsonl"));
+pub fn save_raw(harness: &Harness, name: &str, all: &[&Results]) -> anyhow::Result<()> {
+    let path = harness.folder.join(format!("{name}.jsonl"));
     let mut file = File::create(&path).with_context(|| format!("create {}", path.display()))?;
     for table in all.iter().flat_map(|results| &results.tables) {
         for row in &table.rows {
             for (repeat, sample) in row.samples.iter().enumerate() {
-                let (title, contestant, way, client) = (table.title, &row.contestant, &row.way, &sample.raw);
+                let (title, contestant, method, client) = (table.title, &row.contestant, &row.method, &sample.raw);
                 let line = json!({
-                    "load": title, "contestant": contestant, "way": way, "repeat": repeat, "client": client,
+                    "load": title, "contestant": contestant, "way": method, "repeat": repeat, "client": client,
                 });
                 writeln!(file, "{line}")?;
             }
@@ -148,8 +148,8 @@ pub fn keep(setting: &Setting, name: &str, all: &[&Results]) -> anyhow::Result<(
 }
 
 #[cfg(test)]
-pub fn label(title: &'static str, contestant: &str, way: &str) -> Label {
-    Label { title, contestant: contestant.to_owned(), way: way.to_owned(), durability: "promise" }
+pub fn label(title: &'static str, contestant: &str, method: &str) -> Label {
+    Label { title, contestant: contestant.to_owned(), method: method.to_owned(), durability: "promise" }
 }
 
 #[cfg(test)]
@@ -167,7 +167,7 @@ mod tests {
         results.add(&label("t", "b", "x"), sample(9.0));
         assert_eq!(results.table("t").map(|table| table.rows.len()), Some(3));
         assert_eq!(results.best("t", |row| row.contestant == "a"), Some(5.0));
-        assert_eq!(results.best("t", |row| row.way == "x"), Some(9.0));
+        assert_eq!(results.best("t", |row| row.method == "x"), Some(9.0));
         assert_eq!(results.best("t", |row| row.contestant == "c"), None);
         assert_eq!(results.best("other", |_| true), None);
     }

@@ -1,11 +1,11 @@
 //! One durable node of ours, the emulators, and what the wire, the disk and the client can do, by AWS JSON.
 
-use super::super::Setting;
+use super::super::Harness;
 use super::super::cell::{self, Load};
 use super::super::contestant::Contestant;
 use super::super::server::{self, Server};
+use super::participant::Participant;
 use super::results::{Label, Results};
-use super::turns::TakesPart;
 use anyhow::Context;
 
 /// What is put on each; `compare` sets a floor for the writes.
@@ -15,7 +15,7 @@ pub const LOADS: [(&str, Load); 3] = [
     ("GetRecords catch-up, 8 connections", Load::Read { connections: 8 }),
 ];
 
-impl TakesPart for Contestant {
+impl Participant for Contestant {
     fn title(self) -> String {
         self.name().to_owned()
     }
@@ -24,20 +24,20 @@ impl TakesPart for Contestant {
         self == Contestant::Anabranch
     }
 
-    fn prepare(self, setting: &Setting) -> anyhow::Result<()> {
-        self.install(setting)
+    fn prepare(self, harness: &Harness) -> anyhow::Result<()> {
+        self.install(harness)
     }
 
-    fn measure(self, setting: &Setting, results: &mut Results) -> anyhow::Result<()> {
-        let server = Server::start(setting, self, server::SHARDS)?;
+    fn measure(self, harness: &Harness, results: &mut Results) -> anyhow::Result<()> {
+        let server = Server::start(harness, self, server::SHARDS)?;
         results.started(self.name(), &server.command_line);
         for (title, load) in LOADS {
             if matches!(load, Load::Read { .. }) && !self.has_streams() {
                 continue;
             }
-            let sample = cell::run(setting, &server, load).context(title)?;
+            let sample = cell::run(harness, &server, load).context(title)?;
             let label =
-                Label { title, contestant: self.title(), way: "AWS JSON".to_owned(), durability: self.durability() };
+                Label { title, contestant: self.title(), method: "AWS JSON".to_owned(), durability: self.durability() };
             results.add(&label, sample);
         }
         Ok(())

@@ -1,15 +1,15 @@
 //! What shards cost that nobody writes or reads.
 
-use crate::bench::Setting;
+use crate::bench::Harness;
 use crate::bench::contestant::Contestant;
+use crate::bench::deployment::{self, Deployment};
 use crate::bench::server::Server;
-use crate::bench::target::{self, Target};
 use std::time::Duration;
 
 /// How long a node is watched.
-const WATCHED: Duration = Duration::from_secs(10);
+const DURATION: Duration = Duration::from_secs(10);
 /// The same in a trial.
-const WATCHED_IN_TRIAL: Duration = Duration::from_secs(2);
+const TRIAL_DURATION: Duration = Duration::from_secs(2);
 
 /// One node and an idle stream.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -26,15 +26,15 @@ pub struct Idle {
 ///
 /// # Errors
 /// When it does not start.
-pub fn measure(setting: &Setting, shards: u32) -> anyhow::Result<Idle> {
-    let server = Server::start(setting, Contestant::Anabranch, shards)?;
-    target::rest(&server)?;
-    let watched = if setting.options.trial { WATCHED_IN_TRIAL } else { WATCHED };
+pub fn measure(harness: &Harness, shards: u32) -> anyhow::Result<Idle> {
+    let server = Server::start(harness, Contestant::Anabranch, shards)?;
+    deployment::wait_for_idle(&server)?;
+    let duration = if harness.options.trial { TRIAL_DURATION } else { DURATION };
     let before = server.usage()?;
-    std::thread::sleep(watched);
+    std::thread::sleep(duration);
     let used = server.usage()? - before;
     let idle =
-        Idle { shards, resident_bytes: server.resident_bytes()?, cores: used.cpu_seconds / watched.as_secs_f64() };
+        Idle { shards, resident_bytes: server.resident_bytes()?, cores: used.cpu_seconds / duration.as_secs_f64() };
     eprintln!("   {shards} idle shards: {} MiB, {:.1} % of a core", idle.resident_bytes >> 20, idle.cores * 100.0);
     Ok(idle)
 }

@@ -2,11 +2,11 @@
 //! record by each wire, as fast as it goes and at shares of that.
 
 use super::Measured;
-use crate::bench::Setting;
+use crate::bench::Harness;
 use crate::bench::cell::{self, Load, RECORD_BYTES, Sample};
 use crate::bench::cluster::Cluster;
+use crate::bench::deployment::{self, Deployment};
 use crate::bench::options::Options;
-use crate::bench::target::{self, Target};
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 use std::process::{Child, Command, Stdio};
@@ -19,13 +19,13 @@ const CONNECTIONS: u32 = 8;
 const TAILS: u32 = 16;
 const READERS: u32 = 8;
 /// Half of the most is a load that a server is given in earnest: readers at the tip are watched beside it.
-const WATCHED: Kind = Kind::Share(0.5);
+const TAIL_LOAD: Kind = Kind::Share(0.5);
 /// How long a server may take to come to rest: there are some 150 rests in a run of half an hour.
-const REST_PATIENCE: Duration = Duration::from_secs(4);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 /// What starting, resting and preparing take beside the measured time, in seconds.
-const BESIDE_CELL: f64 = 2.0;
-const BESIDE_SHAPE: f64 = 20.0;
-const BESIDE_IDLE: f64 = 30.0;
+const CELL_OVERHEAD: f64 = 2.0;
+const SHAPE_OVERHEAD: f64 = 20.0;
+const IDLE_OVERHEAD: f64 = 30.0;
 /// The write amplification, start and stop included.
 const AMPLIFICATION: f64 = 60.0;
 
@@ -63,7 +63,7 @@ pub struct Shape {
 
 /// How clients talk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wire {
+pub enum Protocol {
     /// PutRecords and GetRecords.
     AwsJson,
     /// Produce and Follow.
@@ -88,7 +88,7 @@ pub enum Kind {
 struct Case {
     shape: Shape,
     record: Record,
-    wire: Wire,
+    protocol: Protocol,
 }
 
 /// One measured cell.
@@ -99,7 +99,7 @@ pub struct Cell {
     /// With what.
     pub record: Record,
     /// By which wire.
-    pub wire: Wire,
+    pub protocol: Protocol,
     /// What.
     pub kind: Kind,
     /// What was seen.
@@ -133,9 +133,9 @@ impl Plan {
 
     /// How long it will take.
     pub fn estimate(&self, options: Options) -> Duration {
-        let cell = options.seconds() + options.warm_up_seconds() + BESIDE_CELL;
-        let beside = BESIDE_SHAPE * self.shapes().len() as f64 + BESIDE_IDLE * self.idle_shards.len() as f64;
-        Duration::from_secs_f64(cell * self.cells() as f64 + beside + AMPLIFICATION)
+        let cell = options.seconds() + options.warm_up_seconds() + CELL_OVERHEAD;
+        let overhead = SHAPE_OVERHEAD * self.shapes().len() as f64 + IDLE_OVERHEAD * self.idle_shards.len() as f64;
+        Duration::from_secs_f64(cell * self.cells() as f64 + overhead + AMPLIFICATION)
     }
 }
 
@@ -150,8 +150,8 @@ impl Shape {
         format!("{}, {}", counted(self.replicas, "replica"), counted(self.shards, "shard"))
     }
 
-    fn start(self, setting: &Setting) -> anyhow::Result<Cluster> {
-        Cluster::start(setting, self.replicas as usize, self.shards)
+    fn start(self, harness: &Harness) -> anyhow::Result<Cluster> {
+        Cluster::start(harness, self.replicas as usize, self.shards)
     }
 }
 
@@ -162,35 +162,35 @@ impl Record {
     }
 }
 
-impl Wire {
+impl Protocol {
     /// Both.
-    pub const ALL: [Wire; 2] = [Wire::AwsJson, Wire::Grpc];
+    pub const ALL: [Protocol; 2] = [Protocol::AwsJson, Protocol::Grpc];
 
     /// What the tables call it.
     pub fn name(self) -> &'static str {
         match self {
-            Wire::AwsJson => "AWS JSON",
-            Wire::Grpc => "gRPC",
+            Protocol::AwsJson => "AWS JSON",
+            Protocol::Grpc => "gRPC",
         }
     }
 
     fn load(self, record: Record) -> Load {
         let (records, connections) = (record.batch, CONNECTIONS);
         match self {
-            Wire::AwsJson => Load::Put { records, connections },
-            Wire::Grpc => Load::Produce { records, connections },
+            Protocol::AwsJson => Load::Put { records, connections },
+            Protocol::Grpc => Load::Produce { records, connections },
         }
     }
 }
 
 impl Case {
     fn name(self) -> String {
-        format!("{}, {} records by {}", self.shape.name(), self.record.name(), self.wire.name())
+        format!("{}, {} records by {}", self.shape.name(), self.record.name(), self.protocol.name())
     }
 
     fn cell(self, kind: Kind, sample: Sample) -> Cell {
-        let Case { shape, record, wire } = self;
-        Cell { shape, record, wire, kind, sample }
+        let Case { shape, record, protocol } = self;
+        Cell { shape, record, protocol, kind, sample }
     }
 }
 
@@ -205,7 +205,7 @@ impl Cell {
         let (shape, record) = (self.shape, self.record);
         json!({
             "replicas": shape.replicas, "shards": shape.shards, "record_bytes": record.bytes, "batch": record.batch,
-            "wire": self.wire.name(), "kind": format!("{:?}", self.kind), "client": self.sample.raw,
+            "wire": self.protocol.name(), "kind": format!("{:?}", self.kind), "client": self.sample.raw,
         })
     }
 }
@@ -214,17 +214,17 @@ impl Cell {
 ///
 /// # Errors
 /// When the server does not start.
-pub fn measure(setting: &Setting, plan: &Plan, shape: Shape, measured: &mut Measured) -> anyhow::Result<()> {
-    let mut cluster = shape.start(setting)?;
+pub fn measure(harness: &Harness, plan: &Plan, shape: Shape, measured: &mut Measured) -> anyhow::Result<()> {
+    let mut cluster = shape.start(harness)?;
     for (index, record) in plan.records.iter().copied().enumerate() {
-        let cases = Wire::ALL.map(|wire| Case { shape, record, wire });
+        let cases = Protocol::ALL.map(|protocol| Case { shape, record, protocol });
         for case in cases {
             if cluster.usage().is_err() {
                 // A node has ended under the load before: that is no reason for this one to fail.
                 drop(cluster);
-                cluster = shape.start(setting)?;
+                cluster = shape.start(harness)?;
             }
-            if let Err(error) = write(setting, plan, &cluster, case, measured) {
+            if let Err(error) = write(harness, plan, &cluster, case, measured) {
                 measured.fail(&case.name(), &error);
             }
         }
@@ -232,7 +232,7 @@ pub fn measure(setting: &Setting, plan: &Plan, shape: Shape, measured: &mut Meas
             continue;
         }
         for case in cases {
-            if let Err(error) = catch_up(setting, &cluster, case, measured) {
+            if let Err(error) = catch_up(harness, &cluster, case, measured) {
                 measured.fail(&format!("{}, catch-up", case.name()), &error);
             }
         }
@@ -242,20 +242,20 @@ pub fn measure(setting: &Setting, plan: &Plan, shape: Shape, measured: &mut Meas
 
 /// As fast as it goes, and at each share of that.
 fn write(
-    setting: &Setting,
+    harness: &Harness,
     plan: &Plan,
-    target: &dyn Target,
+    deployment: &dyn Deployment,
     case: Case,
     measured: &mut Measured,
 ) -> anyhow::Result<()> {
-    let arguments = case.wire.load(case.record).arguments();
-    let most = cell::measure(setting, target, arguments, case.record.bytes).context("as fast as it goes")?;
-    let rate = most.records_per_second;
+    let arguments = case.protocol.load(case.record).arguments();
+    let max = cell::measure(harness, deployment, arguments, case.record.bytes).context("as fast as it goes")?;
+    let rate = max.records_per_second;
     eprintln!("   {}: {rate:.0}/s", case.name());
-    measured.cells.push(case.cell(Kind::Most, most));
+    measured.cells.push(case.cell(Kind::Most, max));
     ensure!(rate > 0.0, "nothing was acknowledged");
     for share in plan.shares.iter().copied() {
-        if let Err(error) = write_due(setting, target, case, Kind::Share(share), rate * share, measured) {
+        if let Err(error) = write_open_loop(harness, deployment, case, Kind::Share(share), rate * share, measured) {
             measured.fail(&format!("{}, at {:.0} %", case.name(), share * 100.0), &error);
         }
     }
@@ -263,19 +263,20 @@ fn write(
 }
 
 /// In an open loop.
-fn write_due(
-    setting: &Setting,
-    target: &dyn Target,
+fn write_open_loop(
+    harness: &Harness,
+    deployment: &dyn Deployment,
     case: Case,
     kind: Kind,
     records_per_second: f64,
     measured: &mut Measured,
 ) -> anyhow::Result<()> {
-    target::rest_within(target, REST_PATIENCE)?;
-    let tail = (case.wire == Wire::Grpc && kind == WATCHED).then(|| Tail::start(setting, target)).transpose()?;
-    let mut arguments = case.wire.load(case.record).arguments();
+    deployment::wait_for_idle_within(deployment, IDLE_TIMEOUT)?;
+    let tail =
+        (case.protocol == Protocol::Grpc && kind == TAIL_LOAD).then(|| Tail::start(harness, deployment)).transpose()?;
+    let mut arguments = case.protocol.load(case.record).arguments();
     arguments.extend(["--records-per-second".to_owned(), records_per_second.to_string()]);
-    let sample = cell::measure(setting, target, arguments, case.record.bytes)?;
+    let sample = cell::measure(harness, deployment, arguments, case.record.bytes)?;
     let tail = tail.map(|tail| tail.stop(&sample));
     measured.cells.push(case.cell(kind, sample));
     if let Some(tail) = tail {
@@ -285,14 +286,16 @@ fn write_due(
 }
 
 /// While all that is stored has one size.
-fn catch_up(setting: &Setting, target: &dyn Target, case: Case, measured: &mut Measured) -> anyhow::Result<()> {
-    target::rest_within(target, REST_PATIENCE)?;
+fn catch_up(harness: &Harness, deployment: &dyn Deployment, case: Case, measured: &mut Measured) -> anyhow::Result<()> {
+    deployment::wait_for_idle_within(deployment, IDLE_TIMEOUT)?;
     let connections = READERS.to_string();
-    let arguments = match case.wire {
-        Wire::AwsJson => Load::Read { connections: READERS }.arguments(),
-        Wire::Grpc => ["follow", "--from", "trim_horizon", "--connections", &connections].map(str::to_owned).to_vec(),
+    let arguments = match case.protocol {
+        Protocol::AwsJson => Load::Read { connections: READERS }.arguments(),
+        Protocol::Grpc => {
+            ["follow", "--from", "trim_horizon", "--connections", &connections].map(str::to_owned).to_vec()
+        }
     };
-    let sample = cell::measure(setting, target, arguments, case.record.bytes)?;
+    let sample = cell::measure(harness, deployment, arguments, case.record.bytes)?;
     measured.cells.push(case.cell(Kind::CatchUp, sample));
     Ok(())
 }
@@ -301,13 +304,13 @@ fn catch_up(setting: &Setting, target: &dyn Target, case: Case, measured: &mut M
 struct Tail(Child);
 
 impl Tail {
-    fn start(setting: &Setting, target: &dyn Target) -> anyhow::Result<Tail> {
-        let options = setting.options;
-        let connections = target.shards().min(TAILS).to_string();
+    fn start(harness: &Harness, deployment: &dyn Deployment) -> anyhow::Result<Tail> {
+        let options = harness.options;
+        let connections = deployment.shards().min(TAILS).to_string();
         // As long as the writers prepare and write.
         let (seconds, warm_up) = (options.seconds() + 1.0, options.warm_up_seconds());
         let arguments = ["follow", "--from", "latest", "--connections", &connections];
-        let mut client: Command = cell::client_command(setting, target, &arguments.map(str::to_owned));
+        let mut client: Command = cell::client_command(harness, deployment, &arguments.map(str::to_owned));
         client.args(["--seconds", &seconds.to_string(), "--warm-up-seconds", &warm_up.to_string()]);
         Ok(Tail(client.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context("start the readers")?))
     }
@@ -315,10 +318,11 @@ impl Tail {
     /// Waits until they have ended; `writers` tells the costs of both together.
     fn stop(mut self, writers: &Sample) -> anyhow::Result<Sample> {
         let output = self.0.stdout.take().context("their output")?;
-        let said = std::io::read_to_string(output)?;
+        let output = std::io::read_to_string(output)?;
         let status = self.0.wait()?;
         ensure!(status.success(), "the readers ended with {status}");
-        let raw: Value = serde_json::from_str(said.trim()).with_context(|| format!("the readers printed {said:?}"))?;
+        let raw: Value =
+            serde_json::from_str(output.trim()).with_context(|| format!("the readers printed {output:?}"))?;
         let number = |name: &str| raw.get(name).and_then(Value::as_f64).with_context(|| format!("no {name} in {raw}"));
         let (records_per_second, latency_p50_ms) = (number("records_per_second")?, number("latency_p50_ms")?);
         let latency_p99_ms = number("latency_p99_ms")?;

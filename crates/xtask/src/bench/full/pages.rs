@@ -1,7 +1,7 @@
 //! The page of `full`, and its plots.
 
 use super::Measured;
-use super::matrix::{Cell, Kind, Plan, Record, Shape, Wire, counted};
+use super::matrix::{Cell, Kind, Plan, Protocol, Record, Shape, counted};
 use crate::bench::numbers::thousands;
 use crate::bench::plot::{Line, Lines};
 use crate::bench::table;
@@ -20,7 +20,7 @@ pub fn body(plan: &Plan, measured: &Measured) -> String {
     let mut text = summary(plan, measured) + NOTES;
     for replicas in plan.replicas.iter().copied() {
         let _ = write!(text, "\n## {}\n\n![MiB/s by shards](full-{replicas}.svg)\n", counted(replicas, "replica"));
-        text += &most(plan, replicas, measured);
+        text += &throughput(plan, replicas, measured);
         text += &shares(plan, replicas, measured);
         text += &tails(plan, replicas, measured);
         text += &catch_ups(plan, replicas, measured);
@@ -50,16 +50,18 @@ fn summary(plan: &Plan, measured: &Measured) -> String {
         let _ = writeln!(text, "| one node until it has stopped, flushes included | {cpu_seconds:.1} | {written:.2} |");
     }
     let shards = usual_shards(plan);
-    for (replicas, wire) in plan.replicas.iter().flat_map(|replicas| Wire::ALL.map(|wire| (*replicas, wire))) {
+    for (replicas, protocol) in
+        plan.replicas.iter().flat_map(|replicas| Protocol::ALL.map(|protocol| (*replicas, protocol)))
+    {
         let shape = Shape { replicas, shards };
-        let cell = plan.records.first().and_then(|record| find(measured, shape, *record, wire, Kind::Most));
+        let cell = plan.records.first().and_then(|record| find(measured, shape, *record, protocol, Kind::Most));
         let Some(Cell { sample, .. }) = cell else { continue };
         let (cpu_seconds, written) = (known(sample.cpu_seconds_per_gib, 1), known(sample.disk_bytes_per_byte, 2));
-        let _ = writeln!(text, "| {}, {} | {cpu_seconds} | {written} |", shape.name(), wire.name());
+        let _ = writeln!(text, "| {}, {} | {cpu_seconds} | {written} |", shape.name(), protocol.name());
     }
     text += "\nRows of replicas are loads of a few seconds: what was in memory only at their end is not in them.";
     let idle = measured.idle.first().zip(measured.idle.last());
-    if let Some((bytes, _)) = idle.and_then(|(fewest, most)| most.per_shard_beyond(fewest)) {
+    if let Some((bytes, _)) = idle.and_then(|(fewest, throughput)| throughput.per_shard_beyond(fewest)) {
         let _ = write!(text, " An idle shard holds {:.1} KiB of memory.", bytes / 1024.0);
     }
     text + "\n\n"
@@ -74,14 +76,15 @@ fn known(number: Option<f64>, digits: usize) -> String {
     number.map_or(String::new(), |number| format!("{number:.digits$}"))
 }
 
-fn find(measured: &Measured, shape: Shape, record: Record, wire: Wire, kind: Kind) -> Option<&Cell> {
-    let is_it = |cell: &&Cell| cell.shape == shape && cell.record == record && cell.wire == wire && cell.kind == kind;
-    measured.cells.iter().find(is_it)
+fn find(measured: &Measured, shape: Shape, record: Record, protocol: Protocol, kind: Kind) -> Option<&Cell> {
+    let matches =
+        |cell: &&Cell| cell.shape == shape && cell.record == record && cell.protocol == protocol && cell.kind == kind;
+    measured.cells.iter().find(matches)
 }
 
 /// Every wire and record, in the order of the tables.
-fn loads(plan: &Plan) -> Vec<(Wire, Record)> {
-    Wire::ALL.into_iter().flat_map(|wire| plan.records.iter().map(move |record| (wire, *record))).collect()
+fn loads(plan: &Plan) -> Vec<(Protocol, Record)> {
+    Protocol::ALL.into_iter().flat_map(|protocol| plan.records.iter().map(move |record| (protocol, *record))).collect()
 }
 
 fn shard_heads(plan: &Plan) -> (String, String) {
@@ -89,20 +92,20 @@ fn shard_heads(plan: &Plan) -> (String, String) {
     (heads.join(" | "), "---|".repeat(plan.shards.len()))
 }
 
-fn most(plan: &Plan, replicas: u32, measured: &Measured) -> String {
+fn throughput(plan: &Plan, replicas: u32, measured: &Measured) -> String {
     let (heads, rules) = shard_heads(plan);
     let mut text = format!(
         "\n### As fast as it goes\n\nRecords/s, and MiB/s of record data.\n\n| | record | {heads} |\n|---|---|{rules}\n"
     );
-    for (wire, record) in loads(plan) {
+    for (protocol, record) in loads(plan) {
         let cells = plan.shards.iter().map(|shards| {
-            let cell = find(measured, Shape { replicas, shards: *shards }, record, wire, Kind::Most);
-            let said =
+            let cell = find(measured, Shape { replicas, shards: *shards }, record, protocol, Kind::Most);
+            let format_cell =
                 |cell: &Cell| format!("{} ({:.0})", thousands(cell.sample.records_per_second), cell.mib_per_second());
-            cell.map_or("not measured".to_owned(), said)
+            cell.map_or("not measured".to_owned(), format_cell)
         });
         let cells: Vec<String> = cells.collect();
-        let _ = writeln!(text, "| {} | {} | {} |", wire.name(), record.name(), cells.join(" | "));
+        let _ = writeln!(text, "| {} | {} | {} |", protocol.name(), record.name(), cells.join(" | "));
     }
     text
 }
@@ -115,14 +118,14 @@ fn shares(plan: &Plan, replicas: u32, measured: &Measured) -> String {
         heads.join(" | "),
         "---|".repeat(heads.len())
     );
-    for (wire, record) in loads(plan) {
+    for (protocol, record) in loads(plan) {
         for shards in plan.shards.iter().copied() {
             let cells = plan.shares.iter().map(|share| {
-                find(measured, Shape { replicas, shards }, record, wire, Kind::Share(*share))
+                find(measured, Shape { replicas, shards }, record, protocol, Kind::Share(*share))
                     .map_or(String::new(), times)
             });
             let cells: Vec<String> = cells.collect();
-            let _ = writeln!(text, "| {} | {} | {shards} | {} |", wire.name(), record.name(), cells.join(" | "));
+            let _ = writeln!(text, "| {} | {} | {shards} | {} |", protocol.name(), record.name(), cells.join(" | "));
         }
     }
     text
@@ -147,7 +150,7 @@ fn tails(plan: &Plan, replicas: u32, measured: &Measured) -> String {
     for record in &plan.records {
         let cells = plan.shards.iter().map(|shards| {
             let shape = Shape { replicas, shards: *shards };
-            find(measured, shape, *record, Wire::Grpc, Kind::Tail).map_or("not measured".to_owned(), times)
+            find(measured, shape, *record, Protocol::Grpc, Kind::Tail).map_or("not measured".to_owned(), times)
         });
         let cells: Vec<String> = cells.collect();
         let _ = writeln!(text, "| {} | {} |", record.name(), cells.join(" | "));
@@ -158,14 +161,14 @@ fn tails(plan: &Plan, replicas: u32, measured: &Measured) -> String {
 fn catch_ups(plan: &Plan, replicas: u32, measured: &Measured) -> String {
     let (heads, rules) = shard_heads(plan);
     let mut text = format!("\n### Catch-up\n\nRecords/s of 1 KiB, 8 readers.\n\n| | {heads} |\n|---|{rules}\n");
-    for wire in Wire::ALL {
+    for protocol in Protocol::ALL {
         let cells = plan.shards.iter().map(|shards| {
             let shape = Shape { replicas, shards: *shards };
-            let cell = plan.records.first().and_then(|record| find(measured, shape, *record, wire, Kind::CatchUp));
+            let cell = plan.records.first().and_then(|record| find(measured, shape, *record, protocol, Kind::CatchUp));
             cell.map_or("not measured".to_owned(), |cell| thousands(cell.sample.records_per_second))
         });
         let cells: Vec<String> = cells.collect();
-        let _ = writeln!(text, "| {} | {} |", wire.name(), cells.join(" | "));
+        let _ = writeln!(text, "| {} | {} |", protocol.name(), cells.join(" | "));
     }
     text
 }
@@ -175,14 +178,14 @@ fn costs(plan: &Plan, replicas: u32, measured: &Measured) -> String {
         "\n### Cost as fast as it goes\n\n| | record | shards | CPU-s/GiB in | memory, MiB | written per record byte \
                     | log syncs/s | client, of a core | refused |\n|---|---|---|---|---|---|---|---|---|\n"
             .to_owned();
-    for (wire, record) in loads(plan) {
+    for (protocol, record) in loads(plan) {
         for shards in plan.shards.iter().copied() {
-            let Some(cell) = find(measured, Shape { replicas, shards }, record, wire, Kind::Most) else { continue };
+            let Some(cell) = find(measured, Shape { replicas, shards }, record, protocol, Kind::Most) else { continue };
             let sample = &cell.sample;
             let _ = writeln!(
                 text,
                 "| {} | {} | {shards} | {} | {:.0} | {} | {} | {:.0} % | {} |",
-                wire.name(),
+                protocol.name(),
                 record.name(),
                 known(sample.cpu_seconds_per_gib, 1),
                 sample.resident_bytes as f64 / MIB,
@@ -229,16 +232,16 @@ pub fn plots(plan: &Plan, measured: &Measured) -> Vec<(String, String)> {
 }
 
 fn rates(plan: &Plan, replicas: u32, measured: &Measured) -> String {
-    let lines = loads(plan).into_iter().rev().map(|(wire, record)| {
+    let lines = loads(plan).into_iter().rev().map(|(protocol, record)| {
         let values = plan.shards.iter().map(|shards| {
-            Some(find(measured, Shape { replicas, shards: *shards }, record, wire, Kind::Most)?.mib_per_second())
+            Some(find(measured, Shape { replicas, shards: *shards }, record, protocol, Kind::Most)?.mib_per_second())
         });
-        Line { name: format!("{}, {}", wire.name(), record.name()), values: values.collect() }
+        Line { name: format!("{}, {}", protocol.name(), record.name()), values: values.collect() }
     });
     Lines {
         title: format!("{}, as fast as it goes", counted(replicas, "replica")),
         unit: "MiB/s of record data".to_owned(),
-        places: plan.shards.iter().map(|shards| counted(*shards, "shard")).collect(),
+        categories: plan.shards.iter().map(|shards| counted(*shards, "shard")).collect(),
         lines: lines.collect(),
     }
     .svg()
@@ -247,19 +250,19 @@ fn rates(plan: &Plan, replicas: u32, measured: &Measured) -> String {
 /// Of records of 1 KiB.
 fn times_by_share(plan: &Plan, measured: &Measured) -> String {
     let shards = usual_shards(plan);
-    let all = plan.replicas.iter().flat_map(|replicas| Wire::ALL.map(|wire| (*replicas, wire)));
-    let lines = all.map(|(replicas, wire)| {
+    let all = plan.replicas.iter().flat_map(|replicas| Protocol::ALL.map(|protocol| (*replicas, protocol)));
+    let lines = all.map(|(replicas, protocol)| {
         let values = plan.shares.iter().map(|share| {
             let record = *plan.records.first()?;
-            let cell = find(measured, Shape { replicas, shards }, record, wire, Kind::Share(*share))?;
+            let cell = find(measured, Shape { replicas, shards }, record, protocol, Kind::Share(*share))?;
             cell.sample.percentiles_ms()[2]
         });
-        Line { name: format!("{}, {}", counted(replicas, "replica"), wire.name()), values: values.collect() }
+        Line { name: format!("{}, {}", counted(replicas, "replica"), protocol.name()), values: values.collect() }
     });
     Lines {
         title: format!("99 of 100 are faster: 1 KiB, {shards} shards"),
         unit: "milliseconds, by share of the most".to_owned(),
-        places: plan.shares.iter().map(|share| format!("{:.0} %", share * 100.0)).collect(),
+        categories: plan.shares.iter().map(|share| format!("{:.0} %", share * 100.0)).collect(),
         lines: lines.collect(),
     }
     .svg()
@@ -278,11 +281,11 @@ mod tests {
     #[test]
     fn costs_stand_at_the_top() {
         let (plan, shape) = (Plan::of(Options::default()), Shape { replicas: 3, shards: 16 });
-        let (record, wire, kind) = (plan.records[0], Wire::Grpc, Kind::Most);
+        let (record, protocol, kind) = (plan.records[0], Protocol::Grpc, Kind::Most);
         let idle = |shards, resident_bytes| Idle { shards, resident_bytes, cores: 0.01 };
         let (record_bytes, process_bytes) = (1 << 30, 2 << 30);
         let measured = Measured {
-            cells: vec![Cell { shape, record, wire, kind, sample: sample(1.0) }],
+            cells: vec![Cell { shape, record, protocol, kind, sample: sample(1.0) }],
             idle: vec![idle(1, 1 << 20), idle(1_025, 3 << 20)],
             amplification: Some(Amplification {
                 record_bytes,
@@ -308,7 +311,7 @@ mod tests {
         });
         let with = |kind| {
             let sample = Sample { raw: raw.clone(), refused: 7, ..sample(10_240.0) };
-            Cell { shape, record, wire: Wire::Grpc, kind, sample }
+            Cell { shape, record, protocol: Protocol::Grpc, kind, sample }
         };
         let mut measured = Measured { cells: vec![with(Kind::Most), with(Kind::Share(0.5))], ..Measured::default() };
         measured.fail("1 replicas, 1 shards", &anyhow::anyhow!("no disk"));

@@ -1,6 +1,6 @@
 //! Bars that lie, one below the other, each with its spread.
 
-use super::{COLOURS, GRID, INK, escaped, picture, short};
+use super::{COLOURS, GRID, TEXT_COLOUR, document, escaped, short};
 use crate::bench::numbers::Spread;
 use std::fmt::Write;
 
@@ -41,8 +41,8 @@ pub struct Bars {
 impl Bars {
     /// As SVG.
     pub fn svg(&self) -> String {
-        let most = self.bars.iter().map(|bar| bar.spread.most).fold(f64::MIN_POSITIVE, f64::max);
-        let scale = (WIDTH - LEFT - RIGHT) / most;
+        let max = self.bars.iter().map(|bar| bar.spread.max).fold(f64::MIN_POSITIVE, f64::max);
+        let scale = (WIDTH - LEFT - RIGHT) / max;
         let bottom = TOP + ROW * self.bars.len() as f64;
         let mut body = format!("<line x1=\"{LEFT}\" y1=\"{TOP}\" x2=\"{LEFT}\" y2=\"{bottom}\" stroke=\"{GRID}\"/>\n");
         for (index, bar) in self.bars.iter().enumerate() {
@@ -50,7 +50,7 @@ impl Bars {
         }
         let _ =
             writeln!(body, "<text x=\"12\" y=\"{:.1}\" font-size=\"11\">{}</text>", bottom + 20.0, escaped(&self.note));
-        picture(WIDTH, bottom + BOTTOM, &self.title, &body)
+        document(WIDTH, bottom + BOTTOM, &self.title, &body)
     }
 }
 
@@ -63,11 +63,11 @@ fn one(bar: &Bar, top: f64, scale: f64) -> String {
         format!("fill=\"{colour}\"")
     };
     let weight = if bar.is_ours { " font-weight=\"600\"" } else { "" };
-    let (least, most) = (LEFT + bar.spread.least * scale, LEFT + bar.spread.most * scale);
+    let (min, max) = (LEFT + bar.spread.min * scale, LEFT + bar.spread.max * scale);
     format!(
         "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"end\"{weight}>{}</text>\n\
          <rect x=\"{LEFT}\" y=\"{:.1}\" width=\"{length:.1}\" height=\"{THICK}\" rx=\"2\" {fill}/>\n\
-         <path d=\"M{least:.1} {middle:.1}H{most:.1}M{least:.1} {:.1}v8M{most:.1} {:.1}v8\" stroke=\"{INK}\" fill=\"none\"/>\n\
+         <path d=\"M{min:.1} {middle:.1}H{max:.1}M{min:.1} {:.1}v8M{max:.1} {:.1}v8\" stroke=\"{TEXT_COLOUR}\" fill=\"none\"/>\n\
          <text x=\"{:.1}\" y=\"{:.1}\"{weight}>{}</text>\n",
         LEFT - 8.0,
         middle + 4.5,
@@ -75,7 +75,7 @@ fn one(bar: &Bar, top: f64, scale: f64) -> String {
         middle - THICK / 2.0,
         middle - 4.0,
         middle - 4.0,
-        most.max(LEFT + length) + 8.0,
+        max.max(LEFT + length) + 8.0,
         middle + 4.5,
         short(bar.spread.median)
     )
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     fn bar(name: &str, median: f64, is_hollow: bool) -> Bar {
-        let spread = Spread { median, least: median * 0.9, most: median * 1.1 };
+        let spread = Spread { median, min: median * 0.9, max: median * 1.1 };
         Bar { name: name.to_owned(), spread, is_ours: !is_hollow, is_hollow }
     }
 

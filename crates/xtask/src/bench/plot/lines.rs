@@ -1,6 +1,6 @@
 //! Lines over named places, on a logarithmic scale.
 
-use super::{COLOURS, GRID, escaped, picture, short};
+use super::{COLOURS, GRID, document, escaped, short};
 use std::fmt::Write;
 
 const WIDTH: f64 = 860.0;
@@ -30,7 +30,7 @@ pub struct Lines {
     /// What the scale counts.
     pub unit: String,
     /// From left to right.
-    pub places: Vec<String>,
+    pub categories: Vec<String>,
     /// The lines, ours first.
     pub lines: Vec<Line>,
 }
@@ -65,17 +65,17 @@ impl Lines {
             }
         }
         body += &spread_names(names);
-        picture(WIDTH, HEIGHT, &self.title, &body)
+        document(WIDTH, HEIGHT, &self.title, &body)
     }
 
-    fn x(&self, place: usize) -> f64 {
-        let gaps = self.places.len().saturating_sub(1).max(1) as f64;
-        LEFT + 20.0 + (WIDTH - LEFT - RIGHT - 20.0) * place as f64 / gaps
+    fn x(&self, category: usize) -> f64 {
+        let gaps = self.categories.len().saturating_sub(1).max(1) as f64;
+        LEFT + 20.0 + (WIDTH - LEFT - RIGHT - 20.0) * category as f64 / gaps
     }
 
     fn points(&self, line: &Line, scale: &Scale) -> Vec<(f64, f64)> {
-        let known = line.values.iter().enumerate().filter_map(|(place, value)| Some((place, (*value)?)));
-        known.map(|(place, value)| (self.x(place), scale.y(value))).collect()
+        let known = line.values.iter().enumerate().filter_map(|(category, value)| Some((category, (*value)?)));
+        known.map(|(category, value)| (self.x(category), scale.y(value))).collect()
     }
 
     fn axes(&self, scale: &Scale) -> String {
@@ -92,13 +92,13 @@ impl Lines {
                 short(value)
             );
         }
-        for (index, place) in self.places.iter().enumerate() {
+        for (index, category) in self.categories.iter().enumerate() {
             let _ = writeln!(
                 body,
                 "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{}</text>",
                 self.x(index),
                 HEIGHT - 18.0,
-                escaped(place)
+                escaped(category)
             );
         }
         body
@@ -108,12 +108,12 @@ impl Lines {
 impl Scale {
     fn over(values: impl Iterator<Item = f64>) -> Scale {
         let known: Vec<f64> = values.filter(|value| *value > 0.0).collect();
-        let least = known.iter().copied().fold(f64::INFINITY, f64::min);
-        let most = known.iter().copied().fold(0.0, f64::max);
+        let min = known.iter().copied().fold(f64::INFINITY, f64::min);
+        let max = known.iter().copied().fold(0.0, f64::max);
         if known.is_empty() {
             return Scale { low: 0.0, high: 1.0 };
         }
-        let (low, high) = (least.log10().floor(), most.log10().ceil());
+        let (low, high) = (min.log10().floor(), max.log10().ceil());
         Scale { low, high: high.max(low + 1.0) }
     }
 
@@ -132,11 +132,11 @@ impl Scale {
 /// The names, moved apart where their lines end close together.
 fn spread_names(mut names: Vec<(f64, f64, &str, String)>) -> String {
     names.sort_by(|one, other| one.1.total_cmp(&other.1));
-    let mut least = TOP;
+    let mut min = TOP;
     let mut body = String::new();
     for (x, y, colour, name) in names {
-        let at = y.max(least);
-        least = at + NAME;
+        let at = y.max(min);
+        min = at + NAME;
         let _ = writeln!(
             body,
             "<text x=\"{:.1}\" y=\"{:.1}\" fill=\"{colour}\">{}</text>",
@@ -154,8 +154,8 @@ mod tests {
 
     fn lines(values: Vec<Vec<Option<f64>>>) -> String {
         let lines = values.into_iter().map(|values| Line { name: "l".to_owned(), values }).collect();
-        let places = ["p50", "p99"].map(str::to_owned).into();
-        Lines { title: "t".to_owned(), unit: "ms".to_owned(), places, lines }.svg()
+        let categories = ["p50", "p99"].map(str::to_owned).into();
+        Lines { title: "t".to_owned(), unit: "ms".to_owned(), categories, lines }.svg()
     }
 
     #[test]

@@ -8,9 +8,9 @@ use async_nats::jetstream::{self, Context};
 use std::time::{Duration, Instant};
 
 /// How long a cluster may take to choose its leaders.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait before it is asked again.
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Creates `--streams` of `--replicas`, in files.
 ///
@@ -19,12 +19,12 @@ const ASK_EVERY: Duration = Duration::from_millis(100);
 pub async fn create(args: &Args) -> anyhow::Result<()> {
     let address = args.addresses()?[0];
     let (name, streams, replicas) = (args.text("stream")?, args.value("streams")?, args.value("replicas")?);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let client = loop {
         match connect(address).await {
             Ok(client) => break client,
             Err(error) if Instant::now() > deadline => return Err(error),
-            Err(_) => tokio::time::sleep(ASK_EVERY).await,
+            Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     };
     let context = jetstream::new(client);
@@ -45,20 +45,20 @@ async fn await_stream(context: &Context, config: Config, deadline: Instant) -> a
     loop {
         // Refused until the servers have found each other.
         let seen = match context.get_or_create_stream(config.clone()).await {
-            Ok(mut stream) => stream.info().await.map(|info| is_whole(info, config.num_replicas)).context("its state"),
+            Ok(mut stream) => stream.info().await.map(|info| is_healthy(info, config.num_replicas)).context("its state"),
             Err(error) => Err(error.into()),
         };
         match seen {
             Ok(true) => return Ok(()),
             Ok(false) if Instant::now() > deadline => bail!("{} has no leader or lacks replicas", config.name),
             Err(error) if Instant::now() > deadline => return Err(error.context(format!("create {}", config.name))),
-            Ok(false) | Err(_) => tokio::time::sleep(ASK_EVERY).await,
+            Ok(false) | Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }
 
 /// Whether there are a leader and as many followers as there should be, all of them up to date.
-fn is_whole(info: &Info, replicas: usize) -> bool {
+fn is_healthy(info: &Info, replicas: usize) -> bool {
     let Some(cluster) = &info.cluster else { return replicas == 1 };
     let current = cluster.replicas.iter().filter(|replica| replica.current && !replica.offline).count();
     cluster.leader.is_some() && current + 1 == replicas

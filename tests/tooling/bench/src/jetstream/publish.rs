@@ -94,13 +94,13 @@ impl Publisher {
             tokio::select! {
                 // Answers first: the time of their records ends when they are read.
                 biased;
-                Some((due, answer)) = waiting.next(), if !waiting.is_empty() => {
-                    self.count(due, answer, window, pace, counts)?;
+                Some((due, response)) = waiting.next(), if !waiting.is_empty() => {
+                    self.count(due, response, window, pace, counts)?;
                 }
                 due = pace.next(), if !is_over && waiting.len() < self.in_flight => match due {
                     Some(due) => {
-                        let answer = self.send().await?;
-                        waiting.push(async move { (due, answer.await.map(drop)) });
+                        let response = self.send().await?;
+                        waiting.push(async move { (due, response.await.map(drop)) });
                     }
                     None => is_over = true,
                 },
@@ -119,13 +119,13 @@ impl Publisher {
     fn count(
         &self,
         due: Instant,
-        answer: Result<(), PublishError>,
+        response: Result<(), PublishError>,
         window: &Window,
         pace: &Pace,
         counts: &mut Counts,
     ) -> anyhow::Result<()> {
         let counts_now = pace.counts(due);
-        match answer {
+        match response {
             Ok(()) => {
                 counts.all_records += 1;
                 window.add_bytes(self.record_bytes as u64);

@@ -15,9 +15,9 @@ use tokio::time::timeout_at;
 /// Messages that a consumer asks for at a time.
 const BATCH: usize = 5_000;
 /// How long a consumer may take to begin.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait before it is asked again.
-const ASK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs it and prints the report: connection k reads the stream k modulo `--streams`, alone.
 ///
@@ -65,14 +65,14 @@ async fn read_once(context: &Context, stream: &str, window: &Window, counts: &mu
         ..pull::Config::default()
     };
     let consumer = stream.create_consumer(config).await.context("a consumer")?;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     // A consumer is acknowledged before the server that has it answers for it.
     let mut messages = loop {
         let mut messages = consumer.stream().max_messages_per_batch(BATCH).messages().await?;
         match messages.next().await.context("the consumer ended")? {
             Ok(_first) => break messages,
             Err(error) if Instant::now() > deadline => return Err(error.into()),
-            Err(_) => tokio::time::sleep(ASK_EVERY).await,
+            Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     };
     count(window, counts);

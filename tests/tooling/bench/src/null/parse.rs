@@ -11,7 +11,7 @@ pub struct Parsed {
     /// Checksummed records, one behind the other.
     pub frame: Vec<u8>,
     /// The answer's body.
-    pub answer: String,
+    pub response: String,
 }
 
 #[derive(Deserialize)]
@@ -37,8 +37,8 @@ pub fn put_records(body: &[u8]) -> anyhow::Result<Parsed> {
     let request: PutRecords<'_> = serde_json::from_slice(body)?;
     let mut frame = Vec::with_capacity(body.len());
     frame.extend_from_slice(hash.as_ref());
-    let mut answer = String::with_capacity(64 + request.records.len() * 120);
-    answer.push_str("{\"FailedRecordCount\":0,\"Records\":[");
+    let mut response = String::with_capacity(64 + request.records.len() * 120);
+    response.push_str("{\"FailedRecordCount\":0,\"Records\":[");
     for (index, record) in request.records.iter().enumerate() {
         let start = frame.len();
         let hash_key = Md5::digest(record.partition_key.as_bytes());
@@ -49,10 +49,10 @@ pub fn put_records(body: &[u8]) -> anyhow::Result<Parsed> {
         frame.extend_from_slice(&checksum.to_le_bytes());
         let comma = if index == 0 { "" } else { "," };
         let shard = hash_key[0] >> 2;
-        write!(answer, "{comma}{{\"SequenceNumber\":\"4966{checksum:052}\",\"ShardId\":\"shardId-{shard:012}\"}}")?;
+        write!(response, "{comma}{{\"SequenceNumber\":\"4966{checksum:052}\",\"ShardId\":\"shardId-{shard:012}\"}}")?;
     }
-    answer.push_str("]}");
-    Ok(Parsed { frame, answer })
+    response.push_str("]}");
+    Ok(Parsed { frame, response })
 }
 
 #[cfg(test)]
@@ -64,8 +64,8 @@ mod tests {
         let body = br#"{"Records":[{"Data":"aGk=","PartitionKey":"k"}],"StreamName":"s"}"#;
         let parsed = put_records(body).expect("a PutRecords");
         assert_eq!(parsed.frame.len(), 32 + 16 + 1 + 2 + 4);
-        let answer: serde_json::Value = serde_json::from_str(&parsed.answer).expect("JSON");
-        assert_eq!(answer["Records"].as_array().map(Vec::len), Some(1));
+        let response: serde_json::Value = serde_json::from_str(&parsed.response).expect("JSON");
+        assert_eq!(response["Records"].as_array().map(Vec::len), Some(1));
     }
 
     #[test]

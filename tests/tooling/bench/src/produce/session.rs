@@ -1,6 +1,6 @@
 //! One produce stream from its first credits to its end.
 
-use super::answer::{Answer, Failed};
+use super::response::{Response, Failed};
 use super::batches::Batches;
 use super::credits::Credits;
 use super::in_flight::InFlight;
@@ -63,60 +63,60 @@ impl Session {
     /// # Errors
     /// When the stream ends before its time, or does not give the credits for one batch.
     pub async fn run(mut self, link: Link) -> anyhow::Result<Counts> {
-        match timeout_at((self.window.ends_at() + DRAIN).into(), self.talk(link)).await {
+        match timeout_at((self.window.ends_at() + DRAIN).into(), self.drive(link)).await {
             Ok(ended) => ended.map(|()| self.counts),
             Err(_late) => Ok(self.counts),
         }
     }
 
-    async fn talk(&mut self, link: Link) -> anyhow::Result<()> {
-        let Link { says, mut hears } = link;
-        let first: Answer = hears.message().await?.context("a stream that ends before its first credits")?;
-        self.hear(first)?;
+    async fn drive(&mut self, link: Link) -> anyhow::Result<()> {
+        let Link { requests_tx, mut responses } = link;
+        let first: Response = responses.message().await?.context("a stream that ends before its first credits")?;
+        self.handle_response(first)?;
         ensure!(self.credits.cover(self.batches.cost()), "a batch is beyond a stream's credits");
-        let mut says = Some(says);
+        let mut requests_tx = Some(requests_tx);
         loop {
             let acknowledges = !self.acknowledgements.is_empty();
-            let speaks = acknowledges || self.credits.cover(self.batches.cost());
+            let can_send = acknowledges || self.credits.cover(self.batches.cost());
             let mut is_over = false;
             tokio::select! {
                 // Answers first: the time of their records ends when they are read.
                 biased;
-                answer = hears.message() => match answer? {
-                    Some(answer) => self.hear(answer)?,
+                response = responses.message() => match response? {
+                    Some(response) => self.handle_response(response)?,
                     None => {
-                        ensure!(says.is_none(), "the server ended a stream that its client had not ended");
+                        ensure!(requests_tx.is_none(), "the server ended a stream that its client had not ended");
                         return Ok(());
                     }
                 },
-                turn = turn(says.as_ref(), &self.pace, acknowledges), if speaks && says.is_some() => match turn {
-                    Turn::Acknowledgement(place) => {
+                turn = turn(requests_tx.as_ref(), &self.pace, acknowledges), if can_send && requests_tx.is_some() => match turn {
+                    Turn::Acknowledgement(permit) => {
                         if let Some(message) = self.acknowledgements.pop_front() {
-                            place.send(message);
+                            permit.send(message);
                         }
                     }
-                    Turn::Batch(place, due) => {
+                    Turn::Batch(permit, due) => {
                         self.credits.spend(self.batches.cost());
                         self.in_flight.push(due);
-                        place.send(self.batches.next());
+                        permit.send(self.batches.next());
                     }
                     Turn::Over => is_over = true,
                 },
             }
             if is_over {
                 // The client's side ends; the server answers what it has and ends its own.
-                says = None;
+                requests_tx = None;
             }
         }
     }
 
     /// Counts an answer and takes the credits that came with it.
-    fn hear(&mut self, answer: Answer) -> anyhow::Result<()> {
+    fn handle_response(&mut self, response: Response) -> anyhow::Result<()> {
         let now = Instant::now();
-        if let Some(grant) = answer.credits {
+        if let Some(grant) = response.credits {
             self.credits.add(grant);
         }
-        for stored in &answer.stored {
+        for stored in &response.stored {
             self.counts.all_records += 1;
             self.window.add_bytes(self.batch.record_bytes as u64);
             if let Some(due) = self.count(stored.number)? {
@@ -124,7 +124,7 @@ impl Session {
                 self.counts.latencies_us.push(u64::try_from(now.duration_since(due).as_micros())?);
             }
         }
-        for failed in answer.failed {
+        for failed in response.failed {
             if self.count(failed.number)?.is_some() {
                 self.counts.refused += 1;
             }
@@ -135,10 +135,10 @@ impl Session {
 
     /// A record has its answer: since when it was due, if it counts.
     fn count(&mut self, number: u64) -> anyhow::Result<Option<Instant>> {
-        let answered = self.in_flight.answered(number)?;
-        let counts = self.pace.counts(answered.due);
-        self.counts.requests += u64::from(counts && answered.is_last);
-        Ok(counts.then_some(answered.due))
+        let completed = self.in_flight.completed(number)?;
+        let counts = self.pace.counts(completed.due);
+        self.counts.requests += u64::from(counts && completed.is_last);
+        Ok(counts.then_some(completed.due))
     }
 
     /// Notes why, and acknowledges what blocks a key.
@@ -153,15 +153,15 @@ impl Session {
 }
 
 /// The next place in the queue to the server, and what it is for. Cancel-safe.
-async fn turn<'a>(says: Option<&'a Sender<Bytes>>, pace: &Pace, acknowledges: bool) -> Turn<'a> {
-    let place = match says {
-        Some(says) => says.reserve().await.ok(),
+async fn turn<'a>(requests_tx: Option<&'a Sender<Bytes>>, pace: &Pace, acknowledges: bool) -> Turn<'a> {
+    let permit = match requests_tx {
+        Some(requests_tx) => requests_tx.reserve().await.ok(),
         None => None,
     };
     // The call has ended, which its other side tells.
-    let Some(place) = place else { return std::future::pending().await };
+    let Some(permit) = permit else { return std::future::pending().await };
     if acknowledges {
-        return Turn::Acknowledgement(place);
+        return Turn::Acknowledgement(permit);
     }
-    pace.next().await.map_or(Turn::Over, |due| Turn::Batch(place, due))
+    pace.next().await.map_or(Turn::Over, |due| Turn::Batch(permit, due))
 }

@@ -1,9 +1,9 @@
 //! The brokers, and the topic of eight partitions that three of them hold.
 
-use crate::bench::Setting;
+use crate::bench::Harness;
+use crate::bench::deployment::Deployment;
 use crate::bench::processes::{self, Processes};
 use crate::bench::rivals;
-use crate::bench::target::Target;
 use crate::workspace;
 use anyhow::{Context, bail};
 use std::fs;
@@ -25,7 +25,7 @@ const BROKER: [&str; 6] =
 /// Of each tool. Source: `kafka-producer-perf-test.sh`.
 const TOOL: [&str; 1] = ["-Xmx512M"];
 /// How long the brokers may take to find each other.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A running cluster.
 pub struct Brokers {
@@ -38,9 +38,9 @@ impl Brokers {
     ///
     /// # Errors
     /// When it does not come so far.
-    pub fn start(setting: &Setting, flush: bool) -> anyhow::Result<Brokers> {
-        let jars = rivals::kafka(setting)?;
-        let data = processes::fresh_folder(setting, "kafka")?;
+    pub fn start(harness: &Harness, flush: bool) -> anyhow::Result<Brokers> {
+        let jars = rivals::kafka(harness)?;
+        let data = processes::fresh_folder(harness, "kafka")?;
         let addresses = processes::free_addresses(2 * BROKERS)?;
         let (brokers, controllers) = addresses.split_at(BROKERS);
         let mut commands = Vec::new();
@@ -54,14 +54,14 @@ impl Brokers {
             command.arg(&config);
             commands.push(command);
         }
-        let processes = Processes::start(setting, "kafka", data, commands, brokers.to_vec())?;
+        let processes = Processes::start(harness, "kafka", data, commands, brokers.to_vec())?;
         let brokers = Brokers { processes, jars };
         brokers.create_topic(flush)?;
         Ok(brokers)
     }
 
     fn create_topic(&self, flush: bool) -> anyhow::Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let mut create = self.tool("org.apache.kafka.tools.TopicCommand");
         create.args(["--create", "--if-not-exists", "--topic", TOPIC, "--partitions", PARTITIONS]);
         create.args(["--replication-factor", &BROKERS.to_string(), "--config", "min.insync.replicas=2"]);
@@ -72,7 +72,7 @@ impl Brokers {
         // Refused until all brokers have registered.
         while !workspace::works(&mut create) {
             if Instant::now() > deadline {
-                bail!("{} did not work within {PATIENCE:?}", workspace::spelled(&create));
+                bail!("{} did not work within {TIMEOUT:?}", workspace::spelled(&create));
             }
         }
         Ok(())
@@ -89,7 +89,7 @@ impl Brokers {
     }
 }
 
-impl Target for Brokers {
+impl Deployment for Brokers {
     fn addresses(&self) -> String {
         self.processes.joined_addresses()
     }

@@ -14,7 +14,7 @@ pub struct Produced {
     /// Of a hundred, one took more.
     pub p99_ms: f64,
     p999_ms: f64,
-    said: String,
+    output: String,
 }
 
 impl Produced {
@@ -22,9 +22,9 @@ impl Produced {
     ///
     /// # Errors
     /// When there is no such line.
-    pub fn parse(said: &str) -> anyhow::Result<Produced> {
-        let line = said.lines().rev().find(|line| line.contains(" ms 99.9th"));
-        let line = line.with_context(|| format!("no summary in {said:?}"))?;
+    pub fn parse(output: &str) -> anyhow::Result<Produced> {
+        let line = output.lines().rev().find(|line| line.contains(" ms 99.9th"));
+        let line = line.with_context(|| format!("no summary in {output:?}"))?;
         let before = |unit: &str| {
             let (head, _) = line.split_once(unit).with_context(|| format!("no {unit:?} in {line:?}"))?;
             let number = head.rsplit([' ', '(']).next().unwrap_or_default();
@@ -36,7 +36,7 @@ impl Produced {
             p95_ms: before(" ms 95th")?,
             p99_ms: before(" ms 99th")?,
             p999_ms: before(" ms 99.9th")?,
-            said: line.to_owned(),
+            output: line.to_owned(),
         })
     }
 
@@ -44,7 +44,7 @@ impl Produced {
     pub fn raw(&self) -> Value {
         json!({
             "latency_p50_ms": self.p50_ms, "latency_p95_ms": self.p95_ms, "latency_p99_ms": self.p99_ms,
-            "latency_p999_ms": self.p999_ms, "records_per_second": self.records_per_second, "said": self.said,
+            "latency_p999_ms": self.p999_ms, "records_per_second": self.records_per_second, "said": self.output,
         })
     }
 }
@@ -56,7 +56,7 @@ pub struct Consumed {
     pub records: f64,
     /// Of the second half of them: the first is the warm-up.
     pub records_per_second: f64,
-    said: String,
+    output: String,
 }
 
 impl Consumed {
@@ -65,23 +65,23 @@ impl Consumed {
     ///
     /// # Errors
     /// When they are too few to tell the halves apart.
-    pub fn parse(said: &str) -> anyhow::Result<Consumed> {
+    pub fn parse(output: &str) -> anyhow::Result<Consumed> {
         let interval = |line: &str| match line.split(',').map(str::trim).collect::<Vec<_>>()[..] {
             [_, _, _, _, records, _, _, fetch_ms, _, _] => records.parse().ok().zip(fetch_ms.parse().ok()),
             _ => None,
         };
-        let intervals: Vec<(f64, f64)> = said.lines().filter_map(interval).collect();
+        let intervals: Vec<(f64, f64)> = output.lines().filter_map(interval).collect();
         let records = intervals.last().map_or(0.0, |(records, _)| *records);
         let (warm_up, counted) = intervals.split_at(intervals.partition_point(|(so_far, _)| *so_far <= records / 2.0));
         let fetch_ms: f64 = counted.iter().map(|(_, fetch_ms)| fetch_ms).sum();
         let (before, _) =
-            warm_up.last().filter(|_| fetch_ms > 0.0).with_context(|| format!("no progress in {said:?}"))?;
-        Ok(Consumed { records, records_per_second: (records - before) * 1000.0 / fetch_ms, said: said.to_owned() })
+            warm_up.last().filter(|_| fetch_ms > 0.0).with_context(|| format!("no progress in {output:?}"))?;
+        Ok(Consumed { records, records_per_second: (records - before) * 1000.0 / fetch_ms, output: output.to_owned() })
     }
 
     /// As it was said.
     pub fn raw(&self) -> Value {
-        json!({ "records": self.records, "records_per_second": self.records_per_second, "said": self.said })
+        json!({ "records": self.records, "records_per_second": self.records_per_second, "said": self.output })
     }
 }
 
@@ -108,13 +108,13 @@ Warmup first 1000 records. Steady state results will print after the complete te
 
     #[test]
     fn the_first_half_of_what_is_read_does_not_count() {
-        let said = "\
+        let output = "\
 2026-12-25 02:18:45:625, 0, 0.0010, 0.0005, 1, 0.4706, 1836, 289, 0.0034, 3.4602
 2026-12-25 02:18:46:127, 0, 38.0607, 75.8162, 38789, 77266.9323, 0, 502, 75.8162, 77266.9323
 2026-12-25 02:18:46:631, 0, 102.8333, 128.5170, 104801, 130976.1905, 0, 504, 128.5170, 130976.1905
 2026-12-25 02:18:47:135, 0, 182.4812, 158.0316, 185973, 161055.5556, 0, 504, 158.0316, 161055.5556
 ";
-        let consumed = Consumed::parse(said).expect("two halves");
+        let consumed = Consumed::parse(output).expect("two halves");
         assert_eq!((consumed.records, consumed.records_per_second.round()), (185_973.0, 146_016.0));
     }
 

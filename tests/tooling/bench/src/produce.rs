@@ -4,7 +4,7 @@
 //! It speaks HTTP/2 and frames its messages itself, and reads of the answers only what it counts, so
 //! that it costs about as little as the client of the AWS wire. It never sends a record again.
 
-mod answer;
+mod response;
 mod batches;
 mod credits;
 mod in_flight;

@@ -6,7 +6,7 @@ use super::credits::Grant;
 /// skipped and not copied. Field numbers are those of `anabranch/v1/records.proto`, which never
 /// change.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Answer {
+pub struct Response {
     /// `ProduceResponse.stored`.
     #[prost(message, repeated, tag = "1")]
     pub stored: Vec<Stored>,
@@ -51,15 +51,15 @@ mod tests {
         let stored =
             v1::ProduceStored { number: 7, shard_id: "shardId-0".to_owned(), sequence_number: "49".to_owned() };
         let error = v1::Error { code: "InternalFailure".to_owned(), ..v1::Error::default() };
-        let said = v1::ProduceResponse {
+        let sent = v1::ProduceResponse {
             stored: vec![stored],
             failed: vec![v1::ProduceFailed { number: 8, error: Some(error.clone()), blocked_by: Some(3) }],
             finished_batches: vec![1, 2],
             credits: Some(v1::ProduceCredits { records: 2, bytes: 300 }),
         };
-        let heard = Answer::decode(&*said.encode_to_vec()).expect("the same fields");
-        assert_eq!(heard.stored, [Stored { number: 7 }]);
-        assert_eq!(heard.failed, [Failed { number: 8, error: Some(error), blocked_by: Some(3) }]);
-        assert_eq!(heard.credits, Some(Grant { records: 2, bytes: 300 }));
+        let decoded = Response::decode(&*sent.encode_to_vec()).expect("the same fields");
+        assert_eq!(decoded.stored, [Stored { number: 7 }]);
+        assert_eq!(decoded.failed, [Failed { number: 8, error: Some(error), blocked_by: Some(3) }]);
+        assert_eq!(decoded.credits, Some(Grant { records: 2, bytes: 300 }));
     }
 }

@@ -4,10 +4,10 @@ use super::super::cell::{Load, RECORD_BYTES};
 use super::super::contestant::Contestant;
 use super::super::numbers::{Spread, thousands};
 use super::Measured;
-use super::replicated::{self, MOST, READ, Replicated};
+use super::participant::Participant;
+use super::replicated::{self, MAX_THROUGHPUT, READ, Replicated};
 use super::results::{Results, Row};
 use super::single;
-use super::turns::TakesPart;
 
 /// Three replicas by gRPC, times the best of JetStream.
 const JETSTREAM_MIN: f64 = 2.0;
@@ -20,7 +20,7 @@ const EMULATORS_MIN: [(Contestant, f64); 3] =
 const DISK_SHARE_MIN: f64 = 0.8;
 
 /// One line for each floor: whether it holds, and the numbers.
-pub fn judge(measured: &Measured) -> Vec<(bool, String)> {
+pub fn check(measured: &Measured) -> Vec<(bool, String)> {
     let mut verdicts = vec![jetstream(measured)];
     verdicts.push(catch_up("three replicas", READ, &replicated::ALL, &measured.replicated));
     let disk = disk_records_per_second(measured);
@@ -46,26 +46,26 @@ pub fn disk_records_per_second(measured: &Measured) -> Option<f64> {
 }
 
 /// Our three replicas by gRPC, times the others' best, whoever is ahead; none of those not measured.
-pub fn place(measured: &Measured, other: Replicated) -> Option<f64> {
-    let ours = measured.replicated.best(MOST, is_grpc)?;
+pub fn ratio_to(measured: &Measured, other: Replicated) -> Option<f64> {
+    let ours = measured.replicated.best(MAX_THROUGHPUT, is_grpc)?;
     let name = other.name();
-    Some(ours / measured.replicated.best(MOST, |row| row.contestant == name)?)
+    Some(ours / measured.replicated.best(MAX_THROUGHPUT, |row| row.contestant == name)?)
 }
 
 fn is_grpc(row: &Row) -> bool {
-    row.is_ours() && row.way.starts_with("gRPC")
+    row.is_ours() && row.method.starts_with("gRPC")
 }
 
 fn jetstream(measured: &Measured) -> (bool, String) {
-    let places = [1, 8].map(|streams| place(measured, Replicated::JetStream { streams }));
-    let least = places.iter().flatten().copied().min_by(f64::total_cmp);
-    let seen = least.map_or("not measured".to_owned(), |seen| format!("{seen:.2}"));
+    let ratios = [1, 8].map(|streams| ratio_to(measured, Replicated::JetStream { streams }));
+    let min = ratios.iter().flatten().copied().min_by(f64::total_cmp);
+    let seen = min.map_or("not measured".to_owned(), |seen| format!("{seen:.2}"));
     let line = format!("three replicas, fsync, gRPC: {seen} × the best of JetStream (at least {JETSTREAM_MIN})");
     // Both of its forms have to be there, or its best is not known.
-    (places.iter().all(Option::is_some) && least.is_some_and(|seen| seen >= JETSTREAM_MIN), line)
+    (ratios.iter().all(Option::is_some) && min.is_some_and(|seen| seen >= JETSTREAM_MIN), line)
 }
 
-fn catch_up<C: TakesPart>(section: &str, title: &str, all: &[C], results: &Results) -> (bool, String) {
+fn catch_up<C: Participant>(section: &str, title: &str, all: &[C], results: &Results) -> (bool, String) {
     let rivals = all.iter().copied().filter(|one| !one.is_ours()).map(C::title);
     // All of them have to be there, or the fastest is not known.
     let theirs: Option<Vec<f64>> = rivals.map(|name| results.best(title, |row| row.contestant == name)).collect();
@@ -105,11 +105,11 @@ mod tests {
 
     fn measured(ours: f64, jetstream: &[(u32, f64)]) -> Measured {
         let mut measured = Measured::default();
-        measured.replicated.add(&label(MOST, "anabranch", "gRPC Produce"), sample(ours));
-        measured.replicated.add(&label(MOST, "anabranch", "PutRecords"), sample(ours * 10.0));
+        measured.replicated.add(&label(MAX_THROUGHPUT, "anabranch", "gRPC Produce"), sample(ours));
+        measured.replicated.add(&label(MAX_THROUGHPUT, "anabranch", "PutRecords"), sample(ours * 10.0));
         for (streams, rate) in jetstream {
             let name = Replicated::JetStream { streams: *streams }.name();
-            measured.replicated.add(&label(MOST, &name, "window"), sample(*rate));
+            measured.replicated.add(&label(MAX_THROUGHPUT, &name, "window"), sample(*rate));
         }
         measured
     }
@@ -126,7 +126,7 @@ mod tests {
         assert!(!jetstream(&measured(50.0, &[(1, 10.0)])).0);
         let (_, line) = jetstream(&measured(50.0, &[]));
         assert!(line.contains("not measured"), "{line}");
-        let verdicts = judge(&Measured::default());
+        let verdicts = check(&Measured::default());
         assert!(verdicts.len() == 9 && verdicts.iter().all(|(holds, _)| !holds), "{verdicts:?}");
     }
 

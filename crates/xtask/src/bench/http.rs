@@ -13,27 +13,27 @@ pub fn get(address: SocketAddr, path: &str) -> std::io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(Duration::from_secs(1)))?;
     stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: bench\r\nConnection: close\r\n\r\n").as_bytes())?;
-    let mut page = Vec::new();
+    let mut response = Vec::new();
     let mut buffer = [0; 4096];
     while let Ok(count) = stream.read(&mut buffer) {
-        page.extend_from_slice(&buffer[..count]);
+        response.extend_from_slice(&buffer[..count]);
         if count == 0 {
             break;
         }
     }
-    Ok(page)
+    Ok(response)
 }
 
 /// What stands behind an answer's head; none when the head is not whole.
-pub fn body(answer: &[u8]) -> Option<&[u8]> {
+pub fn body(response: &[u8]) -> Option<&[u8]> {
     const END: &[u8] = b"\r\n\r\n";
-    let at = answer.windows(END.len()).position(|bytes| bytes == END)?;
-    Some(&answer[at + END.len()..])
+    let at = response.windows(END.len()).position(|bytes| bytes == END)?;
+    Some(&response[at + END.len()..])
 }
 
 /// How often a node has synced its log, by its `/metrics`.
-pub fn syncs_in(page: &[u8]) -> Option<u64> {
-    let text = String::from_utf8_lossy(page);
+pub fn syncs_in(response: &[u8]) -> Option<u64> {
+    let text = String::from_utf8_lossy(response);
     let line = text.lines().find_map(|line| line.strip_prefix("anabranch_log_syncs_total ").map(str::to_owned))?;
     // Only a whole line is a number; the last one may still be on its way.
     text.contains(&format!("{line}\n")).then(|| line.trim().parse().ok()).flatten()

@@ -43,7 +43,7 @@ fn serve(address: SocketAddr, appender: Option<Appender>) -> anyhow::Result<()> 
             stream.set_nodelay(true)?;
             let appender = appender.clone();
             tokio::spawn(async move {
-                if let Err(error) = talk(stream, appender).await {
+                if let Err(error) = drive(stream, appender).await {
                     eprintln!("connection: {error:#}");
                 }
             });
@@ -51,9 +51,9 @@ fn serve(address: SocketAddr, appender: Option<Appender>) -> anyhow::Result<()> 
     })
 }
 
-async fn talk(mut stream: TcpStream, appender: Option<Appender>) -> anyhow::Result<()> {
+async fn drive(mut stream: TcpStream, appender: Option<Appender>) -> anyhow::Result<()> {
     let mut received = Vec::with_capacity(READ_BYTES);
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     loop {
         let head = loop {
             if let Some(head) = http::head(&received)? {
@@ -73,10 +73,10 @@ async fn talk(mut stream: TcpStream, appender: Option<Appender>) -> anyhow::Resu
         }
         let body = respond(&head, &received[head.length..end], appender.as_ref()).await?;
         received.drain(..end);
-        answer.clear();
-        answer.extend_from_slice(format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len()).as_bytes());
-        answer.extend_from_slice(body.as_bytes());
-        stream.write_all(&answer).await?;
+        response.clear();
+        response.extend_from_slice(format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len()).as_bytes());
+        response.extend_from_slice(body.as_bytes());
+        stream.write_all(&response).await?;
     }
 }
 
@@ -87,5 +87,5 @@ async fn respond(head: &Head, body: &[u8], appender: Option<&Appender>) -> anyho
     }
     let parsed = parse::put_records(body)?;
     appender.append(parsed.frame).await?;
-    Ok(parsed.answer)
+    Ok(parsed.response)
 }

@@ -4,14 +4,14 @@ use super::usage::{self, Usage};
 use std::time::{Duration, Instant};
 
 /// All processes together use less of a core than this once they have nothing left to do.
-const RESTING_CORES: f64 = 0.3;
+const IDLE_CORES: f64 = 0.3;
 /// How long they are watched for that, again and again.
-const REST_WATCHED: Duration = Duration::from_millis(500);
+const IDLE_SAMPLE: Duration = Duration::from_millis(500);
 /// How long they may go on with what came before.
-const REST_PATIENCE: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A running server, or several that are one.
-pub trait Target {
+pub trait Deployment {
     /// Where it takes requests: one address, or several with commas between them.
     fn addresses(&self) -> String;
 
@@ -49,24 +49,24 @@ pub trait Target {
 ///
 /// # Errors
 /// When one of them has ended.
-pub fn rest(target: &dyn Target) -> anyhow::Result<()> {
-    rest_within(target, REST_PATIENCE)
+pub fn wait_for_idle(deployment: &dyn Deployment) -> anyhow::Result<()> {
+    wait_for_idle_within(deployment, IDLE_TIMEOUT)
 }
 
 /// The same, for at most so long.
 ///
 /// # Errors
 /// When one of them has ended.
-pub fn rest_within(target: &dyn Target, patience: Duration) -> anyhow::Result<()> {
-    let deadline = Instant::now() + patience;
+pub fn wait_for_idle_within(deployment: &dyn Deployment, timeout: Duration) -> anyhow::Result<()> {
+    let deadline = Instant::now() + timeout;
     while Instant::now() < deadline {
-        let before = target.usage()?;
-        std::thread::sleep(REST_WATCHED);
-        let used = target.usage()? - before;
-        if used.cpu_seconds < RESTING_CORES * REST_WATCHED.as_secs_f64() {
+        let before = deployment.usage()?;
+        std::thread::sleep(IDLE_SAMPLE);
+        let used = deployment.usage()? - before;
+        if used.cpu_seconds < IDLE_CORES * IDLE_SAMPLE.as_secs_f64() {
             return Ok(());
         }
     }
-    eprintln!("   the servers were still at work after {patience:?}");
+    eprintln!("   the servers were still at work after {timeout:?}");
     Ok(())
 }

@@ -18,12 +18,12 @@ const THREE_NODES_GRPC_MIN: f64 = 1.5;
 /// The median time of a put at half of the speed, in median fdatasyncs of the same disk meanwhile.
 const PUT_SYNCS_MAX: f64 = 2.0;
 /// What it may take on top of them, in milliseconds.
-const PUT_MORE_MS_MAX: f64 = 2.0;
+const PUT_EXTRA_MS_MAX: f64 = 2.0;
 /// Bytes written to disk per byte of record data, flushes included.
 const AMPLIFICATION_MAX: f64 = 3.2;
 
 /// One line for each floor: whether it holds, and both numbers.
-pub fn judge(loads: &[Load], samples: &Samples, amplification: &Amplification) -> Vec<(bool, String)> {
+pub fn check(loads: &[Load], samples: &Samples, amplification: &Amplification) -> Vec<(bool, String)> {
     let mut verdicts = Vec::new();
     for load in loads {
         let rivals: &[(Contestant, f64)] = match load {
@@ -33,9 +33,9 @@ pub fn judge(loads: &[Load], samples: &Samples, amplification: &Amplification) -
             Load::Produce { .. } => &[],
             Load::Read { .. } => &[(Contestant::FerrokinesisMemory, FERROKINESIS_MIN)],
         };
-        for (rival, least) in rivals {
+        for (rival, min) in rivals {
             let ratio = samples.ratio(*load, Contestant::Anabranch, *rival);
-            verdicts.push(at_least(&load.name(), ratio, rival.name(), *least));
+            verdicts.push(at_least(&load.name(), ratio, rival.name(), *min));
         }
     }
     let seen = amplification.of_process();
@@ -45,7 +45,7 @@ pub fn judge(loads: &[Load], samples: &Samples, amplification: &Amplification) -
 }
 
 /// The same for three nodes; `samples` has the rivals of the same run.
-pub fn judge_three_nodes(three: &ThreeNodes, samples: &Samples) -> Vec<(bool, String)> {
+pub fn check_three_nodes(three: &ThreeNodes, samples: &Samples) -> Vec<(bool, String)> {
     let ratio = |rate: Option<f64>, of: Option<f64>| Some(rate? / of?);
     let mut verdicts = Vec::new();
     for (put, produce) in three_nodes::LOADS {
@@ -61,24 +61,24 @@ pub fn judge_three_nodes(three: &ThreeNodes, samples: &Samples) -> Vec<(bool, St
 
 /// What the median time of a put may be.
 pub fn put_ms_max(half: &AtHalf) -> f64 {
-    PUT_SYNCS_MAX * half.sync_p50_ms + PUT_MORE_MS_MAX
+    PUT_SYNCS_MAX * half.sync_p50_ms + PUT_EXTRA_MS_MAX
 }
 
 fn put_time(load: Load, three: &ThreeNodes) -> (bool, String) {
     let median = |number: fn(&AtHalf) -> f64| Some(Spread::of(three.at_half(load).map(number))?.median);
     let name = format!("three nodes, {} at half of that, p50", load.name());
     match median(|half| half.sample.latency_p50_ms).zip(median(put_ms_max)) {
-        Some((seen, most)) => (
-            seen <= most,
-            format!("{name}: {seen:.1} ms (at most {most:.1}: {PUT_SYNCS_MAX} fdatasync and {PUT_MORE_MS_MAX} ms)"),
+        Some((seen, max)) => (
+            seen <= max,
+            format!("{name}: {seen:.1} ms (at most {max:.1}: {PUT_SYNCS_MAX} fdatasync and {PUT_EXTRA_MS_MAX} ms)"),
         ),
         None => (false, format!("{name}: not measured")),
     }
 }
 
-fn at_least(load: &str, ratio: Option<f64>, rival: &str, least: f64) -> (bool, String) {
+fn at_least(load: &str, ratio: Option<f64>, rival: &str, min: f64) -> (bool, String) {
     let seen = ratio.map_or("not measured".to_owned(), |ratio| format!("{ratio:.2}"));
-    (ratio.is_some_and(|ratio| ratio >= least), format!("{load}: {seen} × {rival} (at least {least})"))
+    (ratio.is_some_and(|ratio| ratio >= min), format!("{load}: {seen} × {rival} (at least {min})"))
 }
 
 #[cfg(test)]
@@ -92,7 +92,7 @@ mod tests {
         let mut samples = Samples::default();
         samples.add(load, Contestant::Anabranch, sample(60.0));
         samples.add(load, Contestant::FerrokinesisMemory, sample(50.0));
-        let verdicts = judge(&[load], &samples, &Amplification::default());
+        let verdicts = check(&[load], &samples, &Amplification::default());
         let holds: Vec<bool> = verdicts.iter().map(|(holds, _)| *holds).collect();
         assert_eq!(holds, [true, false, true]);
         assert!(verdicts[0].1.contains("1.20 × ferrokinesis"), "{}", verdicts[0].1);
@@ -111,11 +111,11 @@ mod tests {
             AtHalf { load, offered: 10.0, sample, sync_p50_ms }
         };
         three.half = vec![half(three_nodes::AT_HALF[0], 6.0, 2.0), half(three_nodes::AT_HALF[1], 6.1, 2.0)];
-        let verdicts = judge_three_nodes(&three, &samples);
+        let verdicts = check_three_nodes(&three, &samples);
         let holds: Vec<bool> = verdicts.iter().map(|(holds, _)| *holds).collect();
         assert_eq!(holds, [true, false, true, false, true, false], "{verdicts:?}");
         assert!(verdicts[1].1.contains("1.45 × their own PutRecords"), "{}", verdicts[1].1);
-        let nothing = judge_three_nodes(&ThreeNodes::default(), &samples);
+        let nothing = check_three_nodes(&ThreeNodes::default(), &samples);
         assert!(nothing.iter().all(|(holds, line)| !holds && line.contains("not measured")), "{nothing:?}");
     }
 }
