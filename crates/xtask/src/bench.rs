@@ -1,6 +1,6 @@
-//! `cargo xtask bench quick | compare | full`: how fast we are, beside others, in one run on this machine.
+//! `cargo xtask bench quick | compare | full`: benchmarks Anabranch and its rivals on this machine.
 //!
-//! docs/benchmarks/method.md says how it measures and how its tables are read.
+//! docs/benchmarks/method.md describes the method.
 
 mod amplification;
 mod cell;
@@ -36,23 +36,19 @@ use std::path::PathBuf;
 
 pub use options::{Options, Suite};
 
-/// What every part of a bench needs.
+/// The binaries, paths and options that all benchmarks share.
 struct Harness<'a> {
     workspace: &'a Workspace,
     /// The server under test, release profile.
     server: PathBuf,
     /// Load generator and null pipeline, release profile.
     client: PathBuf,
-    /// Where data, raw output and rivals lie.
+    /// Holds server data, logs and raw output.
     folder: PathBuf,
-    /// As the command line said.
     options: Options,
 }
 
-/// Measures, prints tables and keeps them.
-///
-/// # Errors
-/// When something cannot be built or started, or a floor is missed.
+/// Runs a benchmark suite, and prints and saves its tables. Fails if a target is missed.
 pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::Result<()> {
     prerequisites::ensure(workspace, Purpose::Test)?;
     let harness = Harness::prepare(workspace, options)?;
@@ -64,7 +60,7 @@ pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::R
 }
 
 impl<'a> Harness<'a> {
-    /// Builds both binaries, or takes them `as_built`.
+    /// Builds both binaries, unless `--as-built` is set.
     fn prepare(workspace: &'a Workspace, options: Options) -> anyhow::Result<Harness<'a>> {
         let release = Builder::new(workspace, Profile::Release);
         let (server, client) = (release.program("anabranch"), release.tooling_program("anabranch-bench"));

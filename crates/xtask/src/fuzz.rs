@@ -1,8 +1,7 @@
-//! `cargo xtask fuzz [--minutes M] [--grow] [TARGET…]`: searches for bytes that break what reads them.
+//! `cargo xtask fuzz [--minutes M] [--grow] [TARGET…]`: runs the targets of `tests/tooling/fuzz` under libFuzzer.
 //!
-//! `tests/tooling/fuzz` has the targets; this builds them with counters for libFuzzer, which stable Rust can do
-//! (docs/internals/adr/0009-fuzzing.md), and shares the time out among them. What makes a target fail goes into its corpus, so
-//! that the tests fail too until it is mended. With `--grow` inputs that reached new code go there as well.
+//! The time is divided equally among the targets. A failing input is added to the corpus, so the tests fail until the
+//! bug is fixed. `--grow` also adds inputs that reach new code. See docs/internals/adr/0009-fuzzing.md.
 
 mod corpus;
 mod report;
@@ -20,25 +19,21 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 const MINUTES_DEFAULT: f64 = 5.0;
-/// What the program reads the name of its target from.
+/// The environment variable that selects the fuzzer's target.
 const VARIABLE: &str = "ANABRANCH_FUZZ_TARGET";
-/// The longest input that is tried: what matters of a format fits, and many fit into a second.
+/// The maximum input size: large enough for each format, and small enough to be fast.
 const INPUT_BYTES_MAX: u32 = 4096;
 /// An input that takes longer is a finding.
 const INPUT_SECONDS_MAX: u32 = 10;
 /// More memory than this is a finding.
 const MEMORY_MIB_MAX: u32 = 1024;
-/// How often a search tells how far it is.
 const REPORT_INTERVAL: Duration = Duration::from_secs(20);
-/// Counters at every edge of our code and of what it depends on, as libFuzzer reads them; checks of overflow too.
+/// Enables libFuzzer's edge coverage and overflow checks, for our code and its dependencies.
 const INSTRUMENTED: &str = "--cfg tokio_unstable -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
     -Cllvm-args=-sanitizer-coverage-trace-compares -Ccodegen-units=1 -Cdebug-assertions -Coverflow-checks";
 
-/// Searches as `words` say.
-///
-/// # Errors
-/// When the build fails, words are not understood, or a target failed.
+/// Runs the fuzzers selected by the command-line arguments. Fails if any target fails.
 pub fn fuzz(workspace: &Workspace, words: &[String]) -> anyhow::Result<()> {
     let options = parse_options(words)?;
     prerequisites::ensure(workspace, Purpose::Test)?;
@@ -46,7 +41,7 @@ pub fn fuzz(workspace: &Workspace, words: &[String]) -> anyhow::Result<()> {
     let known = targets(workspace, &program)?;
     let chosen = if options.targets.is_empty() { known.clone() } else { options.targets };
     if let Some(unknown) = chosen.iter().find(|name| !known.contains(name)) {
-        bail!("no target is called {unknown}; there are {}", known.join(", "));
+        bail!("unknown target {unknown}; choose from {}", known.join(", "));
     }
     let seconds = ((options.minutes * 60.0) / chosen.len() as f64).ceil().max(1.0) as u64;
     eprintln!("   {} targets, {seconds} s each", chosen.len());
@@ -66,15 +61,15 @@ pub fn fuzz(workspace: &Workspace, words: &[String]) -> anyhow::Result<()> {
     for path in &found {
         eprintln!("   FOUND {}", path.display());
     }
-    bail!("{} inputs break their targets; `cargo xtask test --full rust` shows how", found.len())
+    bail!("{} inputs fail their targets; reproduce them with `cargo xtask test --full rust`", found.len())
 }
 
-/// What the command line asks for.
+/// The parsed command line.
 #[derive(Debug, PartialEq)]
 struct Options {
     minutes: f64,
     grow: bool,
-    /// None is all.
+    /// Empty means all targets.
     targets: Vec<String>,
 }
 
@@ -85,11 +80,12 @@ fn parse_options(words: &[String]) -> anyhow::Result<Options> {
         match word.as_str() {
             "--minutes" => {
                 let minutes: Option<f64> = words.next().and_then(|word| word.parse().ok());
-                options.minutes = minutes.filter(|minutes| *minutes > 0.0).context("--minutes wants a number")?;
+                options.minutes =
+                    minutes.filter(|minutes| *minutes > 0.0).context("--minutes needs a positive number")?;
             }
             "--grow" => options.grow = true,
             option if option.starts_with('-') => {
-                bail!("{option} is not understood: --minutes M, --grow and names of targets")
+                bail!("unknown option {option}; use --minutes M, --grow or target names")
             }
             name => options.targets.push(name.to_owned()),
         }
@@ -97,26 +93,27 @@ fn parse_options(words: &[String]) -> anyhow::Result<Options> {
     Ok(options)
 }
 
-/// Builds the program into a target directory of its own, since every dependency is built with counters. The triple is
-/// named so that build scripts are built without.
+/// Builds the fuzzer in its own target directory, because every dependency is instrumented. Naming the triple keeps
+/// build scripts uninstrumented.
 fn build(workspace: &Workspace) -> anyhow::Result<PathBuf> {
     let version = workspace::stdout_of(workspace.command("rustc").arg("-vV"))?;
-    let triple = version.lines().find_map(|line| line.strip_prefix("host: ")).context("rustc names its host")?;
+    let triple =
+        version.lines().find_map(|line| line.strip_prefix("host: ")).context("`rustc -vV` printed no host triple")?;
     let target = workspace.target().join("fuzz");
     let mut cargo = workspace.cargo();
     cargo.current_dir(workspace.root().join(crate::build::TOOLING));
     cargo.args(["build", "-p", "anabranch-fuzz", "--features", "libfuzzer", "--target", triple]);
     workspace::run(cargo.env("CARGO_TARGET_DIR", &target).env("RUSTFLAGS", INSTRUMENTED))?;
     let program = target.join(triple).join("debug/anabranch-fuzz");
-    ensure!(program.is_file(), "the build left no {}", program.display());
+    ensure!(program.is_file(), "the build did not create {}", program.display());
     Ok(program)
 }
 
-/// The names of all targets, as the program tells them.
+/// Lists the targets by running the fuzzer without one.
 fn targets(workspace: &Workspace, program: &Path) -> anyhow::Result<Vec<String>> {
-    // What it tells on stderr are functions of sanitizers, which are not linked.
+    // Ignore stderr, which only has warnings about missing sanitizer functions.
     let output = workspace.command(program).env_remove(VARIABLE).output().context("start the fuzzer")?;
-    ensure!(output.status.success(), "the fuzzer lists no targets: {}", output.status);
+    ensure!(output.status.success(), "the fuzzer failed to list its targets: {}", output.status);
     let listing = String::from_utf8(output.stdout)?;
     Ok(listing.lines().filter_map(|line| line.split('\t').next()).map(str::to_owned).collect())
 }
@@ -136,15 +133,15 @@ impl Search<'_> {
         fuzzer.args([format!("-max_total_time={seconds}"), format!("-max_len={INPUT_BYTES_MAX}")]);
         fuzzer.args([format!("-timeout={INPUT_SECONDS_MAX}"), format!("-rss_limit_mb={MEMORY_MIB_MAX}")]);
         fuzzer.args(["-print_final_stats=1", "-reload=0", "-len_control=20"]);
-        // libFuzzer's own trace of a failure says where the target was called from, at the cost of the message.
+        // A backtrace would push the panic message out of the report.
         fuzzer.env("RUST_BACKTRACE", "0");
         fuzzer.arg(format!("-artifact_prefix={}/", self.corpus.findings().display()));
         fuzzer.arg(self.corpus.work()).arg(self.corpus.kept());
         let mut fuzzer = fuzzer.stderr(Stdio::piped()).stdout(Stdio::null()).spawn().context("start the fuzzer")?;
-        let stderr = fuzzer.stderr.take().context("the fuzzer's stderr is a pipe")?;
+        let stderr = fuzzer.stderr.take().context("capture the fuzzer's stderr")?;
         let (mut report, mut last_report) = (Report::default(), Instant::now());
         for line in BufReader::new(stderr).split(b'\n') {
-            // A panic's message may hold anything.
+            // A panic message may not be UTF-8.
             let line = String::from_utf8_lossy(&line?).into_owned();
             report.take(&line);
             if last_report.elapsed() >= REPORT_INTERVAL {
@@ -161,20 +158,20 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Makes the corpus the fewest inputs that reach what it and the search have reached.
+    /// Replaces the corpus with a minimal set of inputs that covers the edges of the corpus and the search.
     fn grow(&self) -> anyhow::Result<()> {
         let merged = self.corpus.merged()?;
         let mut fuzzer = self.workspace.command(self.program);
         fuzzer.env(VARIABLE, self.corpus.target());
-        // Edges alone: how often each is passed would keep ten times as many.
+        // Merge by edges only. Hit counts would keep ten times as many inputs.
         fuzzer.args(["-set_cover_merge=1", "-use_counters=0", "-use_cmp=0", &format!("-max_len={INPUT_BYTES_MAX}")]);
         fuzzer.arg(format!("-artifact_prefix={}/", self.corpus.findings().display()));
         fuzzer.arg(&merged).arg(self.corpus.kept()).arg(self.corpus.work());
         let output = fuzzer.stdin(Stdio::null()).output().context("start the fuzzer")?;
         ensure!(output.status.success(), "merging {}: {}", self.corpus.target(), output.status);
         let (inputs, bytes) = self.corpus.keep(&merged)?;
-        eprintln!("   {}: {inputs} inputs are kept, {bytes} bytes", self.corpus.target());
-        fs::remove_dir_all(merged).context("remove what was merged")
+        eprintln!("   {}: {inputs} inputs kept, {bytes} bytes", self.corpus.target());
+        fs::remove_dir_all(merged).context("remove the merge folder")
     }
 }
 

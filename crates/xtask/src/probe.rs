@@ -1,4 +1,4 @@
-//! What the machine is like right now; a number without it is no result.
+//! Probes the machine's load and disk, which give measurements their context.
 
 use anyhow::{Context, ensure};
 use std::fs::{self, File};
@@ -6,29 +6,22 @@ use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Writes that the probe syncs.
+/// The number of synced writes in the latency probe.
 const SYNCS: usize = 64;
-/// MiB that the probe of the disk's speed writes.
+/// The size of the throughput probe.
 const DISK_MEBIBYTES: usize = 256;
-/// Nodes take puts again, once they have refused them, when this part of the file system is available: the server's
-/// `disk_watch.rs`.
+/// A node that found its disk full accepts puts again at this much free space. It mirrors the server's threshold.
 const FREE_PERCENT_MIN: u64 = 6;
-/// What the data of servers under load grows to at the most, roughly.
+/// A rough upper bound on the data that a benchmark writes.
 const RUN_BYTES: u64 = 16 << 30;
 
-/// Prints what [`text`] says.
-///
-/// # Errors
-/// When the probe's file cannot be written.
+/// Prints the result of [`text`].
 pub fn print(folder: &Path) -> anyhow::Result<()> {
     eprintln!("   machine: {}", text(folder)?);
     Ok(())
 }
 
-/// The cores, the load average and what a 4 KiB write with fdatasync costs in `folder`.
-///
-/// # Errors
-/// When the probe's file cannot be written.
+/// The core count, the load average and the latency of a synced 4 KiB write in `folder`.
 pub fn text(folder: &Path) -> anyhow::Result<String> {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let load = fs::read_to_string("/proc/loadavg").unwrap_or_else(|_| "unknown".to_owned());
@@ -42,17 +35,14 @@ pub fn text(folder: &Path) -> anyhow::Result<String> {
     ))
 }
 
-/// Refuses a disk on which nodes would refuse puts before a run is over: its figures would be those of refusals.
-///
-/// # Errors
-/// When `folder` has too little room, or cannot be looked at.
+/// Fails if the disk could fill during a run, which would then measure rejected puts.
 pub fn ensure_free_space(folder: &Path) -> anyhow::Result<()> {
     let disk = rustix::fs::statvfs(folder)?;
     let available = disk.f_bavail.saturating_mul(disk.f_frsize);
     let missing = missing_bytes(disk.f_blocks.saturating_mul(disk.f_frsize), available);
     ensure!(
         missing == 0,
-        "{} has {:.1} GiB left: nodes would refuse puts meanwhile; free {:.1} GiB",
+        "{} has {:.1} GiB left: nodes would reject puts during the run; free {:.1} GiB",
         folder.display(),
         gibibytes(available),
         gibibytes(missing)
@@ -64,10 +54,7 @@ fn missing_bytes(all: u64, available: u64) -> u64 {
     (all / 100 * FREE_PERCENT_MIN + RUN_BYTES).saturating_sub(available)
 }
 
-/// Bytes per second that can be written in order when every MiB is synced, in `folder`.
-///
-/// # Errors
-/// When the probe's file cannot be written.
+/// The sequential write throughput in `folder`, with a sync after each MiB.
 pub fn disk_bytes_per_second(folder: &Path) -> anyhow::Result<f64> {
     let path = folder.join("disk-probe");
     let mut file = File::create(&path)?;
@@ -82,7 +69,7 @@ pub fn disk_bytes_per_second(folder: &Path) -> anyhow::Result<f64> {
     Ok((DISK_MEBIBYTES << 20) as f64 / elapsed.as_secs_f64())
 }
 
-/// The time of each write and sync, sorted.
+/// The sorted latencies of synced writes.
 fn syncs(folder: &Path) -> anyhow::Result<Vec<Duration>> {
     fs::create_dir_all(folder)?;
     let path = folder.join("fsync-probe");
@@ -99,7 +86,7 @@ fn syncs(folder: &Path) -> anyhow::Result<Vec<Duration>> {
     Ok(times)
 }
 
-/// Bytes that no disk makes fewer of: a xorshift generator (Marsaglia, 2003).
+/// Incompressible bytes from a xorshift generator (Marsaglia, 2003).
 fn incompressible(length: usize) -> Vec<u8> {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     let words = std::iter::repeat_with(|| {
@@ -124,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_needs_room_above_that_at_which_nodes_refuse_puts() {
+    fn a_run_needs_free_space_above_the_full_disk_threshold() {
         let gibibyte = 1 << 30;
         assert_eq!(missing_bytes(100 * gibibyte, 22 * gibibyte), 0);
         assert_eq!(missing_bytes(100 * gibibyte, 20 * gibibyte), 2 * gibibyte);

@@ -1,4 +1,4 @@
-//! `cargo xtask show [NAME]`: the full-size shows.
+//! `cargo xtask show [NAME]`: long-running tests at full size (docs/internals/testing.md).
 
 use crate::build::{Builder, Profile};
 use crate::prerequisites::Purpose;
@@ -7,7 +7,7 @@ use crate::{prerequisites, probe, python};
 use anyhow::bail;
 use std::time::Instant;
 
-/// One show: something large that a person watches.
+/// A long-running test.
 struct Show {
     name: &'static str,
     about: &'static str,
@@ -17,7 +17,7 @@ struct Show {
 const SHOWS: &[Show] = &[
     Show {
         name: "log-crashes",
-        about: "the shared log through 10,000 seeds of crashes, torn writes and damaged disks",
+        about: "the shared log under 10,000 seeds of crashes, torn writes and corruption",
         run: log_crashes,
     },
     Show {
@@ -37,7 +37,7 @@ const SHOWS: &[Show] = &[
     },
     Show {
         name: "failover",
-        about: "three runs of 20 killed leaders, and restarts by plan: how long a group takes no put",
+        about: "write downtime over three runs of 20 leader kills, and over rolling restarts",
         run: |workspace| {
             let (runs, kills) = (("ANABRANCH_FAILOVER_RUNS", "3"), ("ANABRANCH_FAILOVER_KILLS", "20"));
             let (rounds, enforce) = (("ANABRANCH_FAILOVER_ROUNDS", "3"), ("ANABRANCH_FAILOVER_JUDGE", "1"));
@@ -46,7 +46,7 @@ const SHOWS: &[Show] = &[
     },
     Show {
         name: "availability",
-        about: "how long calls take while one of three replicas is down, or its syncs take 100 ms",
+        about: "put latency while one of three replicas is down or its syncs take 100 ms longer",
         run: |workspace| {
             let (rounds, calls) = (("ANABRANCH_AVAILABILITY_ROUNDS", "5"), ("ANABRANCH_AVAILABILITY_CALLS", "500"));
             aws(workspace, "test_availability.py", &[rounds, calls, ("ANABRANCH_AVAILABILITY_JUDGE", "1")])
@@ -54,12 +54,12 @@ const SHOWS: &[Show] = &[
     },
     Show {
         name: "growth",
-        about: "a node with 1 GiB grows into three and five under load, loses its disk, and gives one up",
+        about: "under load, a node with 1 GiB grows to three, loses its disk, grows to five and shrinks to four",
         run: |workspace| aws(workspace, "test_growth.py", &[("ANABRANCH_GROWTH_MIB", "1024")]),
     },
     Show {
         name: "leaders",
-        about: "one limit over three nodes for a minute; reads of 30 stopped and 20 cut-off leaders; as root",
+        about: "shard limits across leader changes; reads from 30 paused and 20 partitioned leaders; needs root",
         run: |workspace| {
             aws(workspace, "test_limits_cluster.py", &[("ANABRANCH_LIMIT_SECONDS", "60")])?;
             aws(workspace, "test_stale_reads.py", &[("ANABRANCH_PAUSES", "30"), ("ANABRANCH_CUTS", "20")])
@@ -67,7 +67,7 @@ const SHOWS: &[Show] = &[
     },
     Show {
         name: "reshards",
-        about: "1 to 64 shards and back, then 100 splits and merges, nodes killed: how long a range takes no put",
+        about: "write pauses while scaling from 1 to 64 to 8 shards and over 100 splits and merges, with kills",
         run: |workspace| {
             let (reshards, enforce) = (("ANABRANCH_RESHARDS", "100"), ("ANABRANCH_RESHARDS_JUDGE", "1"));
             let targets = ("ANABRANCH_RESHARDS_TARGETS", "2,4,8,16,32,64,32,16,8");
@@ -81,12 +81,12 @@ const SHOWS: &[Show] = &[
     },
     Show {
         name: "on-demand",
-        about: "a few keys with most of the load: shards that the cluster splits beside those split in the middle",
+        about: "skewed keys: automatic splits compared with splits in the middle of the range",
         run: |workspace| aws(workspace, "test_skewed_load.py", &[("ANABRANCH_SKEWED_PAIRS", "5")]),
     },
     Show {
         name: "subscribers",
-        about: "50 subscriptions to one shard, its leader killed: how soon each record reaches each of them",
+        about: "delivery latency of 50 subscriptions to one shard whose leader is killed",
         run: |workspace| {
             let (count, enforce) = (("ANABRANCH_SUBSCRIBERS", "50"), ("ANABRANCH_SUBSCRIBERS_JUDGE", "1"));
             aws(workspace, "test_subscribers.py", &[count, enforce, ("ANABRANCH_SUBSCRIBED_RECORDS", "300")])
@@ -94,7 +94,7 @@ const SHOWS: &[Show] = &[
     },
     Show {
         name: "pressure",
-        about: "a stalled follower and 1,000 slow or greedy clients: memory, and what is left to the others",
+        about: "a stalled follower and 1,000 slow or greedy clients: memory, and the throughput of other clients",
         run: |workspace| {
             let sizes = [("ANABRANCH_GREEDY", "1000"), ("ANABRANCH_GREEDY_SECONDS", "30")];
             aws(workspace, "test_back_pressure.py", &sizes)
@@ -109,14 +109,14 @@ const SHOWS: &[Show] = &[
     },
     Show {
         name: "idle",
-        about: "10,000 shards with a record each, five minutes of nothing: processor time and memory",
+        about: "10,000 shards with a record each, idle for five minutes: CPU time and memory",
         run: |workspace| {
             process(workspace, "idle", &[("ANABRANCH_IDLE_SHARDS", "10000"), ("ANABRANCH_IDLE_SECONDS", "300")])
         },
     },
     Show {
         name: "disk-full",
-        about: "a disk that fills up and gets room again; as root, who can mount a small one",
+        about: "a disk fills up and space is freed again; needs root",
         run: |workspace| process(workspace, "disk_full", &[]),
     },
     Show {
@@ -131,10 +131,7 @@ const SHOWS: &[Show] = &[
     },
 ];
 
-/// Runs the show of this name, or lists the shows.
-///
-/// # Errors
-/// When the show fails, or there is none of this name.
+/// Runs the named test, or lists all tests.
 pub fn show(workspace: &Workspace, name: Option<&str>) -> anyhow::Result<()> {
     let Some(name) = name else {
         SHOWS.iter().for_each(|show| println!("{:<12} {}", show.name, show.about));
@@ -142,7 +139,7 @@ pub fn show(workspace: &Workspace, name: Option<&str>) -> anyhow::Result<()> {
     };
     let Some(show) = SHOWS.iter().find(|show| show.name == name) else {
         let names: Vec<&str> = SHOWS.iter().map(|show| show.name).collect();
-        bail!("no show is called {name:?}; there are: {}", names.join(", "));
+        bail!("unknown test {name:?}; choose one of: {}", names.join(", "));
     };
     prerequisites::ensure(workspace, Purpose::Test)?;
     eprintln!("-- show {name}: {}", show.about);
@@ -160,19 +157,17 @@ fn log_crashes(workspace: &Workspace) -> anyhow::Result<()> {
     workspace::run(cargo.args(["--test", "crashes", "--", "--nocapture"]))
 }
 
-/// Runs one file of the AWS clients' tests at the size that `variables` say, against the binary that
-/// is shipped.
+/// Runs one file of `tests/aws` against the release binary. `variables` set its size.
 fn aws(workspace: &Workspace, file: &str, variables: &[(&str, &str)]) -> anyhow::Result<()> {
     python::pytest(workspace, Profile::Release, &[&format!("tests/aws/{file}"), "-s"], variables)
 }
 
-/// Runs one file of the proofs about whole processes at the size that `variables` say, against
-/// the binary that is shipped.
+/// Runs one module of the process tests against the release binary. `variables` set its size.
 fn process(workspace: &Workspace, module: &str, variables: &[(&str, &str)]) -> anyhow::Result<()> {
     let binary = Builder::new(workspace, Profile::Release).server()?;
     let mut cargo = Builder::new(workspace, Profile::Dev).cargo();
     cargo.env("ANABRANCH_BIN", binary).envs(variables.iter().copied());
-    // One after the other: each proof measures a process that has the machine to itself.
+    // Run sequentially, because each test needs the machine to itself.
     let tests = ["test", "--workspace", "--test", "process", "--", "--nocapture", "--test-threads=1"];
     workspace::run(cargo.args(tests).arg(format!("{module}::")))
 }

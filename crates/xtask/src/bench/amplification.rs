@@ -1,5 +1,4 @@
-//! Bytes to disk per byte of record data, over a run long enough for flushes, merges and
-//! recycled log segments, until the server has stopped.
+//! Write amplification, measured over a run long enough for flushes, compactions and log segment reuse.
 
 use super::Harness;
 use super::cell::{self, RECORD_BYTES};
@@ -10,22 +9,21 @@ use super::usage;
 use anyhow::Context;
 use serde_json::Value;
 
-/// Record bytes that are written.
+/// The amount of record data to write.
 const TOTAL_BYTES: u64 = 4 << 30;
 
-/// The same in a trial.
 const TRIAL_BYTES: u64 = 64 << 20;
 
-/// What was counted.
+/// The counters of one run.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Amplification {
     /// Bytes of acknowledged record data.
     pub record_bytes: u64,
     /// `write_bytes` of the process.
     pub process_bytes: u64,
-    /// Bytes handed to write calls, less those of the answers.
+    /// Bytes passed to write calls, excluding responses.
     pub call_bytes: u64,
-    /// What the whole disk wrote meanwhile, whoever wrote it.
+    /// Bytes written to the whole disk, by any process.
     pub disk_bytes: u64,
     /// CPU time of the server, start and stop included, in seconds.
     pub cpu_seconds: f64,
@@ -36,7 +34,7 @@ pub struct Amplification {
 }
 
 impl Amplification {
-    /// By the kernel's count for the process.
+    /// The amplification according to the process's `write_bytes`.
     pub fn of_process(&self) -> f64 {
         self.per_record_byte(self.process_bytes)
     }
@@ -52,10 +50,7 @@ impl Amplification {
     }
 }
 
-/// Writes 4 GiB to us, stops the server in order and counts.
-///
-/// # Errors
-/// When the server or the client fails.
+/// Writes 4 GiB to one node, stops it gracefully and reads the counters.
 pub fn measure(harness: &Harness) -> anyhow::Result<Amplification> {
     let disk_before = usage::disk_written_bytes(&harness.folder).unwrap_or(0);
     let server = Server::start(harness, Contestant::Anabranch, server::SHARDS)?;

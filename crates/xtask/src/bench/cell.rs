@@ -1,4 +1,4 @@
-//! One cell: one load on one contestant, and what both sides counted.
+//! Runs one benchmark cell: one load against one deployment.
 
 use super::Harness;
 use super::deployment::Deployment;
@@ -12,19 +12,19 @@ use std::time::Instant;
 /// Bytes of one record's data in every load.
 pub const RECORD_BYTES: u32 = 1024;
 
-/// One load.
+/// A workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Load {
     /// PutRecords.
     Put {
-        /// Records of each request.
+        /// Records per request.
         records: u32,
         /// Connections, each with one request at a time.
         connections: u32,
     },
     /// gRPC produce streams, in batches.
     Produce {
-        /// Records of each batch.
+        /// Records per batch.
         records: u32,
         /// Connections, each with one stream.
         connections: u32,
@@ -37,7 +37,7 @@ pub enum Load {
 }
 
 impl Load {
-    /// What the table calls it.
+    /// The name in tables.
     pub fn name(self) -> String {
         match self {
             Load::Put { records, connections } => format!("PutRecords {records} × 1 KiB, {connections} connections"),
@@ -46,7 +46,7 @@ impl Load {
         }
     }
 
-    /// What the load generator is told of it.
+    /// The load generator's arguments.
     pub fn arguments(self) -> Vec<String> {
         let (command, connections) = match self {
             Load::Put { connections, .. } => ("put", connections),
@@ -61,52 +61,45 @@ impl Load {
     }
 }
 
-/// What one cell gave. Rates hold for the measured time, costs for the whole cell.
+/// The result of one cell. Rates cover the measured period, and costs include the warm-up.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Sample {
     /// Acknowledged or read records.
     pub records_per_second: f64,
-    /// Median time of a request; of a record of a produce stream.
+    /// Median latency of a request, or of a record in a produce stream.
     pub latency_p50_ms: f64,
-    /// 99th percentile of it.
+    /// p99 latency.
     pub latency_p99_ms: f64,
-    /// Server's CPU time per GiB of record data; none where nothing was acknowledged.
+    /// The server's CPU time per GiB of record data, if anything was acknowledged.
     pub cpu_seconds_per_gib: Option<f64>,
-    /// Bytes that the server wrote to disk per byte of record data; what it still holds in memory
-    /// comes on top.
+    /// Disk bytes written per byte of record data. Excludes data that is still in memory.
     pub disk_bytes_per_byte: Option<f64>,
-    /// Share of one core that the load generator took.
+    /// The load generator's CPU use, as a share of one core.
     pub client_cpu_share: f64,
-    /// Syncs of the log per second; none where nobody counts.
+    /// Log syncs per second, if the server reports them.
     pub syncs_per_second: Option<f64>,
-    /// Memory of the server when it was over.
+    /// The server's memory at the end.
     pub resident_bytes: u64,
-    /// Records refused, and requests failed or, in an open loop, not answered in time.
+    /// Rejected records, failed requests and open-loop requests that timed out.
     pub refused: u64,
-    /// What the client printed.
+    /// The load generator's report.
     pub raw: Value,
 }
 
 impl Sample {
-    /// The times that half, 95, 99 and 99.9 % of the requests were faster than, in milliseconds.
+    /// The p50, p95, p99 and p99.9 latencies.
     pub fn percentiles_ms(&self) -> [Option<f64>; 4] {
         ["latency_p50_ms", "latency_p95_ms", "latency_p99_ms", "latency_p999_ms"]
             .map(|name| self.raw.get(name)?.as_f64())
     }
 }
 
-/// Puts `load` on `deployment` for the time of one cell, as fast as it goes.
-///
-/// # Errors
-/// When the client fails.
+/// Runs `load` in a closed loop.
 pub fn run(harness: &Harness, deployment: &dyn Deployment, load: Load) -> anyhow::Result<Sample> {
     measure(harness, deployment, load.arguments(), RECORD_BYTES)
 }
 
-/// The same in an open loop, with requests due at this rate.
-///
-/// # Errors
-/// When the client fails.
+/// Runs `load` in an open loop at the given rate.
 pub fn run_at(
     harness: &Harness,
     deployment: &dyn Deployment,
@@ -118,11 +111,7 @@ pub fn run_at(
     measure(harness, deployment, arguments, RECORD_BYTES)
 }
 
-/// Runs the load generator with these arguments, and those that say which stream, for how long and
-/// with records of which size.
-///
-/// # Errors
-/// When the client fails.
+/// Runs the load generator for one cell and measures the deployment's resource use.
 pub fn measure(
     harness: &Harness,
     deployment: &dyn Deployment,
@@ -151,17 +140,14 @@ pub fn measure(
     })
 }
 
-/// Runs the load generator and reads the line that it prints.
-///
-/// # Errors
-/// When it fails.
+/// Runs the load generator and parses its report.
 pub fn client(harness: &Harness, deployment: &dyn Deployment, arguments: &[String]) -> anyhow::Result<Value> {
     let mut client = client_command(harness, deployment, arguments);
     let line = workspace::stdout_of(&mut client)?;
     serde_json::from_str(line.trim()).with_context(|| format!("the client printed {line:?}"))
 }
 
-/// The load generator, with what it has to be told of the target.
+/// The load generator's command, pointed at `deployment`.
 pub fn client_command(harness: &Harness, deployment: &dyn Deployment, arguments: &[String]) -> Command {
     let mut client = Command::new(&harness.client);
     client.args(arguments).args(["--stream", STREAM, "--shards", &deployment.shards().to_string()]);

@@ -1,5 +1,4 @@
-//! A cluster of ours on this machine: `anabranch dev --nodes`, started with fresh data and stopped
-//! by its process ids.
+//! A local Anabranch cluster, started with `anabranch dev --nodes` and empty data.
 
 use super::Harness;
 use super::deployment::Deployment;
@@ -14,19 +13,19 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Nodes, and replicas of every group, where nothing else is said.
+/// The default number of nodes, and of replicas per group.
 pub const NODES: usize = 3;
-/// Groups that hold shards: two for each of three nodes, so that the cluster makes no more by itself.
+/// Two data groups per node, so that the cluster does not create more by itself.
 const GROUPS: usize = 6;
-/// Shards of the stream where nothing else is said.
+/// The default number of shards.
 pub const SHARDS: u32 = 8;
-/// How long it may take to start, to have every replica, and to stop.
+/// The limit for each of starting, replicating and stopping.
 const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A running cluster. Dropped, it is killed and its data removed.
+/// A running cluster. Dropping it kills the nodes and removes their data.
 pub struct Cluster {
-    /// Its nodes end with it.
+    /// The nodes exit with this process.
     parent: Child,
     nodes: Vec<Node>,
     /// How it was started.
@@ -35,7 +34,7 @@ pub struct Cluster {
     shards: u32,
 }
 
-/// What the parent says of a node.
+/// A node, parsed from its `anabranch node` line.
 #[derive(Debug, PartialEq, Eq)]
 struct Node {
     pid: u32,
@@ -43,11 +42,8 @@ struct Node {
 }
 
 impl Cluster {
-    /// Starts so many nodes in an empty directory, waits until every group has all of its replicas, and
-    /// creates the stream of so many shards.
-    ///
-    /// # Errors
-    /// When it does not come so far; what it printed lies in the bench folder.
+    /// Starts the nodes, waits until every group has all its replicas, and creates the stream. The nodes' output goes
+    /// to the bench folder.
     pub fn start(harness: &Harness, nodes: usize, shards: u32) -> anyhow::Result<Cluster> {
         let data = harness.folder.join("cluster");
         if data.exists() {
@@ -79,25 +75,22 @@ impl Cluster {
                 return Ok(seen);
             }
             if let Some(status) = self.parent.try_wait()? {
-                bail!("{} ended with {status} before it {what}", self.command_line);
+                bail!("{} exited with {status} before it {what}", self.command_line);
             }
             if Instant::now() > deadline {
-                bail!("{}: not so within {TIMEOUT:?}: it {what}", self.command_line);
+                bail!("{}: timed out after {TIMEOUT:?} waiting until it {what}", self.command_line);
             }
             std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    /// Asks it to stop and waits.
-    ///
-    /// # Errors
-    /// When it does not stop.
+    /// Sends SIGTERM and waits for the exit.
     pub fn stop(mut self) -> anyhow::Result<()> {
         workspace::run(Command::new("kill").args(["-TERM", &self.parent.id().to_string()]))?;
         let deadline = Instant::now() + TIMEOUT;
         while self.parent.try_wait()?.is_none() {
             if Instant::now() > deadline {
-                bail!("{} does not stop", self.command_line);
+                bail!("{} did not stop in time", self.command_line);
             }
             std::thread::sleep(POLL_INTERVAL);
         }
@@ -130,10 +123,10 @@ impl Deployment for Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // It may have ended already: nothing more is wanted.
+        // The process may have exited already.
         let _ = self.parent.kill();
         let _ = self.parent.wait();
-        // The kernel ends the nodes with their parent; their data is theirs until then.
+        // The kernel kills the nodes after their parent. Wait for that before removing their data.
         let deadline = Instant::now() + TIMEOUT;
         let lives = |node: &Node| Path::new("/proc").join(node.pid.to_string()).exists();
         while self.nodes.iter().any(lives) && Instant::now() < deadline {
@@ -143,7 +136,7 @@ impl Drop for Cluster {
     }
 }
 
-/// The nodes, once the parent has said that all are ready.
+/// Parses the nodes from the parent's output, once it has the ready line.
 fn nodes_in(output: &str) -> Option<Vec<Node>> {
     output.lines().any(|line| line.starts_with("anabranch ready ")).then_some(())?;
     let nodes = output.lines().filter_map(|line| line.strip_prefix("anabranch node "));
@@ -155,7 +148,7 @@ fn nodes_in(output: &str) -> Option<Vec<Node>> {
         .collect()
 }
 
-/// Whether the node tells of every group for shards, each led and with a voter on every node.
+/// Whether the node reports all data groups, each with a leader and a voter on every node.
 fn has_all_replicas(api: SocketAddr, nodes: usize) -> bool {
     let response = http::get(api, "/status").unwrap_or_default();
     let status: Option<Value> = http::body(&response).and_then(|body| serde_json::from_slice(body).ok());
@@ -189,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_is_whole_with_a_leader_and_three_voters() {
+    fn a_group_is_healthy_with_a_leader_and_three_voters() {
         let group = |id: usize, third: &str, leader: Value| {
             let replica = |state: &str| json!({ "state": state });
             json!({ "id": id, "leader": leader, "replicas": [replica("voter"), replica("voter"), replica(third)] })

@@ -1,4 +1,4 @@
-//! `cargo xtask bench compare`: three replicas and one durable node beside rivals, in turn, in one run.
+//! `cargo xtask bench compare`: compares three replicas and one durable node with their rivals.
 
 mod anabranch;
 mod jetstream;
@@ -18,21 +18,20 @@ use crate::probe;
 use anyhow::{Context, bail};
 use results::Results;
 
-/// All that a run gave.
+/// The results of a run.
 #[derive(Default)]
 struct Measured {
     replicated: Results,
     single: Results,
-    /// Bytes per second that the disk takes in order, synced, by each repeat.
+    /// Synced sequential disk throughput in bytes per second, one value per repeat.
     disk: Vec<f64>,
     amplification: Amplification,
 }
 
-/// Measures, and writes docs/benchmarks/compare.md with its plots.
+/// Runs the comparison and writes docs/benchmarks/compare.md with its plots.
 ///
-/// # Errors
-/// When we cannot be measured, or a floor is missed. A rival that cannot be installed or fails is
-/// told in the page, and the floor beside it is missed.
+/// Fails if Anabranch cannot be measured or misses a target. A missing or failing rival is listed on the page, and its
+/// targets count as missed.
 pub fn compare(harness: &Harness) -> anyhow::Result<()> {
     let mut measured = Measured::default();
     let rivals = participant::installed(&replicated::ALL, harness, &mut measured.replicated);
@@ -48,10 +47,10 @@ pub fn compare(harness: &Harness) -> anyhow::Result<()> {
     measured.amplification = amplification::measure(harness).context("write amplification")?;
     results::save_raw(harness, "compare", &[&measured.replicated, &measured.single])?;
     let verdicts = targets::check(&measured);
-    run.publish("Beside others", &pages::body(&measured, &verdicts), &pages::plots(&measured))?;
+    run.publish("Comparison with other systems", &pages::body(&measured, &verdicts), &pages::plots(&measured))?;
     let missed = verdicts.iter().filter(|(holds, _)| !holds).count();
     if missed > 0 {
-        bail!("{missed} of {} floors missed", verdicts.len());
+        bail!("{missed} of {} targets missed", verdicts.len());
     }
     Ok(())
 }

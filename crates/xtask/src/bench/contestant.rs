@@ -1,4 +1,4 @@
-//! Who takes part, with which promise, and how each is started.
+//! The single-node contestants, their durability and their commands.
 
 use super::{Harness, rivals};
 use anyhow::bail;
@@ -6,17 +6,17 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// The credential of every request; the client's `sigv4.rs` signs with the same.
+/// The credential that the load generator's `sigv4.rs` signs with.
 const CREDENTIAL: &str = "access_key = \"benchaccesskey\"\nsecret_key = \"bench-secret-key\"";
 
-/// One who takes part.
+/// A single-node server under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Contestant {
-    /// Us.
+    /// Anabranch.
     Anabranch,
     /// ferrokinesis without a state directory.
     FerrokinesisMemory,
-    /// ferrokinesis with one.
+    /// ferrokinesis with a state directory.
     FerrokinesisDisk,
     /// kinesalite.
     Kinesalite,
@@ -26,12 +26,12 @@ pub enum Contestant {
     Moto,
     /// Parse, append, fdatasync and nothing else.
     NullPipeline,
-    /// Reads the request and answers: the load generator's own limit.
+    /// Reads the request and responds at once, which shows the load generator's limit.
     Sink,
 }
 
 impl Contestant {
-    /// Those that `compare` sets beside one durable node of ours, which is the first.
+    /// Anabranch and the emulators that `compare` measures.
     pub const EMULATORS: [Contestant; 6] = [
         Contestant::Anabranch,
         Contestant::FerrokinesisMemory,
@@ -41,10 +41,10 @@ impl Contestant {
         Contestant::Moto,
     ];
 
-    /// What this wire, this disk and the client can do: no rivals.
+    /// The reference servers, which show the limits of the protocol, the disk and the client.
     pub const LIMITS: [Contestant; 2] = [Contestant::NullPipeline, Contestant::Sink];
 
-    /// All that `quick` compares, in the order of the table.
+    /// The contestants of `quick`, in table order.
     pub const ALL: [Contestant; 5] = [
         Contestant::Anabranch,
         Contestant::FerrokinesisMemory,
@@ -67,7 +67,7 @@ impl Contestant {
         }
     }
 
-    /// What an acknowledgement of it promises.
+    /// What its acknowledgement guarantees.
     pub fn durability(self) -> &'static str {
         match self {
             Contestant::Anabranch => "1 node, fdatasync before every ack, signature verified",
@@ -85,15 +85,12 @@ impl Contestant {
         !matches!(self, Contestant::NullPipeline | Contestant::Sink)
     }
 
-    /// Whether it says at `/metrics` how often it synced.
+    /// Whether it reports its sync count at `/metrics`.
     pub fn counts_syncs(self) -> bool {
         matches!(self, Contestant::Anabranch | Contestant::NullPipeline)
     }
 
-    /// What is missing on this machine, if anything.
-    ///
-    /// # Errors
-    /// Says why a rival could not be installed.
+    /// Installs it if necessary.
     pub fn install(self, harness: &Harness) -> anyhow::Result<()> {
         match self {
             Contestant::FerrokinesisMemory | Contestant::FerrokinesisDisk => rivals::ferrokinesis(harness).map(drop),
@@ -105,9 +102,6 @@ impl Contestant {
     }
 
     /// The command that serves on `port` with its data in `data`.
-    ///
-    /// # Errors
-    /// When its files cannot be written.
     pub fn command(self, harness: &Harness, data: &Path, port: u16) -> anyhow::Result<Command> {
         let port = port.to_string();
         let address = format!("127.0.0.1:{port}");
@@ -132,7 +126,7 @@ impl Contestant {
                 command.args(ferrokinesis(&port)).arg("--state-dir").arg(data.join("state"))
             }
             Contestant::Kinesalite => command.args(["--port", &port, "--createStreamMs", "5", "--shardLimit", "1000"]),
-            // It finds its own files beside where it is started, and serves TLS on another port.
+            // It loads its files from the working directory and also opens a TLS port.
             Contestant::KinesisMock => command
                 .arg("main.js")
                 .current_dir(rivals::kinesis_mock(harness)?)
@@ -152,10 +146,10 @@ fn ferrokinesis(port: &str) -> [&str; 6] {
     ["--port", port, "--create-stream-ms", "1", "--shard-limit", "1000"]
 }
 
-/// Everything is as in `anabranch config example`, but for the limits and the quieter log.
+/// The default configuration, except for disabled limits and a quieter log.
 fn node_config(data: &Path, address: &str) -> anyhow::Result<String> {
     let Some(data) = data.join("data").to_str().map(str::to_owned) else {
-        bail!("{} is no UTF-8", data.display());
+        bail!("{} is not valid UTF-8", data.display());
     };
     Ok(format!(
         "data_dir = {data:?}\nlisten = \"{address}\"\nlimits = \"off\"\n\n\

@@ -1,62 +1,47 @@
-//! What a load is put on: one contestant, or a cluster of ours.
+//! The server or cluster that a load runs against.
 
 use super::usage::{self, Usage};
 use std::time::{Duration, Instant};
 
-/// All processes together use less of a core than this once they have nothing left to do.
+/// A deployment is idle when its processes together use less than this share of a core.
 const IDLE_CORES: f64 = 0.3;
-/// How long they are watched for that, again and again.
+/// The period over which idleness is measured.
 const IDLE_SAMPLE: Duration = Duration::from_millis(500);
-/// How long they may go on with what came before.
+/// The longest wait for idleness.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A running server, or several that are one.
+/// A running server or cluster.
 pub trait Deployment {
-    /// Where it takes requests: one address, or several with commas between them.
+    /// Its API addresses, separated by commas.
     fn addresses(&self) -> String;
 
     /// Shards of its stream.
     fn shards(&self) -> u32;
 
-    /// Its processes.
+    /// Its process ids.
     fn pids(&self) -> Vec<u32>;
 
-    /// What all of its processes have used so far.
-    ///
-    /// # Errors
-    /// When one of them ended.
+    /// The total resource use of its processes so far. Fails if one has exited.
     fn usage(&self) -> anyhow::Result<Usage> {
         self.pids().into_iter().map(Usage::of).sum()
     }
 
-    /// Memory that they hold now, shared pages counted for each.
-    ///
-    /// # Errors
-    /// When one of them ended.
+    /// The total resident memory of its processes. Shared pages count once per process.
     fn resident_bytes(&self) -> anyhow::Result<u64> {
         self.pids().into_iter().map(usage::resident_bytes).sum()
     }
 
-    /// How often its logs were synced; none where nobody counts.
-    ///
-    /// # Errors
-    /// When it does not answer.
+    /// The total number of log syncs, if it reports them.
     fn syncs(&self) -> anyhow::Result<Option<u64>>;
 }
 
-/// Waits until the servers have flushed and merged what came before; for a while only, since what they
-/// have left after that is theirs at any load.
-///
-/// # Errors
-/// When one of them has ended.
+/// Waits for flushes and compactions from the previous load. The wait is bounded, because work that outlasts it is part
+/// of the normal cost.
 pub fn wait_for_idle(deployment: &dyn Deployment) -> anyhow::Result<()> {
     wait_for_idle_within(deployment, IDLE_TIMEOUT)
 }
 
-/// The same, for at most so long.
-///
-/// # Errors
-/// When one of them has ended.
+/// Like [`wait_for_idle`], with a custom timeout.
 pub fn wait_for_idle_within(deployment: &dyn Deployment, timeout: Duration) -> anyhow::Result<()> {
     let deadline = Instant::now() + timeout;
     while Instant::now() < deadline {
@@ -67,6 +52,6 @@ pub fn wait_for_idle_within(deployment: &dyn Deployment, timeout: Duration) -> a
             return Ok(());
         }
     }
-    eprintln!("   the servers were still at work after {timeout:?}");
+    eprintln!("   the servers were still busy after {timeout:?}");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask bench full`: our own speed and cost over shards, record sizes, replicas, wires and rates.
+//! `cargo xtask bench full`: Anabranch's speed and cost by shard count, record size, replicas, protocol and rate.
 
 mod idle;
 mod matrix;
@@ -13,20 +13,18 @@ use std::fs::File;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-/// All that a run gave.
+/// The results of a run.
 #[derive(Debug, Default)]
 struct Measured {
     cells: Vec<Cell>,
     idle: Vec<idle::Idle>,
     amplification: Option<Amplification>,
-    /// What could not be measured, and why.
+    /// Failed measurements, with the reason.
     failures: Vec<String>,
 }
 
-/// Measures each cell once, and writes docs/benchmarks/full.md with its plots.
-///
-/// # Errors
-/// When a cell could not be measured; the page has the others all the same.
+/// Measures each cell once and writes docs/benchmarks/full.md with its plots. If a cell fails, the page is still
+/// written and an error is returned.
 pub fn full(harness: &Harness) -> anyhow::Result<()> {
     let plan = Plan::of(harness.options);
     let shapes = plan.shapes();
@@ -51,9 +49,9 @@ pub fn full(harness: &Harness) -> anyhow::Result<()> {
         Ok(amplification) => measured.amplification = Some(amplification),
         Err(error) => measured.fail("write amplification", &error),
     }
-    save_raw(harness, &measured).context("keep the raw output")?;
+    save_raw(harness, &measured).context("save the raw output")?;
     run.publish(
-        "Speed and cost of one and of three nodes",
+        "Speed and cost of one and three nodes",
         &pages::body(&plan, &measured),
         &pages::plots(&plan, &measured),
     )?;
@@ -64,7 +62,7 @@ pub fn full(harness: &Harness) -> anyhow::Result<()> {
 }
 
 impl Measured {
-    /// Something could not be measured.
+    /// Records a failed measurement.
     fn fail(&mut self, what: &str, error: &anyhow::Error) {
         let line = format!("{what}: {error:#}");
         eprintln!("   {line}");
@@ -79,7 +77,7 @@ fn report_progress(started: Instant, done: usize, all: usize, shape: Shape) {
     eprintln!("   {}/{all}: {}{left}", done + 1, shape.name());
 }
 
-/// A line for each cell.
+/// Saves the raw results, one line per cell.
 fn save_raw(harness: &Harness, measured: &Measured) -> anyhow::Result<()> {
     let mut file = File::create(harness.folder.join("full.jsonl"))?;
     for cell in &measured.cells {

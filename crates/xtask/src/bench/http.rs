@@ -1,14 +1,11 @@
-//! Pages of a server, over a connection of their own.
+//! A minimal HTTP client for a server's status endpoints.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// The whole answer, head and body; one whose connection is kept open all the same is read until
-/// it is silent.
-///
-/// # Errors
-/// When nobody listens.
+/// Returns the raw response, including its headers. If the server keeps the connection open, reading ends after a
+/// second of silence.
 pub fn get(address: SocketAddr, path: &str) -> std::io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(Duration::from_secs(1)))?;
@@ -24,18 +21,18 @@ pub fn get(address: SocketAddr, path: &str) -> std::io::Result<Vec<u8>> {
     Ok(response)
 }
 
-/// What stands behind an answer's head; none when the head is not whole.
+/// The body of a raw response, if its headers are complete.
 pub fn body(response: &[u8]) -> Option<&[u8]> {
     const END: &[u8] = b"\r\n\r\n";
     let at = response.windows(END.len()).position(|bytes| bytes == END)?;
     Some(&response[at + END.len()..])
 }
 
-/// How often a node has synced its log, by its `/metrics`.
+/// Parses the number of log syncs from a `/metrics` response.
 pub fn syncs_in(response: &[u8]) -> Option<u64> {
     let text = String::from_utf8_lossy(response);
     let line = text.lines().find_map(|line| line.strip_prefix("anabranch_log_syncs_total ").map(str::to_owned))?;
-    // Only a whole line is a number; the last one may still be on its way.
+    // The last line may be truncated, so require its line feed.
     text.contains(&format!("{line}\n")).then(|| line.trim().parse().ok()).flatten()
 }
 
@@ -44,14 +41,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_of_syncs_is_read_once_its_line_is_whole() {
+    fn the_sync_count_is_read_only_from_a_complete_line() {
         assert_eq!(syncs_in(b"# HELP x\nanabranch_log_syncs_total 12\n"), Some(12));
         assert_eq!(syncs_in(b"# HELP x\nanabranch_log_syncs_total 12"), None);
         assert_eq!(syncs_in(b"other 1\n"), None);
     }
 
     #[test]
-    fn a_body_stands_behind_the_head() {
+    fn the_body_follows_the_headers() {
         assert_eq!(body(b"HTTP/1.1 200 OK\r\nA: b\r\n\r\n{}"), Some(&b"{}"[..]));
         assert_eq!(body(b"HTTP/1.1 200 OK\r\n"), None);
     }

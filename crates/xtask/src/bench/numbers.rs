@@ -1,9 +1,9 @@
 //! Median and spread of a few repeats.
 
-/// Of the same cell, repeated.
+/// The summary of one cell's repeats.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Spread {
-    /// The middle one; of an even number the mean of the two in the middle.
+    /// The median. For an even count, the mean of the two middle values.
     pub median: f64,
     /// The smallest.
     pub min: f64,
@@ -12,7 +12,7 @@ pub struct Spread {
 }
 
 impl Spread {
-    /// Of these values; none of no values.
+    /// Summarises the values, if there are any.
     pub fn of(values: impl IntoIterator<Item = f64>) -> Option<Spread> {
         let mut sorted: Vec<f64> = values.into_iter().collect();
         sorted.sort_by(f64::total_cmp);
@@ -23,7 +23,7 @@ impl Spread {
     }
 }
 
-/// A number of records, short.
+/// Formats a number in thousands, such as `12.3k`.
 pub fn thousands(number: f64) -> String {
     format!("{:.1}k", number / 1000.0)
 }

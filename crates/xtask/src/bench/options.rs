@@ -1,52 +1,46 @@
-//! What is measured, and how, by the command line.
+//! The command line of `cargo xtask bench`.
 
-/// Which bench.
+/// A benchmark suite.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Suite {
     /// The emulators, one node and three nodes, in eight minutes.
     Quick,
-    /// Three replicas and one durable node beside rivals.
+    /// Three replicas and one durable node, compared with rivals.
     Compare,
-    /// Our own speed and cost over a matrix.
+    /// Anabranch's speed and cost over a matrix.
     Full,
 }
 
-/// How it is measured.
+/// The options of a run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Options {
-    /// With the binaries that the last build left.
+    /// Uses the binaries of the last build.
     pub as_built: bool,
-    /// Once and for a moment only, to see that it works: the pages stay in the target directory.
+    /// Runs each cell once and briefly, as a smoke test. The pages stay in the target directory.
     pub trial: bool,
 }
 
 impl Suite {
-    /// Reads its name.
-    ///
-    /// # Errors
-    /// Names the ones there are.
+    /// Parses a suite's name.
     pub fn parse(word: &str) -> Result<Suite, String> {
         match word {
             "quick" => Ok(Suite::Quick),
             "compare" => Ok(Suite::Compare),
             "full" => Ok(Suite::Full),
-            other => Err(format!("bench: {other:?} is none of quick, compare, full")),
+            other => Err(format!("bench: {other:?} is not a suite; use quick, compare or full")),
         }
     }
 }
 
 impl Options {
-    /// Reads what follows the name.
-    ///
-    /// # Errors
-    /// Names the first word that is no option.
+    /// Parses the arguments after the suite's name.
     pub fn parse(words: &[&str]) -> Result<Options, String> {
         let mut options = Options::default();
         for word in words {
             match *word {
                 "--as-built" => options.as_built = true,
                 "--trial" => options.trial = true,
-                other => return Err(format!("bench: {other:?} is neither --as-built nor --trial")),
+                other => return Err(format!("bench: {other:?} is not an option; use --as-built or --trial")),
             }
         }
         Ok(options)
@@ -62,12 +56,12 @@ impl Options {
         if self.trial { 1.0 } else { 3.0 }
     }
 
-    /// How long it runs before that, in seconds.
+    /// The warm-up before each cell, in seconds.
     pub fn warm_up_seconds(self) -> f64 {
         0.5
     }
 
-    /// The options as one types them, each with a space before it.
+    /// The options as command-line text, each with a leading space.
     pub fn spelled(self) -> String {
         let output = [(self.as_built, " --as-built"), (self.trial, " --trial")];
         output.iter().filter(|(is_set, _)| *is_set).map(|(_, word)| *word).collect()

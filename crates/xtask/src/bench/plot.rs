@@ -1,4 +1,4 @@
-//! Small plots as SVG: readable on white and on dark pages, and without anything from outside.
+//! Small self-contained SVG plots that are readable on light and dark pages.
 
 mod bars;
 mod lines;
@@ -6,14 +6,14 @@ mod lines;
 pub use bars::{Bar, Bars};
 pub use lines::{Line, Lines};
 
-/// Ink of text and axes: as far from white as from black.
+/// A mid grey for text and axes.
 const TEXT_COLOUR: &str = "#768390";
-/// The finer lines.
+/// The stroke of grid lines.
 const GRID: &str = "#768390\" stroke-opacity=\"0.3";
-/// Ours first; all of them can be told apart on both grounds, also by those who see red and green alike.
+/// Anabranch's colour is first. All are distinguishable on both backgrounds and with red-green colour blindness.
 const COLOURS: [&str; 8] = ["#2f81f7", "#d4813c", "#3d9a6b", "#b56bc4", "#8b949e", "#c9a227", "#4bb0c4", "#d16877"];
 
-/// The picture around `body`.
+/// Wraps `body` in an SVG document.
 fn document(width: f64, height: f64, title: &str, body: &str) -> String {
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" \
@@ -27,7 +27,7 @@ fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-/// A number, as short as it can be read.
+/// Formats a number compactly.
 fn short(number: f64) -> String {
     match number.abs() {
         size if size >= 1e6 => format!("{:.2}M", number / 1e6),
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn signs_of_the_language_are_text() {
+    fn xml_characters_are_escaped() {
         assert!(document(1.0, 1.0, "a < b & c", "").contains("<title>a &lt; b &amp; c</title>"));
     }
 }

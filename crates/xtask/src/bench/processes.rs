@@ -1,4 +1,4 @@
-//! The processes of a rival's cluster, started with fresh data and ended by their ids.
+//! The processes of a rival's cluster.
 
 use super::Harness;
 use crate::workspace;
@@ -13,22 +13,18 @@ use std::time::{Duration, Instant};
 const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Running processes. Dropped, they are killed and their data removed.
+/// Running processes. Dropping this kills them and removes their data.
 pub struct Processes {
     children: Vec<Child>,
     /// How each was started.
     pub command_lines: Vec<String>,
-    /// Where each takes requests.
+    /// The API address of each process.
     pub addresses: Vec<SocketAddr>,
     data: PathBuf,
 }
 
 impl Processes {
-    /// Starts `commands`, which keep their data in `data` and listen at `addresses`, and waits until
-    /// all listen. What they print lies in the bench folder.
-    ///
-    /// # Errors
-    /// When one does not start.
+    /// Starts `commands` and waits until all `addresses` accept connections. Their output goes to the bench folder.
     pub fn start(
         harness: &Harness,
         name: &str,
@@ -49,32 +45,29 @@ impl Processes {
         Ok(processes)
     }
 
-    /// Looks again and again.
-    ///
-    /// # Errors
-    /// When a process ends before it is so, or it takes too long.
+    /// Polls `condition`. Fails if a process exits or the timeout passes.
     pub fn wait_until(&mut self, what: &str, condition: impl Fn() -> bool) -> anyhow::Result<()> {
         let deadline = Instant::now() + TIMEOUT;
         while !condition() {
             for (child, command_line) in self.children.iter_mut().zip(&self.command_lines) {
                 if let Some(status) = child.try_wait()? {
-                    bail!("{command_line} ended with {status} before it {what}");
+                    bail!("{command_line} exited with {status} before it {what}");
                 }
             }
             if Instant::now() > deadline {
-                bail!("not so within {TIMEOUT:?}: every process of {:?} {what}", self.command_lines);
+                bail!("timed out after {TIMEOUT:?} waiting until every process of {:?} {what}", self.command_lines);
             }
             std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
-    /// Their ids.
+    /// The process ids.
     pub fn pids(&self) -> Vec<u32> {
         self.children.iter().map(Child::id).collect()
     }
 
-    /// Where they take requests, with commas between.
+    /// The API addresses, separated by commas.
     pub fn joined_addresses(&self) -> String {
         self.addresses.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(",")
     }
@@ -82,7 +75,7 @@ impl Processes {
 
 impl Drop for Processes {
     fn drop(&mut self) {
-        // They may have ended already: nothing more is wanted.
+        // The processes may have exited already.
         for child in &mut self.children {
             let _ = child.kill();
         }
@@ -93,10 +86,7 @@ impl Drop for Processes {
     }
 }
 
-/// An empty folder of this name in the bench folder.
-///
-/// # Errors
-/// When it cannot be made.
+/// Creates an empty subfolder of the bench folder.
 pub fn fresh_folder(harness: &Harness, name: &str) -> anyhow::Result<PathBuf> {
     let folder = harness.folder.join(name);
     if folder.exists() {
@@ -106,12 +96,9 @@ pub fn fresh_folder(harness: &Harness, name: &str) -> anyhow::Result<PathBuf> {
     Ok(folder)
 }
 
-/// Addresses on loopback that nobody listens at.
-///
-/// # Errors
-/// When there are none.
+/// Finds unused loopback addresses.
 pub fn free_addresses(count: usize) -> anyhow::Result<Vec<SocketAddr>> {
-    // All are held until the last is known, so that none comes twice.
+    // Keep all listeners open until the end, so that no port repeats.
     let listeners: Vec<TcpListener> =
         (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<_, _>>()?;
     Ok(listeners.iter().map(TcpListener::local_addr).collect::<Result<_, _>>()?)

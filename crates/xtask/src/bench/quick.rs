@@ -1,4 +1,4 @@
-//! `cargo xtask bench quick`: every contestant, every load, three times, in turn.
+//! `cargo xtask bench quick`: three interleaved repeats of every contestant and load.
 
 use super::Harness;
 use super::cell::{self, Load};
@@ -23,10 +23,7 @@ const LOADS: [Load; 5] = [
     Load::Read { connections: 8 },
 ];
 
-/// Measures, prints the tables and keeps them under the target directory.
-///
-/// # Errors
-/// When something cannot be built or started, or a floor is missed.
+/// Runs the suite, prints its tables and saves them in the target directory. Fails if a target is missed.
 pub fn quick(harness: &Harness) -> anyhow::Result<()> {
     let contestants: Vec<Contestant> =
         Contestant::ALL.into_iter().filter(|contestant| takes_part(*contestant, harness)).collect();
@@ -43,10 +40,10 @@ pub fn quick(harness: &Harness) -> anyhow::Result<()> {
     let mut verdicts = targets::check(&LOADS, &samples, &cost);
     verdicts.extend(targets::check_three_nodes(&three, &samples));
     let mut page = format!(
-        "commit {}{}, release profile, 64 shards (three nodes: 8), limits off, {} repeats in turn, {:.0} s in all\n\n\
+        "commit {}{}, release profile, 64 shards (three nodes: 8), limits off, {} interleaved repeats, {:.0} s in total\n\n\
          - before: {before}\n- after: {after}\n",
         published::commit(harness.workspace)?,
-        if harness.options.as_built { " (binaries as an earlier build left them)" } else { "" },
+        if harness.options.as_built { " (binaries from an earlier build)" } else { "" },
         harness.options.repeats(),
         started.elapsed().as_secs_f64()
     );
@@ -54,24 +51,24 @@ pub fn quick(harness: &Harness) -> anyhow::Result<()> {
     page += &table::cells(&LOADS, &rows, &samples);
     page += &table::costs(&cost);
     page += &three_nodes_table::page(&three, &samples);
-    page += "\nFloors:\n\n";
+    page += "\nTargets:\n\n";
     for (holds, line) in &verdicts {
-        page += &format!("- {} {line}\n", if *holds { "reached" } else { "MISSED" });
+        page += &format!("- {}: {line}\n", if *holds { "met" } else { "MISSED" });
     }
     let path = harness.folder.join("quick.md");
     fs::write(&path, &page)?;
-    println!("{page}\nkept as {}", path.display());
+    println!("{page}\nsaved as {}", path.display());
     let missed = verdicts.iter().filter(|(holds, _)| !holds).count();
     if missed > 0 {
-        bail!("{missed} of {} floors missed", verdicts.len());
+        bail!("{missed} of {} targets missed", verdicts.len());
     }
     Ok(())
 }
 
-/// What the machine is like right now, which is also printed.
+/// Probes the machine, and prints and returns the result.
 fn machine(folder: &Path) -> anyhow::Result<String> {
     let disk = probe::disk_bytes_per_second(folder)? / f64::from(1 << 20);
-    let machine = format!("{}; {disk:.0} MiB/s written in order, each MiB synced", probe::text(folder)?);
+    let machine = format!("{}; {disk:.0} MiB/s of sequential writes with a sync per MiB", probe::text(folder)?);
     eprintln!("   machine: {machine}");
     Ok(machine)
 }
@@ -82,7 +79,7 @@ fn takes_part(contestant: Contestant, harness: &Harness) -> bool {
 
 type Started = Vec<(Contestant, String)>;
 
-/// Every repeat starts each contestant afresh, another one first, and three nodes behind them.
+/// Each repeat restarts every contestant, in rotating order, and ends with the three-node cluster.
 fn measure(
     harness: &Harness,
     contestants: &[Contestant],
@@ -116,7 +113,7 @@ fn measure(
                 )?;
                 samples.add(load, contestant, sample);
             }
-            // Its data is dropped with it: an orderly stop is measured once, by the amplification.
+            // Kill the server. Only the write amplification run measures a graceful stop.
             drop(server);
         }
         three.repeat(harness, repeat, raw)?;

@@ -1,4 +1,4 @@
-//! Installs rivals under the target directory, once.
+//! Installs the rivals in the target directory. Each function installs its rival only if it is missing.
 
 use super::Harness;
 use crate::workspace::{self, Workspace};
@@ -6,19 +6,16 @@ use anyhow::{Context, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// NATS, with JetStream in it.
+/// The NATS server, which includes JetStream.
 pub const NATS_VERSION: &str = "2.15.2";
 /// Apache Kafka.
 pub const KAFKA_VERSION: &str = "4.4.0";
-/// What Kafka logs with; without one it warns, with this one it is silent.
+/// The no-op logger for Kafka, which warns if it has no logger.
 const SLF4J_VERSION: &str = "1.7.36";
 const KINESIS_MOCK_VERSION: &str = "0.6.2";
 const MOTO_VERSION: &str = "5.2.5";
 
-/// The binary of ferrokinesis 0.7.0, built when it is not there.
-///
-/// # Errors
-/// When it cannot be fetched or built.
+/// The binary of ferrokinesis 0.7.0.
 pub fn ferrokinesis(harness: &Harness) -> anyhow::Result<PathBuf> {
     let root = harness.workspace.target().join("rivals");
     let binary = root.join("bin/ferrokinesis");
@@ -27,14 +24,11 @@ pub fn ferrokinesis(harness: &Harness) -> anyhow::Result<PathBuf> {
         cargo.args(["install", "ferrokinesis@0.7.0", "--locked", "--root"]).arg(&root);
         workspace::run(cargo.env("CARGO_TARGET_DIR", root.join("build"))).context("install ferrokinesis")?;
     }
-    ensure!(binary.is_file(), "cargo left no {}", binary.display());
+    ensure!(binary.is_file(), "cargo did not create {}", binary.display());
     Ok(binary)
 }
 
-/// The command of kinesalite 3.3.3, fetched when it is not there.
-///
-/// # Errors
-/// When npm is missing or cannot fetch it.
+/// The executable of kinesalite 3.3.3. Needs npm.
 pub fn kinesalite(harness: &Harness) -> anyhow::Result<PathBuf> {
     let root = harness.workspace.target().join("rivals");
     let command = root.join("node_modules/.bin/kinesalite");
@@ -44,14 +38,11 @@ pub fn kinesalite(harness: &Harness) -> anyhow::Result<PathBuf> {
         npm.args(["install", "kinesalite@3.3.3", "--omit=optional", "--no-audit", "--no-fund", "--prefix"]).arg(&root);
         workspace::run(npm.stdout(std::io::stderr())).context("install kinesalite")?;
     }
-    ensure!(command.is_file(), "npm left no {}", command.display());
+    ensure!(command.is_file(), "npm did not create {}", command.display());
     Ok(command)
 }
 
-/// The folder of kinesis-mock, fetched when it is not there.
-///
-/// # Errors
-/// When npm is missing or cannot fetch it.
+/// The folder of kinesis-mock. Needs npm.
 pub fn kinesis_mock(harness: &Harness) -> anyhow::Result<PathBuf> {
     let root = folder(harness.workspace, "kinesis-mock", KINESIS_MOCK_VERSION)?;
     let package = root.join("node_modules/kinesis-local");
@@ -60,32 +51,26 @@ pub fn kinesis_mock(harness: &Harness) -> anyhow::Result<PathBuf> {
         npm.args(["install", &format!("kinesis-local@{KINESIS_MOCK_VERSION}"), "--no-audit", "--no-fund", "--prefix"]);
         workspace::run(npm.arg(&root).stdout(std::io::stderr())).context("install kinesis-mock")?;
     }
-    ensure!(package.join("main.js").is_file(), "npm left no {}", package.display());
+    ensure!(package.join("main.js").is_file(), "npm did not create {}", package.display());
     Ok(package)
 }
 
-/// The command of moto, in an environment of its own.
-///
-/// # Errors
-/// When Python is missing or pip cannot fetch it.
+/// The executable of moto, in its own virtual environment.
 pub fn moto(harness: &Harness) -> anyhow::Result<PathBuf> {
     let root = folder(harness.workspace, "moto", MOTO_VERSION)?;
     let command = root.join("bin/moto_server");
     if !command.is_file() {
         let mut python = harness.workspace.command("python3");
-        workspace::run(python.args(["-m", "venv"]).arg(&root)).context("an environment for moto")?;
+        workspace::run(python.args(["-m", "venv"]).arg(&root)).context("create a virtual environment for moto")?;
         let mut pip = harness.workspace.command(root.join("bin/pip"));
         pip.args(["install", "--quiet", &format!("moto[server]=={MOTO_VERSION}")]);
         workspace::run(pip.stdout(std::io::stderr())).context("install moto")?;
     }
-    ensure!(command.is_file(), "pip left no {}", command.display());
+    ensure!(command.is_file(), "pip did not create {}", command.display());
     Ok(command)
 }
 
-/// The binary of nats-server, built when it is not there.
-///
-/// # Errors
-/// When Go is missing or cannot fetch or build it.
+/// The binary of nats-server. Needs Go.
 pub fn nats_server(harness: &Harness) -> anyhow::Result<PathBuf> {
     let root = folder(harness.workspace, "nats", NATS_VERSION)?;
     let binary = root.join("nats-server");
@@ -94,18 +79,15 @@ pub fn nats_server(harness: &Harness) -> anyhow::Result<PathBuf> {
         go.args(["install", &format!("github.com/nats-io/nats-server/v2@v{NATS_VERSION}")]);
         workspace::run(go.env("GOBIN", &root)).context("install nats-server")?;
     }
-    ensure!(binary.is_file(), "go left no {}", binary.display());
+    ensure!(binary.is_file(), "go did not create {}", binary.display());
     Ok(binary)
 }
 
-/// The folder with Kafka's jars and those they need, fetched when it is not there.
-///
-/// # Errors
-/// When Java or Maven is missing, or it cannot be fetched.
+/// The folder with the jars of Kafka and its dependencies. Needs Java and Maven.
 pub fn kafka(harness: &Harness) -> anyhow::Result<PathBuf> {
     ensure!(workspace::works(harness.workspace.command("java").arg("-version")), "java is not installed");
     let root = folder(harness.workspace, "kafka", KAFKA_VERSION)?;
-    // Maven may end half-way: the jars count once this file is there.
+    // Maven can fail partway, so a marker file records a complete download.
     let (jars, complete) = (root.join("jars"), root.join("complete"));
     if !complete.is_file() {
         fs::write(root.join("pom.xml"), kafka_pom())?;
@@ -119,19 +101,19 @@ pub fn kafka(harness: &Harness) -> anyhow::Result<PathBuf> {
     Ok(jars)
 }
 
-/// Where a rival of this version is installed; made when it is not there.
+/// Creates the installation folder of a rival.
 fn folder(workspace: &Workspace, name: &str, version: &str) -> anyhow::Result<PathBuf> {
     let folder = versioned(&workspace.target().join("rivals"), name, version);
     fs::create_dir_all(&folder)?;
     Ok(folder)
 }
 
-/// Another version is another folder, so that a change of the pin installs it.
+/// Each version has its own folder, so changing a version triggers an install.
 fn versioned(rivals: &Path, name: &str, version: &str) -> PathBuf {
     rivals.join(format!("{name}-{version}"))
 }
 
-/// What Maven is to fetch.
+/// The POM that lists Kafka's artifacts.
 fn kafka_pom() -> String {
     let dependency = |group: &str, artifact: &str, version: &str| {
         format!(
@@ -156,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_version_lies_in_another_folder() {
+    fn each_version_has_its_own_folder() {
         let folder = |version| versioned(Path::new("rivals"), "kafka", version);
         assert_eq!(folder("4.4.0"), Path::new("rivals/kafka-4.4.0"));
         assert_ne!(folder("4.4.0"), folder("4.4.1"));

@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 pub struct Samples(BTreeMap<(Load, Contestant), Vec<Sample>>);
 
 impl Samples {
-    /// One more.
+    /// Adds a sample.
     pub fn add(&mut self, load: Load, contestant: Contestant, sample: Sample) {
         self.0.entry((load, contestant)).or_default().push(sample);
     }
 
-    /// Repeats of one cell; empty where the contestant did not take part.
+    /// The repeats of one cell. Empty if the contestant did not run.
     pub fn of(&self, load: Load, contestant: Contestant) -> &[Sample] {
         self.0.get(&(load, contestant)).map_or(&[], Vec::as_slice)
     }
@@ -30,7 +30,7 @@ impl Samples {
         Some(self.spread(load, contestant, |sample| sample.records_per_second)?.median)
     }
 
-    /// How many times the median rate of `contestant` that of `other` fits into.
+    /// The median rate of `contestant` divided by that of `other`.
     pub fn ratio(&self, load: Load, contestant: Contestant, other: Contestant) -> Option<f64> {
         Some(self.rate(load, contestant)? / self.rate(load, other)?)
     }

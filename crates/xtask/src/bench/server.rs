@@ -1,4 +1,4 @@
-//! One contestant, started with fresh data and stopped by its process id.
+//! A single-node contestant, started with empty data.
 
 use super::Harness;
 use super::contestant::Contestant;
@@ -15,13 +15,13 @@ use std::time::{Duration, Instant};
 
 /// The stream that is written and read.
 pub const STREAM: &str = "bench";
-/// Its shards where nothing else is said.
+/// The default number of shards.
 pub const SHARDS: u32 = 64;
 /// How long a contestant may take to stop, flushes included.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A running contestant. Dropped, it is killed and its data removed.
+/// A running contestant. Dropping it kills the process and removes its data.
 pub struct Server {
     child: Child,
     /// Where it listens.
@@ -34,10 +34,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts it in an empty directory and waits until its stream of so many shards can be written.
-    ///
-    /// # Errors
-    /// When it does not start; what it printed lies in the bench folder.
+    /// Starts the contestant and waits until its stream is writable. Its output goes to the bench folder.
     pub fn start(harness: &Harness, contestant: Contestant, shards: u32) -> anyhow::Result<Server> {
         let data = harness.folder.join("data");
         if data.exists() {
@@ -54,7 +51,7 @@ impl Server {
         let server = Server { child, address, command_line, data, shards, counts_syncs: contestant.counts_syncs() };
         server.wait_until(|address| TcpStream::connect(address).is_ok())?;
         if contestant.has_streams() {
-            // Whoever has such a page says there when calls are served; the others serve by now.
+            // A server with a readiness endpoint returns 503 until it is ready. The others are ready by now.
             server.wait_until(|address| {
                 http::get(address, "/health/ready").is_ok_and(|response| !is_unavailable(&response))
             })?;
@@ -77,24 +74,21 @@ impl Server {
         let deadline = Instant::now() + STOP_TIMEOUT;
         while !serves(self.address) {
             if Instant::now() > deadline || usage::has_ended(self.child.id())? {
-                bail!("{} does not serve", self.command_line);
+                bail!("{} did not become ready", self.command_line);
             }
             std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
-    /// Asks it to stop, waits, and returns what it used in its whole life.
-    ///
-    /// # Errors
-    /// When it does not stop.
+    /// Stops the server gracefully and returns its total resource use.
     pub fn stop(mut self) -> anyhow::Result<Usage> {
         let pid = self.child.id();
         workspace::run(Command::new("kill").args(["-TERM", &pid.to_string()]))?;
         let deadline = Instant::now() + STOP_TIMEOUT;
         while !usage::has_ended(pid)? {
             if Instant::now() > deadline {
-                bail!("{} does not stop", self.command_line);
+                bail!("{} did not stop in time", self.command_line);
             }
             std::thread::sleep(POLL_INTERVAL);
         }
@@ -127,14 +121,13 @@ impl Deployment for Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended, and its data may be gone: nothing more is wanted.
+        // The process and its data may be gone already.
         let _ = self.child.kill();
         let _ = self.child.wait();
         let _ = fs::remove_dir_all(&self.data);
     }
 }
 
-/// Whether an answer says that calls are not served yet.
 fn is_unavailable(response: &[u8]) -> bool {
     response.starts_with(b"HTTP/1.1 503")
 }

@@ -1,4 +1,4 @@
-//! What a small durable write costs while something else loads the disk.
+//! Measures the latency of a small durable write while the disk is under load.
 
 use anyhow::{Context, ensure};
 use std::fs::{self, File};
@@ -9,12 +9,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Bytes of each write.
 const WRITE_BYTES: usize = 4096;
-/// Between two of them: a probe without pauses would take a good part of the disk and of a core.
+/// The pause between writes, which keeps the probe's own disk and CPU load low.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// A thread that appends and syncs now and then, until it is stopped.
+/// A thread that appends and syncs periodically until it is stopped.
 pub struct SyncProbe {
     path: PathBuf,
     stops: Arc<AtomicBool>,
@@ -22,10 +21,7 @@ pub struct SyncProbe {
 }
 
 impl SyncProbe {
-    /// Starts it on the disk of `folder`.
-    ///
-    /// # Errors
-    /// When its file cannot be made.
+    /// Starts the probe on the disk of `folder`.
     pub fn start(folder: &Path) -> anyhow::Result<SyncProbe> {
         let path = folder.join("sync-probe");
         let file = File::create(&path).with_context(|| format!("create {}", path.display()))?;
@@ -35,16 +31,13 @@ impl SyncProbe {
         Ok(SyncProbe { path, stops, thread })
     }
 
-    /// Stops it: the median time of a write with its fdatasync, in milliseconds.
-    ///
-    /// # Errors
-    /// When a write failed, or none was done.
+    /// Stops the probe and returns the median latency in milliseconds.
     pub fn stop(self) -> anyhow::Result<f64> {
         self.stops.store(true, Ordering::Relaxed);
         let times = self.thread.join().map_err(|_| anyhow::anyhow!("the probe panicked"))?;
         fs::remove_file(&self.path)?;
         let mut times = times.context("the probe's file")?;
-        ensure!(!times.is_empty(), "the probe has done nothing");
+        ensure!(!times.is_empty(), "the probe completed no write");
         times.sort();
         Ok(times[times.len() / 2].as_secs_f64() * 1000.0)
     }

@@ -1,4 +1,4 @@
-//! The tables, as Markdown.
+//! Renders the single-node tables as Markdown.
 
 use super::amplification::Amplification;
 use super::cell::{Load, Sample};
@@ -14,8 +14,8 @@ pub fn cells(loads: &[Load], contestants: &[Contestant], samples: &Samples) -> S
     let mut text = String::new();
     for load in loads {
         text += &format!(
-            "\n{}\n\n| | records/s, median (least to most) | of null pipeline | p50 ms | p99 ms | CPU-s/GiB | log syncs/s \
-             | client, of a core | refused |\n|---|---|---|---|---|---|---|---|---|\n",
+            "\n{}\n\n| | records/s, median (min to max) | of null pipeline | p50 ms | p99 ms | CPU-s/GiB | log syncs/s \
+             | client CPU | rejected |\n|---|---|---|---|---|---|---|---|---|\n",
             load.name()
         );
         for contestant in contestants {
@@ -43,7 +43,7 @@ fn row(load: Load, contestant: Contestant, samples: &Samples) -> Option<String> 
     Some(row)
 }
 
-/// What an acknowledgement of each promises, and how each was started.
+/// The durability and command line of each contestant.
 pub fn classes(started: &[(Contestant, String)]) -> String {
     let mut text = "\n| | durability class | command line |\n|---|---|---|\n".to_owned();
     for (contestant, command_line) in started {
@@ -52,15 +52,15 @@ pub fn classes(started: &[(Contestant, String)]) -> String {
     text
 }
 
-/// What 4 GiB cost us.
+/// The results of the write amplification run.
 pub fn costs(cost: &Amplification) -> String {
     let gib = cost.record_bytes as f64 / GIB;
     format!(
-        "\nanabranch, {gib:.2} GiB in by PutRecords 500 × 1 KiB, 8 connections, until it has stopped:\n\n\
-         | write amplification | by |\n|---|---|\n\
+        "\nanabranch, {gib:.2} GiB through PutRecords 500 × 1 KiB with 8 connections, including a graceful stop:\n\n\
+         | write amplification | source |\n|---|---|\n\
          | **{:.2}** | write_bytes of the process (a page counts again whenever it becomes dirty) |\n\
-         | {:.2} | bytes handed to write calls, answers taken off |\n\
-         | {:.2} | sectors the whole disk wrote meanwhile, other processes included |\n\n\
+         | {:.2} | bytes passed to write calls, excluding responses |\n\
+         | {:.2} | sectors written to the whole disk, including other processes |\n\n\
          {:.1} CPU-seconds per GiB; {:.1} MiB/s; {:.0} log syncs, {:.0} KiB of record data per sync\n",
         cost.of_process(),
         cost.per_record_byte(cost.call_bytes),
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_tells_the_median_its_spread_and_the_share_of_the_null_pipeline() {
+    fn a_row_shows_the_median_its_spread_and_the_share_of_the_null_pipeline() {
         let load = Load::Put { records: 100, connections: 16 };
         let mut samples = Samples::default();
         for rate in [10_000.0, 30_000.0, 20_000.0] {

@@ -1,4 +1,4 @@
-//! What a run must reach.
+//! The performance targets of `quick`.
 
 use super::amplification::Amplification;
 use super::cell::Load;
@@ -7,22 +7,22 @@ use super::numbers::Spread;
 use super::samples::Samples;
 use super::three_nodes::{self, AtHalf, ThreeNodes};
 
-/// Times the median rate of ferrokinesis in memory, for writes and for reads.
+/// The minimum ratio to ferrokinesis in memory, for writes and reads.
 const FERROKINESIS_MIN: f64 = 1.0;
-/// Times the median rate of kinesalite, for writes.
+/// The minimum ratio to kinesalite, for writes.
 const KINESALITE_MIN: f64 = 5.0;
-/// Three nodes by AWS JSON, times the median rate of kinesalite.
+/// The minimum ratio of three nodes over AWS JSON to kinesalite.
 const THREE_NODES_KINESALITE_MIN: f64 = 2.0;
-/// Three nodes by gRPC, times their own median rate by AWS JSON.
+/// The minimum ratio of three nodes over gRPC to the same nodes over AWS JSON.
 const THREE_NODES_GRPC_MIN: f64 = 1.5;
-/// The median time of a put at half of the speed, in median fdatasyncs of the same disk meanwhile.
+/// The maximum p50 put latency at half load, in multiples of the disk's concurrent p50 fdatasync latency.
 const PUT_SYNCS_MAX: f64 = 2.0;
-/// What it may take on top of them, in milliseconds.
+/// The allowance on top of that, in milliseconds.
 const PUT_EXTRA_MS_MAX: f64 = 2.0;
-/// Bytes written to disk per byte of record data, flushes included.
+/// The maximum write amplification, including flushes.
 const AMPLIFICATION_MAX: f64 = 3.2;
 
-/// One line for each floor: whether it holds, and both numbers.
+/// For each single-node target, whether it is met and a line with the numbers.
 pub fn check(loads: &[Load], samples: &Samples, amplification: &Amplification) -> Vec<(bool, String)> {
     let mut verdicts = Vec::new();
     for load in loads {
@@ -44,7 +44,7 @@ pub fn check(loads: &[Load], samples: &Samples, amplification: &Amplification) -
     verdicts
 }
 
-/// The same for three nodes; `samples` has the rivals of the same run.
+/// Like [`check`], for three nodes. `samples` has the rivals' results from the same run.
 pub fn check_three_nodes(three: &ThreeNodes, samples: &Samples) -> Vec<(bool, String)> {
     let ratio = |rate: Option<f64>, of: Option<f64>| Some(rate? / of?);
     let mut verdicts = Vec::new();
@@ -59,14 +59,14 @@ pub fn check_three_nodes(three: &ThreeNodes, samples: &Samples) -> Vec<(bool, St
     verdicts
 }
 
-/// What the median time of a put may be.
+/// The p50 put latency target.
 pub fn put_ms_max(half: &AtHalf) -> f64 {
     PUT_SYNCS_MAX * half.sync_p50_ms + PUT_EXTRA_MS_MAX
 }
 
 fn put_time(load: Load, three: &ThreeNodes) -> (bool, String) {
     let median = |number: fn(&AtHalf) -> f64| Some(Spread::of(three.at_half(load).map(number))?.median);
-    let name = format!("three nodes, {} at half of that, p50", load.name());
+    let name = format!("three nodes, {} at half load, p50", load.name());
     match median(|half| half.sample.latency_p50_ms).zip(median(put_ms_max)) {
         Some((seen, max)) => (
             seen <= max,
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_floor_that_was_not_measured_does_not_hold() {
+    fn an_unmeasured_target_is_missed() {
         let load = Load::Put { records: 500, connections: 8 };
         let mut samples = Samples::default();
         samples.add(load, Contestant::Anabranch, sample(60.0));
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn three_nodes_are_judged_beside_the_rivals_of_the_run_and_the_disk() {
+    fn three_nodes_are_compared_with_the_rivals_and_the_disk() {
         let (mut three, mut samples) = (ThreeNodes::default(), Samples::default());
         for (put, produce) in three_nodes::LOADS {
             samples.add(put, Contestant::Kinesalite, sample(10.0));

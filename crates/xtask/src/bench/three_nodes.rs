@@ -1,4 +1,4 @@
-//! Three nodes on this machine: how fast by each wire, and how soon a put is durable at half of that.
+//! Three local nodes: the maximum throughput of each protocol, and the latency at half of it.
 
 use super::Harness;
 use super::cell::{self, Load, RECORD_BYTES, Sample};
@@ -12,64 +12,61 @@ use serde_json::{Value, json};
 use std::fs::File;
 use std::io::Write;
 
-/// The loads by each wire, of the same shape in pairs.
+/// Pairs of equally shaped loads, one per protocol.
 pub const LOADS: [(Load, Load); 2] = [
     (Load::Put { records: 500, connections: 8 }, Load::Produce { records: 500, connections: 8 }),
     (Load::Put { records: 100, connections: 16 }, Load::Produce { records: 100, connections: 16 }),
 ];
-/// Those that are repeated at half of their speed.
+/// The loads that also run at half of their maximum rate.
 pub const AT_HALF: [Load; 2] =
     [Load::Put { records: 100, connections: 16 }, Load::Produce { records: 100, connections: 16 }];
 
-/// All that the repeats gave.
+/// The results of all repeats.
 #[derive(Debug, Default)]
 pub struct ThreeNodes {
     /// How the cluster was started.
     pub command_line: String,
-    /// As fast as it goes, under [`Contestant::Anabranch`].
+    /// The closed-loop samples, under [`Contestant::Anabranch`].
     pub closed: Samples,
-    /// At half of the speed that the same repeat had reached.
+    /// The open loops, at half of the same repeat's maximum rate.
     pub half: Vec<AtHalf>,
-    /// What each repeat cost from the stream's creation to its end.
+    /// The total cost of each repeat.
     pub costs: Vec<Cost>,
 }
 
-/// An open loop.
+/// The result of an open loop.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AtHalf {
-    /// Which.
+    /// The load.
     pub load: Load,
-    /// Records that were due per second.
+    /// The offered rate in records per second.
     pub offered: f64,
-    /// What was seen; its latencies count from when a request was due.
+    /// Its latencies start at each request's scheduled time.
     pub sample: Sample,
-    /// Median time of a 4 KiB append with fdatasync on the same disk meanwhile.
+    /// The p50 latency of a concurrent 4 KiB append with fdatasync on the same disk.
     pub sync_p50_ms: f64,
 }
 
-/// Of the processes of all nodes together.
+/// The total cost of all nodes.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Cost {
     /// CPU time per GiB of acknowledged record data.
     pub cpu_seconds_per_gib: f64,
-    /// Bytes written to disk per byte of it.
+    /// Disk bytes written per byte of acknowledged record data.
     pub disk_bytes_per_byte: f64,
 }
 
 impl ThreeNodes {
-    /// One repeat, on a cluster of its own.
-    ///
-    /// # Errors
-    /// When the cluster or the client fails.
+    /// Runs one repeat on a new cluster.
     pub fn repeat(&mut self, harness: &Harness, repeat: usize, raw: &mut File) -> anyhow::Result<()> {
         let cluster = Cluster::start(harness, cluster::NODES, cluster::SHARDS).context("three nodes")?;
         self.command_line.clone_from(&cluster.command_line);
         let before = cluster.usage()?;
-        // The first writes of a cluster open connections and files: they count for its costs only.
+        // The first writes open connections and files, so they count only towards the cost.
         let mut records = all_records(&cell::run(harness, &cluster, LOADS[0].0).context("warm-up")?);
         let mut loads: Vec<Load> = LOADS.into_iter().flat_map(|(put, produce)| [put, produce]).collect();
         if repeat % 2 == 1 {
-            // Each wire goes first once, as a cluster is not the same after gigabytes.
+            // Alternate the order, because a cluster behaves differently after gigabytes of writes.
             loads.reverse();
         }
         for load in loads {
@@ -98,7 +95,7 @@ impl ThreeNodes {
         self.closed.rate(load, Contestant::Anabranch)
     }
 
-    /// The repeats of a load at half of its speed.
+    /// The open-loop repeats of a load.
     pub fn at_half(&self, load: Load) -> impl Iterator<Item = &AtHalf> {
         self.half.iter().filter(move |half| half.load == load)
     }
@@ -114,7 +111,7 @@ fn at_half(harness: &Harness, cluster: &Cluster, load: Load, max: f64) -> anyhow
     Ok(AtHalf { load, offered, sample, sync_p50_ms })
 }
 
-/// Acknowledged records, with those of the warm-up.
+/// Acknowledged records, including the warm-up.
 fn all_records(sample: &Sample) -> f64 {
     sample.raw.get("all_records").and_then(Value::as_f64).unwrap_or(0.0)
 }
@@ -126,7 +123,7 @@ fn report_progress(
     offered: Option<f64>,
     sample: &Sample,
 ) -> anyhow::Result<()> {
-    let at = offered.map_or(String::new(), |offered| format!(", {offered:.0}/s due"));
+    let at = offered.map_or(String::new(), |offered| format!(", {offered:.0}/s offered"));
     eprintln!("   {} three nodes: {}{at}: {:.0}/s", repeat + 1, load.name(), sample.records_per_second);
     let line = json!({
         "contestant": "anabranch, three nodes", "load": load.name(), "repeat": repeat, "offered": offered,

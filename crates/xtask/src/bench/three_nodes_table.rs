@@ -1,4 +1,4 @@
-//! The tables of three nodes, as Markdown.
+//! Renders the three-node tables as Markdown.
 
 use super::cell::{Load, Sample};
 use super::contestant::Contestant;
@@ -8,13 +8,13 @@ use super::targets;
 use super::three_nodes::{self, AtHalf, Cost, ThreeNodes};
 use std::fmt::Write;
 
-/// All of them; `samples` has the rivals and the single node of the same run.
+/// Renders all tables. `samples` has the single-node results from the same run.
 pub fn page(three: &ThreeNodes, samples: &Samples) -> String {
     let mut text = format!(
         "\n## Three nodes\n\n{}: three processes on this machine and disk, 8 shards in 6 groups of three replicas; \
-         an acknowledgement means: fdatasync'ed by two of three replicas, form of the signature checked\n\n\
-         | as fast as it goes | records/s, median (least to most) | × kinesalite | × one node | × own PutRecords \
-         | p50 ms | p99 ms | CPU-s/GiB | written per record byte | log syncs/s | client, of a core | refused |\n\
+         acknowledged after fdatasync on two of three replicas; only the signature's format is checked\n\n\
+         | maximum throughput | records/s, median (min to max) | × kinesalite | × one node | × own PutRecords \
+         | p50 ms | p99 ms | CPU-s/GiB | write amplification | log syncs/s | client CPU | rejected |\n\
          |---|---|---|---|---|---|---|---|---|---|---|---|\n",
         three.command_line
     );
@@ -22,8 +22,8 @@ pub fn page(three: &ThreeNodes, samples: &Samples) -> String {
         text += &fastest(put, put, three, samples).unwrap_or_default();
         text += &fastest(produce, put, three, samples).unwrap_or_default();
     }
-    text += "\n| at half of that, open loop | due records/s | answered/s | p50 ms | p99 ms | fdatasync of 4 KiB meanwhile, \
-             p50 ms | p50 may be, ms | CPU-s/GiB | written per record byte | refused or missed |\n\
+    text += "\n| open loop at half load | offered records/s | completed/s | p50 ms | p99 ms | concurrent 4 KiB fdatasync, \
+             p50 ms | p50 target, ms | CPU-s/GiB | write amplification | rejected or missed |\n\
              |---|---|---|---|---|---|---|---|---|---|\n";
     for load in three_nodes::AT_HALF {
         text += &at_half(load, three).unwrap_or_default();
@@ -72,14 +72,14 @@ fn at_half(load: Load, three: &ThreeNodes) -> Option<String> {
 fn costs(three: &ThreeNodes) -> Option<String> {
     let median = |number: fn(&Cost) -> f64| Some(Spread::of(three.costs.iter().map(number))?.median);
     Some(format!(
-        "\nAll loads of a repeat together, warm-ups included, per GiB of acknowledged record data: {:.1} CPU-seconds \
-         and {:.2} GiB written, of all three nodes\n",
+        "\nTotal per GiB of acknowledged record data, over all loads and warm-ups: {:.1} CPU-seconds \
+         and {:.2} GiB written by all three nodes\n",
         median(|cost| cost.cpu_seconds_per_gib)?,
         median(|cost| cost.disk_bytes_per_byte)?
     ))
 }
 
-/// The median of what is known.
+/// The median of the values that are present.
 fn known(samples: &[Sample], number: fn(&Sample) -> Option<f64>, digits: usize) -> String {
     let spread = Spread::of(samples.iter().filter_map(number));
     spread.map_or(String::new(), |spread| format!("{:.digits$}", spread.median))
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_tells_what_it_is_of_the_others() {
+    fn a_row_shows_its_ratios_to_the_others() {
         let (mut three, mut samples) = (ThreeNodes::default(), Samples::default());
         let (put, produce) = three_nodes::LOADS[1];
         samples.add(put, Contestant::Kinesalite, sample(5_000.0));

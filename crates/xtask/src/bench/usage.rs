@@ -1,30 +1,26 @@
-//! What a process has used so far, as the kernel counts it.
+//! Reads the resource use of a process from the kernel's counters.
 
 use anyhow::Context;
 use std::fs;
 use std::iter::Sum;
 use std::ops::Sub;
 
-/// Ticks of /proc per second on every Linux there is. Source: proc(5), `sysconf(_SC_CLK_TCK)`.
+/// The clock ticks per second in /proc. Source: proc(5), `sysconf(_SC_CLK_TCK)`.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Used since the process began.
+/// Resource use since the process started.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Usage {
     /// User and system time of all threads, in seconds.
     pub cpu_seconds: f64,
-    /// Bytes that it made the kernel write to disk: `write_bytes` of /proc/PID/io. A page counts
-    /// again each time it becomes dirty.
+    /// `write_bytes` from /proc/PID/io. A page counts again each time it becomes dirty.
     pub disk_bytes: u64,
-    /// Bytes handed to any write call, sockets included: `wchar` of the same file.
+    /// `wchar` from the same file: bytes passed to any write call, including sockets.
     pub call_bytes: u64,
 }
 
 impl Usage {
-    /// Reads it, also of a process that ended and was not waited for.
-    ///
-    /// # Errors
-    /// When there is no such process.
+    /// Reads the counters. This also works for a process that has exited but is not yet reaped.
     pub fn of(pid: u32) -> anyhow::Result<Usage> {
         let io = fs::read_to_string(format!("/proc/{pid}/io")).context("read its io counters")?;
         let (_, cpu_seconds) = state_and_cpu(pid)?;
@@ -44,7 +40,6 @@ impl Sub for Usage {
     }
 }
 
-/// Of several processes together.
 impl Sum for Usage {
     fn sum<I: Iterator<Item = Usage>>(each: I) -> Usage {
         each.fold(Usage::default(), |sum, usage| Usage {
@@ -55,10 +50,7 @@ impl Sum for Usage {
     }
 }
 
-/// Memory that a process holds now.
-///
-/// # Errors
-/// When there is no such process.
+/// The resident memory of a process.
 pub fn resident_bytes(pid: u32) -> anyhow::Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).context("read its memory")?;
     Ok(resident_in(&status))
@@ -71,10 +63,7 @@ fn resident_in(status: &str) -> u64 {
     kib.unwrap_or(0) * 1024
 }
 
-/// Whether the process ended and waits to be waited for.
-///
-/// # Errors
-/// When there is no such process.
+/// Whether the process has exited and is not yet reaped.
 pub fn has_ended(pid: u32) -> anyhow::Result<bool> {
     Ok(state_and_cpu(pid)?.0 == 'Z')
 }
@@ -89,8 +78,7 @@ fn state_and_cpu(pid: u32) -> anyhow::Result<(char, f64)> {
     parse_stat(&stat).context("the kernel's stat line")
 }
 
-/// Source: proc(5): behind the name in parentheses stand the state and, eleven fields on, user
-/// and system time.
+/// Source: proc(5). The state follows the name in parentheses. User and system time are eleven fields later.
 fn parse_stat(stat: &str) -> Option<(char, f64)> {
     let (_, fields) = stat.rsplit_once(") ")?;
     let fields: Vec<&str> = fields.split(' ').collect();
@@ -98,10 +86,7 @@ fn parse_stat(stat: &str) -> Option<(char, f64)> {
     Some((fields.first()?.chars().next()?, ticks as f64 / TICKS_PER_SECOND))
 }
 
-/// Bytes that the whole machine wrote to the disk that holds `folder`, whoever wrote them.
-///
-/// # Errors
-/// When the kernel does not count for this disk.
+/// Bytes written by all processes to the disk that holds `folder`.
 pub fn disk_written_bytes(folder: &std::path::Path) -> anyhow::Result<u64> {
     use std::os::unix::fs::MetadataExt;
     let device = fs::metadata(folder)?.dev();

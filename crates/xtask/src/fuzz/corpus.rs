@@ -1,4 +1,4 @@
-//! The folders of one target: what is kept in the repository, and what searches leave behind outside of it.
+//! The folders of one fuzz target: its corpus in the repository, and its search state outside it.
 
 use crate::workspace::Workspace;
 use anyhow::Context;
@@ -6,27 +6,24 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Where corpora are kept, from the root.
+/// The corpora, relative to the repository root.
 const KEPT: &str = "tests/tooling/fuzz/corpus";
-/// How files begin that libFuzzer writes when a target failed.
+/// The name prefixes that libFuzzer gives failing inputs.
 const FINDINGS: [&str; 4] = ["crash-", "timeout-", "oom-", "leak-"];
-/// The length of a name that libFuzzer gives: a SHA-1 in hexadecimal digits.
+/// The length of libFuzzer's names for other inputs: a SHA-1 in hex.
 const FOUND_NAME_CHARS: usize = 40;
 
 /// The folders, all of which exist.
 pub struct Corpus {
     target: String,
     kept: PathBuf,
-    /// What searches have found worth going on from; survives them.
+    /// Inputs that searches have found interesting. They persist between searches.
     work: PathBuf,
     findings: PathBuf,
 }
 
 impl Corpus {
-    /// The folders of `target`.
-    ///
-    /// # Errors
-    /// When they cannot be made.
+    /// Creates the folders of `target`.
     pub fn of(workspace: &Workspace, target: &str) -> anyhow::Result<Self> {
         let left = workspace.target().join("fuzz/searches").join(target);
         let corpus = Self {
@@ -36,35 +33,32 @@ impl Corpus {
             findings: left.join("findings"),
         };
         for folder in [&corpus.kept, &corpus.work, &corpus.findings] {
-            fs::create_dir_all(folder).with_context(|| format!("make {}", folder.display()))?;
+            fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
         }
         Ok(corpus)
     }
 
-    /// Whose they are.
+    /// The target's name.
     pub fn target(&self) -> &str {
         &self.target
     }
 
-    /// What is in the repository.
+    /// The corpus in the repository.
     pub fn kept(&self) -> &Path {
         &self.kept
     }
 
-    /// Where searches put what they go on from.
+    /// The working corpus of searches.
     pub fn work(&self) -> &Path {
         &self.work
     }
 
-    /// Where inputs go that made the target fail.
+    /// The folder for failing inputs.
     pub fn findings(&self) -> &Path {
         &self.findings
     }
 
-    /// An empty folder for the outcome of a merge.
-    ///
-    /// # Errors
-    /// When it cannot be made.
+    /// Creates an empty folder for the result of a merge.
     pub fn merged(&self) -> anyhow::Result<PathBuf> {
         let merged = self.findings.with_file_name("merged");
         if merged.exists() {
@@ -75,22 +69,16 @@ impl Corpus {
     }
 
     /// Whether the target has failed.
-    ///
-    /// # Errors
-    /// When the folder cannot be read.
     pub fn has_findings(&self) -> anyhow::Result<bool> {
         Ok(files(&self.findings)?.iter().any(|path| is_finding(path)))
     }
 
-    /// Moves what made the target fail into the repository; tells where.
-    ///
-    /// # Errors
-    /// When it cannot be moved.
+    /// Moves the failing inputs into the repository and returns their new paths.
     pub fn take_findings(&self) -> anyhow::Result<Vec<PathBuf>> {
         let mut taken = Vec::new();
         for path in files(&self.findings)?.into_iter().filter(|path| is_finding(path)) {
-            let to = self.kept.join(path.file_name().context("a file has a name")?);
-            // Two folders may be on two disks.
+            let to = self.kept.join(path.file_name().context("the input has no file name")?);
+            // Copy instead of renaming, because the folders may be on different file systems.
             fs::copy(&path, &to).with_context(|| format!("write {}", to.display()))?;
             fs::remove_file(&path)?;
             taken.push(to);
@@ -98,11 +86,8 @@ impl Corpus {
         Ok(taken)
     }
 
-    /// Puts the inputs in `merged` in place of those that earlier merges left. What a person or a failure has named
-    /// stays. Returns how many inputs there are then, and their bytes.
-    ///
-    /// # Errors
-    /// When a file cannot be read or written.
+    /// Replaces the results of earlier merges with the inputs in `merged`. Hand-named and failing inputs stay. Returns
+    /// the corpus's file count and size in bytes.
     pub fn keep(&self, merged: &Path) -> anyhow::Result<(usize, u64)> {
         let (found, named): (Vec<PathBuf>, Vec<PathBuf>) =
             files(&self.kept)?.into_iter().partition(|path| is_found(path));
@@ -113,7 +98,7 @@ impl Corpus {
         for path in files(merged)? {
             let content = fs::read(&path)?;
             if !contents.contains(&content) {
-                fs::write(self.kept.join(path.file_name().context("a file has a name")?), &content)?;
+                fs::write(self.kept.join(path.file_name().context("the input has no file name")?), &content)?;
                 contents.insert(content);
             }
         }
@@ -148,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_of_a_fuzzer_are_told_apart_by_their_names() {
+    fn fuzzer_files_are_classified_by_name() {
         let found = format!("searches/{}", "a".repeat(FOUND_NAME_CHARS));
         assert!(is_found(Path::new(&found)) && !is_finding(Path::new(&found)));
         for name in ["crash-00ff", "timeout-1", "oom-2"] {

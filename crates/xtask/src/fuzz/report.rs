@@ -1,24 +1,24 @@
-//! What libFuzzer tells on its stderr, in one line.
+//! Summarises libFuzzer's stderr in one line.
 
 use std::collections::VecDeque;
 use std::fmt;
 
-/// How many lines of the end are kept: the message of a panic and the finding's name are among them.
+/// The number of trailing lines to keep, which covers a panic message and the failing input's name.
 const END_LINES: usize = 40;
 
-/// How far a search is.
+/// The progress of a search.
 #[derive(Debug, Default)]
 pub struct Report {
     executions: u64,
     /// Edges that were reached.
     covered: u64,
-    /// Inputs that it goes on from.
+    /// The size of the working corpus.
     inputs: u64,
     end: VecDeque<String>,
 }
 
 impl Report {
-    /// Takes one line in.
+    /// Parses one line.
     pub fn take(&mut self, line: &str) {
         let words: Vec<&str> = line.split_whitespace().collect();
         if let Some(executions) =
@@ -40,7 +40,7 @@ impl Report {
         self.end.push_back(line.to_owned());
     }
 
-    /// The last lines that were no progress.
+    /// The last lines that were not progress reports.
     pub fn end(&self) -> String {
         self.end.iter().map(|line| format!("      {line}")).collect::<Vec<_>>().join("\n")
     }

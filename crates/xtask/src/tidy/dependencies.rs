@@ -1,22 +1,21 @@
-//! Every direct dependency on other people's code has a line that says why.
+//! Every third-party dependency has a row that gives its reason.
 
 use super::SourceFile;
 use std::path::Path;
 
-/// The page with the lines.
 const PAGE: &str = "docs/internals/adr/0000-dependencies.md";
-/// How the names of our own crates begin.
+/// The prefix of our own crates.
 const OURS: &str = "anabranch-";
 
-/// Dependencies without a line, and lines without a dependency.
+/// Dependencies without a row, and rows without a dependency.
 pub fn findings(files: &[SourceFile]) -> Vec<String> {
     let text = |path: &str| files.iter().find(|file| file.path == Path::new(path)).map_or("", |file| &file.text);
     let used: Vec<&str> = ["Cargo.toml", "tests/tooling/Cargo.toml"].map(text).into_iter().flat_map(declared).collect();
     let explained: Vec<&str> = explained(text(PAGE));
     let missing = used.iter().filter(|name| !explained.contains(name));
-    let missing = missing.map(|name| format!("{PAGE}: no line says why {name} is here"));
+    let missing = missing.map(|name| format!("{PAGE}: add a row for the dependency {name}"));
     let stale = explained.iter().filter(|name| !used.contains(name));
-    let stale = stale.map(|name| format!("{PAGE}: {name} is no dependency"));
+    let stale = stale.map(|name| format!("{PAGE}: {name} is not a dependency"));
     missing.chain(stale).collect()
 }
 
@@ -45,7 +44,7 @@ mod tests {
         let findings = findings(&[file("Cargo.toml", manifest), file(PAGE, page)]);
         assert_eq!(
             findings,
-            [format!("{PAGE}: no line says why bytes is here"), format!("{PAGE}: gone is no dependency")]
+            [format!("{PAGE}: add a row for the dependency bytes"), format!("{PAGE}: gone is not a dependency")]
         );
     }
 }

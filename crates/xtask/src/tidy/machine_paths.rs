@@ -1,25 +1,25 @@
-//! No path of one person's machine is in the tree.
+//! The repository contains no machine-specific paths.
 
 use super::SourceFile;
 
-/// How such paths begin, cut in two so that this file does not find itself.
+/// The path prefixes, split so that this file does not match itself.
 const STARTS: &[(&str, &str)] = &[("/ho", "me/"), ("/ro", "ot/"), ("/Us", "ers/"), ("/wo", "rk/"), ("C:\\", "Users")];
 
-/// Lines that name one.
+/// The lines that contain such a path.
 pub fn findings(files: &[SourceFile]) -> Vec<String> {
     let starts: Vec<String> = STARTS.iter().map(|(head, tail)| format!("{head}{tail}")).collect();
     let mut findings = Vec::new();
     for file in files {
         for (index, line) in file.text.lines().enumerate() {
             if let Some(start) = starts.iter().find(|start| names_path(line, start)) {
-                findings.push(format!("{}:{}: a path of one machine ({start}…)", file.path.display(), index + 1));
+                findings.push(format!("{}:{}: a machine-specific path ({start}…)", file.path.display(), index + 1));
             }
         }
     }
     findings
 }
 
-/// Whether `start` stands in the line where a path can begin, not inside an address or a word.
+/// Whether `start` appears at the beginning of a path, and not inside a URL or word.
 fn names_path(line: &str, start: &str) -> bool {
     line.match_indices(start).any(|(at, _)| {
         let before = line[..at].chars().next_back();

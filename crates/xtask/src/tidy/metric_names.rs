@@ -7,10 +7,10 @@ use std::path::Path;
 
 /// The page that documents every metric.
 const PAGE: &str = "docs/reference/metrics.md";
-/// How every metric's name begins.
+/// The prefix of all metric names.
 const START: &str = "anabranch_";
 
-/// Metrics that only the code or only the page knows.
+/// Metrics that appear only in the code or only on the page.
 pub fn findings(files: &[SourceFile]) -> Vec<String> {
     let code = production(files).into_iter().filter(|file| !file.path.starts_with("crates/xtask"));
     let used: BTreeSet<&str> = code.flat_map(|file| file.lines).flat_map(|line| names(line, '"')).collect();
@@ -18,11 +18,11 @@ pub fn findings(files: &[SourceFile]) -> Vec<String> {
     let documented: BTreeSet<&str> =
         page.into_iter().flat_map(|page| page.text.lines()).flat_map(|line| names(line, '`')).collect();
     let missing = used.difference(&documented).map(|name| format!("{PAGE}: {name} is not documented"));
-    let stale = documented.difference(&used).map(|name| format!("{PAGE}: {name} is in no crate"));
+    let stale = documented.difference(&used).map(|name| format!("{PAGE}: {name} is not used by any crate"));
     missing.chain(stale).collect()
 }
 
-/// The names that stand alone between two `quote`s.
+/// The metric names that are enclosed in `quote`.
 fn names(line: &str, quote: char) -> impl Iterator<Item = &str> {
     let quoted = line.split(quote).skip(1).step_by(2);
     quoted.filter(|name| name.strip_prefix(START).is_some_and(|rest| !rest.is_empty() && rest.chars().all(is_name)))
@@ -44,7 +44,7 @@ mod tests {
         let findings = findings(&[file("crates/walog/src/metrics.rs", code), file(PAGE, page)]);
         let expected = [
             "docs/reference/metrics.md: anabranch_walog_syncs_total is not documented",
-            "docs/reference/metrics.md: anabranch_gone_total is in no crate",
+            "docs/reference/metrics.md: anabranch_gone_total is not used by any crate",
         ];
         assert_eq!(findings, expected);
     }

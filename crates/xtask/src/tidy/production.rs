@@ -1,14 +1,14 @@
-//! What of the tree is production code: Rust in crates, without tests, benches and generated code.
+//! Selects production code: Rust in `crates`, excluding tests, benches and generated code.
 
 use super::SourceFile;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// A production file without its items for tests.
+/// A production file without its test items.
 pub struct ProductionFile<'a> {
     /// Relative to the root.
     pub path: &'a Path,
-    /// Its lines that are not for tests only.
+    /// The lines that are not test-only.
     pub lines: Vec<&'a str>,
 }
 
@@ -29,7 +29,7 @@ fn is_production(path: &Path) -> bool {
     path.starts_with("crates") && path.extension().is_some_and(|ending| ending == "rs") && !exempted
 }
 
-/// Where the modules that a file declares for tests only lie, without `.rs`.
+/// The paths, without `.rs`, of the test-only modules that a file declares.
 fn test_modules(file: &SourceFile) -> Vec<PathBuf> {
     let own = file.path.with_extension("");
     let is_root = ["lib", "main", "mod"].iter().any(|name| own.file_name().is_some_and(|own| own == *name));
@@ -51,8 +51,8 @@ fn is_test_attribute(line: &str) -> bool {
     line.starts_with("#[cfg(test)]") || line.starts_with("#[cfg(all(test")
 }
 
-/// The lines outside of items for tests. In formatted code an item ends with the first `}` or `;`
-/// that stands as deep as its attribute.
+/// The lines outside test items. In formatted code, an item ends at the first `}` or `;` with the indentation of its
+/// attribute.
 fn production_lines(text: &str) -> Vec<&str> {
     let mut production = Vec::new();
     let mut lines = text.lines();

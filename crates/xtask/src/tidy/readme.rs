@@ -1,13 +1,13 @@
-//! The README's two commands are there, and they are commands.
+//! The README has the run and test commands, and all its xtask commands are valid.
 
 use super::SourceFile;
 use crate::command::Command;
 use std::path::Path;
 
-/// What a newcomer types first.
+/// The commands that the README must have.
 const COMMANDS: [&str; 2] = ["run", "test"];
 
-/// Commands that the README leaves out, and commands in it that xtask does not understand.
+/// Required commands that are missing, and commands that xtask cannot parse.
 pub fn findings(files: &[SourceFile]) -> Vec<String> {
     let Some(readme) = files.iter().find(|file| file.path == Path::new("README.md")) else {
         return vec!["README.md is missing".to_owned()];
@@ -17,7 +17,7 @@ pub fn findings(files: &[SourceFile]) -> Vec<String> {
     let missing = COMMANDS.iter().filter(|command| !lines.contains(command));
     let missing = missing.map(|command| format!("README.md: no line `cargo xtask {command}`"));
     let unknown = lines.iter().filter(|line| Command::parse(line.split_whitespace().map(str::to_owned)).is_err());
-    let unknown = unknown.map(|line| format!("README.md: `cargo xtask {line}` is no command"));
+    let unknown = unknown.map(|line| format!("README.md: `cargo xtask {line}` is not a valid command"));
     missing.chain(unknown).collect()
 }
 
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_two_commands_must_stand_on_lines_of_their_own() {
+    fn the_two_commands_must_be_on_lines_of_their_own() {
         assert_eq!(
             findings(&[file("README.md", "    cargo xtask run\n    cargo xtask test # all\n")]),
             Vec::<String>::new()

@@ -1,5 +1,4 @@
-//! Closed loop of GetRecords from the oldest record on: each connection reads its share of the
-//! shards to their ends, then from the start again.
+//! A closed loop of GetRecords. Each connection repeatedly reads its share of the shards from start to end.
 
 use crate::args::Args;
 use crate::http::Connection;
@@ -12,15 +11,12 @@ use std::time::{Duration, Instant};
 use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout_at};
 
-/// Records that one GetRecords asks for. Source: AWS GetRecords API reference, the most allowed.
+/// The `Limit` of each GetRecords call, which is the API's maximum.
 const RECORDS_MAX: u32 = 10_000;
-/// A node whose memory is used up refuses retryably, and clients try again a little later.
+/// The delay before retrying after a 503.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// Runs it and prints the report.
-///
-/// # Errors
-/// When an argument is missing, a connection breaks or an answer is an error.
+/// Runs the load and prints the report.
 pub async fn run(args: &Args) -> anyhow::Result<()> {
     let addresses = args.addresses()?;
     let connections: usize = args.value("connections")?;
@@ -77,7 +73,8 @@ impl Reader {
             "{{\"ShardId\":\"shardId-{shard:012}\",\"ShardIteratorType\":\"TRIM_HORIZON\",\"StreamName\":\"{}\"}}",
             self.stream
         );
-        let response = self.call("GetShardIterator", &iterator, counts).await?.context("GetShardIterator was refused")?;
+        let response =
+            self.call("GetShardIterator", &iterator, counts).await?.context("GetShardIterator returned 503")?;
         let mut token = text_field(response, b"\"ShardIterator\"");
         while let Some(iterator) = token.take() {
             if !self.window.is_open() {
@@ -105,7 +102,7 @@ impl Reader {
         Ok(())
     }
 
-    /// The answer; none when the node has no room for it now, which is counted.
+    /// Returns the response body, or `None` after a 503, which is counted as an error.
     async fn call(&mut self, operation: &str, body: &str, counts: &mut Counts) -> anyhow::Result<Option<&[u8]>> {
         self.signer.renew();
         self.signer.sign(operation, body.as_bytes(), &mut self.request);
@@ -113,7 +110,7 @@ impl Reader {
         if status == 200 {
             return Ok(Some(response));
         }
-        let error = format!("{operation} was answered with {status}: {}", String::from_utf8_lossy(response));
+        let error = format!("{operation} returned {status}: {}", String::from_utf8_lossy(response));
         ensure!(status == 503, error);
         counts.errors += u64::from(self.window.counts());
         counts.first_error.get_or_insert(error);
@@ -121,14 +118,14 @@ impl Reader {
     }
 }
 
-/// What stands behind a field's name, without the colon and spaces.
+/// The bytes after a field's name, colon and spaces.
 fn value_after<'a>(body: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
     let rest = &body[memmem::rfind(body, name)? + name.len()..];
     let start = rest.iter().position(|byte| !matches!(byte, b':' | b' '))?;
     Some(&rest[start..])
 }
 
-/// The text of a field that holds no escapes; none when it is missing or null.
+/// The value of a string field without escapes, or `None` if it is missing or null.
 fn text_field(body: &[u8], name: &[u8]) -> Option<String> {
     let text = value_after(body, name)?.strip_prefix(b"\"")?;
     let end = memchr::memchr(b'"', text)?;

@@ -1,4 +1,4 @@
-//! Wall time in the form that SigV4 wants.
+//! Formats the wall time for SigV4.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -10,7 +10,7 @@ pub fn now() -> String {
     at(since_epoch.as_secs())
 }
 
-/// The same of a number of seconds since 1970.
+/// Formats a Unix timestamp in seconds.
 fn at(seconds: u64) -> String {
     let (mut days, second) = (seconds / SECONDS_PER_DAY, seconds % SECONDS_PER_DAY);
     let mut year = 1970;

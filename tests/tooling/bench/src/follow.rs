@@ -1,5 +1,4 @@
-//! gRPC Follow: at the tip of shards, where the time from a record's arrival to its reading is
-//! measured, or in a closed loop from the oldest record to the tip, again and again.
+//! gRPC Follow loads: tailing, which measures the latency from arrival to delivery, and repeated catch-up reads.
 
 use crate::args::Args;
 use crate::link::{Responses, frame};
@@ -15,14 +14,11 @@ use tokio::task::LocalSet;
 use tokio::time::{timeout, timeout_at};
 
 const PATH: &str = "/anabranch.v1.Records/Follow";
-/// A shard that sends nothing for so long has nothing to catch up with.
+/// A shard that is silent for this long is treated as empty.
 const EMPTY_AFTER: Duration = Duration::from_secs(1);
 
-/// Runs it and prints the report. With `--from latest` each connection follows one shard for the
-/// whole time; with `--from trim_horizon` it reads its share of the shards.
-///
-/// # Errors
-/// When an argument is missing, a call ends before its time or there was nothing to read.
+/// Runs the load and prints the report. With `--from latest`, each connection follows one shard. With `--from
+/// trim_horizon`, it reads its share of the shards.
 pub async fn run(args: &Args) -> anyhow::Result<()> {
     let addresses = args.addresses()?;
     let shards: usize = args.value("shards")?;
@@ -52,8 +48,7 @@ struct Reader {
     window: Window,
 }
 
-/// Of a `FollowResponse`, without keys and data. Field numbers are those of
-/// `anabranch/v1/records.proto`, which never change.
+/// A `FollowResponse` without keys and data. The field numbers are those of `anabranch/v1/records.proto`.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Followed {
     #[prost(message, repeated, tag = "1")]
@@ -62,7 +57,7 @@ struct Followed {
     millis_behind_latest: u64,
 }
 
-/// Of a `Record`.
+/// The arrival time of a `Record`.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 struct Arrived {
     #[prost(message, optional, tag = "2")]
@@ -81,7 +76,7 @@ struct Timestamp {
 impl Reader {
     async fn read(self, shards: Vec<usize>) -> anyhow::Result<Counts> {
         let mut counts = Counts::default();
-        // A tail that is given nothing more waits until the end and no longer.
+        // A tail that receives nothing must still stop at the end of the run.
         let ends_at = self.window.ends_at().into();
         match timeout_at(ends_at, self.read_all(&shards, &mut counts)).await {
             Ok(read) => read.map(|()| counts),
@@ -116,7 +111,7 @@ impl Reader {
                     counts.latencies_us.extend(followed.records.iter().map(|record| now.saturating_sub(record.us())));
                 }
             }
-            // The first message may be an empty one that only says that the call has begun.
+            // The first message may be empty and only confirm that the call has started.
             if !self.is_tail && followed.millis_behind_latest == 0 && (read > 0 || !is_first) {
                 return Ok(());
             }
@@ -135,7 +130,7 @@ impl Reader {
 }
 
 impl Arrived {
-    /// Microseconds since 1970; 0 when the server did not say.
+    /// The Unix time in microseconds, or 0 if it is missing.
     fn us(self) -> u64 {
         let timestamp = self.arrival.unwrap_or_default();
         u64::try_from(timestamp.seconds * 1_000_000 + i64::from(timestamp.nanos) / 1000).unwrap_or(0)
@@ -154,7 +149,7 @@ mod tests {
     use prost::Message;
 
     #[test]
-    fn it_reads_what_the_server_says() {
+    fn it_decodes_the_servers_message() {
         let record = v1::Record {
             arrival: Some(prost_types::Timestamp { seconds: 7, nanos: 5_000_000 }),
             partition_key: "key".to_owned(),

@@ -1,4 +1,4 @@
-//! One HTTP/1.1 connection that sends prepared bytes and reads whole answers.
+//! An HTTP/1.1 connection that sends prepared requests and reads complete responses.
 
 use anyhow::{Context, ensure};
 use memchr::memmem;
@@ -8,34 +8,31 @@ use tokio::net::TcpStream;
 
 const READ_BYTES: usize = 256 * 1024;
 
-/// A connection and the buffers of its last answer.
+/// A connection and the buffers of its last response.
 pub struct Connection {
     address: SocketAddr,
     stream: TcpStream,
-    /// The server said that it closes the connection: the next request goes over another one.
+    /// The server sent `Connection: close`, so the next request must reconnect.
     is_over: bool,
     received: Vec<u8>,
     body: Vec<u8>,
 }
 
-/// What a head says about its message.
+/// The parsed head of an HTTP message.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Head {
-    /// The first line, without its end.
+    /// The first line, without its line ending.
     pub first_line: String,
-    /// Bytes up to and with the empty line.
+    /// The head's length in bytes, including the empty line.
     pub length: usize,
-    /// How long the body is; none when it comes in chunks.
+    /// The body's length, or `None` if it is chunked.
     pub content_length: Option<usize>,
-    /// Whether no other message follows on this connection.
+    /// Whether the connection closes after this message.
     pub is_last: bool,
 }
 
-/// The head at the start of `bytes`; none while it is not complete. A message with neither a
-/// length nor chunks has an empty body.
-///
-/// # Errors
-/// When it is no text or its length is no number.
+/// Parses the head at the start of `bytes`, or returns `None` if it is incomplete. A message with neither a length nor
+/// chunks has an empty body.
 pub fn head(bytes: &[u8]) -> anyhow::Result<Option<Head>> {
     let Some(end) = memmem::find(bytes, b"\r\n\r\n") else { return Ok(None) };
     let text = std::str::from_utf8(&bytes[..end])?;
@@ -55,20 +52,14 @@ pub fn head(bytes: &[u8]) -> anyhow::Result<Option<Head>> {
 }
 
 impl Connection {
-    /// Connects without delay of small writes.
-    ///
-    /// # Errors
-    /// When nobody listens.
+    /// Connects with `TCP_NODELAY`.
     pub async fn open(address: SocketAddr) -> anyhow::Result<Connection> {
         let stream = connect(address).await?;
         let received = Vec::with_capacity(READ_BYTES);
         Ok(Connection { address, stream, is_over: false, received, body: Vec::new() })
     }
 
-    /// Sends `request` and reads the answer: its status and its body.
-    ///
-    /// # Errors
-    /// When the connection breaks or the answer is no HTTP.
+    /// Sends `request` and returns the response's status and body.
     pub async fn exchange(&mut self, request: &[u8]) -> anyhow::Result<(u16, &[u8])> {
         if self.is_over {
             self.stream = connect(self.address).await?;
@@ -96,7 +87,7 @@ impl Connection {
         while self.received.len() < length {
             self.read_more().await?;
         }
-        ensure!(self.received.len() == length, "more bytes than one answer");
+        ensure!(self.received.len() == length, "unexpected bytes after the response");
         std::mem::swap(&mut self.received, &mut self.body);
         self.received.clear();
         Ok(())
@@ -155,7 +146,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_closes_is_asked_again_over_another_connection() {
+    async fn the_client_reconnects_after_the_server_closes() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let server = tokio::spawn(async move {
@@ -167,13 +158,13 @@ mod tests {
             }
         });
         let mut connection = Connection::open(address).await.expect("connected");
-        assert_eq!(connection.exchange(b"1").await.expect("an answer"), (200, &b"1"[..]));
-        assert_eq!(connection.exchange(b"2").await.expect("an answer"), (200, &b"2"[..]));
+        assert_eq!(connection.exchange(b"1").await.expect("a response"), (200, &b"1"[..]));
+        assert_eq!(connection.exchange(b"2").await.expect("a response"), (200, &b"2"[..]));
         server.await.expect("the server ends");
     }
 
     #[tokio::test]
-    async fn answers_with_a_length_and_in_chunks_are_read_whole() {
+    async fn fixed_length_and_chunked_responses_are_read_completely() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let server = tokio::spawn(async move {
@@ -187,8 +178,8 @@ mod tests {
             stream.write_all(chunked).await.expect("sent");
         });
         let mut connection = Connection::open(address).await.expect("connected");
-        assert_eq!(connection.exchange(b"1").await.expect("an answer"), (200, &b"hello"[..]));
-        assert_eq!(connection.exchange(b"2").await.expect("an answer"), (400, &b"hello world"[..]));
+        assert_eq!(connection.exchange(b"1").await.expect("a response"), (200, &b"hello"[..]));
+        assert_eq!(connection.exchange(b"2").await.expect("a response"), (400, &b"hello world"[..]));
         server.await.expect("the server ends");
     }
 }

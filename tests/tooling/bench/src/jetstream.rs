@@ -1,5 +1,4 @@
-//! NATS JetStream with its own client: streams of many subjects, asynchronous publishing with every
-//! acknowledgement awaited, and pull consumers.
+//! Loads for NATS JetStream, using its own client: asynchronous publishing with acknowledgements, and pull consumers.
 
 mod create;
 mod publish;
@@ -18,12 +17,12 @@ async fn connect(address: SocketAddr) -> anyhow::Result<Client> {
     async_nats::connect(format!("nats://{address}")).await.with_context(|| format!("connect to {address}"))
 }
 
-/// The name of the k-th stream. All together hold what one stream of ours holds in its shards.
+/// The name of a stream. Together, the streams correspond to the shards of one Anabranch stream.
 fn stream_name(stream: &str, index: usize) -> String {
     format!("{stream}-{index}")
 }
 
-/// The subject of a key in the k-th stream.
+/// The subject of a key in a stream.
 fn subject(stream: &str, index: usize, key: usize) -> String {
     format!("{stream}.{index}.key-{key}")
 }

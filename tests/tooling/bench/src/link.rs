@@ -1,7 +1,6 @@
-//! One gRPC call on an HTTP/2 connection of its own.
+//! One gRPC call on its own HTTP/2 connection.
 //!
-//! Source: "gRPC over HTTP2", the protocol's own specification. It stands apart from tonic, which
-//! the server is made with, so that a mistake there is not made twice.
+//! It follows the "gRPC over HTTP2" specification and does not use tonic, so that it cannot share the server's bugs.
 
 use anyhow::{Context, bail, ensure};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -17,19 +16,19 @@ use std::net::SocketAddr;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
-/// The flag of a message that is not compressed, and its length in four bytes, big-endian.
+/// A message's prefix: the compression flag and a big-endian four-byte length.
 const PREFIX_BYTES: usize = 5;
-/// Messages that wait to be written. Credits bound their bytes.
+/// The length of the send queue. Credits bound its bytes.
 const WAITING_MESSAGES: usize = 4;
-/// Answers that the server may send ahead.
+/// The receive window.
 const WINDOW_BYTES: u32 = 4 << 20;
 const SEND_BUFFER_BYTES: usize = 1 << 20;
 
 /// Both sides of the call.
 pub struct Link {
-    /// Framed messages to the server; dropped, it ends the client's side.
+    /// Framed messages to the server. Dropping this closes the client's side.
     pub requests_tx: mpsc::Sender<Bytes>,
-    /// What the server says.
+    /// Messages from the server.
     pub responses: Responses,
 }
 
@@ -40,10 +39,7 @@ pub struct Responses {
 }
 
 impl Link {
-    /// Connects and calls `path`, with a framed message to begin with.
-    ///
-    /// # Errors
-    /// When nobody listens, or the server refuses the call.
+    /// Connects, calls `path` and sends the framed message `first`.
     pub async fn open(address: SocketAddr, path: &str, first: Bytes) -> anyhow::Result<Link> {
         let (requests_tx, requests_rx) = mpsc::channel(WAITING_MESSAGES);
         requests_tx.send(first).await?;
@@ -52,11 +48,8 @@ impl Link {
 }
 
 impl Responses {
-    /// Connects and calls `path` with one framed message and no more: such a call begins once the
-    /// server has heard that it was all.
-    ///
-    /// # Errors
-    /// When nobody listens, or the server refuses the call.
+    /// Connects, calls `path` with one framed message, and closes the client's side. The server starts such a call only
+    /// after that close.
     pub async fn of_one_message(address: SocketAddr, path: &str, message: Bytes) -> anyhow::Result<Responses> {
         let (requests_tx, requests_rx) = mpsc::channel(1);
         requests_tx.send(message).await?;
@@ -73,7 +66,7 @@ impl Responses {
             .max_send_buf_size(SEND_BUFFER_BYTES)
             .handshake(TokioIo::new(socket))
             .await?;
-        // Its end ends the call, which is where it is told.
+        // A connection error also fails the call, which reports it.
         tokio::spawn(connection);
         let frames = stream::unfold(requests_rx, |mut requests_rx| async {
             requests_rx.recv().await.map(|message| (Ok::<_, Infallible>(Frame::data(message)), requests_rx))
@@ -83,15 +76,12 @@ impl Responses {
             .header("te", "trailers")
             .body(StreamBody::new(Box::pin(frames)))?;
         let response = sender.send_request(request).await.context("the call")?;
-        ensure!(response.status() == 200, "the call was answered with {}", response.status());
+        ensure!(response.status() == 200, "the call returned {}", response.status());
         check(response.headers())?;
         Ok(Responses { body: response.into_body(), frames: Frames::default() })
     }
 
-    /// The next message; none when the server has ended the call well. Cancel-safe.
-    ///
-    /// # Errors
-    /// When the connection breaks or the call ends with a status that is not OK.
+    /// The next message, or `None` after the call has ended with status OK. Cancel-safe.
     pub async fn message<M: Message + Default>(&mut self) -> anyhow::Result<Option<M>> {
         loop {
             if let Some(message) = self.frames.next()? {
@@ -110,7 +100,7 @@ impl Responses {
     }
 }
 
-/// Refuses a status that is not OK; where there is none, the call goes on.
+/// Fails if the headers have a gRPC status other than OK.
 fn check(headers: &HeaderMap) -> anyhow::Result<()> {
     let text = |name: &str| headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
     match text("grpc-status") {
@@ -121,30 +111,27 @@ fn check(headers: &HeaderMap) -> anyhow::Result<()> {
     }
 }
 
-/// A message as it is sent.
+/// Encodes a message with its prefix.
 pub fn frame(message: &impl Message) -> Bytes {
     let length = message.encoded_len();
     let mut framed = BytesMut::with_capacity(PREFIX_BYTES + length);
     framed.put_u8(0);
-    framed.put_u32(u32::try_from(length).expect("a message of a bench is below 4 GiB"));
-    message.encode(&mut framed).expect("room for the whole message");
+    framed.put_u32(u32::try_from(length).expect("a benchmark message is smaller than 4 GiB"));
+    message.encode(&mut framed).expect("the buffer fits the message");
     framed.freeze()
 }
 
-/// Puts messages together from the pieces that come.
+/// Reassembles messages from received bytes.
 #[derive(Default)]
 pub struct Frames(BytesMut);
 
 impl Frames {
-    /// More bytes came.
+    /// Appends received bytes.
     pub fn push(&mut self, data: &[u8]) {
         self.0.extend_from_slice(data);
     }
 
-    /// The next message that is whole.
-    ///
-    /// # Errors
-    /// When it is compressed, which nobody asked for.
+    /// The next complete message. A compressed message is an error.
     pub fn next(&mut self) -> anyhow::Result<Option<Bytes>> {
         let Some((prefix, rest)) = self.0.split_first_chunk::<PREFIX_BYTES>() else { return Ok(None) };
         let [flag, length @ ..] = *prefix;
@@ -179,14 +166,14 @@ mod tests {
     }
 
     #[test]
-    fn a_compressed_message_is_refused() {
+    fn a_compressed_message_is_rejected() {
         let mut frames = Frames::default();
         frames.push(&[1, 0, 0, 0, 0]);
         assert!(frames.next().is_err());
     }
 
     #[test]
-    fn a_status_that_is_not_ok_is_an_error_that_tells_it() {
+    fn a_status_that_is_not_ok_is_reported_as_an_error() {
         let mut headers = HeaderMap::new();
         assert!(check(&headers).is_ok());
         headers.insert("grpc-status", "0".parse().expect("a header"));

@@ -1,24 +1,23 @@
-//! What `cargo xtask bench` measures with: clients of the AWS wire and of the gRPC produce stream,
-//! and the null pipeline that shows how fast the wire can be at all.
+//! The load generator of `cargo xtask bench`, with two reference servers: the null pipeline and the sink.
 //!
 //! ```text
 //! stream  --address A --stream S --shards N       create a stream and wait until it is active
 //! put     --address A[,A...] --stream S --records N --record-bytes B --connections C
 //!         (--seconds T --warm-up-seconds W | --total-bytes T) [--records-per-second R]
-//! produce (the same)                              the same by gRPC, a produce stream on each connection
+//! produce (the same)                              the same over gRPC, with a produce stream on each connection
 //! read    --address A[,A...] --stream S --shards N --connections C --seconds T --warm-up-seconds W
-//! follow  (the same) --from latest|trim_horizon   the same by gRPC: at the tip, or from the oldest record
+//! follow  (the same) --from latest|trim_horizon   the same over gRPC: at the tip, or from the oldest record
 //! null    --address A --file F                    serve PutRecords: parse, append, fdatasync
-//! sink    --address A                             serve PutRecords: read the body, answer
+//! sink    --address A                             serve PutRecords: read the body, respond
 //!
 //! jetstream-create  --address A[,A...] --stream S --streams N --replicas R
 //! jetstream-publish --address A[,A...] --stream S --streams N --record-bytes B --connections C --in-flight M
-//!                   (as put)                      one record a message, M of them on their way
+//!                   (as put)                      one record per message, M in flight
 //! jetstream-read    --address A[,A...] --stream S --streams N --connections C --seconds T --warm-up-seconds W
 //! ```
-//! A rate makes an open loop. Loads print one line of JSON. It starts no server but its own and judges nothing.
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command speaks to its terminal")]
-#![allow(clippy::disallowed_methods, reason = "a bench measures real time and is never simulated")]
+//! A rate selects an open loop. Each load prints one line of JSON. xtask starts the servers and checks the results.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool prints its results")]
+#![allow(clippy::disallowed_methods, reason = "a benchmark measures real time and is never simulated")]
 
 mod args;
 mod catch_up;
@@ -56,7 +55,7 @@ fn execute(command: &str, args: &Args) -> anyhow::Result<()> {
     match command {
         "null" => null::serve_durably(args.address()?, args.text("file")?.as_ref()),
         "sink" => null::serve_nothing(args.address()?),
-        // One thread, as the servers need the other cores.
+        // One thread, because the servers need the other cores.
         _ => tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
             match command {
                 "stream" => stream::create(args).await,
@@ -67,7 +66,7 @@ fn execute(command: &str, args: &Args) -> anyhow::Result<()> {
                 "jetstream-create" => jetstream::create(args).await,
                 "jetstream-publish" => jetstream::publish(args).await,
                 "jetstream-read" => jetstream::read(args).await,
-                other => anyhow::bail!("no command {other:?}: the head of its main.rs lists them"),
+                other => anyhow::bail!("unknown command {other:?}; the crate's documentation lists the commands"),
             }
         }),
     }

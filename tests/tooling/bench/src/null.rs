@@ -1,9 +1,10 @@
-//! The null pipeline: what the wire and the disk cost when a server does nothing else.
+//! Two reference servers.
 //!
-//! It hashes the body, parses the JSON, decodes the data, hashes the keys, checksums and
-//! appends; one write and one fdatasync serve every request that waits for them. It checks no
-//! signature, routes nothing, keeps no state and cannot be read. The sink does not even that:
-//! it shows how fast the load generator is.
+//! The null pipeline shows the cost of the protocol and the disk alone. It hashes the body, parses the JSON, decodes
+//! the data, hashes the keys, computes checksums and appends with group commit. It does not verify signatures, route or
+//! serve reads.
+//!
+//! The sink ignores the body, and shows the load generator's limit.
 
 mod appender;
 mod parse;
@@ -19,17 +20,11 @@ use tokio::net::{TcpListener, TcpStream};
 const READ_BYTES: usize = 256 * 1024;
 
 /// Serves PutRecords into a new file at `path`, and the number of syncs at `/metrics`.
-///
-/// # Errors
-/// When it cannot listen or write.
 pub fn serve_durably(address: SocketAddr, path: &Path) -> anyhow::Result<()> {
     serve(address, Some(Appender::start(path)?))
 }
 
-/// Serves PutRecords without looking at it.
-///
-/// # Errors
-/// When it cannot listen.
+/// Acknowledges every request without parsing it.
 pub fn serve_nothing(address: SocketAddr) -> anyhow::Result<()> {
     serve(address, None)
 }

@@ -1,5 +1,4 @@
-//! When the next request is due: when the server has answered (closed loop), or when the schedule
-//! says so, whatever the server does (open loop).
+//! Decides when to send the next request: after the previous response (closed loop) or on a schedule (open loop).
 
 use crate::args::Args;
 use crate::report::Counts;
@@ -20,7 +19,7 @@ pub struct Pace {
     schedule: Option<Rc<Schedule>>,
 }
 
-/// Permits for those who learn that no slot is left: far more than connections.
+/// Permits that wake all connections at the end of the schedule.
 const OVER_PERMITS: usize = 1 << 20;
 
 /// Slot k is due at `begins_at + k * every`, for k below `slots`.
@@ -29,15 +28,12 @@ struct Schedule {
     every: f64,
     slots: u64,
     taken: Cell<u64>,
-    /// A permit for each slot that is due and not taken, and more behind the last.
+    /// One permit per slot that is due and not yet taken, plus [`OVER_PERMITS`] at the end.
     due: Arc<Semaphore>,
 }
 
 impl Pace {
-    /// `--records-per-second` in requests of `records`; a closed loop without it.
-    ///
-    /// # Errors
-    /// When the rate is not above 0 or the clock's thread cannot be started.
+    /// An open loop at `--records-per-second`, with `records` per request. Without that argument, a closed loop.
     pub fn open(args: &Args, window: &Window, records: usize) -> anyhow::Result<Pace> {
         let rate: f64 = args.value_or("records-per-second", f64::INFINITY)?;
         ensure!(rate > 0.0, "--records-per-second must be above 0");
@@ -48,22 +44,21 @@ impl Pace {
         let schedule = Schedule::new(window, every);
         let (begins_at, ends_at) = (schedule.begins_at, window.ends_at());
         let (slots, due) = (schedule.slots, Arc::clone(&schedule.due));
-        // A thread, as the runtime's timers are a millisecond coarse.
+        // Use a thread, because tokio's timers have a resolution of one millisecond.
         std::thread::Builder::new().name("pace".to_owned()).spawn(move || {
             for slot in 0..slots {
                 sleep_until(slot_at(begins_at, every, slot));
                 due.add_permits(1);
             }
-            // Not before the end, so that the rate is that of the whole measured time.
+            // Wait for the end, so that the rate covers the whole measured period.
             sleep_until(ends_at);
             due.add_permits(OVER_PERMITS);
         })?;
         Ok(Pace { window: window.clone(), schedule: Some(Rc::new(schedule)) })
     }
 
-    /// Waits until a request is due, and says since when: now in a closed loop. None when there
-    /// are no more. What was due in time is sent in an open loop even when its time has come late.
-    /// Cancel-safe: a slot that was not returned is another connection's.
+    /// Waits for the next request and returns its scheduled time, or `None` at the end. An open loop also sends overdue
+    /// requests. Cancel-safe.
     pub async fn next(&self) -> Option<Instant> {
         let Some(schedule) = &self.schedule else { return self.window.is_open().then(Instant::now) };
         timeout_at(self.window.deadline(), schedule.due.acquire()).await.ok()?.ok()?.forget();
@@ -71,14 +66,14 @@ impl Pace {
         (slot < schedule.slots).then(|| schedule.slot_at(slot))
     }
 
-    /// Whether an answer that came now counts, to a request that was due then: by its own time in
-    /// a closed loop, by the request's in an open one, so that late answers are not left out.
+    /// Whether to count a response that arrives now, to a request scheduled at `due`. An open loop decides by `due`, so
+    /// that late responses are included.
     pub fn counts(&self, due: Instant) -> bool {
         if self.schedule.is_some() { due >= self.window.counts_from() } else { self.window.counts() }
     }
 
-    /// Requests that were due and have no answer, each with `latencies` of at least
-    /// [`GRACE`]; none in a closed loop. `counted` is what all connections counted.
+    /// Counts the open-loop requests that got no response in `counted`. Each contributes `latencies` samples of
+    /// [`GRACE`].
     pub fn missed(&self, counted: &[Counts], latencies: usize) -> Counts {
         let due = self.schedule.as_ref().map_or(0, |schedule| schedule.slots_since(self.window.counts_from()));
         let completed: u64 = counted.iter().map(|counts| counts.requests + counts.errors).sum();
@@ -129,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_without_an_answer_are_missed_and_slow() {
+    fn requests_without_a_response_count_as_missed_and_slow() {
         let window = Window::open(&args("--seconds 2")).expect("a window");
         let pace = Pace { schedule: Some(Rc::new(Schedule::new(&window, 0.5))), window: window.clone() };
         let completed = Counts { requests: 2, errors: 1, ..Counts::default() };
@@ -139,7 +134,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn slots_that_wait_are_taken_in_turn_with_their_times_and_then_it_is_over() {
+    async fn overdue_slots_are_returned_in_order_until_the_schedule_ends() {
         let window = Window::open(&args("--seconds 0.75")).expect("a window");
         let schedule = Schedule::new(&window, 0.25);
         schedule.due.add_permits(OVER_PERMITS);
@@ -152,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_of_nothing_is_refused() {
+    fn a_rate_of_zero_is_rejected() {
         let args = args("--seconds 1 --records-per-second 0");
         let window = Window::open(&args).expect("a window");
         assert!(Pace::open(&args, &window, 1).is_err());

@@ -1,13 +1,12 @@
-//! gRPC produce streams: one on each connection, each with as much on its way as its credits allow,
-//! or in an open loop as much as is due.
+//! A load of gRPC produce streams, one per connection, limited by credits or by the open loop's rate.
 //!
-//! It speaks HTTP/2 and frames its messages itself, and reads of the answers only what it counts, so
-//! that it costs about as little as the client of the AWS wire. It never sends a record again.
+//! It frames messages itself and decodes only the fields that it counts, to keep its CPU cost near that of the AWS JSON
+//! client. It never resends a record.
 
-mod response;
 mod batches;
 mod credits;
 mod in_flight;
+mod response;
 mod session;
 
 use crate::args::Args;
@@ -25,10 +24,7 @@ use tokio::task::LocalSet;
 
 const PATH: &str = "/anabranch.v1.Records/Produce";
 
-/// Runs it and prints the report.
-///
-/// # Errors
-/// When an argument is missing, or a stream ends before its time.
+/// Runs the load and prints the report.
 pub async fn run(args: &Args) -> anyhow::Result<()> {
     let addresses = args.addresses()?;
     let connections: usize = args.value("connections")?;

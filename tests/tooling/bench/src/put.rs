@@ -1,5 +1,4 @@
-//! PutRecords: each connection sends its next request when the last is answered, or in an open loop
-//! the one that is due, one request at a time.
+//! A PutRecords load, in a closed or open loop, with one request in flight per connection.
 
 use crate::args::Args;
 use crate::http::Connection;
@@ -12,13 +11,10 @@ use memchr::memmem;
 use tokio::task::LocalSet;
 use tokio::time::timeout_at;
 
-/// Record bytes of the different requests that are prepared for all connections together.
+/// The total record data in the prepared requests of all connections.
 pub const PREPARED_BYTES: usize = 32 * 1024 * 1024;
 
-/// Runs it and prints the report.
-///
-/// # Errors
-/// When an argument is missing or a connection breaks.
+/// Runs the load and prints the report.
 pub async fn run(args: &Args) -> anyhow::Result<()> {
     let addresses = args.addresses()?;
     let connections: usize = args.value("connections")?;
@@ -77,8 +73,8 @@ async fn send(
     Ok(counts)
 }
 
-/// `FailedRecordCount` of an answer; everything when it is not there. The count stands before
-/// or behind the long list of records, so both ends are looked at first.
+/// The response's `FailedRecordCount`, or `u64::MAX` if it is missing. The field is normally before or after the long
+/// list of records, so both ends are searched first.
 fn refused(body: &[u8]) -> u64 {
     const NAME: &[u8] = b"\"FailedRecordCount\":";
     const NEAR: usize = 80;
@@ -96,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refused_records_are_found_at_either_end() {
+    fn the_failed_record_count_is_found_anywhere_in_the_body() {
         let long = "x".repeat(300);
         assert_eq!(refused(format!("{{\"FailedRecordCount\":12,\"Records\":[{long}]}}").as_bytes()), 12);
         assert_eq!(refused(format!("{{\"Records\":[{long}],\"FailedRecordCount\": 7}}").as_bytes()), 7);
@@ -105,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_without_a_count_is_all_refused() {
+    fn a_response_without_a_count_fails_all_records() {
         assert_eq!(refused(b"{}"), u64::MAX);
     }
 }

@@ -1,4 +1,4 @@
-//! What one run of the client prints: one line of JSON.
+//! The load generator's report: one line of JSON.
 
 use serde::Serialize;
 use std::time::Duration;
@@ -7,30 +7,27 @@ use tokio::task::{JoinHandle, LocalSet};
 /// What one connection counted after the warm-up.
 #[derive(Debug, Default)]
 pub struct Counts {
-    /// Requests that were answered with 200.
+    /// Requests with status 200.
     pub requests: u64,
     /// Records that were acknowledged, or read.
     pub records: u64,
-    /// Records that were acknowledged, or read, with those of the warm-up.
+    /// Like `records`, including the warm-up.
     pub all_records: u64,
-    /// Records that the server refused inside of an answer with 200.
+    /// Records rejected within a 200 response.
     pub refused: u64,
-    /// Requests that were answered with anything else.
+    /// Requests with any other status.
     pub errors: u64,
-    /// The first such answer.
+    /// The first error response.
     pub first_error: Option<String>,
-    /// Requests of an open loop that were due and had no answer in time.
+    /// Open-loop requests that got no response in time.
     pub missed: u64,
-    /// Bytes of all answers' bodies.
+    /// Bytes of all response bodies.
     pub answer_bytes: u64,
-    /// Time of each request, or of each record of a produce stream, in microseconds.
+    /// The latency of each request, or of each record of a produce stream, in microseconds.
     pub latencies_us: Vec<u64>,
 }
 
-/// Runs all connections to their end, on this thread, and returns what each counted.
-///
-/// # Errors
-/// What the first one failed with.
+/// Runs all connections to completion on this thread and returns their counts.
 pub async fn gather(
     local: LocalSet,
     connections: Vec<JoinHandle<anyhow::Result<Counts>>>,
@@ -45,39 +42,39 @@ pub async fn gather(
     local.run_until(all).await
 }
 
-/// The line.
+/// The result of a run.
 #[derive(Debug, Serialize)]
 pub struct Report {
-    /// Length of the measured time.
+    /// The length of the measured period.
     pub seconds: f64,
-    /// Sum over connections, as in [`Counts`].
+    /// The sum of [`Counts::requests`].
     pub requests: u64,
-    /// Likewise.
+    /// The sum of [`Counts::records`].
     pub records: u64,
-    /// Likewise.
+    /// The sum of [`Counts::all_records`].
     pub all_records: u64,
-    /// Likewise.
+    /// The sum of [`Counts::refused`].
     pub refused: u64,
-    /// Likewise.
+    /// The sum of [`Counts::errors`].
     pub errors: u64,
-    /// Likewise.
+    /// The sum of [`Counts::missed`].
     pub missed: u64,
-    /// One of the answers that were errors.
+    /// One error response, if there was any.
     pub first_error: Option<String>,
-    /// Likewise.
+    /// The sum of [`Counts::answer_bytes`].
     pub answer_bytes: u64,
-    /// What was acknowledged or read: in a closed loop the most that goes.
+    /// The rate of acknowledged or read records.
     pub records_per_second: f64,
-    /// Median time of a request, or of a record of a produce stream; from when it was due in an open
-    /// loop.
+    /// Median latency of a request, or of a record in a produce stream. In an open loop it starts at the scheduled
+    /// time.
     pub latency_p50_ms: f64,
-    /// 95th percentile of it.
+    /// p95 latency.
     pub latency_p95_ms: f64,
-    /// 99th percentile of it.
+    /// p99 latency.
     pub latency_p99_ms: f64,
-    /// What one of a thousand is slower than.
+    /// p99.9 latency.
     pub latency_p999_ms: f64,
-    /// CPU time that this client took from its start, in seconds.
+    /// The load generator's total CPU time.
     pub client_cpu_seconds: f64,
 }
 
@@ -107,10 +104,7 @@ impl Report {
         }
     }
 
-    /// Prints it.
-    ///
-    /// # Errors
-    /// When a number is none.
+    /// Prints the report as JSON.
     pub fn print(&self) -> anyhow::Result<()> {
         println!("{}", serde_json::to_string(self)?);
         Ok(())

@@ -1,5 +1,4 @@
-//! What is sent: random records, and PutRecords requests that are signed before the run so that
-//! sending them costs little.
+//! Random records, and PutRecords requests that are signed before the run so that sending is cheap.
 
 use crate::sigv4::Signer;
 use memchr::memmem;
@@ -10,24 +9,23 @@ const OPERATION: &str = "PutRecords";
 /// The shape of one PutRecords request, or of one batch of a produce stream.
 #[derive(Debug, Clone, Copy)]
 pub struct Batch {
-    /// Records in it.
+    /// Records per batch.
     pub records: usize,
     /// Bytes of each record's data.
     pub record_bytes: usize,
 }
 
-/// Different signed requests that are sent in turn, and signed anew when their signatures get old.
+/// Distinct signed requests that are sent in rotation and signed again before their signatures expire.
 pub struct PutRequests {
     signer: Signer,
-    /// How often the signer was renewed, and with which of these signers each request was signed.
+    /// The signer's renewal count. Each request stores the count at which it was signed.
     renewed: u64,
     requests: Vec<(u64, Vec<u8>)>,
     next: usize,
 }
 
 impl PutRequests {
-    /// `count` of them. Data is random, so that nothing compresses it, and every record has its own
-    /// random partition key.
+    /// Prepares `count` requests with incompressible data and a random partition key per record.
     pub fn prepare(signer: Signer, stream: &str, batch: Batch, count: usize) -> PutRequests {
         let requests = (0..count).map(|_| {
             let mut request = Vec::new();
@@ -37,7 +35,7 @@ impl PutRequests {
         PutRequests { requests: requests.collect(), signer, renewed: 0, next: 0 }
     }
 
-    /// The next one, whose signature servers take.
+    /// The next request, with a valid signature.
     pub fn next(&mut self) -> &[u8] {
         self.renewed += u64::from(self.signer.renew());
         let at = self.next % self.requests.len();
@@ -61,9 +59,10 @@ fn body(stream: &str, batch: Batch) -> String {
         let comma = if index == 0 { "" } else { "," };
         let key = random_key();
         let data = base64_simd::STANDARD.encode_to_string(&data);
-        write!(body, "{comma}{{\"Data\":\"{data}\",\"PartitionKey\":\"{key}\"}}").expect("a String takes all text");
+        write!(body, "{comma}{{\"Data\":\"{data}\",\"PartitionKey\":\"{key}\"}}")
+            .expect("writing to a String cannot fail");
     }
-    write!(body, "],\"StreamName\":\"{stream}\"}}").expect("a String takes all text");
+    write!(body, "],\"StreamName\":\"{stream}\"}}").expect("writing to a String cannot fail");
     body
 }
 
@@ -74,7 +73,7 @@ pub fn random_key() -> String {
     format!("key-{:016x}", u64::from_le_bytes(key))
 }
 
-/// Fills them.
+/// Fills `bytes` with random data.
 pub fn random(bytes: &mut [u8]) {
     aws_lc_rs::rand::fill(bytes).expect("the system has random bytes");
 }
@@ -84,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_come_in_turn_and_again() {
+    fn requests_are_sent_in_rotation() {
         let batch = Batch { records: 1, record_bytes: 10 };
         let mut requests = PutRequests::prepare(Signer::new("127.0.0.1:1"), "s", batch, 2);
         let seen: Vec<Vec<u8>> = (0..3).map(|_| requests.next().to_vec()).collect();
@@ -93,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_of_an_older_signer_is_signed_anew_with_the_same_body() {
+    fn a_request_of_an_older_signer_is_signed_again_with_the_same_body() {
         let batch = Batch { records: 1, record_bytes: 10 };
         let mut requests = PutRequests::prepare(Signer::new("127.0.0.1:1"), "s", batch, 1);
         let body = |request: &[u8]| request[memmem::find(request, b"\r\n\r\n").expect("a head")..].to_vec();

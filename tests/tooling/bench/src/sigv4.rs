@@ -1,36 +1,35 @@
-//! Signature Version 4 of a POST to `/`, as an AWS SDK makes it.
+//! Signature Version 4 for a POST to `/`.
 //!
-//! Source: AWS General Reference, "Signature Version 4 signing process". It stands apart from
-//! the door's own code, so that a mistake there is not made twice.
+//! It follows the AWS General Reference and shares no code with the server, so that it cannot share the server's bugs.
 
 use crate::date;
 use aws_lc_rs::{digest, hmac};
 use std::fmt::Write;
 use std::time::{Duration, Instant};
 
-/// The public half of the credential that every request of a bench is signed with.
+/// The access key of all benchmark requests.
 pub const ACCESS_KEY: &str = "benchaccesskey";
-/// The secret half.
+/// Its secret key.
 pub const SECRET_KEY: &str = "bench-secret-key";
 
 const REGION: &str = "us-east-1";
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 const SIGNED_HEADERS: &str = "content-type;host;x-amz-date;x-amz-target";
 
-/// How long signatures are used: servers take them for five minutes.
+/// Servers accept a signature for five minutes.
 const RENEWED_AFTER: Duration = Duration::from_secs(200);
 
-/// Signs for one host with the keys of one day.
+/// Signs requests for one host, with one timestamp.
 pub struct Signer {
     host: String,
-    /// `YYYYMMDDTHHMMSSZ`; servers take it for five minutes.
+    /// The timestamp, as `YYYYMMDDTHHMMSSZ`.
     date: String,
     key: hmac::Key,
     created_at: Instant,
 }
 
 impl Signer {
-    /// A signer whose signatures carry the time of this call.
+    /// A signer with the current time.
     pub fn new(host: impl ToString) -> Signer {
         Signer::at(host.to_string(), date::now())
     }
@@ -43,7 +42,7 @@ impl Signer {
         Signer { host, date, key: hmac_key(&key), created_at: Instant::now() }
     }
 
-    /// Takes the time of this call for later signatures, once its own has become old: whether it did.
+    /// Updates the timestamp if it is about to expire. Returns whether it did.
     pub fn renew(&mut self) -> bool {
         let is_old = self.created_at.elapsed() > RENEWED_AFTER;
         if is_old {
@@ -52,7 +51,7 @@ impl Signer {
         is_old
     }
 
-    /// Puts the signed request for `operation` with this body into `request`, head and body.
+    /// Replaces `request` with the complete signed request for `operation` and `body`.
     pub fn sign(&self, operation: &str, body: &[u8], request: &mut Vec<u8>) {
         let (host, date) = (&self.host, &self.date);
         let target = format!("Kinesis_20131202.{operation}");
@@ -84,7 +83,7 @@ fn hmac_sha256(key: &hmac::Key, text: &str) -> Vec<u8> {
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a String takes all text");
+        write!(text, "{byte:02x}").expect("writing to a String cannot fail");
         text
     })
 }
@@ -94,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signature_is_renewed_before_servers_refuse_it() {
+    fn a_signature_is_renewed_before_servers_reject_it() {
         let mut signer = Signer::at("127.0.0.1:4567".to_owned(), "20260102T030405Z".to_owned());
         assert!(!signer.renew());
         signer.created_at -= RENEWED_AFTER + Duration::from_secs(1);

@@ -1,4 +1,4 @@
-//! Creates the stream that a bench writes to, once the server answers.
+//! Creates the benchmark's stream.
 
 use crate::args::Args;
 use crate::http::Connection;
@@ -8,17 +8,13 @@ use memchr::memmem;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
-/// How long a server may take to start and to make the stream: one of many shards takes its time.
+/// How long a server may take to start and to create a stream with many shards.
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// How long to wait before it is asked again.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Creates `--stream` with `--shards`, by the first node, and waits until it is active.
-///
-/// # Errors
-/// When the server refuses, or takes longer than its time.
+/// Creates `--stream` with `--shards` through the first node, and waits until it is active.
 pub async fn create(args: &Args) -> anyhow::Result<()> {
-    timeout(TIMEOUT, create_and_wait(args)).await.context("the server takes longer than its time")?
+    timeout(TIMEOUT, create_and_wait(args)).await.context("timed out while creating the stream")?
 }
 
 async fn create_and_wait(args: &Args) -> anyhow::Result<()> {
@@ -37,7 +33,7 @@ async fn create_and_wait(args: &Args) -> anyhow::Result<()> {
     Signer::new(address).sign("CreateStream", body.as_bytes(), &mut request);
     let (status, response) = connection.exchange(&request).await.context("CreateStream")?;
     if status != 200 {
-        bail!("CreateStream was answered with {status}: {}", String::from_utf8_lossy(response));
+        bail!("CreateStream returned {status}: {}", String::from_utf8_lossy(response));
     }
     let body = format!("{{\"StreamName\":\"{stream}\"}}");
     Signer::new(address).sign("DescribeStreamSummary", body.as_bytes(), &mut request);

@@ -1,4 +1,4 @@
-//! When a load counts and when it ends.
+//! The warm-up and the measured period of a load.
 
 use crate::args::Args;
 use anyhow::ensure;
@@ -6,14 +6,13 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// How long an answer may come late before nobody waits for it.
+/// How long to wait for a response after the end of the run.
 pub const GRACE: Duration = Duration::from_secs(1);
 
-/// How long a run of so many bytes may take.
+/// The time limit of a `--total-bytes` run.
 const TOTAL_BYTES_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The time of one run, shared by its connections.
-/// `begins_at <= counts_from <= ends_at`.
+/// The timing of one run, shared by its connections. `begins_at <= counts_from <= ends_at`.
 #[derive(Debug, Clone)]
 pub struct Window {
     begins_at: Instant,
@@ -25,15 +24,12 @@ pub struct Window {
 }
 
 impl Window {
-    /// A run of `--seconds` behind `--warm-up-seconds`, or of `--total-bytes`.
-    ///
-    /// # Errors
-    /// When there is neither.
+    /// A run of `--seconds` after `--warm-up-seconds`, or of `--total-bytes`.
     pub fn open(args: &Args) -> anyhow::Result<Window> {
         let seconds: f64 = args.value_or("seconds", 0.0)?;
         let warm_up: f64 = args.value_or("warm-up-seconds", 0.0)?;
         let bytes: u64 = args.value_or("total-bytes", 0)?;
-        ensure!((seconds > 0.0) != (bytes > 0), "give --seconds or --total-bytes");
+        ensure!((seconds > 0.0) != (bytes > 0), "specify either --seconds or --total-bytes");
         let length = if bytes > 0 { TOTAL_BYTES_TIMEOUT } else { Duration::from_secs_f64(seconds) };
         let begins_at = Instant::now();
         let counts_from = begins_at + Duration::from_secs_f64(warm_up);
@@ -46,12 +42,12 @@ impl Window {
         self.begins_at
     }
 
-    /// When the measured time begins.
+    /// When the measured period begins.
     pub fn counts_from(&self) -> Instant {
         self.counts_from
     }
 
-    /// When nothing more is sent.
+    /// When sending stops.
     pub fn ends_at(&self) -> Instant {
         self.ends_at
     }
@@ -61,23 +57,23 @@ impl Window {
         Instant::now() < self.ends_at && self.bytes_max.is_none_or(|max| self.bytes.get() < max)
     }
 
-    /// Whether an answer that came now counts.
+    /// Whether a response that arrives now is counted.
     pub fn counts(&self) -> bool {
         let now = Instant::now();
         now >= self.counts_from && (now < self.ends_at || self.bytes_max.is_some())
     }
 
-    /// When an unanswered request is given up, so that one slow server does not hold up a bench.
+    /// When to abandon a request, so that a slow server cannot stall the benchmark.
     pub fn deadline(&self) -> tokio::time::Instant {
         (self.ends_at + GRACE).into()
     }
 
-    /// Record bytes were acknowledged.
+    /// Adds acknowledged record bytes.
     pub fn add_bytes(&self, bytes: u64) {
         self.bytes.set(self.bytes.get() + bytes);
     }
 
-    /// How long was measured, once it is over.
+    /// The length of the measured period, once the run has ended.
     pub fn measured(&self) -> Duration {
         let end = if self.bytes_max.is_some() { Instant::now() } else { self.ends_at.min(Instant::now()) };
         end.saturating_duration_since(self.counts_from)

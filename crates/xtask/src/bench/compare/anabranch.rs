@@ -1,4 +1,4 @@
-//! Our part of three replicas: three nodes, by gRPC and by AWS JSON.
+//! Anabranch with three replicas, over gRPC and AWS JSON.
 
 use super::super::Harness;
 use super::super::cell::{self, Load, RECORD_BYTES};
@@ -15,15 +15,12 @@ const LOADS: [Load; 4] = [
     Load::Put { records: 100, connections: 16 },
     Load::Put { records: 500, connections: 8 },
 ];
-/// The open loop: each record is due alone, as those of the others are.
+/// The open loop sends single records, as it does for the rivals.
 const OPEN_LOAD: Load = Load::Produce { records: 1, connections: 16 };
-/// Readers of the catch-up.
+/// The number of catch-up readers.
 const READERS: &str = "8";
 
-/// One repeat, on a cluster of its own.
-///
-/// # Errors
-/// When the cluster or the client fails.
+/// Runs one repeat on a new cluster.
 pub fn measure(harness: &Harness, results: &mut Results) -> anyhow::Result<()> {
     let cluster = Cluster::start(harness, cluster::NODES, cluster::SHARDS)?;
     let me = Replicated::Anabranch;

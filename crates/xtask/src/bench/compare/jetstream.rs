@@ -1,4 +1,4 @@
-//! Three servers of NATS with JetStream, each record fsync'ed before its acknowledgement.
+//! Three NATS JetStream servers that fsync each record before acknowledging it.
 
 use super::super::Harness;
 use super::super::cell::{self, RECORD_BYTES, Sample};
@@ -16,10 +16,10 @@ use std::path::Path;
 use std::process::Command;
 
 const SERVERS: usize = 3;
-/// Records that a connection may have on their way in a closed loop, and how many connections: the
-/// larger product stays below the 10,000 that a server lets wait for a stream.
+/// Records in flight per connection, and connections, for each closed loop. The product stays below the server's limit
+/// of 10,000 pending messages per stream.
 const WINDOWS: [(&str, &str); 2] = [("16", "16"), ("256", "16")];
-/// Of the open loop: more than are on their way at that rate.
+/// The window of the open loop, large enough never to limit its rate.
 const OPEN_WINDOW: (&str, &str) = ("256", "16");
 const READERS: &str = "8";
 
@@ -47,10 +47,7 @@ impl Deployment for JetStream {
     }
 }
 
-/// One repeat, on a cluster of its own.
-///
-/// # Errors
-/// When the cluster or the client fails.
+/// Runs one repeat on a new cluster.
 pub fn measure(harness: &Harness, streams: u32, results: &mut Results) -> anyhow::Result<()> {
     let cluster = start(harness, streams)?;
     let me = Replicated::JetStream { streams };

@@ -1,4 +1,4 @@
-//! Three brokers of Kafka in combined mode, measured with Kafka's own tools.
+//! Three Kafka brokers in combined mode, measured with Kafka's own tools.
 
 mod brokers;
 mod performance;
@@ -15,31 +15,26 @@ use performance::{Consumed, Produced};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Keys of the records; the payload is random letters, which nobody compresses here.
+/// The number of distinct keys. The payload is random letters, and compression is off.
 const KEYS: &str = "100000";
-/// Records of the closed loop that do not count. Java compiles as it runs: on two cores, brokers and producer go on
-/// getting faster for some 40 seconds, in which they take about so many.
+/// The closed loop's warm-up. On two cores, the JIT keeps speeding up the brokers and the producer for about 40
+/// seconds, which is about this many records.
 const WARM_UP_RECORDS: u64 = 1_500_000;
-/// Those that count.
 const COUNTED_RECORDS: u64 = 500_000;
-/// What does not count of the open loop, whose producer is a new process.
+/// The open loop's warm-up, needed because its producer is a new process.
 const OPEN_WARM_UP_SECONDS: u64 = 20;
-/// A trial has all three divided by this.
+/// A trial divides the three values above by this.
 const TRIAL_DIVISOR: u64 = 20;
-/// The buffer is several times what can be on its way, and no more: what waits in it at the end of the warm-up is
-/// sent in the time that counts.
+/// The buffer is only a few times the data in flight, because records left in it from the warm-up are sent during the
+/// measured period.
 const CLOSED: [&str; 3] = ["batch.size=65536", "linger.ms=5", "buffer.memory=16777216"];
-/// Nothing waits for company when it is the time of a record that counts.
+/// No lingering, because this load measures latency.
 const OPEN_LOOP: [&str; 2] = ["batch.size=65536", "linger.ms=0"];
-/// How often the consumer tells how far it is.
 const REPORT_INTERVAL_MS: &str = "50";
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const GIB: f64 = (1u64 << 30) as f64;
 
-/// One repeat, on a cluster of its own.
-///
-/// # Errors
-/// When the cluster or one of Kafka's tools fails.
+/// Runs one repeat on a new cluster.
 pub fn measure(harness: &Harness, flush: bool, results: &mut Results) -> anyhow::Result<()> {
     let brokers = Brokers::start(harness, flush)?;
     let me = Replicated::Kafka { flush };
@@ -52,9 +47,9 @@ pub fn measure(harness: &Harness, flush: bool, results: &mut Results) -> anyhow:
     };
     let divisor = if harness.options.trial { TRIAL_DIVISOR } else { 1 };
 
-    // The closed loop comes first: it makes the brokers warm for the others.
+    // The closed loop runs first, to warm the brokers up for the other loads.
     let (warm_up, records) = (WARM_UP_RECORDS / divisor, (WARM_UP_RECORDS + COUNTED_RECORDS) / divisor);
-    let max = produce(&brokers, &CLOSED, None, records, warm_up).context("as fast as it goes")?;
+    let max = produce(&brokers, &CLOSED, None, records, warm_up).context("the closed loop")?;
     results.add(&label(MAX_THROUGHPUT, "ProducerPerformance, 1 producer, batches of 64 KiB, linger 5 ms"), max);
 
     let due = f64::from(OPEN_RECORDS_PER_SECOND);
@@ -68,7 +63,7 @@ pub fn measure(harness: &Harness, flush: bool, results: &mut Results) -> anyhow:
     Ok(())
 }
 
-/// Sends so many records, of which the first `warm_up` do not count.
+/// Sends `records` records, of which the first `warm_up` are not measured.
 fn produce(
     brokers: &Brokers,
     properties: &[&str],
@@ -102,7 +97,7 @@ fn consume(brokers: &Brokers, records: u64) -> anyhow::Result<Sample> {
     Ok(sample)
 }
 
-/// A tool's run, and what the brokers used meanwhile.
+/// The output of a Kafka tool, and the resources used while it ran.
 struct ToolRun {
     output: String,
     brokers: Usage,
@@ -115,7 +110,7 @@ fn run(brokers: &Brokers, mut command: Command) -> anyhow::Result<ToolRun> {
     let (started, before) = (Instant::now(), brokers.usage()?);
     let mut tool = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context("start java")?;
     let output = read_all(&mut tool);
-    // What it used is known until it is waited for.
+    // The tool's counters are readable only until it is reaped.
     while !usage::has_ended(tool.id())? {
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -132,12 +127,12 @@ fn run(brokers: &Brokers, mut command: Command) -> anyhow::Result<ToolRun> {
 }
 
 fn read_all(tool: &mut Child) -> anyhow::Result<String> {
-    let output = tool.stdout.take().context("its output")?;
+    let output = tool.stdout.take().context("capture the tool's output")?;
     Ok(std::io::read_to_string(output)?)
 }
 
 impl ToolRun {
-    /// With the costs of all `records`, and no rate or times yet.
+    /// A sample with the costs of `records`. The caller fills in the rate and latencies.
     fn sample(&self, records: f64, raw: serde_json::Value) -> Sample {
         let gib = records * f64::from(RECORD_BYTES) / GIB;
         Sample {

@@ -1,4 +1,4 @@
-//! The page of `compare`, and its plots.
+//! Renders compare.md and its plots.
 
 use super::super::cell::Sample;
 use super::super::contestant::Contestant;
@@ -12,28 +12,26 @@ use super::targets;
 use std::fmt::Write;
 
 const MIB: f64 = (1u64 << 20) as f64;
-/// How the notes of Kafka's tools are to be read.
+/// The notes above the three-replica tables.
 const NOTES: &str = "\
-Records of 1 KiB that nothing compresses, of many keys. Three processes of each stand on this machine and share its \
-disk and cores with the client: where that takes most of a core, its row may be bound by the \
-client and not by the servers. Log syncs are those of all three nodes together. Kafka is measured with its own tools, \
-behind a warm-up of 1.5 million records in the same processes: \
-its times count from the moment a record is handed over, not from when it was due, and its CPU \
-time and bytes include the warm-up. JetStream is measured with `async-nats`: a record is a message, of 1,000 subjects \
-for each stream. Our time of a record counts from when it was due in an open loop, and else from handing its batch to \
-the connection.\n";
-/// What the rows are that are no rivals.
+Records are 1 KiB, uncompressed, with many keys. Each system runs as three processes that share this machine's disk \
+and cores with the client. A row whose client uses most of a core may be limited by the client. Log syncs are totals \
+for all three nodes. Kafka is measured with its own tools after a warm-up of 1.5 million records. Its latency starts \
+at the send call, and its CPU time and bytes include the warm-up. JetStream is measured with `async-nats`, with one \
+message per record and 1,000 subjects per stream. Our latency starts at the scheduled time in an open loop, and at \
+the send call otherwise.\n";
+/// Explains the two reference rows.
 const LIMITS: &str = "\
-The null pipeline parses, appends, calls fdatasync and does nothing else: it is what this wire and this disk can do. \
-The sink reads a request and answers at once: no server can be measured to be faster. Ours, of the null pipeline:\n";
+The null pipeline only parses, appends and calls fdatasync, so it shows the limit of this protocol and disk. The sink \
+responds at once, so it shows the limit of the client. Anabranch's throughput as a share of the null pipeline's:\n";
 
-/// All below the head.
+/// The page below its header.
 pub fn body(measured: &Measured, verdicts: &[(bool, String)]) -> String {
-    let mut text = "## Floors\n\n".to_owned();
+    let mut text = "## Targets\n\n".to_owned();
     for (holds, line) in verdicts {
-        let _ = writeln!(text, "- {} {line}", if *holds { "reached" } else { "**MISSED**" });
+        let _ = writeln!(text, "- {}: {line}", if *holds { "met" } else { "**MISSED**" });
     }
-    text += "\n## Three replicas\n\n![acknowledged records](compare-replicas.svg)\n\n![time of a record](compare-times.svg)\n\n";
+    text += "\n## Three replicas\n\n![acknowledged records](compare-replicas.svg)\n\n![latency](compare-times.svg)\n\n";
     text += NOTES;
     text += &tables(&measured.replicated, &[MAX_THROUGHPUT, OPEN, READ]);
     text += &ratios(measured);
@@ -54,9 +52,9 @@ fn tables(results: &Results, titles: &[&str]) -> String {
 
 fn one_table(table: &Table) -> String {
     let mut text = format!(
-        "\n### {}\n\n| | how | an acknowledgement means | records/s, median (least to most) | p50 ms | p95 ms | p99 ms \
-         | p99.9 ms | CPU-s/GiB | written per record byte | log syncs/s | memory, MiB | client, of a core \
-         | refused or missed |\n\
+        "\n### {}\n\n| | load | durability | records/s, median (min to max) | p50 ms | p95 ms | p99 ms \
+         | p99.9 ms | CPU-s/GiB | write amplification | log syncs/s | memory, MiB | client CPU \
+         | rejected or missed |\n\
          |---|---|---|---|---|---|---|---|---|---|---|---|---|---|\n",
         table.title
     );
@@ -93,7 +91,7 @@ fn one_row(row: &Row) -> Option<String> {
     ))
 }
 
-/// The median of the repeats, of each percentile.
+/// The median of each percentile across the repeats.
 fn percentiles(row: &Row) -> [Option<f64>; 4] {
     [0, 1, 2, 3].map(|index| {
         let values = row.samples.iter().filter_map(|sample| sample.percentiles_ms()[index]);
@@ -101,9 +99,9 @@ fn percentiles(row: &Row) -> [Option<f64>; 4] {
     })
 }
 
-/// Where we stand, whichever way it comes out.
+/// Anabranch's throughput relative to each rival.
 fn ratios(measured: &Measured) -> String {
-    let mut text = "\nOurs by gRPC, times the best of each, as fast as it goes:\n\n| | × | an acknowledgement there means |\n|---|---|---|\n".to_owned();
+    let mut text = "\nAnabranch's maximum throughput over gRPC, relative to each rival's best:\n\n| | ratio | the rival's durability |\n|---|---|---|\n".to_owned();
     let others = [
         Replicated::JetStream { streams: 1 },
         Replicated::JetStream { streams: 8 },
@@ -117,7 +115,7 @@ fn ratios(measured: &Measured) -> String {
     text
 }
 
-/// How near we come to what this wire and this disk can do.
+/// Anabranch's throughput relative to the null pipeline.
 fn shares_of_null(single: &Results) -> String {
     let mut text = format!("\n{LIMITS}\n");
     for table in &single.tables {
@@ -133,7 +131,7 @@ fn disk(measured: &Measured) -> String {
     let Some(disk) = Spread::of(measured.disk.iter().copied()) else { return String::new() };
     let enough = targets::disk_records_per_second(measured).map_or("unknown".to_owned(), thousands);
     format!(
-        "\nThe disk takes {:.0} MiB/s ({:.0} to {:.0}) in order, each MiB synced: {enough} records/s of 1 KiB at our write \
+        "\nThe disk writes {:.0} MiB/s ({:.0} to {:.0}) sequentially, with a sync per MiB. That allows {enough} records/s of 1 KiB at our write \
          amplification.\n",
         disk.median / MIB,
         disk.min / MIB,
@@ -154,14 +152,14 @@ fn missing(measured: &Measured) -> String {
 }
 
 fn command_lines(measured: &Measured) -> String {
-    let mut text = "\n## How each was started\n\n| | command line |\n|---|---|\n".to_owned();
+    let mut text = "\n## Command lines\n\n| | command line |\n|---|---|\n".to_owned();
     for (contestant, command_line) in measured.replicated.command_lines.iter().chain(&measured.single.command_lines) {
         let _ = writeln!(text, "| {contestant} | {command_line} |");
     }
     text
 }
 
-/// File names and pictures.
+/// The file name and SVG text of each plot.
 pub fn plots(measured: &Measured) -> Vec<(String, String)> {
     let single = measured.single.tables.first();
     vec![
@@ -170,7 +168,7 @@ pub fn plots(measured: &Measured) -> Vec<(String, String)> {
             bars(
                 measured.replicated.table(MAX_THROUGHPUT),
                 "Three replicas: acknowledged records of 1 KiB per second",
-                "Median, and least to most of the repeats. Hollow: acknowledged before any disk has it.",
+                "Median and range of the repeats. Hollow: acknowledged before it is on disk.",
                 |durability| durability.contains("memory"),
             ),
         ),
@@ -180,14 +178,14 @@ pub fn plots(measured: &Measured) -> Vec<(String, String)> {
             bars(
                 single,
                 "One node, AWS JSON: acknowledged records of 1 KiB per second",
-                "PutRecords of 500, 8 connections. Hollow: acknowledged before any disk has it.",
+                "PutRecords of 500, 8 connections. Hollow: acknowledged before it is on disk.",
                 |durability| durability.contains("memory"),
             ),
         ),
     ]
 }
 
-/// The best way of each contestant, the fastest first; of ours each wire. What is no rival has no bar.
+/// One bar per rival and per Anabranch protocol, for its best load, fastest first. Reference rows get no bar.
 fn bars(table: Option<&Table>, title: &str, note: &str, is_hollow: fn(&str) -> bool) -> String {
     let mut bars: Vec<Bar> = Vec::new();
     let rows = table.map_or(&[][..], |table| &table.rows);
@@ -216,7 +214,7 @@ fn times(table: Option<&Table>) -> String {
         rows.iter().map(|row| Line { name: row.contestant.clone(), values: percentiles(row).into() }).collect();
     lines.sort_by_key(|line| (!line.name.starts_with("anabranch"), line.name.clone()));
     Lines {
-        title: "Three replicas: time of a record at 5,000 records/s due".to_owned(),
+        title: "Three replicas: latency at 5,000 records/s".to_owned(),
         unit: "milliseconds".to_owned(),
         categories: ["p50", "p95", "p99", "p99.9"].map(str::to_owned).into(),
         lines,
@@ -246,17 +244,17 @@ mod tests {
     }
 
     #[test]
-    fn the_page_tells_who_is_ahead_and_who_is_missing() {
-        let text = body(&measured(), &[(false, "a floor".to_owned())]);
-        assert!(text.contains("- **MISSED** a floor"), "{text}");
-        assert!(text.contains("| 0.50 | 3 replicas, in the memory of all in sync"), "{text}");
-        assert!(text.contains("| not measured | 3 replicas, fsync'ed by 2"), "{text}");
+    fn the_page_shows_ratios_and_missing_rivals() {
+        let text = body(&measured(), &[(false, "a target".to_owned())]);
+        assert!(text.contains("- **MISSED**: a target"), "{text}");
+        assert!(text.contains("| 0.50 | 3 replicas, in memory on all in-sync replicas"), "{text}");
+        assert!(text.contains("| not measured | 3 replicas, fsync on 2"), "{text}");
         assert!(text.contains("- JetStream is missing: no go"), "{text}");
         assert!(text.contains("| anabranch | gRPC Produce 2 | promise | **3.0k** (3.0k to 3.0k) |"), "{text}");
     }
 
     #[test]
-    fn the_null_pipeline_is_a_measure_and_no_rival() {
+    fn the_null_pipeline_gets_a_row_but_no_bar() {
         let (mut measured, title) = (Measured::default(), single::LOADS[0].0);
         for (contestant, rate) in [(Contestant::Anabranch, 2000.0), (Contestant::NullPipeline, 5000.0)] {
             measured.single.add(&label(title, contestant.name(), "AWS JSON"), sample(rate));
@@ -269,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bar_is_the_best_way_of_its_contestant() {
+    fn a_bar_shows_the_best_load_of_its_contestant() {
         let plots = plots(&measured());
         let (_, bars) = plots.iter().find(|(name, _)| name == "compare-replicas.svg").expect("it is there");
         assert_eq!(bars.matches("<rect").count(), 2, "{bars}");

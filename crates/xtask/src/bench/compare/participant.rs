@@ -1,31 +1,25 @@
-//! Contestants take part as far as they can be installed, one after the other, each time another one first.
+//! Installs the contestants and runs them in rotating order.
 
 use super::super::Harness;
 use super::results::Results;
 use anyhow::Context;
 
-/// Who takes part in one of the comparisons.
+/// A contestant in a comparison.
 pub trait Participant: Copy {
-    /// What the tables call it.
+    /// The name in tables.
     fn title(self) -> String;
 
-    /// Whether it is ours, which has to be measured.
+    /// Whether this is Anabranch, whose failure aborts the run.
     fn is_ours(self) -> bool;
 
-    /// Makes it ready to be started.
-    ///
-    /// # Errors
-    /// When it cannot be installed here.
+    /// Installs it if necessary.
     fn prepare(self, harness: &Harness) -> anyhow::Result<()>;
 
     /// Measures all of its loads once.
-    ///
-    /// # Errors
-    /// When it does not start or a load fails.
     fn measure(self, harness: &Harness, results: &mut Results) -> anyhow::Result<()>;
 }
 
-/// Those of `all` that can take part; the page tells of the others.
+/// The contestants that could be installed. The others are recorded as failures.
 pub fn installed<C: Participant>(all: &[C], harness: &Harness, results: &mut Results) -> Vec<C> {
     let mut there = Vec::new();
     for one in all.iter().copied() {
@@ -37,10 +31,7 @@ pub fn installed<C: Participant>(all: &[C], harness: &Harness, results: &mut Res
     there
 }
 
-/// Each of them once, another one first.
-///
-/// # Errors
-/// When we fail; a rival that fails is told in the page.
+/// Runs each contestant once, starting with a different one in each repeat. A rival's failure is only recorded.
 pub fn repeat<C: Participant>(
     contestants: &[C],
     harness: &Harness,

@@ -1,37 +1,37 @@
-//! Three replicas: ours, JetStream's and Kafka's, each on three processes of this machine.
+//! The replicated contestants: Anabranch, JetStream and Kafka, each as three local processes.
 
 use super::super::{Harness, rivals};
 use super::participant::Participant;
 use super::results::Results;
 use super::{anabranch, jetstream, kafka};
 
-/// As fast as it goes.
-pub const MAX_THROUGHPUT: &str = "As fast as it goes";
-/// An open loop.
-pub const OPEN: &str = "5,000 records/s due";
-/// From the oldest record on.
+/// The title of the closed-loop table.
+pub const MAX_THROUGHPUT: &str = "Maximum throughput";
+/// The title of the open-loop table.
+pub const OPEN: &str = "Latency at 5,000 records/s";
+/// The title of the read table.
 pub const READ: &str = "Catch-up reads";
-/// What is due in [`OPEN`], one record at a time: every contestant can do it.
+/// The rate of [`OPEN`], which every contestant can sustain with single records.
 pub const OPEN_RECORDS_PER_SECOND: u32 = 5_000;
 
-/// Who has three replicas.
+/// A contestant with three replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Replicated {
-    /// Us.
+    /// Anabranch.
     Anabranch,
-    /// One stream, so one group of replicas, or as many streams as we have shards.
+    /// NATS JetStream.
     JetStream {
-        /// How many.
+        /// One, or as many as Anabranch's stream has shards. Each stream is a Raft group.
         streams: u32,
     },
-    /// Acknowledged by all replicas in sync.
+    /// Kafka with `acks=all`.
     Kafka {
-        /// Whether each replica syncs each record first.
+        /// Whether each replica syncs each record before acknowledging it.
         flush: bool,
     },
 }
 
-/// All of them.
+/// All replicated contestants.
 pub const ALL: [Replicated; 5] = [
     Replicated::Anabranch,
     Replicated::JetStream { streams: 1 },
@@ -41,7 +41,7 @@ pub const ALL: [Replicated; 5] = [
 ];
 
 impl Replicated {
-    /// What the tables call it.
+    /// The name in tables.
     pub fn name(self) -> String {
         match self {
             Replicated::Anabranch => "anabranch".to_owned(),
@@ -52,13 +52,13 @@ impl Replicated {
         }
     }
 
-    /// What an acknowledgement of it promises.
+    /// What its acknowledgement guarantees.
     pub fn durability(self) -> &'static str {
         match self {
-            Replicated::Anabranch => "3 replicas, fdatasync'ed by 2",
-            Replicated::JetStream { .. } => "3 replicas, fsync'ed by 2 (`sync_interval: always`)",
-            Replicated::Kafka { flush: true } => "3 replicas, fsync'ed by all in sync, at least 2",
-            Replicated::Kafka { flush: false } => "3 replicas, in the memory of all in sync, at least 2",
+            Replicated::Anabranch => "3 replicas, fdatasync on 2",
+            Replicated::JetStream { .. } => "3 replicas, fsync on 2 (`sync_interval: always`)",
+            Replicated::Kafka { flush: true } => "3 replicas, fsync on all in-sync replicas (at least 2)",
+            Replicated::Kafka { flush: false } => "3 replicas, in memory on all in-sync replicas (at least 2)",
         }
     }
 }
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_tell_the_versions_that_are_installed_and_differ() {
+    fn names_are_distinct_and_include_the_installed_versions() {
         let mut names = ALL.map(Replicated::name).to_vec();
         assert!(names.iter().filter(|name| name.contains(rivals::NATS_VERSION)).count() == 2, "{names:?}");
         assert!(names.iter().filter(|name| name.contains(rivals::KAFKA_VERSION)).count() == 2, "{names:?}");

@@ -1,4 +1,4 @@
-//! Samples of a run: tables of rows, in the order in which they were first measured.
+//! The samples of a run, as tables of rows in the order of first measurement.
 
 use super::super::Harness;
 use super::super::cell::Sample;
@@ -8,54 +8,54 @@ use serde_json::json;
 use std::fs::File;
 use std::io::Write;
 
-/// Tables, and what went wrong.
+/// Tables and failures.
 #[derive(Debug, Default)]
 pub struct Results {
-    /// One for each load.
+    /// One table per load.
     pub tables: Vec<Table>,
-    /// Who does not stand in them, or not whole, and why.
+    /// Contestants that are missing or incomplete, with the reason.
     pub failures: Vec<String>,
     /// Each contestant and how it was started.
     pub command_lines: Vec<(String, String)>,
 }
 
-/// One load.
+/// The results of one load.
 #[derive(Debug)]
 pub struct Table {
-    /// What it is.
+    /// The load's name.
     pub title: &'static str,
-    /// Who bore it.
+    /// One row per contestant and client method.
     pub rows: Vec<Row>,
 }
 
 /// One contestant under one load.
 #[derive(Debug)]
 pub struct Row {
-    /// Whose it is.
+    /// The contestant's name.
     pub contestant: String,
-    /// How its clients did it.
+    /// The client's protocol and settings.
     pub method: String,
-    /// What an acknowledgement promises.
+    /// What an acknowledgement guarantees.
     pub durability: &'static str,
-    /// Its repeats.
+    /// One sample per repeat.
     pub samples: Vec<Sample>,
 }
 
-/// What a sample is of.
+/// Identifies the row of a sample.
 #[derive(Debug, Clone)]
 pub struct Label {
-    /// The table.
+    /// The table's title.
     pub title: &'static str,
-    /// The contestant.
+    /// The contestant's name.
     pub contestant: String,
-    /// How its clients did it.
+    /// The client's protocol and settings.
     pub method: String,
-    /// What an acknowledgement promises.
+    /// What an acknowledgement guarantees.
     pub durability: &'static str,
 }
 
 impl Results {
-    /// One more sample.
+    /// Adds a sample to its row.
     pub fn add(&mut self, label: &Label, sample: Sample) {
         eprintln!(
             "   {}: {}, {}: {:.0}/s, p50 {:.1} ms",
@@ -79,30 +79,30 @@ impl Results {
         });
     }
 
-    /// Somebody is missing.
+    /// Records that a contestant is missing or failed.
     pub fn fail(&mut self, who: &str, error: &anyhow::Error) {
         let line = format!("{who}: {error:#}");
         eprintln!("   {line}");
-        // The reason, and not all that a program says.
+        // Keep only the first line, which has the reason.
         let line = line.lines().next().unwrap_or_default().replace('|', "/");
         if !self.failures.contains(&line) {
             self.failures.push(line);
         }
     }
 
-    /// How a contestant was started, once.
+    /// Records a contestant's command line, once.
     pub fn started(&mut self, contestant: &str, command_line: &str) {
         if !self.command_lines.iter().any(|(known, _)| known == contestant) {
             self.command_lines.push((contestant.to_owned(), command_line.to_owned()));
         }
     }
 
-    /// The table of this title.
+    /// The table with this title.
     pub fn table(&self, title: &str) -> Option<&Table> {
         self.tables.iter().find(|table| table.title == title)
     }
 
-    /// The best median rate in a table, of rows that `filter` takes.
+    /// The best median rate among the table's rows that match `filter`.
     pub fn best(&self, title: &str, filter: impl Fn(&Row) -> bool) -> Option<f64> {
         let rows = self.table(title)?.rows.iter().filter(|row| filter(row));
         rows.filter_map(|row| Some(row.spread(|sample| sample.records_per_second)?.median)).max_by(f64::total_cmp)
@@ -115,21 +115,18 @@ impl Row {
         Spread::of(self.samples.iter().map(number))
     }
 
-    /// The same of a number that is not always known.
+    /// Like [`Row::spread`], for an optional value.
     pub fn known(&self, number: fn(&Sample) -> Option<f64>) -> Option<Spread> {
         Spread::of(self.samples.iter().filter_map(number))
     }
 
-    /// Whether it is one of ours.
+    /// Whether this is an Anabranch row.
     pub fn is_ours(&self) -> bool {
         self.contestant.starts_with("anabranch")
     }
 }
 
-/// Keeps all that the clients printed, a line for each sample.
-///
-/// # Errors
-/// When the file cannot be written.
+/// Saves the clients' reports, one line per sample.
 pub fn save_raw(harness: &Harness, name: &str, all: &[&Results]) -> anyhow::Result<()> {
     let path = harness.folder.join(format!("{name}.jsonl"));
     let mut file = File::create(&path).with_context(|| format!("create {}", path.display()))?;
@@ -158,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn repeats_of_a_row_come_together_and_the_best_way_counts() {
+    fn repeats_share_a_row_and_the_best_row_is_found() {
         let mut results = Results::default();
         for rate in [1.0, 3.0, 2.0] {
             results.add(&label("t", "a", "x"), sample(rate));
@@ -173,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_told_once_and_in_one_line() {
+    fn a_failure_is_recorded_once_and_in_one_line() {
         let mut results = Results::default();
         for _ in 0..2 {
             results.fail("b", &anyhow::anyhow!("no | such thing\nand much more"));

@@ -1,4 +1,4 @@
-//! One durable node of ours, the emulators, and what the wire, the disk and the client can do, by AWS JSON.
+//! The single-node comparison over AWS JSON: Anabranch, the emulators and the reference servers.
 
 use super::super::Harness;
 use super::super::cell::{self, Load};
@@ -8,7 +8,7 @@ use super::participant::Participant;
 use super::results::{Label, Results};
 use anyhow::Context;
 
-/// What is put on each; `compare` sets a floor for the writes.
+/// The loads and their table titles.
 pub const LOADS: [(&str, Load); 3] = [
     ("PutRecords 500 × 1 KiB, 8 connections", Load::Put { records: 500, connections: 8 }),
     ("PutRecords 100 × 1 KiB, 16 connections", Load::Put { records: 100, connections: 16 }),

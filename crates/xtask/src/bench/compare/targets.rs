@@ -1,4 +1,4 @@
-//! What `compare` must reach.
+//! The performance targets of `compare`.
 
 use super::super::cell::{Load, RECORD_BYTES};
 use super::super::contestant::Contestant;
@@ -9,17 +9,17 @@ use super::replicated::{self, MAX_THROUGHPUT, READ, Replicated};
 use super::results::{Results, Row};
 use super::single;
 
-/// Three replicas by gRPC, times the best of JetStream.
+/// The minimum ratio of three replicas over gRPC to JetStream's best result.
 const JETSTREAM_MIN: f64 = 2.0;
-/// Our fastest catch-up, times that of the fastest rival.
+/// The minimum ratio of our fastest catch-up read to the fastest rival's.
 const CATCH_UP_MIN: f64 = 1.0;
-/// One durable node, times each emulator.
+/// The minimum ratio of one durable node to each emulator.
 const EMULATORS_MIN: [(Contestant, f64); 3] =
     [(Contestant::FerrokinesisMemory, 2.0), (Contestant::Kinesalite, 10.0), (Contestant::FerrokinesisDisk, 50.0)];
-/// What is enough of what the disk lets through, where that is less.
+/// This share of the disk's limit also meets an emulator target, if it is lower.
 const DISK_SHARE_MIN: f64 = 0.8;
 
-/// One line for each floor: whether it holds, and the numbers.
+/// For each target, whether it is met and a line with the numbers.
 pub fn check(measured: &Measured) -> Vec<(bool, String)> {
     let mut verdicts = vec![jetstream(measured)];
     verdicts.push(catch_up("three replicas", READ, &replicated::ALL, &measured.replicated));
@@ -38,14 +38,14 @@ pub fn check(measured: &Measured) -> Vec<(bool, String)> {
     verdicts
 }
 
-/// Records of 1 KiB per second that the disk takes at our write amplification.
+/// The disk's limit in 1 KiB records per second, at our write amplification.
 pub fn disk_records_per_second(measured: &Measured) -> Option<f64> {
     let disk = Spread::of(measured.disk.iter().copied())?.median;
     let written = measured.amplification.of_process() * f64::from(RECORD_BYTES);
     (written > 0.0).then(|| disk / written)
 }
 
-/// Our three replicas by gRPC, times the others' best, whoever is ahead; none of those not measured.
+/// The ratio of our three replicas over gRPC to the best result of `other`, if both were measured.
 pub fn ratio_to(measured: &Measured, other: Replicated) -> Option<f64> {
     let ours = measured.replicated.best(MAX_THROUGHPUT, is_grpc)?;
     let name = other.name();
@@ -60,14 +60,14 @@ fn jetstream(measured: &Measured) -> (bool, String) {
     let ratios = [1, 8].map(|streams| ratio_to(measured, Replicated::JetStream { streams }));
     let min = ratios.iter().flatten().copied().min_by(f64::total_cmp);
     let seen = min.map_or("not measured".to_owned(), |seen| format!("{seen:.2}"));
-    let line = format!("three replicas, fsync, gRPC: {seen} × the best of JetStream (at least {JETSTREAM_MIN})");
-    // Both of its forms have to be there, or its best is not known.
+    let line = format!("three replicas, fsync, gRPC: {seen} × JetStream's best (at least {JETSTREAM_MIN})");
+    // JetStream's best result is known only if both configurations were measured.
     (ratios.iter().all(Option::is_some) && min.is_some_and(|seen| seen >= JETSTREAM_MIN), line)
 }
 
 fn catch_up<C: Participant>(section: &str, title: &str, all: &[C], results: &Results) -> (bool, String) {
     let rivals = all.iter().copied().filter(|one| !one.is_ours()).map(C::title);
-    // All of them have to be there, or the fastest is not known.
+    // The fastest rival is known only if all were measured.
     let theirs: Option<Vec<f64>> = rivals.map(|name| results.best(title, |row| row.contestant == name)).collect();
     let fastest = theirs.and_then(|rates| rates.into_iter().max_by(f64::total_cmp));
     let ratio = results.best(title, Row::is_ours).zip(fastest).map(|(ours, theirs)| ours / theirs);
@@ -87,7 +87,7 @@ fn emulator(measured: &Measured, title: &str, rival: Contestant, times: f64, dis
         Some(enough) => (
             ours >= enough,
             format!(
-                "{line}, or {} records/s, {:.0} % of what the disk lets through: {}",
+                "{line}, or {} records/s, {:.0} % of the disk's limit: {}",
                 thousands(enough),
                 DISK_SHARE_MIN * 100.0,
                 thousands(ours)
@@ -115,14 +115,14 @@ mod tests {
     }
 
     #[test]
-    fn the_better_form_of_jetstream_counts_and_our_rate_by_grpc() {
+    fn our_grpc_rate_is_compared_with_the_faster_jetstream_configuration() {
         let (holds, line) = jetstream(&measured(50.0, &[(1, 10.0), (8, 20.0)]));
         assert!(holds && line.contains("2.50 ×"), "{line}");
         assert!(!jetstream(&measured(39.0, &[(1, 20.0), (8, 10.0)])).0);
     }
 
     #[test]
-    fn a_floor_whose_rival_is_missing_is_missed() {
+    fn a_target_whose_rival_is_missing_is_missed() {
         assert!(!jetstream(&measured(50.0, &[(1, 10.0)])).0);
         let (_, line) = jetstream(&measured(50.0, &[]));
         assert!(line.contains("not measured"), "{line}");
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn catch_up_is_our_fastest_way_beside_the_fastest_rival() {
+    fn our_fastest_catch_up_is_compared_with_the_fastest_rival() {
         let mut results = Results::default();
         results.add(&label(READ, "anabranch", "gRPC Follow"), sample(10.0));
         results.add(&label(READ, "anabranch", "GetRecords"), sample(30.0));
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn the_disk_is_an_excuse_only_where_it_is_the_lower_bar() {
+    fn the_disk_limit_applies_only_when_it_is_lower() {
         let title = single::LOADS[0].0;
         let verdict = |ours: f64, theirs: f64, disk: f64| {
             let mut measured = Measured::default();
@@ -158,6 +158,6 @@ mod tests {
         assert!(!verdict(499.0, 10.0, 10_000.0).0);
         assert!(verdict(400.0, 10.0, 500.0).0);
         let (holds, line) = verdict(399.0, 10.0, 500.0);
-        assert!(!holds && line.contains("80 % of what the disk lets through"), "{line}");
+        assert!(!holds && line.contains("80 % of the disk's limit"), "{line}");
     }
 }

@@ -1,4 +1,4 @@
-//! What shards cost that nobody writes or reads.
+//! Measures the cost of idle shards.
 
 use crate::bench::Harness;
 use crate::bench::contestant::Contestant;
@@ -6,26 +6,21 @@ use crate::bench::deployment::{self, Deployment};
 use crate::bench::server::Server;
 use std::time::Duration;
 
-/// How long a node is watched.
 const DURATION: Duration = Duration::from_secs(10);
-/// The same in a trial.
 const TRIAL_DURATION: Duration = Duration::from_secs(2);
 
-/// One node and an idle stream.
+/// The resource use of one node with an idle stream.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Idle {
-    /// Of the stream.
+    /// The stream's shard count.
     pub shards: u32,
-    /// Of the process.
+    /// The node's memory.
     pub resident_bytes: u64,
     /// Share of one core.
     pub cores: f64,
 }
 
-/// Starts a node with one stream, lets it come to rest and watches it.
-///
-/// # Errors
-/// When it does not start.
+/// Starts a node with one stream, waits until it is idle and measures it.
 pub fn measure(harness: &Harness, shards: u32) -> anyhow::Result<Idle> {
     let server = Server::start(harness, Contestant::Anabranch, shards)?;
     deployment::wait_for_idle(&server)?;
@@ -40,7 +35,7 @@ pub fn measure(harness: &Harness, shards: u32) -> anyhow::Result<Idle> {
 }
 
 impl Idle {
-    /// Memory and share of a core of each shard beyond those of `fewer`; none when there are no more.
+    /// The memory and CPU share per additional shard compared with `fewer`, if this has more shards.
     pub fn per_shard_beyond(&self, fewer: &Idle) -> Option<(f64, f64)> {
         let more = self.shards.checked_sub(fewer.shards).filter(|more| *more > 0)?;
         let bytes = self.resident_bytes as f64 - fewer.resident_bytes as f64;
@@ -53,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shard_costs_what_more_shards_cost_more() {
+    fn the_cost_per_shard_is_the_marginal_cost() {
         let one = Idle { shards: 1, resident_bytes: 1_000, cores: 0.01 };
         let many = Idle { shards: 1_001, resident_bytes: 11_000, cores: 0.03 };
         let (bytes, cores) = many.per_shard_beyond(&one).expect("a thousand more");

@@ -1,5 +1,5 @@
-//! The cells: for each number of replicas and shards a server of its own, and on it every size of a
-//! record by each wire, as fast as it goes and at shares of that.
+//! The cells of the matrix. Each combination of replicas and shards gets a new cluster, which runs every record size
+//! and protocol at maximum throughput and at fractions of it.
 
 use super::Measured;
 use crate::bench::Harness;
@@ -12,56 +12,56 @@ use serde_json::{Value, json};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-/// Connections, or streams, of every load. A node refuses a stream whose credits it has no room for, which
-/// sixteen of them on one node would meet.
+/// Connections or streams per load. With sixteen, a single node would reject streams for lack of memory for their
+/// credits.
 const CONNECTIONS: u32 = 8;
-/// Shards that are followed at the most, each on a connection of its own.
+/// The maximum number of tailed shards, each on its own connection.
 const TAILS: u32 = 16;
 const READERS: u32 = 8;
-/// Half of the most is a load that a server is given in earnest: readers at the tip are watched beside it.
+/// Tail latency is measured during this load, because half of the maximum is realistic.
 const TAIL_LOAD: Kind = Kind::Share(0.5);
-/// How long a server may take to come to rest: there are some 150 rests in a run of half an hour.
+/// The longest wait for idleness. It is short because a run waits about 150 times.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
-/// What starting, resting and preparing take beside the measured time, in seconds.
+/// Estimated seconds of setup per cell, per shape and per idle measurement.
 const CELL_OVERHEAD: f64 = 2.0;
 const SHAPE_OVERHEAD: f64 = 20.0;
 const IDLE_OVERHEAD: f64 = 30.0;
-/// The write amplification, start and stop included.
+/// Estimated seconds for the write amplification run.
 const AMPLIFICATION: f64 = 60.0;
 
-/// What is measured.
+/// The dimensions of the matrix.
 pub struct Plan {
-    /// Of the stream.
+    /// Shard counts.
     pub shards: Vec<u32>,
-    /// 1 or 3.
+    /// Replica counts.
     pub replicas: Vec<u32>,
-    /// Sizes of a record, that of the catch-up first.
+    /// Record sizes. The catch-up reads use the first.
     pub records: Vec<Record>,
-    /// Of the most, in open loops.
+    /// Open-loop rates, as fractions of the maximum throughput.
     pub shares: Vec<f64>,
-    /// Of a stream that nobody uses.
+    /// Shard counts of the idle measurements.
     pub idle_shards: Vec<u32>,
 }
 
-/// A size, and how many go together.
+/// A record size and its batch size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Record {
-    /// Bytes of its data.
+    /// Bytes of data per record.
     pub bytes: u32,
-    /// Records of a request or batch: some 50 KiB to 1 MiB.
+    /// Records per request or batch, which total about 50 KiB to 1 MiB.
     pub batch: u32,
 }
 
-/// A server and its stream.
+/// A cluster size and a stream size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shape {
     /// 1 or 3.
     pub replicas: u32,
-    /// Of the stream.
+    /// The stream's shard count.
     pub shards: u32,
 }
 
-/// How clients talk.
+/// The client protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
     /// PutRecords and GetRecords.
@@ -70,20 +70,20 @@ pub enum Protocol {
     Grpc,
 }
 
-/// What is done.
+/// The kind of measurement.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Kind {
-    /// Writing as fast as it goes.
+    /// Writes in a closed loop, at maximum throughput.
     Most,
-    /// Writing what is due: this share of the most.
+    /// Writes in an open loop, at this fraction of the maximum.
     Share(f64),
-    /// Following the tip meanwhile.
+    /// Reads at the tip during writes.
     Tail,
-    /// Reading from the oldest record on.
+    /// Reads from the oldest record.
     CatchUp,
 }
 
-/// Records of one size by one wire, on one server.
+/// One record size and protocol on one cluster.
 #[derive(Debug, Clone, Copy)]
 struct Case {
     shape: Shape,
@@ -94,20 +94,20 @@ struct Case {
 /// One measured cell.
 #[derive(Debug, Clone)]
 pub struct Cell {
-    /// On what.
+    /// The cluster and stream size.
     pub shape: Shape,
-    /// With what.
+    /// The record size.
     pub record: Record,
-    /// By which wire.
+    /// The client protocol.
     pub protocol: Protocol,
-    /// What.
+    /// The kind of measurement.
     pub kind: Kind,
-    /// What was seen.
+    /// The result.
     pub sample: Sample,
 }
 
 impl Plan {
-    /// All of it, or what a trial looks at.
+    /// The full matrix, or a smaller one for a trial.
     pub fn of(options: Options) -> Plan {
         let record = |bytes, batch| Record { bytes, batch };
         let records = vec![record(RECORD_BYTES, 100), record(100, 500), record(64 << 10, 16)];
@@ -119,19 +119,19 @@ impl Plan {
         Plan { shards, replicas: vec![1, 3], records, shares: vec![0.25, 0.5, 0.75], idle_shards }
     }
 
-    /// One after the other.
+    /// All shapes, in the order in which they run.
     pub fn shapes(&self) -> Vec<Shape> {
         let all = self.replicas.iter().flat_map(|replicas| self.shards.iter().map(move |shards| (*replicas, *shards)));
         all.map(|(replicas, shards)| Shape { replicas, shards }).collect()
     }
 
-    /// Loads that run one after the other: tails run beside others.
+    /// The number of sequential loads. Tail reads run during other loads and are not counted.
     pub fn cells(&self) -> usize {
         let catch_ups = 2;
         self.shapes().len() * (self.records.len() * 2 * (1 + self.shares.len()) + catch_ups)
     }
 
-    /// How long it will take.
+    /// The estimated duration of the run.
     pub fn estimate(&self, options: Options) -> Duration {
         let cell = options.seconds() + options.warm_up_seconds() + CELL_OVERHEAD;
         let overhead = SHAPE_OVERHEAD * self.shapes().len() as f64 + IDLE_OVERHEAD * self.idle_shards.len() as f64;
@@ -139,13 +139,13 @@ impl Plan {
     }
 }
 
-/// One of a thing, or several.
+/// Formats a count with a singular or plural noun.
 pub fn counted(number: u32, thing: &str) -> String {
     format!("{number} {thing}{}", if number == 1 { "" } else { "s" })
 }
 
 impl Shape {
-    /// What progress calls it.
+    /// The name in progress messages.
     pub fn name(self) -> String {
         format!("{}, {}", counted(self.replicas, "replica"), counted(self.shards, "shard"))
     }
@@ -156,17 +156,17 @@ impl Shape {
 }
 
 impl Record {
-    /// Short, with its unit.
+    /// The size with its unit.
     pub fn name(self) -> String {
         if self.bytes < 1024 { format!("{} B", self.bytes) } else { format!("{} KiB", self.bytes / 1024) }
     }
 }
 
 impl Protocol {
-    /// Both.
+    /// Both protocols.
     pub const ALL: [Protocol; 2] = [Protocol::AwsJson, Protocol::Grpc];
 
-    /// What the tables call it.
+    /// The name in tables.
     pub fn name(self) -> &'static str {
         match self {
             Protocol::AwsJson => "AWS JSON",
@@ -200,7 +200,7 @@ impl Cell {
         self.sample.records_per_second * f64::from(self.record.bytes) / f64::from(1 << 20)
     }
 
-    /// All that is known of it.
+    /// The cell as JSON.
     pub fn raw(&self) -> Value {
         let (shape, record) = (self.shape, self.record);
         json!({
@@ -210,17 +210,14 @@ impl Cell {
     }
 }
 
-/// All cells of a shape. One that fails is told, and the others are measured all the same.
-///
-/// # Errors
-/// When the server does not start.
+/// Measures all cells of a shape. A failed cell is recorded and does not stop the others.
 pub fn measure(harness: &Harness, plan: &Plan, shape: Shape, measured: &mut Measured) -> anyhow::Result<()> {
     let mut cluster = shape.start(harness)?;
     for (index, record) in plan.records.iter().copied().enumerate() {
         let cases = Protocol::ALL.map(|protocol| Case { shape, record, protocol });
         for case in cases {
             if cluster.usage().is_err() {
-                // A node has ended under the load before: that is no reason for this one to fail.
+                // A node exited during the previous load. Restart the cluster so that this load can run.
                 drop(cluster);
                 cluster = shape.start(harness)?;
             }
@@ -240,7 +237,7 @@ pub fn measure(harness: &Harness, plan: &Plan, shape: Shape, measured: &mut Meas
     Ok(())
 }
 
-/// As fast as it goes, and at each share of that.
+/// Measures the maximum throughput, then each fraction of it.
 fn write(
     harness: &Harness,
     plan: &Plan,
@@ -249,7 +246,7 @@ fn write(
     measured: &mut Measured,
 ) -> anyhow::Result<()> {
     let arguments = case.protocol.load(case.record).arguments();
-    let max = cell::measure(harness, deployment, arguments, case.record.bytes).context("as fast as it goes")?;
+    let max = cell::measure(harness, deployment, arguments, case.record.bytes).context("the closed loop")?;
     let rate = max.records_per_second;
     eprintln!("   {}: {rate:.0}/s", case.name());
     measured.cells.push(case.cell(Kind::Most, max));
@@ -262,7 +259,6 @@ fn write(
     Ok(())
 }
 
-/// In an open loop.
 fn write_open_loop(
     harness: &Harness,
     deployment: &dyn Deployment,
@@ -285,7 +281,7 @@ fn write_open_loop(
     Ok(())
 }
 
-/// While all that is stored has one size.
+/// Must run while all stored records have the same size.
 fn catch_up(harness: &Harness, deployment: &dyn Deployment, case: Case, measured: &mut Measured) -> anyhow::Result<()> {
     deployment::wait_for_idle_within(deployment, IDLE_TIMEOUT)?;
     let connections = READERS.to_string();
@@ -300,14 +296,14 @@ fn catch_up(harness: &Harness, deployment: &dyn Deployment, case: Case, measured
     Ok(())
 }
 
-/// Readers at the tip, in a process of their own. Dropped, they end.
+/// A process of readers at the tip. Dropping it kills the process.
 struct Tail(Child);
 
 impl Tail {
     fn start(harness: &Harness, deployment: &dyn Deployment) -> anyhow::Result<Tail> {
         let options = harness.options;
         let connections = deployment.shards().min(TAILS).to_string();
-        // As long as the writers prepare and write.
+        // The extra second covers the writers' preparation.
         let (seconds, warm_up) = (options.seconds() + 1.0, options.warm_up_seconds());
         let arguments = ["follow", "--from", "latest", "--connections", &connections];
         let mut client: Command = cell::client_command(harness, deployment, &arguments.map(str::to_owned));
@@ -315,9 +311,9 @@ impl Tail {
         Ok(Tail(client.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context("start the readers")?))
     }
 
-    /// Waits until they have ended; `writers` tells the costs of both together.
+    /// Waits for the readers to exit. The costs come from `writers`, whose sample covers both.
     fn stop(mut self, writers: &Sample) -> anyhow::Result<Sample> {
-        let output = self.0.stdout.take().context("their output")?;
+        let output = self.0.stdout.take().context("capture the readers' output")?;
         let output = std::io::read_to_string(output)?;
         let status = self.0.wait()?;
         ensure!(status.success(), "the readers ended with {status}");
@@ -332,7 +328,7 @@ impl Tail {
 
 impl Drop for Tail {
     fn drop(&mut self) {
-        // It may have ended already: nothing more is wanted.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -352,13 +348,13 @@ mod tests {
     }
 
     #[test]
-    fn one_is_not_several() {
+    fn shape_names_use_singular_and_plural() {
         let names = [(1, 16), (3, 1)].map(|(replicas, shards)| Shape { replicas, shards }.name());
         assert_eq!(names, ["1 replica, 16 shards", "3 replicas, 1 shard"]);
     }
 
     #[test]
-    fn no_batch_is_beyond_what_a_request_or_a_stream_may_have() {
+    fn no_batch_exceeds_the_request_limits() {
         for record in Plan::of(Options::default()).records {
             assert!(record.batch <= 500 && record.batch * record.bytes <= 1 << 20, "{record:?}");
         }

@@ -1,4 +1,4 @@
-//! The page of `full`, and its plots.
+//! Renders full.md and its plots.
 
 use super::Measured;
 use super::matrix::{Cell, Kind, Plan, Protocol, Record, Shape, counted};
@@ -8,14 +8,14 @@ use crate::bench::table;
 use std::fmt::Write;
 
 const MIB: f64 = (1u64 << 20) as f64;
-/// What the tables leave to be known.
+/// The notes above the tables.
 const NOTES: &str = "\
-Each cell was measured once, on `dev --nodes 1` and `dev --nodes 3` with 6 groups, which check the form of signatures only. \
-An acknowledgement means: fdatasync'ed by the only replica, or by two of three. All nodes and the client share this \
-machine's cores and its disk. Limits are off. Loads have 8 connections or streams, and requests or batches of 500 × 100 B, \
-100 × 1 KiB or 16 × 64 KiB. Times count from when a request (AWS JSON) or a record (gRPC) was due.\n";
+Each cell was measured once, on `dev --nodes 1` and `dev --nodes 3` with 6 groups and limits off. `dev` checks only \
+the format of signatures. A record is acknowledged after fdatasync on the only replica, or on two of three. All nodes \
+and the client share this machine's cores and disk. Loads use 8 connections or streams, with batches of 500 × 100 B, \
+100 × 1 KiB or 16 × 64 KiB. Latency starts at the scheduled time of a request (AWS JSON) or record (gRPC).\n";
 
-/// All below the head.
+/// The page below its header.
 pub fn body(plan: &Plan, measured: &Measured) -> String {
     let mut text = summary(plan, measured) + NOTES;
     for replicas in plan.replicas.iter().copied() {
@@ -26,7 +26,7 @@ pub fn body(plan: &Plan, measured: &Measured) -> String {
         text += &catch_ups(plan, replicas, measured);
         text += &costs(plan, replicas, measured);
     }
-    text += "\n![time at shares of the most](full-times.svg)\n";
+    text += "\n![p99 latency by load](full-times.svg)\n";
     text += &idle(measured);
     if let Some(cost) = &measured.amplification {
         text += "\n## Write amplification\n";
@@ -41,13 +41,13 @@ pub fn body(plan: &Plan, measured: &Measured) -> String {
     text
 }
 
-/// What a GiB and an idle shard cost.
+/// The cost per GiB and per idle shard.
 fn summary(plan: &Plan, measured: &Measured) -> String {
     let mut text =
-        "| 1 KiB, as fast as it goes | CPU-seconds per GiB in | GiB to disk per GiB in |\n|---|---|---|\n".to_owned();
+        "| 1 KiB records, maximum throughput | CPU-seconds per GiB | write amplification |\n|---|---|---|\n".to_owned();
     if let Some(cost) = &measured.amplification {
         let (cpu_seconds, written) = (cost.cpu_seconds_per_gib(), cost.of_process());
-        let _ = writeln!(text, "| one node until it has stopped, flushes included | {cpu_seconds:.1} | {written:.2} |");
+        let _ = writeln!(text, "| one node, all flushes included | {cpu_seconds:.1} | {written:.2} |");
     }
     let shards = usual_shards(plan);
     for (replicas, protocol) in
@@ -59,15 +59,15 @@ fn summary(plan: &Plan, measured: &Measured) -> String {
         let (cpu_seconds, written) = (known(sample.cpu_seconds_per_gib, 1), known(sample.disk_bytes_per_byte, 2));
         let _ = writeln!(text, "| {}, {} | {cpu_seconds} | {written} |", shape.name(), protocol.name());
     }
-    text += "\nRows of replicas are loads of a few seconds: what was in memory only at their end is not in them.";
+    text += "\nThe replica rows cover a few seconds and exclude data that was not yet flushed.";
     let idle = measured.idle.first().zip(measured.idle.last());
     if let Some((bytes, _)) = idle.and_then(|(fewest, throughput)| throughput.per_shard_beyond(fewest)) {
-        let _ = write!(text, " An idle shard holds {:.1} KiB of memory.", bytes / 1024.0);
+        let _ = write!(text, " An idle shard uses {:.1} KiB of memory.", bytes / 1024.0);
     }
     text + "\n\n"
 }
 
-/// A middling number of shards, which stands for all where there is room for one only.
+/// The shard count used in summaries and plots that show only one.
 fn usual_shards(plan: &Plan) -> u32 {
     plan.shards.get(1).copied().unwrap_or(1)
 }
@@ -82,7 +82,7 @@ fn find(measured: &Measured, shape: Shape, record: Record, protocol: Protocol, k
     measured.cells.iter().find(matches)
 }
 
-/// Every wire and record, in the order of the tables.
+/// Every protocol and record size, in table order.
 fn loads(plan: &Plan) -> Vec<(Protocol, Record)> {
     Protocol::ALL.into_iter().flat_map(|protocol| plan.records.iter().map(move |record| (protocol, *record))).collect()
 }
@@ -95,7 +95,7 @@ fn shard_heads(plan: &Plan) -> (String, String) {
 fn throughput(plan: &Plan, replicas: u32, measured: &Measured) -> String {
     let (heads, rules) = shard_heads(plan);
     let mut text = format!(
-        "\n### As fast as it goes\n\nRecords/s, and MiB/s of record data.\n\n| | record | {heads} |\n|---|---|{rules}\n"
+        "\n### Maximum throughput\n\nRecords/s, and MiB/s of record data.\n\n| | record | {heads} |\n|---|---|{rules}\n"
     );
     for (protocol, record) in loads(plan) {
         let cells = plan.shards.iter().map(|shards| {
@@ -113,7 +113,7 @@ fn throughput(plan: &Plan, replicas: u32, measured: &Measured) -> String {
 fn shares(plan: &Plan, replicas: u32, measured: &Measured) -> String {
     let heads: Vec<String> = plan.shares.iter().map(|share| format!("at {:.0} %", share * 100.0)).collect();
     let mut text = format!(
-        "\n### Times at shares of that\n\np50 / p99 / p99.9 in ms; behind them what was refused or had no answer in time.\n\n\
+        "\n### Latency at fractions of the maximum\n\np50 / p99 / p99.9 in ms. Rejections and timeouts are counted in parentheses.\n\n\
          | | record | shards | {} |\n|---|---|---|{}\n",
         heads.join(" | "),
         "---|".repeat(heads.len())
@@ -144,8 +144,8 @@ fn times(cell: &Cell) -> String {
 fn tails(plan: &Plan, replicas: u32, measured: &Measured) -> String {
     let (heads, rules) = shard_heads(plan);
     let mut text = format!(
-        "\n### Readers at the tip\n\nFrom a record's arrival at its shard to its reading by gRPC Follow, while half of the most \
-         is written; p50 / p99 / p99.9 in ms, of up to 16 shards.\n\n| record | {heads} |\n|---|{rules}\n"
+        "\n### Readers at the tip\n\nLatency from a record's arrival to its delivery by gRPC Follow, at half of the maximum \
+         write rate, on up to 16 shards: p50 / p99 / p99.9 in ms.\n\n| record | {heads} |\n|---|{rules}\n"
     );
     for record in &plan.records {
         let cells = plan.shards.iter().map(|shards| {
@@ -175,8 +175,8 @@ fn catch_ups(plan: &Plan, replicas: u32, measured: &Measured) -> String {
 
 fn costs(plan: &Plan, replicas: u32, measured: &Measured) -> String {
     let mut text =
-        "\n### Cost as fast as it goes\n\n| | record | shards | CPU-s/GiB in | memory, MiB | written per record byte \
-                    | log syncs/s | client, of a core | refused |\n|---|---|---|---|---|---|---|---|---|\n"
+        "\n### Cost at maximum throughput\n\n| | record | shards | CPU-s/GiB | memory, MiB | write amplification \
+                    | log syncs/s | client CPU | rejected |\n|---|---|---|---|---|---|---|---|---|\n"
             .to_owned();
     for (protocol, record) in loads(plan) {
         for shards in plan.shards.iter().copied() {
@@ -200,8 +200,8 @@ fn costs(plan: &Plan, replicas: u32, measured: &Measured) -> String {
 }
 
 fn idle(measured: &Measured) -> String {
-    let mut text = "\n## Idle shards\n\nOne node, one stream that nobody uses.\n\n| shards | memory, MiB | of a core \
-                    | memory of a shard, KiB | of a core, by a thousand shards |\n|---|---|---|---|---|\n"
+    let mut text = "\n## Idle shards\n\nOne node with one unused stream.\n\n| shards | memory, MiB | CPU \
+                    | memory per shard, KiB | CPU per 1,000 shards |\n|---|---|---|---|---|\n"
         .to_owned();
     let first = measured.idle.first();
     for idle in &measured.idle {
@@ -220,7 +220,7 @@ fn idle(measured: &Measured) -> String {
     text
 }
 
-/// File names and pictures.
+/// The file name and SVG text of each plot.
 pub fn plots(plan: &Plan, measured: &Measured) -> Vec<(String, String)> {
     let mut plots: Vec<(String, String)> = plan
         .replicas
@@ -239,7 +239,7 @@ fn rates(plan: &Plan, replicas: u32, measured: &Measured) -> String {
         Line { name: format!("{}, {}", protocol.name(), record.name()), values: values.collect() }
     });
     Lines {
-        title: format!("{}, as fast as it goes", counted(replicas, "replica")),
+        title: format!("{}, maximum throughput", counted(replicas, "replica")),
         unit: "MiB/s of record data".to_owned(),
         categories: plan.shards.iter().map(|shards| counted(*shards, "shard")).collect(),
         lines: lines.collect(),
@@ -247,7 +247,7 @@ fn rates(plan: &Plan, replicas: u32, measured: &Measured) -> String {
     .svg()
 }
 
-/// Of records of 1 KiB.
+/// Plots the p99 latency of 1 KiB records.
 fn times_by_share(plan: &Plan, measured: &Measured) -> String {
     let shards = usual_shards(plan);
     let all = plan.replicas.iter().flat_map(|replicas| Protocol::ALL.map(|protocol| (*replicas, protocol)));
@@ -260,8 +260,8 @@ fn times_by_share(plan: &Plan, measured: &Measured) -> String {
         Line { name: format!("{}, {}", counted(replicas, "replica"), protocol.name()), values: values.collect() }
     });
     Lines {
-        title: format!("99 of 100 are faster: 1 KiB, {shards} shards"),
-        unit: "milliseconds, by share of the most".to_owned(),
+        title: format!("p99 latency: 1 KiB, {shards} shards"),
+        unit: "milliseconds, by fraction of the maximum throughput".to_owned(),
         categories: plan.shares.iter().map(|share| format!("{:.0} %", share * 100.0)).collect(),
         lines: lines.collect(),
     }
@@ -279,7 +279,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn costs_stand_at_the_top() {
+    fn costs_are_at_the_top_of_the_page() {
         let (plan, shape) = (Plan::of(Options::default()), Shape { replicas: 3, shards: 16 });
         let (record, protocol, kind) = (plan.records[0], Protocol::Grpc, Kind::Most);
         let idle = |shards, resident_bytes| Idle { shards, resident_bytes, cores: 0.01 };
@@ -299,11 +299,11 @@ mod tests {
         let (top, _) = text.split_once("\n## ").expect("a first section");
         assert!(top.contains("flushes included | 7.0 | 2.00 |"), "{top}");
         assert!(top.contains("| 3 replicas, 16 shards, gRPC | 3.0 | 2.50 |"), "{top}");
-        assert!(top.contains("An idle shard holds 2.0 KiB of memory."), "{top}");
+        assert!(top.contains("An idle shard uses 2.0 KiB of memory."), "{top}");
     }
 
     #[test]
-    fn a_cell_stands_in_its_tables_and_what_is_missing_is_told() {
+    fn cells_appear_in_their_tables_and_failures_are_listed() {
         let plan = Plan::of(Options::default());
         let (shape, record) = (Shape { replicas: 3, shards: 16 }, plan.records[0]);
         let raw = json!({

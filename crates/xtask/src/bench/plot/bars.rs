@@ -1,13 +1,13 @@
-//! Bars that lie, one below the other, each with its spread.
+//! A horizontal bar chart with error bars.
 
 use super::{COLOURS, GRID, TEXT_COLOUR, document, escaped, short};
 use crate::bench::numbers::Spread;
 use std::fmt::Write;
 
 const WIDTH: f64 = 860.0;
-/// Where bars begin: names stand before.
+/// The margin for the labels.
 const LEFT: f64 = 330.0;
-/// What is left for the numbers behind the bars.
+/// The margin for the values.
 const RIGHT: f64 = 90.0;
 const TOP: f64 = 42.0;
 const ROW: f64 = 30.0;
@@ -17,29 +17,29 @@ const BOTTOM: f64 = 34.0;
 /// One bar.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Bar {
-    /// What stands before it.
+    /// The label.
     pub name: String,
-    /// Its length, and least and most of the repeats.
+    /// The median is the bar's length, and the range is its error bar.
     pub spread: Spread,
-    /// Whether it is one of ours.
+    /// Whether this is an Anabranch result.
     pub is_ours: bool,
-    /// Whether an acknowledgement comes before the disk has it: drawn hollow.
+    /// Drawn hollow, for an acknowledgement that is not durable.
     pub is_hollow: bool,
 }
 
-/// All of them.
+/// A bar chart.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Bars {
-    /// Above them.
+    /// The text above the chart.
     pub title: String,
-    /// Below them.
+    /// The text below the chart.
     pub note: String,
     /// From top to bottom.
     pub bars: Vec<Bar>,
 }
 
 impl Bars {
-    /// As SVG.
+    /// Renders the chart.
     pub fn svg(&self) -> String {
         let max = self.bars.iter().map(|bar| bar.spread.max).fold(f64::MIN_POSITIVE, f64::max);
         let scale = (WIDTH - LEFT - RIGHT) / max;
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_bar_fills_the_room_and_others_are_in_proportion() {
+    fn the_longest_bar_fills_the_width_and_others_are_in_proportion() {
         let bars = vec![bar("ours", 1000.0, false), bar("a < b", 500.0, true)];
         let svg = Bars { title: "t".to_owned(), note: "n".to_owned(), bars }.svg();
         assert!(svg.contains("width=\"400.0\"") && svg.contains("width=\"200.0\""), "{svg}");
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bars_are_a_picture_all_the_same() {
+    fn an_empty_chart_is_valid_svg() {
         let svg = Bars { title: "t".to_owned(), note: String::new(), bars: Vec::new() }.svg();
         assert!(svg.starts_with("<svg ") && svg.ends_with("</svg>\n"), "{svg}");
     }

@@ -1,4 +1,4 @@
-//! Lines over named places, on a logarithmic scale.
+//! A line chart over named categories, with a logarithmic scale.
 
 use super::{COLOURS, GRID, document, escaped, short};
 use std::fmt::Write;
@@ -6,43 +6,43 @@ use std::fmt::Write;
 const WIDTH: f64 = 860.0;
 const HEIGHT: f64 = 400.0;
 const LEFT: f64 = 70.0;
-/// Room for the names behind the lines.
+/// The margin for the labels.
 const RIGHT: f64 = 300.0;
 const TOP: f64 = 56.0;
 const BOTTOM: f64 = 44.0;
-/// The least distance of two names.
+/// The minimum vertical distance between labels.
 const NAME: f64 = 17.0;
 
 /// One line.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Line {
-    /// What stands behind it.
+    /// The label.
     pub name: String,
-    /// One for each place; none where nothing was measured.
+    /// One value per category, if it was measured.
     pub values: Vec<Option<f64>>,
 }
 
-/// All of them.
+/// A line chart.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Lines {
-    /// Above them.
+    /// The text above the chart.
     pub title: String,
-    /// What the scale counts.
+    /// The unit of the vertical axis.
     pub unit: String,
     /// From left to right.
     pub categories: Vec<String>,
-    /// The lines, ours first.
+    /// The lines, Anabranch's first.
     pub lines: Vec<Line>,
 }
 
-/// From a value to its height: whole powers of ten at both ends.
+/// A logarithmic scale between two whole powers of ten.
 struct Scale {
     low: f64,
     high: f64,
 }
 
 impl Lines {
-    /// As SVG.
+    /// Renders the chart.
     pub fn svg(&self) -> String {
         let scale = Scale::over(self.lines.iter().flat_map(|line| line.values.iter().flatten().copied()));
         let mut body = self.axes(&scale);
@@ -117,7 +117,7 @@ impl Scale {
         Scale { low, high: high.max(low + 1.0) }
     }
 
-    /// What is 0 lies on the ground, as a logarithm has no place for it.
+    /// Zero has no logarithm, so it is drawn on the bottom axis.
     fn y(&self, value: f64) -> f64 {
         let share = (value.max(f64::MIN_POSITIVE).log10().max(self.low) - self.low) / (self.high - self.low);
         HEIGHT - BOTTOM - (HEIGHT - TOP - BOTTOM) * share
@@ -129,7 +129,7 @@ impl Scale {
     }
 }
 
-/// The names, moved apart where their lines end close together.
+/// Renders the labels, moved apart where they would overlap.
 fn spread_names(mut names: Vec<(f64, f64, &str, String)>) -> String {
     names.sort_by(|one, other| one.1.total_cmp(&other.1));
     let mut min = TOP;
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_measured_is_no_point() {
+    fn a_missing_value_gets_no_point() {
         let svg = lines(vec![vec![Some(1.0), None], vec![None, None]]);
         assert_eq!(svg.matches("<circle").count(), 1, "{svg}");
         assert!(svg.contains("points=\"\""), "{svg}");

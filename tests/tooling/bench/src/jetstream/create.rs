@@ -1,4 +1,4 @@
-//! Makes the streams and waits until each has a leader and all of its replicas.
+//! Creates the streams and waits until each has a leader and all its replicas.
 
 use super::{connect, stream_name};
 use crate::args::Args;
@@ -7,15 +7,11 @@ use async_nats::jetstream::stream::{Config, Info, StorageType};
 use async_nats::jetstream::{self, Context};
 use std::time::{Duration, Instant};
 
-/// How long a cluster may take to choose its leaders.
+/// How long the cluster may take to elect its leaders.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// How long to wait before it is asked again.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Creates `--streams` of `--replicas`, in files.
-///
-/// # Errors
-/// When the servers refuse or take longer than their time.
+/// Creates `--streams` file-backed streams with `--replicas` replicas each.
 pub async fn create(args: &Args) -> anyhow::Result<()> {
     let address = args.addresses()?[0];
     let (name, streams, replicas) = (args.text("stream")?, args.value("streams")?, args.value("replicas")?);
@@ -43,9 +39,11 @@ pub async fn create(args: &Args) -> anyhow::Result<()> {
 
 async fn await_stream(context: &Context, config: Config, deadline: Instant) -> anyhow::Result<()> {
     loop {
-        // Refused until the servers have found each other.
+        // This fails until the servers have formed a cluster.
         let seen = match context.get_or_create_stream(config.clone()).await {
-            Ok(mut stream) => stream.info().await.map(|info| is_healthy(info, config.num_replicas)).context("its state"),
+            Ok(mut stream) => {
+                stream.info().await.map(|info| is_healthy(info, config.num_replicas)).context("its state")
+            }
             Err(error) => Err(error.into()),
         };
         match seen {
@@ -57,7 +55,7 @@ async fn await_stream(context: &Context, config: Config, deadline: Instant) -> a
     }
 }
 
-/// Whether there are a leader and as many followers as there should be, all of them up to date.
+/// Whether the stream has a leader and all its followers are up to date.
 fn is_healthy(info: &Info, replicas: usize) -> bool {
     let Some(cluster) = &info.cluster else { return replicas == 1 };
     let current = cluster.replicas.iter().filter(|replica| replica.current && !replica.offline).count();

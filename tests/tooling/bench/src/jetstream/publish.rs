@@ -1,5 +1,4 @@
-//! Publishes one record a message: as many at a time as the window of a connection lets, or in an
-//! open loop as many as are due.
+//! Publishes one record per message, up to the in-flight window or at the open loop's rate.
 
 use super::{connect, subject};
 use crate::args::Args;
@@ -17,18 +16,14 @@ use std::time::{Duration, Instant};
 use tokio::task::LocalSet;
 use tokio::time::timeout_at;
 
-/// Keys in each stream. Each is a subject, which the server keeps an entry for: many, and not so
-/// many that the entries are what is measured.
+/// Keys per stream. The server tracks each as a subject, so many more would measure that overhead instead.
 const KEYS: usize = 1000;
-/// Different payloads of a connection.
+/// Distinct payloads per connection.
 const PAYLOADS: usize = 64;
-/// How long answers may come after the last record.
+/// How long to wait for acknowledgements after the last record.
 const DRAIN: Duration = Duration::from_secs(10);
 
-/// Runs it and prints the report.
-///
-/// # Errors
-/// When an argument is missing or a connection breaks.
+/// Runs the load and prints the report.
 pub async fn publish(args: &Args) -> anyhow::Result<()> {
     let addresses = args.addresses()?;
     let connections: usize = args.value("connections")?;
@@ -92,7 +87,7 @@ impl Publisher {
         let mut is_over = false;
         loop {
             tokio::select! {
-                // Answers first: the time of their records ends when they are read.
+                // Read acknowledgements first, so that sending does not inflate their latency.
                 biased;
                 Some((due, response)) = waiting.next(), if !waiting.is_empty() => {
                     self.count(due, response, window, pace, counts)?;

@@ -1,4 +1,4 @@
-//! Pull consumers that read a stream from its first message to its last, again and again.
+//! Pull consumers that repeatedly read a stream from start to end.
 
 use super::{connect, stream_name};
 use crate::args::Args;
@@ -12,17 +12,13 @@ use std::time::{Duration, Instant};
 use tokio::task::LocalSet;
 use tokio::time::timeout_at;
 
-/// Messages that a consumer asks for at a time.
+/// Messages per pull request.
 const BATCH: usize = 5_000;
-/// How long a consumer may take to begin.
+/// How long a consumer may take to start.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait before it is asked again.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Runs it and prints the report: connection k reads the stream k modulo `--streams`, alone.
-///
-/// # Errors
-/// When an argument is missing or a connection breaks.
+/// Runs the load and prints the report. Connection k reads all of stream k modulo `--streams`.
 pub async fn read(args: &Args) -> anyhow::Result<()> {
     let addresses = args.addresses()?;
     let (connections, streams): (usize, usize) = (args.value("connections")?, args.value("streams")?);
@@ -56,7 +52,7 @@ async fn read_once(context: &Context, stream: &str, window: &Window, counts: &mu
     let mut stream = context.get_stream(stream).await.context("the stream")?;
     let held = stream.info().await.context("its state")?.state.messages;
     ensure!(held > 0, "there is nothing to read");
-    // Nothing is acknowledged, and what the consumer has read is nobody's to keep.
+    // The consumer sends no acknowledgements and has no durable state.
     let config = pull::Config {
         deliver_policy: DeliverPolicy::All,
         ack_policy: AckPolicy::None,
@@ -66,7 +62,7 @@ async fn read_once(context: &Context, stream: &str, window: &Window, counts: &mu
     };
     let consumer = stream.create_consumer(config).await.context("a consumer")?;
     let deadline = Instant::now() + TIMEOUT;
-    // A consumer is acknowledged before the server that has it answers for it.
+    // The consumer's creation is acknowledged before its server can serve it.
     let mut messages = loop {
         let mut messages = consumer.stream().max_messages_per_batch(BATCH).messages().await?;
         match messages.next().await.context("the consumer ended")? {

@@ -1,4 +1,4 @@
-//! One thread that appends: everything that waits goes into one write and one fdatasync.
+//! A thread that appends all waiting requests with one write and one fdatasync.
 
 use anyhow::Context;
 use std::fs::File;
@@ -17,7 +17,7 @@ struct Waiting {
     durable: oneshot::Sender<()>,
 }
 
-/// Hands frames to the thread. Cheap to clone.
+/// Sends frames to the thread. Cheap to clone.
 #[derive(Clone)]
 pub struct Appender {
     queue: SyncSender<Waiting>,
@@ -25,10 +25,7 @@ pub struct Appender {
 }
 
 impl Appender {
-    /// Starts the thread over a new file.
-    ///
-    /// # Errors
-    /// When the file or the thread cannot be made.
+    /// Creates the file and starts the thread.
     pub fn start(path: &Path) -> anyhow::Result<Appender> {
         let file = File::create(path).with_context(|| format!("create {}", path.display()))?;
         let (queue, waiting) = sync_channel(QUEUE_REQUESTS);
@@ -39,9 +36,6 @@ impl Appender {
     }
 
     /// Returns once `frame` is durable.
-    ///
-    /// # Errors
-    /// When the thread ended, because a write failed.
     pub async fn append(&self, frame: Vec<u8>) -> anyhow::Result<()> {
         let (durable, done) = oneshot::channel();
         self.queue.try_send(Waiting { frame, durable }).context("the appender's queue")?;
@@ -69,7 +63,7 @@ fn append_all(mut file: File, waiting: &Receiver<Waiting>, syncs: &AtomicU64) {
         }
         syncs.fetch_add(1, Ordering::Relaxed);
         for durable in done {
-            // A connection that broke waits no longer; its bytes are written all the same.
+            // The receiver is gone if its connection has closed.
             let _ = durable.send(());
         }
     }

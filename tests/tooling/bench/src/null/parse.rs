@@ -1,4 +1,4 @@
-//! From a PutRecords body to the bytes that are written, and to its answer.
+//! Converts a PutRecords body into the bytes to write and the response.
 
 use aws_lc_rs::digest;
 use md5::{Digest, Md5};
@@ -8,9 +8,9 @@ use std::fmt::Write;
 
 /// One request, parsed.
 pub struct Parsed {
-    /// Checksummed records, one behind the other.
+    /// The concatenated records, with checksums.
     pub frame: Vec<u8>,
-    /// The answer's body.
+    /// The response body.
     pub response: String,
 }
 
@@ -29,9 +29,6 @@ struct Record<'a> {
 }
 
 /// Hashes, parses, decodes and checksums `body`.
-///
-/// # Errors
-/// When it is no PutRecords or its data no base64.
 pub fn put_records(body: &[u8]) -> anyhow::Result<Parsed> {
     let hash = digest::digest(&digest::SHA256, body);
     let request: PutRecords<'_> = serde_json::from_slice(body)?;

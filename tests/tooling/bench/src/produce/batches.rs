@@ -1,4 +1,4 @@
-//! Batches that were made before the run, so that sending them costs little.
+//! Batches prepared before the run, so that sending is cheap.
 
 use super::credits::Grant;
 use crate::link::frame;
@@ -7,7 +7,7 @@ use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::{ProduceBatch, ProduceRecord, ProduceRequest, PutEntry};
 use bytes::Bytes;
 
-/// Different batches that are sent in turn, with numbers that only grow.
+/// Distinct batches that are sent in rotation, with increasing numbers.
 pub struct Batches {
     prepared: Vec<ProduceBatch>,
     sent: u64,
@@ -16,8 +16,7 @@ pub struct Batches {
 }
 
 impl Batches {
-    /// `count` of them. Data is random, so that nothing compresses it, and every record has its
-    /// own random partition key.
+    /// Prepares `count` batches with incompressible data and a random partition key per record.
     pub fn prepare(batch: Batch, count: usize) -> Batches {
         let record = || {
             let mut data = vec![0; batch.record_bytes];
@@ -33,12 +32,12 @@ impl Batches {
         Batches { prepared, sent: 0, records: batch.records, cost }
     }
 
-    /// What each of them costs of the credits.
+    /// The credits that one batch needs.
     pub fn cost(&self) -> Grant {
         self.cost
     }
 
-    /// The next one, framed: batch n, from 1 on, has the records from (n - 1) * records + 1 on.
+    /// The next framed batch. Batch n, counted from 1, starts at record (n - 1) * records + 1.
     pub fn next(&mut self) -> Bytes {
         let at = usize::try_from(self.sent).unwrap_or(usize::MAX) % self.prepared.len();
         let first = self.sent * self.records as u64 + 1;
@@ -68,7 +67,7 @@ mod tests {
     use prost::Message;
 
     #[test]
-    fn numbers_grow_while_batches_come_again() {
+    fn numbers_increase_while_batches_repeat() {
         let mut batches = Batches::prepare(Batch { records: 3, record_bytes: 10 }, 2);
         assert_eq!(batches.cost(), Grant { records: 3, bytes: 3 * (10 + 20) });
         let mut frames = Frames::default();

@@ -1,6 +1,6 @@
-//! What the server allows a stream to send ahead (docs/reference/grpc.md, "Produce").
+//! Tracks the credits of a produce stream (docs/reference/grpc.md).
 
-/// `ProduceCredits`: on top of what was granted before.
+/// A `ProduceCredits` message, which adds to earlier grants.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Grant {
     /// Records.
@@ -11,7 +11,7 @@ pub struct Grant {
     pub bytes: u64,
 }
 
-/// Granted so far, less what was sent.
+/// The unspent credits.
 #[derive(Debug, Default)]
 pub struct Credits {
     records: u64,
@@ -19,19 +19,19 @@ pub struct Credits {
 }
 
 impl Credits {
-    /// More of them.
+    /// Adds a grant.
     pub fn add(&mut self, grant: Grant) {
         self.records += grant.records;
         self.bytes += grant.bytes;
     }
 
-    /// Whether they are enough for a batch. The rule that one batch of any size may go alone is not
-    /// used: no batch of a bench is that large.
+    /// Whether the credits cover `cost`. Benchmark batches are too small to need the exception for a single oversized
+    /// batch.
     pub fn cover(&self, cost: Grant) -> bool {
         self.records >= cost.records && self.bytes >= cost.bytes
     }
 
-    /// A batch is sent, which they cover.
+    /// Spends credits, which must cover `cost`.
     pub fn spend(&mut self, cost: Grant) {
         assert!(self.cover(cost), "{cost:?} of {self:?}");
         self.records -= cost.records;

@@ -1,10 +1,9 @@
-//! What the load generator reads of a `ProduceResponse`.
+//! The fields of a `ProduceResponse` that the load generator needs.
 
 use super::credits::Grant;
 
-/// The message without its text: shards, sequence numbers and stored records' other fields are
-/// skipped and not copied. Field numbers are those of `anabranch/v1/records.proto`, which never
-/// change.
+/// Skips shard ids and sequence numbers to avoid copying them. The field numbers are those of
+/// `anabranch/v1/records.proto`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Response {
     /// `ProduceResponse.stored`.
@@ -18,24 +17,24 @@ pub struct Response {
     pub credits: Option<Grant>,
 }
 
-/// Of a `ProduceStored`.
+/// Part of a `ProduceStored`.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct Stored {
-    /// The record.
+    /// The record's number.
     #[prost(uint64, tag = "1")]
     pub number: u64,
 }
 
-/// Of a `ProduceFailed`.
+/// Part of a `ProduceFailed`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Failed {
-    /// The record.
+    /// The record's number.
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// Why.
+    /// The cause.
     #[prost(message, optional, tag = "2")]
     pub error: Option<anabranch_proto::v1::Error>,
-    /// The record that is to be acknowledged in the place of this one.
+    /// The earlier failed record that must be acknowledged instead of this one.
     #[prost(uint64, optional, tag = "3")]
     pub blocked_by: Option<u64>,
 }
@@ -47,7 +46,7 @@ mod tests {
     use prost::Message;
 
     #[test]
-    fn it_reads_what_the_server_says() {
+    fn it_decodes_the_servers_message() {
         let stored =
             v1::ProduceStored { number: 7, shard_id: "shardId-0".to_owned(), sequence_number: "49".to_owned() };
         let error = v1::Error { code: "InternalFailure".to_owned(), ..v1::Error::default() };

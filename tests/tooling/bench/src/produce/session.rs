@@ -1,9 +1,9 @@
-//! One produce stream from its first credits to its end.
+//! Drives one produce stream.
 
-use super::response::{Response, Failed};
 use super::batches::Batches;
 use super::credits::Credits;
 use super::in_flight::InFlight;
+use super::response::{Failed, Response};
 use crate::link::{Link, frame};
 use crate::pace::Pace;
 use crate::report::Counts;
@@ -18,11 +18,11 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{Permit, Sender};
 use tokio::time::timeout_at;
 
-/// How long answers may come after the last batch: longer than a request is waited for, so that the
-/// next run does not find the server at work on this one.
+/// How long to wait for responses after the last batch. It is longer than a request's grace period, so that the server
+/// is idle for the next run.
 const DRAIN: Duration = Duration::from_secs(10);
 
-/// What a stream has sent, may send and has counted.
+/// The state and counters of a stream.
 pub struct Session {
     batch: Batch,
     batches: Batches,
@@ -30,21 +30,21 @@ pub struct Session {
     pace: Pace,
     credits: Credits,
     in_flight: InFlight,
-    /// Acknowledgements of failures that are to be sent.
+    /// Failure acknowledgements that wait to be sent.
     acknowledgements: VecDeque<Bytes>,
     counts: Counts,
 }
 
-/// What a place in the queue to the server is for.
+/// The next thing to send, with its queue permit.
 enum Turn<'a> {
     Acknowledgement(Permit<'a, Bytes>),
     Batch(Permit<'a, Bytes>, Instant),
-    /// No batch is due any more.
+    /// No more batches are due.
     Over,
 }
 
 impl Session {
-    /// Nothing sent yet.
+    /// Creates a session that has sent nothing.
     pub fn new(batch: Batch, batches: Batches, window: Window, pace: Pace) -> Session {
         Session {
             in_flight: InFlight::new(batch.records),
@@ -58,10 +58,8 @@ impl Session {
         }
     }
 
-    /// Sends until the window ends and waits for what is on its way, but not for ever.
-    ///
-    /// # Errors
-    /// When the stream ends before its time, or does not give the credits for one batch.
+    /// Sends until the window ends, then waits up to [`DRAIN`] for responses. Fails if the stream ends early or its
+    /// credits do not cover one batch.
     pub async fn run(mut self, link: Link) -> anyhow::Result<Counts> {
         match timeout_at((self.window.ends_at() + DRAIN).into(), self.drive(link)).await {
             Ok(ended) => ended.map(|()| self.counts),
@@ -71,21 +69,21 @@ impl Session {
 
     async fn drive(&mut self, link: Link) -> anyhow::Result<()> {
         let Link { requests_tx, mut responses } = link;
-        let first: Response = responses.message().await?.context("a stream that ends before its first credits")?;
+        let first: Response = responses.message().await?.context("the stream ended before its first credits")?;
         self.handle_response(first)?;
-        ensure!(self.credits.cover(self.batches.cost()), "a batch is beyond a stream's credits");
+        ensure!(self.credits.cover(self.batches.cost()), "a batch exceeds the stream's credits");
         let mut requests_tx = Some(requests_tx);
         loop {
             let acknowledges = !self.acknowledgements.is_empty();
             let can_send = acknowledges || self.credits.cover(self.batches.cost());
             let mut is_over = false;
             tokio::select! {
-                // Answers first: the time of their records ends when they are read.
+                // Read responses first, so that sending does not inflate their latency.
                 biased;
                 response = responses.message() => match response? {
                     Some(response) => self.handle_response(response)?,
                     None => {
-                        ensure!(requests_tx.is_none(), "the server ended a stream that its client had not ended");
+                        ensure!(requests_tx.is_none(), "the server closed the stream early");
                         return Ok(());
                     }
                 },
@@ -104,13 +102,13 @@ impl Session {
                 },
             }
             if is_over {
-                // The client's side ends; the server answers what it has and ends its own.
+                // Close the client's side. The server sends its remaining results and then closes too.
                 requests_tx = None;
             }
         }
     }
 
-    /// Counts an answer and takes the credits that came with it.
+    /// Counts a response and adds its credits.
     fn handle_response(&mut self, response: Response) -> anyhow::Result<()> {
         let now = Instant::now();
         if let Some(grant) = response.credits {
@@ -133,7 +131,7 @@ impl Session {
         Ok(())
     }
 
-    /// A record has its answer: since when it was due, if it counts.
+    /// Completes a record. Returns its scheduled time if it is in the measured period.
     fn count(&mut self, number: u64) -> anyhow::Result<Option<Instant>> {
         let completed = self.in_flight.completed(number)?;
         let counts = self.pace.counts(completed.due);
@@ -141,7 +139,7 @@ impl Session {
         Ok(counts.then_some(completed.due))
     }
 
-    /// Notes why, and acknowledges what blocks a key.
+    /// Records the error, and acknowledges a failure that blocks its key.
     fn refused(&mut self, failed: Failed) {
         if failed.blocked_by.is_none() {
             let step = Step::AcknowledgeFailure(AcknowledgeFailure { number: failed.number });
@@ -152,13 +150,13 @@ impl Session {
     }
 }
 
-/// The next place in the queue to the server, and what it is for. Cancel-safe.
+/// Waits for a permit in the send queue and decides what to send. Cancel-safe.
 async fn turn<'a>(requests_tx: Option<&'a Sender<Bytes>>, pace: &Pace, acknowledges: bool) -> Turn<'a> {
     let permit = match requests_tx {
         Some(requests_tx) => requests_tx.reserve().await.ok(),
         None => None,
     };
-    // The call has ended, which its other side tells.
+    // The call has ended, and the response side will report why.
     let Some(permit) = permit else { return std::future::pending().await };
     if acknowledges {
         return Turn::Acknowledgement(permit);

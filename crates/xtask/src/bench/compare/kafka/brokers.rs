@@ -1,4 +1,4 @@
-//! The brokers, and the topic of eight partitions that three of them hold.
+//! Starts the Kafka brokers and creates a topic with eight partitions and three replicas.
 
 use crate::bench::Harness;
 use crate::bench::deployment::Deployment;
@@ -15,16 +15,16 @@ use std::time::{Duration, Instant};
 /// The topic's name.
 pub const TOPIC: &str = "bench";
 const BROKERS: usize = 3;
-/// As many as our stream has shards.
+/// Equal to the number of shards in Anabranch's stream.
 const PARTITIONS: &str = "8";
 /// The id of the cluster: any 16 bytes in base64.
 const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
-/// Of each broker. Source: `kafka-server-start.sh` and `kafka-run-class.sh` of Kafka 4.
+/// JVM options for brokers, as in Kafka 4's `kafka-server-start.sh` and `kafka-run-class.sh`.
 const BROKER: [&str; 6] =
     ["-Xms1G", "-Xmx1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35"];
-/// Of each tool. Source: `kafka-producer-perf-test.sh`.
+/// JVM options for tools, as in `kafka-producer-perf-test.sh`.
 const TOOL: [&str; 1] = ["-Xmx512M"];
-/// How long the brokers may take to find each other.
+/// How long the brokers may take to form a cluster.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A running cluster.
@@ -34,10 +34,7 @@ pub struct Brokers {
 }
 
 impl Brokers {
-    /// Starts it with empty logs and creates the topic.
-    ///
-    /// # Errors
-    /// When it does not come so far.
+    /// Starts the brokers with empty logs and creates the topic.
     pub fn start(harness: &Harness, flush: bool) -> anyhow::Result<Brokers> {
         let jars = rivals::kafka(harness)?;
         let data = processes::fresh_folder(harness, "kafka")?;
@@ -69,10 +66,10 @@ impl Brokers {
             create.args(["--config", "flush.messages=1"]);
         }
         create.args(["--bootstrap-server", &self.addresses()]);
-        // Refused until all brokers have registered.
+        // This fails until all brokers have registered.
         while !workspace::works(&mut create) {
             if Instant::now() > deadline {
-                bail!("{} did not work within {TIMEOUT:?}", workspace::spelled(&create));
+                bail!("{} did not succeed within {TIMEOUT:?}", workspace::spelled(&create));
             }
         }
         Ok(())

@@ -1,27 +1,24 @@
-//! What Kafka's own tools print.
+//! Parses the output of Kafka's performance tools.
 
 use anyhow::Context;
 use serde_json::{Value, json};
 
-/// The last line of ProducerPerformance: that of the records behind the warm-up, where there was one.
+/// The last summary of ProducerPerformance, which excludes the warm-up.
 #[derive(Debug, PartialEq)]
 pub struct Produced {
     /// Acknowledged records.
     pub records_per_second: f64,
-    /// Half of the records took less from being handed over to being acknowledged, in milliseconds.
+    /// Median latency from send to acknowledgement.
     pub p50_ms: f64,
     p95_ms: f64,
-    /// Of a hundred, one took more.
+    /// p99 latency.
     pub p99_ms: f64,
     p999_ms: f64,
     output: String,
 }
 
 impl Produced {
-    /// Reads it.
-    ///
-    /// # Errors
-    /// When there is no such line.
+    /// Parses the tool's output.
     pub fn parse(output: &str) -> anyhow::Result<Produced> {
         let line = output.lines().rev().find(|line| line.contains(" ms 99.9th"));
         let line = line.with_context(|| format!("no summary in {output:?}"))?;
@@ -40,7 +37,7 @@ impl Produced {
         })
     }
 
-    /// With the names that our own client uses.
+    /// The values under the names that our load generator uses.
     pub fn raw(&self) -> Value {
         json!({
             "latency_p50_ms": self.p50_ms, "latency_p95_ms": self.p95_ms, "latency_p99_ms": self.p99_ms,
@@ -49,22 +46,19 @@ impl Produced {
     }
 }
 
-/// What ConsumerPerformance tells as it goes.
+/// The progress reports of ConsumerPerformance.
 #[derive(Debug, PartialEq)]
 pub struct Consumed {
     /// Records that were read.
     pub records: f64,
-    /// Of the second half of them: the first is the warm-up.
+    /// The rate over the second half of the records. The first half is the warm-up.
     pub records_per_second: f64,
     output: String,
 }
 
 impl Consumed {
-    /// Reads its lines. Of their ten fields the fifth is the records so far, and the eighth the milliseconds of
-    /// fetching since the line before.
-    ///
-    /// # Errors
-    /// When they are too few to tell the halves apart.
+    /// Parses the tool's output. Of a line's ten fields, the fifth is the record count so far and the eighth is the
+    /// fetch time in milliseconds since the previous line.
     pub fn parse(output: &str) -> anyhow::Result<Consumed> {
         let interval = |line: &str| match line.split(',').map(str::trim).collect::<Vec<_>>()[..] {
             [_, _, _, _, records, _, _, fetch_ms, _, _] => records.parse().ok().zip(fetch_ms.parse().ok()),
@@ -79,7 +73,7 @@ impl Consumed {
         Ok(Consumed { records, records_per_second: (records - before) * 1000.0 / fetch_ms, output: output.to_owned() })
     }
 
-    /// As it was said.
+    /// The values and the raw output.
     pub fn raw(&self) -> Value {
         json!({ "records": self.records, "records_per_second": self.records_per_second, "said": self.output })
     }
@@ -119,7 +113,7 @@ Warmup first 1000 records. Steady state results will print after the complete te
     }
 
     #[test]
-    fn what_is_no_summary_is_an_error() {
+    fn output_without_a_summary_is_an_error() {
         assert!(Produced::parse("Exception in thread main\n").is_err());
         assert!(Consumed::parse("WARNING: Exiting before consuming\n").is_err());
     }
