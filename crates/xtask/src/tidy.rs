@@ -1,4 +1,4 @@
-//! `cargo xtask tidy`: what no other tool looks after. One file per rule.
+//! `cargo xtask tidy`: repository checks that no other tool covers. Each rule has its own file.
 
 mod dependencies;
 mod indexes;
@@ -42,7 +42,7 @@ pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Writes what of it a machine can write.
+/// Regenerates the table of operations.
 ///
 /// # Errors
 /// When a file cannot be read or written.
@@ -53,7 +53,7 @@ pub fn fix(workspace: &Workspace) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Every text file that git knows or would add.
+/// Reads every text file that is tracked or not ignored.
 fn read(workspace: &Workspace) -> anyhow::Result<Vec<SourceFile>> {
     let mut files = Vec::new();
     for path in workspace.files()? {

@@ -1,4 +1,4 @@
-//! Index pages name every file of their folder: decisions and formats.
+//! The ADR index and the formats index link to every page in their folders.
 
 use super::SourceFile;
 use std::path::Path;

@@ -1,7 +1,7 @@
-//! The table of operations in docs/reference/compatibility.md says what the sources say.
+//! The table of operations in docs/reference/compatibility.md matches the sources.
 //!
-//! Which operations there are, on which wires, and which clients call them in tests is read from the sources as text.
-//! The last two columns, proof and notes, are people's: they are kept.
+//! The operations, their protocols and the clients that call them in tests are found by searching the source text.
+//! The last two columns, proof and notes, are hand-written and preserved.
 
 use super::SourceFile;
 use std::collections::BTreeMap;
@@ -9,13 +9,13 @@ use std::path::Path;
 
 /// The page with the table.
 const PAGE: &str = "docs/reference/compatibility.md";
-/// How the table's first line begins.
+/// The prefix of the table's header line.
 const TABLE: &str = "| operation |";
 const HEAD: &str = "| operation | JSON | CBOR | gRPC | called by | proof | notes |\n|---|---|---|---|---|---|---|\n";
 /// The table that defines the operations.
 const OPERATIONS: &str = "crates/api/src/operations.rs";
 
-/// A client of AWS: where its calls are, and how it spells them.
+/// An AWS client: the folders with its tests, and the syntax of its calls.
 struct Client {
     name: &'static str,
     folders: &'static [&'static str],
@@ -44,14 +44,14 @@ const CLIENTS: &[Client] = &[
     Client { name: "Rust", folders: &["tests/clients/rust", "examples/rust"], calls: &[".{na_me}()"] },
 ];
 
-/// What people wrote about an operation.
+/// The hand-written cells of an operation.
 #[derive(Default)]
 struct Remarks<'a> {
     proof: Vec<&'a str>,
     notes: Vec<&'a str>,
 }
 
-/// Whether the table is missing, or says something else than the sources.
+/// Reports a table that is missing or out of date.
 pub fn findings(files: &[SourceFile]) -> Vec<String> {
     match written(files) {
         None => vec![format!("{PAGE}: the table of operations is missing")],
@@ -60,7 +60,7 @@ pub fn findings(files: &[SourceFile]) -> Vec<String> {
     }
 }
 
-/// The page's path, and its text with the table as the sources have it; nothing when it has no table.
+/// The page's path and its text with a regenerated table, or `None` if the page has no table.
 pub fn written(files: &[SourceFile]) -> Option<(&'static Path, String)> {
     let page = text(files, PAGE);
     let start = page.find(&format!("\n{TABLE}"))? + 1;
@@ -81,17 +81,17 @@ fn operations(files: &[SourceFile]) -> impl Iterator<Item = &str> {
     rows.map(|(name, _)| name).filter(|name| name.chars().all(char::is_alphanumeric))
 }
 
-/// The last two cells of each row, by operation. A row may name several; what several rows say is put together.
+/// The last two cells of each row, by operation. A row may name several operations, and cells of one are merged.
 fn remarks(table: &str) -> BTreeMap<&str, Remarks<'_>> {
     let mut remarks: BTreeMap<&str, Remarks<'_>> = BTreeMap::new();
     for row in table.lines().skip(2) {
         let cells: Vec<&str> = row.trim_matches('|').split('|').map(str::trim).collect();
         let [names, .., proof, notes] = cells.as_slice() else { continue };
         for name in names.split(", ") {
-            let told = remarks.entry(name).or_default();
-            for (cell, told) in [(proof, &mut told.proof), (notes, &mut told.notes)] {
-                if !cell.is_empty() && !told.contains(cell) {
-                    told.push(cell);
+            let entry = remarks.entry(name).or_default();
+            for (cell, merged) in [(proof, &mut entry.proof), (notes, &mut entry.notes)] {
+                if !cell.is_empty() && !merged.contains(cell) {
+                    merged.push(cell);
                 }
             }
         }
@@ -109,7 +109,8 @@ fn row(files: &[SourceFile], operation: &str, remarks: Option<&Remarks<'_>>) -> 
         spelled.into_iter().any(|call| client.folders.iter().any(|folder| has(folder, call.clone())))
     };
     let callers: Vec<&str> = CLIENTS.iter().filter(calls).map(|client| client.name).collect();
-    let (proof, notes) = remarks.map_or_else(Default::default, |told| (told.proof.join(", "), told.notes.join("; ")));
+    let (proof, notes) =
+        remarks.map_or_else(Default::default, |cells| (cells.proof.join(", "), cells.notes.join("; ")));
     let cells = [operation, "yes", "yes", if grpc { "yes" } else { "no" }, &callers.join(", "), &proof, &notes];
     cells.iter().map(|cell| format!("| {cell}{}", if cell.is_empty() { "" } else { " " })).collect::<String>() + "|\n"
 }
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_of_old_is_written_anew_with_what_people_wrote() {
+    fn an_old_table_is_regenerated_with_its_hand_written_cells() {
         let old = "| operation | served | proof | notes |\n|---|---|---|---|\n\
                    | PutRecord | yes | [a](b) | |\n| PutRecord, Gone | yes | [a](b) | of 1 MiB |\n";
         let files = files(old);
