@@ -12,6 +12,7 @@ const PUBLIC: &[&str] = &[
     "anabranch/v1/streams.proto",
     "anabranch/v1/records.proto",
     "anabranch/v1/consumers.proto",
+    "anabranch/v1/consumer_groups.proto",
     "anabranch/v1/resources.proto",
     "anabranch/v1/account.proto",
     "grpc/health/v1/health.proto",

@@ -57,6 +57,8 @@ error_codes! {
     KmsOptInRequired = ("KMSOptInRequired", 400);
     /// The key service is throttling calls.
     KmsThrottling = ("KMSThrottlingException", 400);
+    /// A worker of a consumer group no longer holds its lease or its membership. Only gRPC returns it.
+    LeaseLost = ("LeaseLostException", 400);
     /// An account quota is exceeded.
     LimitExceeded = ("LimitExceededException", 400);
     /// The request is unsigned.

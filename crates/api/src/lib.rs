@@ -6,6 +6,7 @@
 //! Start with the table of operations in `operations.rs`.
 
 mod account;
+mod consumer_groups;
 mod consumers;
 mod context;
 mod encryption;
@@ -19,9 +20,11 @@ mod resource_arn;
 mod service;
 mod stream_selector;
 mod streams;
+mod tables;
 mod tags;
 
 pub use account::*;
+pub use consumer_groups::*;
 pub use consumers::*;
 pub use context::{AuthMethod, Origin, Principal, RequestContext};
 pub use encryption::*;
@@ -34,4 +37,5 @@ pub use resource_arn::ResourceArn;
 pub use service::{Kinesis, PartialKinesis};
 pub use stream_selector::StreamSelector;
 pub use streams::*;
+pub use tables::*;
 pub use tags::*;

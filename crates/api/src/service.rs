@@ -38,6 +38,11 @@ macro_rules! service_traits {
             /// The stream's limit on the data and partition key of a record, if the stream is in this node's view. Does
             /// no I/O.
             fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64>;
+
+            /// The consumer groups of the streams. Test doubles have none.
+            fn consumer_groups(&self) -> Option<&dyn ConsumerGroups> {
+                None
+            }
         }
 
         /// [`Kinesis`] for test doubles: an operation that is not overridden fails with `InternalFailure`. Production

@@ -166,10 +166,12 @@ impl Catalog {
             stream.data_keys().map(move |row| (RowKey::DataKey(uid, row.id).encode(), encode_value(row)))
         });
         let accounts = self.map.accounts().map(|row| (RowKey::Account(row.id).encode(), encode_value(row)));
+        let coordination =
+            self.map.coordination_group.map(|id| (RowKey::CoordinationGroup.encode(), encode_value(&id)));
         let before = cluster.chain(counters).chain(keys).chain(nodes).chain(groups).chain(floors);
         let before = before.chain(streams).chain(shards).chain(histories).chain(rounds).chain(tags);
         let before = before.chain(consumers).chain(calls).chain(policies).chain(settings).chain(data_keys);
-        before.chain(capacities).chain(monitorings).chain(accounts)
+        before.chain(capacities).chain(monitorings).chain(accounts).chain(coordination)
     }
 
     /// A hash of every row (FNV-1a, 64 bits), for comparing replicas at one log index (I9).
@@ -195,7 +197,7 @@ impl ShardCounts {
     /// Counts from scratch.
     pub fn of(map: &ShardMap) -> Self {
         let mut shard_counts = ShardCounts::default();
-        for group in map.groups().filter(|group| group.id != GroupId::METADATA) {
+        for group in map.data_groups() {
             shard_counts.open_by_group.insert(group.id, 0);
         }
         for stream in map.streams() {

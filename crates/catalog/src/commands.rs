@@ -11,6 +11,7 @@ mod bootstrap;
 mod checks;
 mod commit_reshard;
 mod continue_scaling;
+mod create_coordination_group;
 mod create_group;
 mod create_on_demand_stream;
 mod create_stream;
@@ -61,6 +62,7 @@ pub use begin_reshard::*;
 pub use bootstrap::*;
 pub use commit_reshard::*;
 pub use continue_scaling::*;
+pub use create_coordination_group::*;
 pub use create_group::*;
 pub use create_on_demand_stream::*;
 pub use create_stream::*;
@@ -103,8 +105,8 @@ pub use update_stream_mode::*;
 pub use update_warm_throughput::*;
 
 use crate::feature_level::{
-    CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, GROUPS_LEVEL, MEMBERSHIP_LEVEL, PLACEMENT_LEVEL, RESHARD_LEVEL,
-    SETTINGS_LEVEL, TAGS_LEVEL,
+    CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, GROUPS_LEVEL, MEMBERSHIP_LEVEL, PLACEMENT_LEVEL,
+    RESHARD_LEVEL, SETTINGS_LEVEL, TAGS_LEVEL,
 };
 
 /// How a command is treated when a node runs out of space.
@@ -204,6 +206,7 @@ commands! {
     RegisterTaggedConsumer = 50, CONTROL_PLANE_LEVEL, Low;
     TagConsumer = 51, CONTROL_PLANE_LEVEL, Low;
     MoveReplica = 52, PLACEMENT_LEVEL, Normal;
+    CreateCoordinationGroup = 53, COORDINATION_LEVEL, Normal;
 }
 
 impl CommandKind {

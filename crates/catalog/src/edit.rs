@@ -92,10 +92,16 @@ impl<'a> Edit<'a> {
 
     pub fn put_group(&mut self, group: Group) {
         self.put(RowKey::Group(group.id), &group);
-        if group.id != GroupId::METADATA {
+        if self.catalog.map.is_data_group(group.id) {
             self.catalog.shard_counts.open_by_group.entry(group.id).or_insert(0);
         }
         Arc::make_mut(&mut self.map().groups).insert(group.id, group);
+    }
+
+    pub fn put_coordination_group(&mut self, group: Group) {
+        self.put(RowKey::CoordinationGroup, &group.id);
+        self.map().coordination_group = Some(group.id);
+        self.put_group(group);
     }
 
     pub fn put_account(&mut self, account: Account) {

@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = PLACEMENT_LEVEL;
+pub const FEATURE_LEVEL: u16 = COORDINATION_LEVEL;
 
 /// Nodes can join and leave, and replicas have states.
 pub(crate) const MEMBERSHIP_LEVEL: u16 = 2;
@@ -32,3 +32,6 @@ pub(crate) const PLACEMENT_LEVEL: u16 = 8;
 /// A call dated in the future by a wrong clock does not block a daily quota until then. Calls about retention and
 /// record size are deduplicated even if they changed nothing.
 pub(crate) const CALLS_LEVEL: u16 = 8;
+
+/// The coordination group can be created.
+pub(crate) const COORDINATION_LEVEL: u16 = 9;

@@ -63,6 +63,7 @@ pub(crate) enum RowKey {
     Policy(StreamUid, Option<MapVersion>),
     Encryption(StreamUid),
     DataKey(StreamUid, DataKeyId),
+    CoordinationGroup,
 }
 
 impl RowKey {
@@ -88,6 +89,7 @@ impl RowKey {
             RowKey::Capacity(uid) => key_of(42, uid),
             RowKey::Monitoring(uid) => key_of(47, uid),
             RowKey::Account(account) => key_of(48, account),
+            RowKey::CoordinationGroup => vec![53],
         };
         key.into()
     }
@@ -126,6 +128,7 @@ impl RowKey {
             42 => RowKey::Capacity(StreamUid::read(&mut input)?),
             47 => RowKey::Monitoring(StreamUid::read(&mut input)?),
             48 => RowKey::Account(AccountId::read(&mut input)?),
+            53 => RowKey::CoordinationGroup,
             _ => return Err(DecodeError::Invalid { what: "kind of catalog row" }),
         };
         input.end()?;
@@ -173,6 +176,7 @@ row_values! {
     Capacity = "capacity row";
     Monitoring = "monitoring row";
     Account = "account row";
+    GroupId = "coordination group row";
     PolicyRow = "policy row";
     EncryptionSetting = "encryption row";
     StreamKey = "data key row";

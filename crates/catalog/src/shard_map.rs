@@ -21,6 +21,7 @@ pub struct ShardMap {
     pub(crate) streams: Arc<BTreeMap<StreamUid, Arc<StreamMap>>>,
     pub(crate) names: Arc<BTreeMap<(AccountId, StreamName), StreamUid>>,
     pub(crate) groups: Arc<BTreeMap<GroupId, Group>>,
+    pub(crate) coordination_group: Option<GroupId>,
     pub(crate) nodes: Arc<BTreeMap<NodeId, Node>>,
     pub(crate) accounts: Arc<BTreeMap<AccountId, Account>>,
 }
@@ -43,6 +44,7 @@ impl Default for ShardMap {
             streams: Arc::default(),
             names: Arc::default(),
             groups: Arc::default(),
+            coordination_group: None,
             nodes: Arc::default(),
             accounts: Arc::default(),
         }
@@ -105,6 +107,20 @@ impl ShardMap {
     /// Every group, by id; the metadata group is the first.
     pub fn groups(&self) -> impl Iterator<Item = &Group> {
         self.groups.values()
+    }
+
+    /// The groups that can hold shards, by id.
+    pub fn data_groups(&self) -> impl Iterator<Item = &Group> {
+        self.groups().filter(|group| self.is_data_group(group.id))
+    }
+
+    pub(crate) fn is_data_group(&self, id: GroupId) -> bool {
+        id != GroupId::METADATA && Some(id) != self.coordination_group
+    }
+
+    /// The group that holds tables and consumer groups, once one of them has been used.
+    pub fn coordination_group(&self) -> Option<GroupId> {
+        self.coordination_group
     }
 
     /// Finds a group.

@@ -6,6 +6,7 @@
 mod call_deadline;
 mod collect;
 mod error;
+mod lineage;
 mod membership;
 mod node_identity;
 mod roles;
@@ -17,6 +18,7 @@ mod writable;
 pub use collect::loads::{Loads, collect_loads, shards_with_loads};
 pub use collect::reports::{collect_reports, leaders_of};
 pub use error::NodeError;
+pub use lineage::lineage;
 pub use membership::reconcile_members;
 pub use node_identity::NodeIdentity;
 pub use roles::joining::{JoinNode, JoinReply, JoinRequest, Welcome};

@@ -1,7 +1,9 @@
 //! The gateway's state and options, and the helpers that all operations use.
 
 use crate::call_rates::{CallRates, CallsPerSecond};
+use crate::coordination::CoordinationCache;
 use crate::encryption::DataKeys;
+use crate::groups::LagMetrics;
 use crate::monitoring::ShardMeters;
 use crate::records::backlog::Backlogs;
 use crate::records::failure_log::FailureLog;
@@ -94,6 +96,8 @@ pub struct Gateway {
     pub(crate) meters: ShardMeters,
     rates: CallRates,
     pub(crate) data_keys: DataKeys,
+    pub(crate) coordination: CoordinationCache,
+    pub(crate) lag_metrics: LagMetrics,
     pub(crate) env: Env,
     pub(crate) options: GatewayOptions,
 }
@@ -111,7 +115,22 @@ impl Gateway {
         let (refresh, meters, failures) = (Refresh::default(), ShardMeters::default(), FailureLog::default());
         let rates = CallRates::new(options.limits_call_rates, &options.calls_per_second, env.clock.monotonic());
         let data_keys = DataKeys::default();
-        Gateway { view, router, metadata, refresh, backlogs, failures, meters, rates, data_keys, env, options }
+        let (coordination, lag_metrics) = Default::default();
+        Gateway {
+            view,
+            router,
+            metadata,
+            refresh,
+            backlogs,
+            failures,
+            meters,
+            rates,
+            data_keys,
+            coordination,
+            lag_metrics,
+            env,
+            options,
+        }
     }
 
     /// Returns a function that renders this gateway's shard-level metrics as Prometheus text. It may outlive the
@@ -119,6 +138,12 @@ impl Gateway {
     pub fn shard_metrics(&self) -> impl Fn() -> String + Send + Sync + use<> {
         let (meters, view, clock) = (self.meters.clone(), self.view.clone(), Arc::clone(&self.env.clock));
         move || meters.render(&view.load().map, clock.monotonic())
+    }
+
+    /// Returns a function that renders the lag of consumer groups as Prometheus text.
+    pub fn lag_metrics(&self) -> impl Fn() -> String + Send + Sync + use<> {
+        let metrics = Arc::clone(&self.lag_metrics);
+        move || metrics.lock().clone()
     }
 
     pub(crate) fn now(&self) -> Timestamp {

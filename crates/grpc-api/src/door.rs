@@ -13,6 +13,7 @@ use anabranch_http::{Backend, ConnectionContext, Http2Protocol, ProtocolFuture};
 use anabranch_proto::health::v1::health_server::HealthServer;
 use anabranch_proto::timeout;
 use anabranch_proto::v1::account_server::AccountServer;
+use anabranch_proto::v1::consumer_groups_server::ConsumerGroupsServer;
 use anabranch_proto::v1::consumers_server::ConsumersServer;
 use anabranch_proto::v1::records_server::RecordsServer;
 use anabranch_proto::v1::resources_server::ResourcesServer;
@@ -39,6 +40,7 @@ use uuid::Uuid;
 pub(crate) const STREAMS: &str = "anabranch.v1.Streams";
 pub(crate) const RECORDS: &str = "anabranch.v1.Records";
 pub(crate) const CONSUMERS: &str = "anabranch.v1.Consumers";
+pub(crate) const CONSUMER_GROUPS: &str = "anabranch.v1.ConsumerGroups";
 pub(crate) const RESOURCES: &str = "anabranch.v1.Resources";
 pub(crate) const ACCOUNT: &str = "anabranch.v1.Account";
 pub(crate) const HEALTH: &str = "grpc.health.v1.Health";
@@ -85,6 +87,14 @@ const METHODS: &[&str] = &[
     "anabranch.v1.Consumers/DescribeStreamConsumer",
     "anabranch.v1.Consumers/ListStreamConsumers",
     "anabranch.v1.Consumers/SubscribeToShard",
+    "anabranch.v1.ConsumerGroups/Consume",
+    "anabranch.v1.ConsumerGroups/Checkpoint",
+    "anabranch.v1.ConsumerGroups/Renew",
+    "anabranch.v1.ConsumerGroups/Leave",
+    "anabranch.v1.ConsumerGroups/ListConsumerGroups",
+    "anabranch.v1.ConsumerGroups/DescribeConsumerGroup",
+    "anabranch.v1.ConsumerGroups/ResetConsumerGroup",
+    "anabranch.v1.ConsumerGroups/DeleteConsumerGroup",
     "anabranch.v1.Resources/TagResource",
     "anabranch.v1.Resources/UntagResource",
     "anabranch.v1.Resources/ListTagsForResource",
@@ -163,7 +173,7 @@ impl<S: Kinesis> GrpcApi<S> {
         let body = ChargedBody { body: shared_body.clone(), bytes: bytes.clone() };
         match service {
             REFLECTION => return Ok(self.reflection.call(Request::from_parts(parts, body), bytes.gives_up).await),
-            STREAMS | RECORDS | CONSUMERS | RESOURCES | ACCOUNT if parts.method == Method::POST => {}
+            STREAMS | RECORDS | CONSUMERS | CONSUMER_GROUPS | RESOURCES | ACCOUNT if parts.method == Method::POST => {}
             _ => return Err(no_such_service()),
         }
         let refused = |error: ApiError| CallError::from(error).to_status();
@@ -254,6 +264,7 @@ async fn serve<S: Kinesis>(
         STREAMS => StreamsServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
         RECORDS => RecordsServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
         CONSUMERS => ConsumersServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
+        CONSUMER_GROUPS => ConsumerGroupsServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
         RESOURCES => ResourcesServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
         ACCOUNT => AccountServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
         _ => return Err(no_such_service()),
@@ -276,7 +287,7 @@ fn no_such_service() -> Status {
 /// The service that a path names; empty when it is none of this door.
 fn service_of(parts: &Parts) -> &'static str {
     let name = parts.uri.path().trim_start_matches('/').split('/').next();
-    let services = [STREAMS, RECORDS, CONSUMERS, RESOURCES, ACCOUNT, HEALTH, REFLECTION];
+    let services = [STREAMS, RECORDS, CONSUMERS, CONSUMER_GROUPS, RESOURCES, ACCOUNT, HEALTH, REFLECTION];
     services.into_iter().find(|service| Some(*service) == name).unwrap_or_default()
 }
 

@@ -119,6 +119,7 @@ pub(crate) const fn status_code(code: ErrorCode) -> Code {
         | ErrorCode::KmsNotFound
         | ErrorCode::KmsOptInRequired
         | ErrorCode::ResourceInUse => Code::FailedPrecondition,
+        ErrorCode::LeaseLost => Code::Aborted,
         ErrorCode::InternalFailure => Code::Internal,
         ErrorCode::InvalidArgument | ErrorCode::Serialization | ErrorCode::Validation => Code::InvalidArgument,
         ErrorCode::KmsThrottling | ErrorCode::LimitExceeded | ErrorCode::ProvisionedThroughputExceeded => {

@@ -1,6 +1,6 @@
 //! `grpc.health.v1`: whether the node takes calls.
 
-use crate::door::{ACCOUNT, CONSUMERS, HEALTH, RECORDS, REFLECTION, RESOURCES, STREAMS};
+use crate::door::{ACCOUNT, CONSUMER_GROUPS, CONSUMERS, HEALTH, RECORDS, REFLECTION, RESOURCES, STREAMS};
 use anabranch_proto::health::v1::health_check_response::ServingStatus;
 use anabranch_proto::health::v1::health_server::Health;
 use anabranch_proto::health::v1::{HealthCheckRequest, HealthCheckResponse};
@@ -19,7 +19,7 @@ pub(crate) struct HealthCalls {
 impl HealthCalls {
     fn status(&self, service: &str) -> ServingStatus {
         match service {
-            "" | STREAMS | RECORDS | CONSUMERS | RESOURCES | ACCOUNT => {
+            "" | STREAMS | RECORDS | CONSUMERS | CONSUMER_GROUPS | RESOURCES | ACCOUNT => {
                 let serving = self.serving && !self.stopping.is_cancelled();
                 if serving { ServingStatus::Serving } else { ServingStatus::NotServing }
             }

@@ -34,7 +34,7 @@ pub(crate) fn groups_of(service: &MetadataService, map: &StreamMap) -> Vec<Group
         return map.groups();
     }
     let view = service.metadata.view.load();
-    view.map.groups().map(|group| group.id).filter(|id| *id != GroupId::METADATA).collect()
+    view.map.data_groups().map(|group| group.id).collect()
 }
 
 /// Drops the stream's shards and frees its name. Safe to repeat.

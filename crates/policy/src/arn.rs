@@ -56,12 +56,12 @@ impl ResourcePattern {
         Some(ResourcePattern::Named { service: part(2), account: part(4), resource: part(5) })
     }
 
-    pub fn matches(&self, requested: &Resource<'_>) -> bool {
+    pub fn matches(&self, requested_service: &str, requested: &Resource<'_>) -> bool {
         match (self, requested) {
             (ResourcePattern::Everything, _) => true,
             (ResourcePattern::Named { .. }, Resource::Everything) => false,
             (ResourcePattern::Named { service, account, resource }, Resource::Named { account: owner, path }) => {
-                service.matches("kinesis") && account.matches(&owner.to_string()) && resource.matches(path)
+                service.matches(requested_service) && account.matches(&owner.to_string()) && resource.matches(path)
             }
         }
     }
@@ -74,7 +74,9 @@ mod tests {
 
     fn matches(pattern: &str, path: &str) -> bool {
         let requested = Resource::Named { account: AccountId::parse("000000000042").expect("twelve digits"), path };
-        ResourcePattern::parse(pattern).unwrap_or_else(|| panic!("{pattern} is a pattern")).matches(&requested)
+        ResourcePattern::parse(pattern)
+            .unwrap_or_else(|| panic!("{pattern} is a pattern"))
+            .matches("kinesis", &requested)
     }
 
     #[test]
@@ -120,7 +122,8 @@ mod tests {
 
     #[test]
     fn only_a_bare_star_matches_calls_without_a_resource() {
-        let matches = |pattern| ResourcePattern::parse(pattern).expect("a pattern").matches(&Resource::Everything);
+        let matches =
+            |pattern| ResourcePattern::parse(pattern).expect("a pattern").matches("kinesis", &Resource::Everything);
         assert!(matches("*") && !matches("arn:aws:kinesis:*:*:*"));
     }
 

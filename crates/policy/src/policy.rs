@@ -122,7 +122,10 @@ impl Statement {
             principals.iter().any(|principal| principal.applies_to_caller(self.effect, request))
         };
         self.actions.has(|action| action.matches_ignore_case(request.action))
-            && self.resources.as_ref().is_none_or(|set| set.has(|pattern| pattern.matches(&request.resource)))
+            && self
+                .resources
+                .as_ref()
+                .is_none_or(|set| set.has(|pattern| pattern.matches(request.service(), &request.resource)))
             && self.principals.as_ref().is_none_or(applies_to_caller)
             && self.conditions.iter().all(|condition| condition.holds(request))
     }

@@ -54,6 +54,11 @@ pub fn user_arn(account: AccountId, user: &str) -> String {
 }
 
 impl Request<'_> {
+    /// The prefix of the action. It is also the service in the resource's ARN.
+    pub fn service(&self) -> &str {
+        self.action.split(':').next().unwrap_or_default()
+    }
+
     /// The value of the tag `key`, ignoring case as IAM does. An exact match takes precedence. Source: IAM user guide,
     /// aws:ResourceTag.
     pub(crate) fn tag(&self, key: &TagKey) -> Option<&str> {

@@ -38,11 +38,15 @@ pub enum Bug {
     AddsByOldView,
     /// The children of a reshard open while their parents go on taking records.
     OpensUnsealed,
+    /// A checkpoint is accepted whatever its epoch.
+    NoFencing,
+    /// A child shard is leased before its parents are finished.
+    ChildBeforeParent,
 }
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 15] = [
+    pub const ALL: [Bug; 17] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
         Bug::ForgetsRequests,
@@ -58,6 +62,8 @@ impl Bug {
         Bug::DistrustsTornTail,
         Bug::AddsByOldView,
         Bug::OpensUnsealed,
+        Bug::NoFencing,
+        Bug::ChildBeforeParent,
     ];
 }
 

@@ -149,7 +149,12 @@ impl Node {
         let reporter = Reporter::new(directory, bound, metadata, storage, health, &env);
         frontends.set_operations(roles.operations(metadata, &work));
         let kms = keys::open(config, directory, &view.load(), &work);
-        frontends.serve_calls(gateway(config, view, &roles, (memory, kms), &work), reporter);
+        frontends.serve_calls(
+            gateway(config, view, &roles, (memory, kms), &work),
+            Arc::clone(storage),
+            reporter,
+            &work,
+        );
         membership_watch::check_secret_at_start(net, &roles.metadata, health).await;
         health.enter(Phase::Serving);
         Ok(bound)

@@ -1,6 +1,7 @@
 //! One replica of a data group on this node: its state, its budgets, its part of the log.
 
 use crate::config::StorageOptions;
+use crate::coordination::Coordination;
 use crate::error::{HostError, join_failed};
 use crate::limits::budgets::Budgets;
 use crate::limits::consumption;
@@ -19,8 +20,8 @@ use anabranch_store::{Store, StoreHome};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use anabranch_walog::GroupLog;
 use bytes::Bytes;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -38,6 +39,8 @@ pub struct HostedGroup {
     pub(crate) loads: Loads,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) batches: PutBatches,
+    /// Set only in the coordination group.
+    pub(crate) coordination: OnceLock<Coordination>,
     pub(crate) writable: Writable,
     /// Whether the disk of the log hung when it was last looked at.
     pub(crate) log_hangs: AtomicBool,
@@ -100,6 +103,7 @@ impl HostedGroup {
             loads,
             subscriptions,
             batches,
+            coordination: OnceLock::new(),
             writable,
             log_hangs,
             env,

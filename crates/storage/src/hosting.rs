@@ -144,7 +144,7 @@ impl Hosting {
 
     /// Data groups that have a replica here which does not run.
     fn missing(&self, map: &ShardMap) -> Vec<(GroupRow, Replica)> {
-        let placed = data_groups(map).filter_map(|row| Some((row.clone(), *row.replica_on(self.node)?)));
+        let placed = hosted_groups(map).filter_map(|row| Some((row.clone(), *row.replica_on(self.node)?)));
         placed.filter(|(row, _)| self.storage.hosted(row.id).is_none()).collect()
     }
 
@@ -153,12 +153,15 @@ impl Hosting {
             let retired = |replica: &&Replica| replica.node == self.node && replica.state == ReplicaState::Retired;
             row.replicas.iter().find(retired).map(|own| (row.id, *own))
         };
-        data_groups(map).filter_map(of).collect()
+        hosted_groups(map).filter_map(of).collect()
     }
 
     async fn start(&self, row: &GroupRow, own: Replica, map: &ShardMap) -> Result<(), HostingError> {
         let parts = self.files.open(row, own, map).await.map_err(HostingError::Files)?;
         let host = self.storage.host(parts, self.router.clone()).await?;
+        if map.coordination_group() == Some(row.id) {
+            crate::coordination::start(&host, self.view.clone(), self.router.clone());
+        }
         self.replicas.insert(Arc::new(host.group().clone()));
         let (view, metadata, env) = (self.view.clone(), Arc::clone(&self.metadata), host.env().clone());
         let members = reconcile_members(host.group().clone(), view, metadata, env);
@@ -175,6 +178,6 @@ impl Hosting {
     }
 }
 
-fn data_groups(map: &ShardMap) -> impl Iterator<Item = &GroupRow> {
+fn hosted_groups(map: &ShardMap) -> impl Iterator<Item = &GroupRow> {
     map.groups().filter(|row| row.id != GroupId::METADATA)
 }

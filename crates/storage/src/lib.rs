@@ -4,6 +4,7 @@
 
 mod codec;
 mod config;
+mod coordination;
 mod create_shards;
 mod drop_stream;
 mod error;

@@ -1,6 +1,7 @@
 //! The data state machine as its group applies it: effects into the store, atomically.
 
 use crate::codec::write_mutations;
+use crate::coordination::CoordinationState;
 use crate::error::OpenError;
 use crate::shared_state::{CurrentState, SharedState};
 use anabranch_consensus::{AppliedState, CheckpointJob, Committed, FlushJob, Machine, MachineError, Payload};
@@ -61,7 +62,7 @@ fn load(store: Arc<dyn Store>) -> Result<(SharedState, AppliedState), OpenError>
     })?;
     let state = GroupState::load(rows, |bucket, shard| newest_chunk(&*store, bucket, shard))
         .map_err(|error| OpenError::Rows(error.to_string()))?;
-    Ok((SharedState::new(state, store), applied))
+    Ok((SharedState::new(state, CoordinationState::load(&*store)?, store), applied))
 }
 
 /// The last chunk key of a shard, or of the next lower one that is there, within a bucket.
@@ -83,7 +84,7 @@ impl Machine for ShardMachine {
     fn apply(&mut self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError> {
         let mut outcomes = Vec::with_capacity(entries.len());
         let shared = self.current.now();
-        let (mut effects, mut applied) = (Effects::new(), self.applied.clone());
+        let (mut effects, mut batch, mut applied) = (Effects::new(), Batch::new(), self.applied.clone());
         let latest = {
             let mut state = shared.state.write();
             for entry in entries {
@@ -92,6 +93,9 @@ impl Machine for ShardMachine {
                     Payload::Membership(membership) => {
                         applied.membership = Some((entry.id, membership));
                         Bytes::new()
+                    }
+                    Payload::Command(command) if anabranch_coordination::is_entry(&command) => {
+                        shared.coordination.apply(entry.id.index, &command, &mut batch)?
                     }
                     Payload::Command(command) => {
                         let index = entry.id.index;
@@ -105,7 +109,6 @@ impl Machine for ShardMachine {
             }
             state.latest()
         };
-        let mut batch = Batch::new();
         write_mutations(effects.take_mutations(), &mut batch);
         batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
         shared.store.write(batch).map_err(|error| MachineError(error.to_string()))?;

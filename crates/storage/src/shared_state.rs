@@ -1,5 +1,6 @@
 //! A group's applied state as its machine writes it and its readers see it.
 
+use crate::coordination::CoordinationState;
 use anabranch_shard::GroupState;
 use anabranch_store::{Store, StoreError};
 use anabranch_types::Counter;
@@ -34,6 +35,7 @@ impl CurrentState {
 /// so readers take `published` before they look into the store.
 pub(crate) struct SharedState {
     pub state: RwLock<GroupState>,
+    pub coordination: CoordinationState,
     pub store: Arc<dyn Store>,
     /// Bits of a counter. Sent on each write, also on one that leaves it as it is: it may have
     /// sealed a shard, or begun a new leader's term.
@@ -49,12 +51,13 @@ pub(crate) struct SharedState {
 }
 
 impl SharedState {
-    pub fn new(state: GroupState, store: Arc<dyn Store>) -> Self {
+    pub fn new(state: GroupState, coordination: CoordinationState, store: Arc<dyn Store>) -> Self {
         let (published, _) = watch::channel(state.latest().bits());
         let (corruption, was_corrupt) = (OnceCell::new(), store.stats().damaged);
         let (checkpoint_error, checkpoint_failure) = (Mutex::default(), OnceLock::new());
         SharedState {
             state: RwLock::new(state),
+            coordination,
             store,
             published,
             corruption,

@@ -1,6 +1,7 @@
 //! The storage role of a node: all groups it hosts.
 
 use crate::config::StorageOptions;
+use crate::coordination;
 use crate::error::{GroupStopped, HostError};
 use crate::hosted_group::{HostParts, HostedGroup};
 use crate::limits::loads;
@@ -14,6 +15,7 @@ use anabranch_cluster::{
 use anabranch_consensus::GroupOptions;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{Counter, GroupId, NodeId, ReplicaId, ShardId, StreamUid};
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
@@ -162,6 +164,14 @@ impl StorageNode for Storage {
         })
     }
 
+    fn execute(&self, group: GroupId, request: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        Box::pin(async move { coordination::execute(&*self.host_of(group)?, &request).await })
+    }
+
+    fn query(&self, group: GroupId, query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        Box::pin(async move { coordination::query(&*self.host_of(group)?, &query).await })
+    }
+
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>> {
         Box::pin(async move { self.host_of(group)?.transfer_leader(to).await })
     }
@@ -186,8 +196,11 @@ impl StorageNode for Storage {
             let current = self.host_of(group)?.current.now();
             // In proportion to shards and remembered requests.
             let hashed = anabranch_runtime::blocking(move || {
-                let state = current.state.read();
-                StateHash { applied: state.applied(), hash: state.hash() }
+                let (state, coordination) = (current.state.read(), current.coordination.read());
+                StateHash {
+                    applied: state.applied().max(coordination.applied()),
+                    hash: state.hash() ^ coordination.hash(),
+                }
             });
             hashed.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
         })

@@ -19,6 +19,7 @@
 
 use crate::shard_id::ShardId;
 use crate::timestamp::Timestamp;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 const MASK_36: u64 = (1 << 36) - 1;
@@ -26,7 +27,7 @@ const MASK_36: u64 = (1 << 36) - 1;
 const LAYOUT_0_CREATED_S_END: u64 = 16_025_175_000;
 
 /// Orders the records of one shard. 63 bits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Counter(u64);
 
 impl Counter {
@@ -78,7 +79,7 @@ impl Counter {
 }
 
 /// What every sequence number of a shard shares: when it was created, and which it is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ShardEpoch {
     /// Seconds since the Unix epoch, 36 bits; above those of the shard's parents.
     pub created_s: u64,
@@ -87,7 +88,7 @@ pub struct ShardEpoch {
 }
 
 /// The number that a record was acknowledged with; compares as its decimal print does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SequenceNumber {
     /// The shard's part.
     pub epoch: ShardEpoch,

@@ -1,11 +1,12 @@
 //! Shard ids: `shardId-` and twelve decimal digits.
 
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// A shard of a stream, numbered in order of creation from 0. Source: AWS API reference;
 /// the KPL parses the digits, the KCL checks them against the low 32 bits it finds in
 /// sequence numbers, so the number is 32 bits wide.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ShardId(pub u32);
 
 /// The text names no shard that could exist.

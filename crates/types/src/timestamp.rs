@@ -1,11 +1,12 @@
 //! Wall-clock time as the protocol prints it: milliseconds since 1970-01-01 UTC.
 
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
 
 /// Milliseconds since the Unix epoch. Records' arrival times have this precision
 /// (Source: AWS GetRecords, ApproximateArrivalTimestamp).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Timestamp(u64);
 
 impl Timestamp {

@@ -83,7 +83,11 @@ fn groups(catalog: &Catalog) -> Result<(), Violation> {
     }
     replacements(catalog)?;
     observers(catalog)?;
-    let has_both = catalog.map.group(GroupId::METADATA).is_some() && catalog.map.groups().count() > 1;
+    if let Some(id) = catalog.map.coordination_group {
+        let exists = id != GroupId::METADATA && catalog.map.group(id).is_some();
+        ensure(exists, "the coordination group is a group of its own", || format!("group {id}"))?;
+    }
+    let has_both = catalog.map.group(GroupId::METADATA).is_some() && catalog.map.data_groups().next().is_some();
     ensure(has_both, "a cluster has the metadata group and a data group", || {
         format!("{} groups", catalog.map.groups().count())
     })

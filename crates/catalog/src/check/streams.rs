@@ -4,8 +4,8 @@ use super::{Violation, ensure};
 use crate::catalog::{Catalog, ShardCounts};
 use crate::limits::{CREATED_SECONDS_MAX, RECENT_TAG_CALLS_MAX};
 use crate::stream::StreamMap;
+use anabranch_types::HashKey;
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
-use anabranch_types::{GroupId, HashKey};
 
 pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
     for (uid, stream) in catalog.map.streams.iter() {
@@ -58,7 +58,7 @@ pub(super) fn shards(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violat
         ensure(id < header.next_shard, "shard ids are below their counter", || {
             format!("stream {uid}: {id} of {}", header.next_shard)
         })?;
-        let placed = shard.group != GroupId::METADATA && catalog.map.group(shard.group).is_some();
+        let placed = catalog.map.is_data_group(shard.group) && catalog.map.group(shard.group).is_some();
         ensure(placed, "a shard lives in a data group", || format!("stream {uid}: {id} in group {}", shard.group))?;
         let above = floor.is_none_or(|floor| shard.created_s > floor.created_s);
         ensure(

@@ -59,7 +59,7 @@ impl Gated for CreateGroup {
     fn change(self, edit: &mut Edit<'_>) -> Result<GroupCreated, CreateGroupError> {
         let map = edit.catalog().shard_map();
         check_active(find_node(&map, self.node)?)?;
-        let there = map.groups().filter(|group| group.id != GroupId::METADATA).count();
+        let there = map.data_groups().count();
         let there = u32::try_from(there).expect("group ids are 32 bits wide");
         if there != self.known {
             return Err(CreateGroupError::Count { known: self.known, there });

@@ -2,14 +2,13 @@
 
 use super::Step;
 use super::survey::Survey;
-use anabranch_types::GroupId;
 
 impl Survey<'_> {
     /// Creates the next group on the least loaded node, unless there are enough groups or too few nodes for full
     /// replication.
     pub fn new_group(&self, groups_per_node: u32) -> Option<Step> {
         let nodes = self.free_nodes().count();
-        let known = self.map.groups().filter(|group| group.id != GroupId::METADATA).count();
+        let known = self.map.data_groups().count();
         let wanted = nodes.saturating_mul(usize::try_from(groups_per_node).unwrap_or(usize::MAX));
         if nodes < self.replicas_wanted
             || known >= wanted

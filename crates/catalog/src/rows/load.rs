@@ -106,6 +106,7 @@ impl Loading {
                 std::mem::replace(&mut self.has_counters, true)
             }
             RowKey::TokenKeys => self.catalog.token_keys.replace(read(&key, value)?).is_some(),
+            RowKey::CoordinationGroup => self.map.coordination_group.replace(read(&key, value)?).is_some(),
             RowKey::Node(id) => {
                 let node = read_as(&key, value, |node: &crate::Node| node.id == *id)?;
                 Arc::make_mut(&mut self.map.nodes).insert(*id, node).is_some()

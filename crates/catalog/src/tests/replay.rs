@@ -211,6 +211,7 @@ impl Writer {
             CommandKind::RemoveReplica => RemoveReplica { group, replica }.encode(),
             CommandKind::ReplicaLeft => ReplicaLeft { group, replica }.encode(),
             CommandKind::ForgetReplica => ForgetReplica { group, replica }.encode(),
+            CommandKind::CreateCoordinationGroup => CreateCoordinationGroup { node }.encode(),
             CommandKind::MoveReplica => MoveReplica { group, replica, node }.encode(),
             CommandKind::SetNodeState => {
                 let state = self.one_of(&NODE_STATES);

@@ -260,6 +260,16 @@ pub trait StorageNode: Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
 
+    /// Applies an encoded request of `anabranch-coordination`, and returns the encoded result once it is durable.
+    fn execute(&self, group: GroupId, _request: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
+    }
+
+    /// Evaluates an encoded query of `anabranch-coordination`. It sees everything acknowledged before the call.
+    fn query(&self, group: GroupId, _query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
+    }
+
     /// Hands leadership of `group` to replica `to` and waits until it leads. Calls that come
     /// meanwhile find the new leader.
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>>;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// Passes a call to its gateway if policies allow it.
 pub struct AuthorizedGateway {
-    pub(super) gateway: Gateway,
+    pub(super) gateway: Arc<Gateway>,
     identities: Arc<dyn Identities>,
     policies: PolicyCache,
 }
@@ -19,7 +19,7 @@ pub struct AuthorizedGateway {
 impl AuthorizedGateway {
     /// Wraps `gateway`, and looks up callers in `identities`.
     pub fn new(gateway: Gateway, identities: Arc<dyn Identities>) -> Self {
-        AuthorizedGateway { gateway, identities, policies: PolicyCache::default() }
+        AuthorizedGateway { gateway: Arc::new(gateway), identities, policies: PolicyCache::default() }
     }
 
     /// Authorizes a call. If no policy applies, this costs two lookups, with no lock or allocation.
@@ -35,7 +35,17 @@ impl AuthorizedGateway {
         operation: Operation,
         target: Target<'_>,
     ) -> Result<(), ApiError> {
-        let identity = self.identities.identify(&context.principal).ok_or_else(messages::unrecognized_client)?;
+        self.authorize_named(context, operation.name(), target).await
+    }
+
+    /// Authorizes the action `kinesis:OPERATION`, like [`Self::authorize`].
+    pub(super) async fn authorize_named(
+        &self,
+        context: &RequestContext,
+        operation: &str,
+        target: Target<'_>,
+    ) -> Result<(), ApiError> {
+        let identity = self.identify(context)?;
         if let Some(result) = self.evaluate_in_view(context, operation, &identity, target, false) {
             return result;
         }
@@ -44,11 +54,24 @@ impl AuthorizedGateway {
             .expect("a fresh view always yields a decision")
     }
 
+    /// Authorizes an action of another service, such as `dynamodb:PutItem`, by the caller's identity policies. `path` is
+    /// the part of the resource's ARN after the account.
+    ///
+    /// # Errors
+    /// `AccessDenied` with AWS's text.
+    pub fn authorize_action(&self, context: &RequestContext, action: &str, path: Option<&str>) -> Result<(), ApiError> {
+        self.evaluate(context, action, &self.identify(context)?, &path.map_or(Found::Account, Found::Other), None)
+    }
+
+    fn identify(&self, context: &RequestContext) -> Result<Identity, ApiError> {
+        self.identities.identify(&context.principal).ok_or_else(messages::unrecognized_client)
+    }
+
     /// Returns `None` if the resource is missing from a view that is not fresh.
     fn evaluate_in_view(
         &self,
         context: &RequestContext,
-        operation: Operation,
+        operation: &str,
         identity: &Identity,
         target: Target<'_>,
         is_fresh: bool,
@@ -61,27 +84,26 @@ impl AuthorizedGateway {
         };
         Some(match found.policy() {
             None if identity.policies.is_none() => Ok(()),
-            policy => self.evaluate(context, operation, identity, &found, policy),
+            policy => self.evaluate(context, &format!("kinesis:{operation}"), identity, &found, policy),
         })
     }
 
     fn evaluate(
         &self,
         context: &RequestContext,
-        operation: Operation,
+        action: &str,
         identity: &Identity,
         found: &Found<'_>,
         policy: Option<&ResourcePolicy>,
     ) -> Result<(), ApiError> {
         let (account, region, path) = (context.account, &context.region, found.path());
-        let action = format!("kinesis:{}", operation.name());
         let policy = policy.map(|policy| self.policies.get(policy)).transpose().map_err(|error| {
             tracing::error!(%error, "cannot parse a resource policy: upgrade this node");
             ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)
         })?;
         let origin = context.principal.origin;
         let request = Request {
-            action: &action,
+            action,
             resource: path.as_deref().map_or(Resource::Everything, |path| Resource::Named { account, path }),
             account,
             user: &identity.user,
@@ -91,9 +113,10 @@ impl AuthorizedGateway {
             tags: found.tags(),
         };
         decide(identity.policies.as_deref(), policy.as_deref(), &request).map_err(|rejection| {
-            let user = user_arn(account, &identity.user);
-            let resource = path.map_or("*".to_owned(), |path| format!("arn:aws:kinesis:{region}:{account}:{path}"));
-            not_authorized(&user, &action, &resource, rejection)
+            let (user, service) = (user_arn(account, &identity.user), request.service());
+            let resource =
+                path.as_ref().map_or("*".to_owned(), |path| format!("arn:aws:{service}:{region}:{account}:{path}"));
+            not_authorized(&user, action, &resource, rejection)
         })
     }
 }

@@ -97,4 +97,8 @@ impl Kinesis for AuthorizedGateway {
     fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64> {
         self.gateway.record_bytes_max(context, stream)
     }
+
+    fn consumer_groups(&self) -> Option<&dyn ConsumerGroups> {
+        Some(self)
+    }
 }

@@ -398,6 +398,7 @@ fn pause(error: &ApiError) -> Option<Duration> {
         | ErrorCode::KmsInvalidState
         | ErrorCode::KmsNotFound
         | ErrorCode::KmsOptInRequired
+        | ErrorCode::LeaseLost
         | ErrorCode::LimitExceeded
         | ErrorCode::MissingAuthenticationToken
         | ErrorCode::RequestEntityTooLarge

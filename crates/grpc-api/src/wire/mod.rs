@@ -3,6 +3,7 @@
 
 mod account;
 mod consumers;
+pub(crate) mod groups;
 mod records;
 mod resources;
 mod settings;

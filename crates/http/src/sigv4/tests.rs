@@ -1,7 +1,7 @@
 //! Published examples of AWS, a signer of our own, and the requests an attacker would send.
 
 use super::*;
-use crate::testing::{ACCESS_KEY, ClientSigner, OneKey, SECRET, sha256_hex};
+use crate::testing::{ACCESS_KEY, ClientSigner, OneKey, sha256_hex};
 use anabranch_api::ErrorCode;
 use http::Request;
 use proptest::prelude::*;

@@ -17,6 +17,7 @@ use anabranch_gateway::{AuthorizedGateway, Gateway, Identities};
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
 use anabranch_http::{Backend, HttpOptions, HttpServer, TlsIdentity, Verification};
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
+use anabranch_storage::Storage;
 use auth::AuthConfig;
 use certificate::Certificate;
 use std::os::fd::AsFd;
@@ -133,10 +134,17 @@ impl Frontends {
     }
 
     /// Enables the client APIs and `/status`.
-    pub(super) fn serve_calls(&self, gateway: Gateway, reporter: Reporter) {
+    pub(super) fn serve_calls(&self, gateway: Gateway, storage: Arc<Storage>, reporter: Reporter, env: &Env) {
         self.endpoints.set_status(Arc::new(move || reporter.status().to_json()));
-        self.endpoints.add_metrics(Arc::new(gateway.shard_metrics()));
-        self.kinesis.set(AuthorizedGateway::new(gateway, Arc::clone(&self.identities)));
+        let (shard_metrics, lag_metrics) = (gateway.shard_metrics(), gateway.lag_metrics());
+        self.endpoints.add_metrics(Arc::new(move || shard_metrics() + &lag_metrics()));
+        let gateway = Arc::new(AuthorizedGateway::new(gateway, Arc::clone(&self.identities)));
+        self.kinesis.set(Arc::clone(&gateway));
+        let stopping = env.tasks.stopping();
+        env.tasks.spawn("consumer_lag", OnFailure::ShutDown, async move {
+            let leads = |group| storage.hosted(group).is_some_and(|host| host.group().is_leader());
+            stopping.run_until_cancelled(gateway.measure_lag(leads)).await;
+        });
     }
 
     /// The tasks that serve API requests. They are stopped first.

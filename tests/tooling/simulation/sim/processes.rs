@@ -26,7 +26,7 @@ const PLANTED_SEEDS_MAX: u64 = 200;
 /// A replica that was taken out is added again where replicas move.
 const FOUND_WHERE_NODES_MOVE: Bug = Bug::AddsByOldView;
 /// Which seed found each of them lately, to be tried first.
-const LIKELY_SEEDS: [u64; Bug::ALL.len()] = [1, 1, 1, 1, 1, 57, 1, 9, 1, 1, 1, 17, 5, 2, 2];
+const LIKELY_SEEDS: [u64; Bug::ALL.len()] = [1, 1, 1, 1, 1, 57, 1, 9, 1, 1, 1, 17, 5, 2, 2, 1, 1];
 /// Progress is told after so many runs.
 const TOLD_EVERY: usize = 20;
 /// A trace of a whole run has more lines than this.

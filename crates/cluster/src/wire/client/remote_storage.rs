@@ -16,12 +16,13 @@ use anabranch_catalog::Ending;
 use anabranch_proto::peer::v1::read_reply::Outcome;
 use anabranch_proto::peer::v1::storage_calls_client::StorageCallsClient;
 use anabranch_proto::peer::v1::{
-    CreateShardsRequest, DropStreamRequest, Empty, LoadsRequest, LocateRequest, PutRequest as PutMessage,
-    ReadReply as ReadReplyMessage, ReadRequest as ReadMessage, SealRequest, SetRetentionRequest, StateHashRequest,
-    TransferLeaderRequest,
+    CoordinationRequest, CreateShardsRequest, DropStreamRequest, Empty, LoadsRequest, LocateRequest,
+    PutRequest as PutMessage, ReadReply as ReadReplyMessage, ReadRequest as ReadMessage, SealRequest,
+    SetRetentionRequest, StateHashRequest, TransferLeaderRequest,
 };
 use anabranch_runtime::BudgetSpent;
 use anabranch_types::{Counter, GroupId, NodeId, ReplicaId, ShardId, StreamUid};
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use prost::Message;
@@ -196,6 +197,16 @@ impl StorageNode for RemoteStorage {
             self.call(group, codec::loads_out(group, &streams), call, codec::loads_reply_in).await
         }
         .boxed()
+    }
+
+    fn execute(&self, group: GroupId, message: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        let call = |mut client: Client, request| async move { client.execute(request).await };
+        self.call(group, CoordinationRequest { group: group.0, message }, call, codec::propose_reply_in).boxed()
+    }
+
+    fn query(&self, group: GroupId, message: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        let call = |mut client: Client, request| async move { client.query(request).await };
+        self.call(group, CoordinationRequest { group: group.0, message }, call, codec::propose_reply_in).boxed()
     }
 
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>> {

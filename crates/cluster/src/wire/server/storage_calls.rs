@@ -63,6 +63,22 @@ impl StorageCalls for LocalStorage {
         Ok(Response::new(codec::loads_reply_out(self.0.get()?.loads(group, streams).await)))
     }
 
+    async fn execute(
+        &self,
+        request: Request<proto::CoordinationRequest>,
+    ) -> Result<Response<proto::ProposeReply>, Status> {
+        let proto::CoordinationRequest { group, message } = request.into_inner();
+        Ok(Response::new(codec::propose_reply_out(self.0.get()?.execute(GroupId(group), message).await)))
+    }
+
+    async fn query(
+        &self,
+        request: Request<proto::CoordinationRequest>,
+    ) -> Result<Response<proto::ProposeReply>, Status> {
+        let proto::CoordinationRequest { group, message } = request.into_inner();
+        Ok(Response::new(codec::propose_reply_out(self.0.get()?.query(GroupId(group), message).await)))
+    }
+
     async fn transfer_leader(
         &self,
         request: Request<proto::TransferLeaderRequest>,

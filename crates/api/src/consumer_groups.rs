@@ -1,0 +1,158 @@
+//! The service behind `anabranch.v1.ConsumerGroups`. `proto/anabranch/v1/consumer_groups.proto` documents the contract.
+
+use crate::{ApiError, Record, RequestContext, StreamSelector};
+pub use anabranch_lease::{Checkpoint, Epoch, GroupSummary, Release, WorkerId, limits as group_limits};
+use anabranch_types::{ConsumerName, ShardId, Timestamp};
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use std::time::Duration;
+
+/// Identifies a consumer group.
+#[derive(Debug, Clone)]
+pub struct GroupSelector {
+    /// The stream.
+    pub stream: StreamSelector,
+    /// The group's name.
+    pub name: ConsumerName,
+}
+
+/// Where a group starts to read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GroupStart {
+    /// At the oldest record.
+    Oldest,
+    /// After everything that is acknowledged now.
+    Latest,
+    /// At the first record that arrived at or after this time.
+    Timestamp(Timestamp),
+}
+
+/// A request to join a group.
+#[derive(Debug, Clone)]
+pub struct Consume {
+    /// The group.
+    pub group: GroupSelector,
+    /// Generated if it is absent.
+    pub worker_name: Option<String>,
+    /// Used only if the group is created.
+    pub start: GroupStart,
+    /// Changes the group's lease time.
+    pub lease_time: Option<Duration>,
+}
+
+/// One grant of a shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LeaseId {
+    /// The shard.
+    pub shard: ShardId,
+    /// The fencing token.
+    pub epoch: Epoch,
+}
+
+/// What a worker receives.
+#[derive(Debug, Clone)]
+pub enum GroupEvent {
+    /// The worker should renew its leases, which last this long.
+    Heartbeat(WorkerId, Duration),
+    /// A new lease.
+    Granted {
+        /// The lease.
+        lease: LeaseId,
+        /// The group's generation.
+        generation: u64,
+        /// The previous owner's checkpoint.
+        checkpoint: Option<Checkpoint>,
+    },
+    /// The next records of a shard.
+    Records {
+        /// The lease.
+        lease: LeaseId,
+        /// At least one.
+        records: Vec<Record>,
+        /// How far the last record is behind the newest one.
+        millis_behind_latest: u64,
+    },
+    /// The worker should hand the lease over.
+    Revoked(LeaseId),
+    /// All records of the closed shard have been delivered.
+    ShardEnded(LeaseId),
+    /// The lease has ended.
+    Released(LeaseId),
+}
+
+/// A worker's events. An error is the last item. Dropping it leaves the leases to expire.
+pub type GroupEvents = BoxStream<'static, Result<GroupEvent, ApiError>>;
+
+/// A change of a group that returns nothing.
+#[derive(Debug, Clone, Copy)]
+pub enum GroupUpdate {
+    /// Stores a checkpoint, gives up the lease, or both.
+    Checkpoint(LeaseId, Option<Checkpoint>, Release),
+    /// Renews a worker's leases.
+    Renew(WorkerId),
+    /// Removes a worker.
+    Leave(WorkerId),
+    /// Starts a new generation.
+    Reset(GroupStart),
+    /// Deletes the group.
+    Delete,
+}
+
+/// The progress of a group or of a KCL application.
+#[derive(Debug, Clone, Default)]
+pub struct GroupDescription {
+    /// 0 for a KCL application.
+    pub generation: u64,
+    /// Absent for a KCL application.
+    pub lease_time: Option<Duration>,
+    /// The workers' names.
+    pub workers: Vec<String>,
+    /// The unfinished shards.
+    pub shards: Vec<ShardProgress>,
+}
+
+/// The progress in one shard.
+#[derive(Debug, Clone)]
+pub struct ShardProgress {
+    /// The shard.
+    pub shard: ShardId,
+    /// The name of the worker that holds the lease.
+    pub owner: Option<String>,
+    /// The lease's epoch, or KCL's lease counter.
+    pub epoch: u64,
+    /// The last checkpoint.
+    pub checkpoint: Option<Checkpoint>,
+    /// The age of the oldest unprocessed record. Absent if the shard cannot be read.
+    pub lag: Option<Duration>,
+}
+
+/// The future of a call to [`ConsumerGroups`].
+pub type GroupCall<'a, T> = BoxFuture<'a, Result<T, ApiError>>;
+
+/// Consumer groups with fenced leases (I7). Every method authorizes the caller first.
+pub trait ConsumerGroups: Send + Sync + 'static {
+    /// Joins a group, creating it if needed.
+    fn consume<'a>(&'a self, context: &'a RequestContext, request: Consume) -> GroupCall<'a, GroupEvents>;
+
+    /// Changes a group.
+    fn update<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        group: GroupSelector,
+        update: GroupUpdate,
+    ) -> GroupCall<'a, ()>;
+
+    /// Lists the groups of a stream by name.
+    fn list<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> GroupCall<'a, Vec<GroupSummary>>;
+
+    /// Describes a group.
+    fn describe<'a>(&'a self, context: &'a RequestContext, group: GroupSelector) -> GroupCall<'a, GroupDescription>;
+
+    /// Describes the KCL application whose lease table is `table` and which reads `stream`.
+    fn describe_kcl<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        stream: StreamSelector,
+        table: String,
+    ) -> GroupCall<'a, GroupDescription>;
+}

@@ -1,0 +1,39 @@
+//! Creates the group that holds tables and consumer groups.
+
+use crate::cluster::group::{Group, Replica, ReplicaState};
+use crate::codec::fields;
+use crate::command::Command;
+use crate::commands::checks::{Gated, check_active, find_node};
+use crate::commands::{CommandKind, CreateGroupError, GroupCreated};
+use crate::edit::Edit;
+use anabranch_types::NodeId;
+
+/// Proposed by a gateway on first use. The group starts with one member and gets more like a data group, but never gets
+/// shards. If the group exists, the command returns it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CreateCoordinationGroup {
+    /// An active node for the first member.
+    pub node: NodeId,
+}
+
+fields!(CreateCoordinationGroup { node });
+
+impl Command for CreateCoordinationGroup {
+    const KIND: CommandKind = CommandKind::CreateCoordinationGroup;
+    type Output = GroupCreated;
+    type Error = CreateGroupError;
+}
+
+impl Gated for CreateCoordinationGroup {
+    fn change(self, edit: &mut Edit<'_>) -> Result<GroupCreated, CreateGroupError> {
+        let map = edit.catalog().shard_map();
+        if let Some(group) = map.coordination_group() {
+            return Ok(GroupCreated { group });
+        }
+        check_active(find_node(&map, self.node)?)?;
+        let replica = Replica { id: edit.take_replica_id(), node: self.node, state: ReplicaState::Member };
+        let group = edit.take_group_id();
+        edit.put_coordination_group(Group { id: group, replicas: vec![replica], replacement: None });
+        Ok(GroupCreated { group })
+    }
+}

@@ -1,0 +1,17 @@
+//! The state machine of the coordination group: DynamoDB tables, consumer groups, and deduplication for both (I12).
+//!
+//! It defines the messages between gateways and the group's leader, the log entry, and the stored rows
+//! (docs/internals/formats/coordination.md). The rules of tables and leases are in their own crates. Replication, batching
+//! and timers are in `anabranch-storage`.
+//!
+//! Start reading at [`Command`], then [`State`].
+
+mod message;
+mod requests;
+mod state;
+
+pub use message::{Command, DecodeError, Entry, Executed, Query, Reply, Request, decode, encode, is_entry};
+pub use state::{ROWS_FROM, ROWS_TO, State};
+
+#[cfg(test)]
+mod tests;

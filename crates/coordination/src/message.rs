@@ -1,0 +1,136 @@
+//! Requests, replies and log entries, in the `postcard` encoding. Add variants at the end, and never add a field.
+
+use anabranch_lease::{Assignment, Group, GroupKey, GroupSummary, Lease, LeaseError, WorkerId};
+use anabranch_table::TableError;
+use anabranch_types::{ShardId, StreamUid, Timestamp};
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The first two bytes of a log entry: a kind that no shard command has, and the version.
+const ENTRY_HEADER: [u8; 2] = [b'C', 1];
+
+/// A write.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    /// Changes tables.
+    Table(anabranch_table::Command),
+    /// Changes a consumer group.
+    Lease(GroupKey, anabranch_lease::Command),
+    /// Removes the items and transaction tokens that expired before this time.
+    Expire(Timestamp),
+}
+
+/// A write with what deduplicates its retries.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Request {
+    /// The same in every attempt.
+    pub id: u128,
+    /// An [`Executed::sequence`] that the sender saw before its first attempt. It bounds how long ago an earlier attempt
+    /// can have been applied, without a clock.
+    pub after: u64,
+    /// The write.
+    pub command: Command,
+}
+
+/// The result of a [`Request`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Executed {
+    /// How many requests the group has applied.
+    pub sequence: u64,
+    /// `None` if this attempt was not applied, because [`Request::after`] is too old to rule out a duplicate.
+    pub reply: Option<Reply>,
+}
+
+/// A linearizable read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Query {
+    /// Whether any request has been applied. The reply is [`Reply::IsUsed`].
+    IsUsed,
+    /// Reads tables.
+    Table(Box<anabranch_table::Query>),
+    /// Lists the groups of one stream, or of all.
+    ListGroups(Option<StreamUid>),
+    /// Returns a group with its leases.
+    DescribeGroup(GroupKey),
+    /// Extends a worker's leases in the leader's memory.
+    Renew(GroupKey, WorkerId),
+    /// Returns a worker's assignment once it differs from the known one, or after `wait`.
+    Watch {
+        /// The group.
+        key: GroupKey,
+        /// The worker.
+        worker: WorkerId,
+        /// [`Assignment::fingerprint`] of the known assignment.
+        known: Vec<u64>,
+        /// How long the leader may hold the query.
+        wait: Duration,
+    },
+}
+
+/// The result of a [`Command`] or a [`Query`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reply {
+    /// Success, with the worker that the request proved alive.
+    Done(Option<WorkerId>),
+    /// Of a table command or query.
+    Table(Result<anabranch_table::Response, TableError>),
+    /// A request about a consumer group was rejected.
+    Rejected(LeaseError),
+    /// Of [`Query::IsUsed`].
+    IsUsed(bool),
+    /// Of [`Query::ListGroups`].
+    Groups(Vec<GroupSummary>),
+    /// Of [`Query::DescribeGroup`]. [`Group::with_leases`] joins the parts.
+    Group(Group, Vec<(ShardId, Lease)>),
+    /// Of [`Query::Watch`].
+    Assignment(Assignment),
+}
+
+/// One log entry: a batch of requests. Its outcome is an encoded `Vec<Executed>` in the same order.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// The leader's wall clock. It dates new tables and transaction tokens.
+    pub now: Timestamp,
+    /// Applied in order.
+    pub requests: Vec<Request>,
+}
+
+/// Bytes that this version cannot read.
+#[derive(Debug, thiserror::Error)]
+#[error("coordination data is corrupt or from a newer version: {0}")]
+pub struct DecodeError(pub(crate) String);
+
+/// Whether a logged command belongs to this state machine.
+pub fn is_entry(command: &[u8]) -> bool {
+    command.first() == ENTRY_HEADER.first()
+}
+
+impl Entry {
+    /// The logged bytes.
+    pub fn encode(&self) -> Bytes {
+        encode(&(ENTRY_HEADER, self))
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Entry, DecodeError> {
+        decode(bytes.strip_prefix(&ENTRY_HEADER).ok_or_else(|| DecodeError("unknown entry version".to_owned()))?)
+    }
+}
+
+/// Encodes a message.
+pub fn encode(message: &impl Serialize) -> Bytes {
+    postcard::to_allocvec(message).expect("serializing into a vector cannot fail").into()
+}
+
+/// Decodes a message.
+///
+/// # Errors
+/// When the bytes are not exactly one message of this type.
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    match postcard::take_from_bytes(bytes) {
+        Ok((message, [])) => Ok(message),
+        Ok((_, rest)) => Err(DecodeError(format!("{} bytes follow the message", rest.len()))),
+        Err(error) => Err(DecodeError(error.to_string())),
+    }
+}

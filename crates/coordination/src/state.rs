@@ -1,0 +1,132 @@
+//! Applies log entries and evaluates queries. The state is a pure function of the log (I9).
+
+use crate::message::{Command, DecodeError, Entry, Executed, Query, Reply, Request, encode};
+use crate::requests::Requests;
+use anabranch_lease::Leases;
+use anabranch_table::{RowChange, Tables};
+use anabranch_types::Timestamp;
+use bytes::Bytes;
+
+/// The first key of this state's rows.
+pub const ROWS_FROM: &[u8] = b"C";
+/// The first key after this state's rows.
+pub const ROWS_TO: &[u8] = b"D";
+
+const APPLIED: &[u8] = b"Ca";
+const LEASES: &[u8] = b"Cl";
+const REQUESTS: &[u8] = b"Cr";
+const TABLES: &[u8] = b"Ct";
+
+/// The whole state, in memory. It is empty in groups that hold shards.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct State {
+    applied: u64,
+    tables: Tables,
+    leases: Leases,
+    requests: Requests,
+}
+
+impl State {
+    /// Applies the entry at `log_index`, appends the changed rows, and returns the outcome (see [`Entry`]).
+    ///
+    /// # Errors
+    /// When the entry cannot be read. Nothing has changed, and the node must stop.
+    pub fn apply(&mut self, log_index: u64, entry: &[u8], changes: &mut Vec<RowChange>) -> Result<Bytes, DecodeError> {
+        let Entry { now, requests } = Entry::decode(entry)?;
+        let results: Vec<Executed> = requests.into_iter().map(|request| self.execute(request, now, changes)).collect();
+        self.applied = log_index;
+        changes.push((APPLIED.to_vec(), Some(encode(&log_index).into())));
+        Ok(encode(&results))
+    }
+
+    fn execute(&mut self, request: Request, now: Timestamp, changes: &mut Vec<RowChange>) -> Executed {
+        let mut reply = self.requests.reply_to(request.id);
+        if reply.is_none() && self.requests.covers(request.after) {
+            // Rejections are recorded too: a delayed attempt must not succeed after the client saw a rejection.
+            let first = reply.insert(self.run(request.command, now, changes));
+            prefixed(REQUESTS, changes, |changes| self.requests.record(request.id, first, changes));
+        }
+        Executed { sequence: self.requests.sequence(), reply }
+    }
+
+    fn run(&mut self, command: Command, now: Timestamp, changes: &mut Vec<RowChange>) -> Reply {
+        match command {
+            Command::Table(command) => {
+                Reply::Table(prefixed(TABLES, changes, |changes| self.tables.apply(command, now, changes)))
+            }
+            Command::Lease(key, command) => {
+                prefixed(LEASES, changes, |changes| self.leases.apply(&key, command, changes))
+                    .map_or_else(Reply::Rejected, Reply::Done)
+            }
+            Command::Expire(before) => {
+                prefixed(TABLES, changes, |changes| self.tables.expire(before, changes));
+                Reply::Done(None)
+            }
+        }
+    }
+
+    /// Evaluates a query at once. The caller does the waiting of a watch and the renewing of a renewal.
+    pub fn query(&self, query: &Query) -> Reply {
+        let result = match query {
+            Query::IsUsed => Ok(Reply::IsUsed(self.applied > 0)),
+            Query::Table(query) => Ok(Reply::Table(self.tables.query(query))),
+            Query::ListGroups(stream) => Ok(Reply::Groups(self.leases.list(*stream))),
+            Query::DescribeGroup(key) => {
+                self.leases.group(key).map(|group| Reply::Group(group.clone(), group.leases().collect()))
+            }
+            Query::Renew(key, worker) => self.leases.group_with(key, *worker).map(|_| Reply::Done(Some(*worker))),
+            Query::Watch { key, worker, .. } => self.leases.assignment(key, *worker).map(Reply::Assignment),
+        };
+        result.unwrap_or_else(Reply::Rejected)
+    }
+
+    /// Adds a stored row. Rows must be loaded in key order.
+    ///
+    /// # Errors
+    /// When the row is corrupt or from a newer version.
+    pub fn load_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
+        match key.split_at_checked(APPLIED.len()) {
+            Some((APPLIED, [])) => crate::decode(value).map(|applied| self.applied = applied),
+            Some((LEASES, key)) => self.leases.load_row(key, value).map_err(|error| DecodeError(error.to_string())),
+            Some((REQUESTS, key)) => self.requests.load_row(key, value),
+            Some((TABLES, key)) => self.tables.load_row(key, value).map_err(|error| DecodeError(error.to_string())),
+            _ => Err(DecodeError(format!("unknown row key {key:02x?}"))),
+        }
+    }
+
+    /// A checksum of all rows, to compare replicas (I9). It is 0 for the empty state.
+    pub fn hash(&self) -> u64 {
+        let rows = self.leases.rows().chain(self.requests.rows()).chain(self.tables.rows());
+        u64::from(rows.fold(0, |sum, (key, value)| crc32c::crc32c_append(crc32c::crc32c_append(sum, &key), &value)))
+    }
+
+    /// The log index of the newest entry that was applied here.
+    pub fn applied(&self) -> u64 {
+        self.applied
+    }
+
+    /// The current [`Executed::sequence`].
+    pub fn sequence(&self) -> u64 {
+        self.requests.sequence()
+    }
+
+    /// The tables.
+    pub fn tables(&self) -> &Tables {
+        &self.tables
+    }
+
+    /// The consumer groups.
+    pub fn leases(&self) -> &Leases {
+        &self.leases
+    }
+}
+
+/// Runs `change` and puts `prefix` before the keys of the rows that it appends.
+fn prefixed<T>(prefix: &[u8], changes: &mut Vec<RowChange>, change: impl FnOnce(&mut Vec<RowChange>) -> T) -> T {
+    let first = changes.len();
+    let result = change(changes);
+    for (key, _) in &mut changes[first..] {
+        key.splice(..0, prefix.iter().copied());
+    }
+    result
+}

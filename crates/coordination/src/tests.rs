@@ -1,0 +1,114 @@
+use crate::*;
+use anabranch_lease::{Change, Checkpoint, Command as LeaseCommand, Epoch, GroupKey, Release, Start, WorkerId};
+use anabranch_table::Command as TableCommand;
+use anabranch_types::{Counter, MapVersion, SequenceNumber, ShardEpoch, ShardId, StreamUid, Timestamp};
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+struct Replica {
+    state: State,
+    stored: BTreeMap<Vec<u8>, Vec<u8>>,
+}
+
+fn entry(id: u128, after: u64, command: Command) -> Entry {
+    Entry { now: Timestamp::from_millis(5), requests: vec![Request { id, after, command }] }
+}
+
+impl Replica {
+    fn execute(&mut self, id: u128, after: u64, command: Command) -> Executed {
+        let mut changes = Vec::new();
+        let outcome = self.state.apply(self.state.applied() + 1, &entry(id, after, command).encode(), &mut changes);
+        for (key, value) in changes {
+            assert!((ROWS_FROM..ROWS_TO).contains(&key.as_slice()));
+            match value {
+                Some(value) => self.stored.insert(key, value),
+                None => self.stored.remove(&key),
+            };
+        }
+        decode::<Vec<Executed>>(&outcome.unwrap()).unwrap().remove(0)
+    }
+
+    fn restart(&mut self) {
+        let mut loaded = State::default();
+        self.stored.iter().for_each(|(key, value)| loaded.load_row(key, value).unwrap());
+        assert!(loaded == self.state && loaded.hash() == self.state.hash());
+        self.state = loaded;
+    }
+}
+
+fn lease(command: LeaseCommand) -> Command {
+    Command::Lease(GroupKey { stream: StreamUid(1), name: "g".to_owned() }, command)
+}
+
+fn join() -> Command {
+    lease(LeaseCommand::Join { name: "w".to_owned(), create: Some((Start::Oldest, MapVersion(2))), lease_time: None })
+}
+
+#[test]
+fn a_retry_gets_the_first_reply_even_after_a_restart() {
+    let mut replica = Replica::default();
+    let rejected = replica.execute(1, 0, lease(LeaseCommand::Delete));
+    let joined = replica.execute(2, 0, join());
+    replica.restart();
+    assert_eq!(replica.execute(2, 0, join()), joined);
+    assert_eq!(replica.execute(1, 0, lease(LeaseCommand::Delete)).reply, rejected.reply);
+    assert_eq!(replica.state.leases().list(None).len(), 1);
+    assert_ne!(replica.execute(3, 0, join()).reply, joined.reply);
+}
+
+#[test]
+fn a_retry_that_may_be_forgotten_is_not_applied() {
+    let mut replica = Replica::default();
+    replica.execute(1, 0, join());
+    // Each rejection repeats the long name, which fills the table.
+    for id in 2..20 {
+        replica.execute(id, replica.state.sequence(), Command::Table(TableCommand::DeleteTable("t".repeat(1 << 20))));
+    }
+    replica.restart();
+    assert_eq!(replica.execute(1, 0, join()), Executed { sequence: 19, reply: None });
+    assert!(replica.execute(20, 19, join()).reply.is_some());
+}
+
+#[test]
+fn the_stored_bytes_of_entries_and_rows_do_not_change() {
+    let (shard, mut replica) = (ShardId(0), Replica::default());
+    let sequence_number =
+        SequenceNumber { epoch: ShardEpoch { created_s: 7, shard }, counter: Counter::new(0, 0, 9), arrival_s: 8 };
+    let checkpoint = Some(Checkpoint { sequence_number, sub_sequence_number: Some(6) });
+    let grant = vec![Change::Grant(shard, WorkerId(3))];
+    let commands = [
+        join(),
+        lease(LeaseCommand::Adjust { plan: 2, map_version: MapVersion(2), changes: grant }),
+        lease(LeaseCommand::Checkpoint { shard, epoch: Epoch(4), checkpoint, release: Release::Keep }),
+    ];
+    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let mut lines = Vec::new();
+    for (id, command) in (1..).zip(commands) {
+        lines.push(hex(&entry(id, 0, command.clone()).encode()));
+        assert!(matches!(replica.execute(id, 0, command).reply, Some(Reply::Done(_))));
+    }
+    lines.extend(replica.stored.iter().map(|(key, value)| format!("{} {}", hex(key), hex(value))));
+    assert_eq!(lines, ["GOLDEN"]);
+}
+
+#[test]
+fn an_entry_or_row_of_a_newer_version_is_rejected() {
+    let mut newer = entry(1, 0, join()).encode().to_vec();
+    newer[1] += 1;
+    assert!(is_entry(&newer) && State::default().apply(1, &newer, &mut Vec::new()).is_err());
+    assert!(State::default().load_row(b"Cx", b"").is_err());
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(7), ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_corrupt_entry_is_applied_whole_or_changes_nothing(at in 2..18_usize, byte: u8) {
+        let (mut bytes, mut state, mut changes) = (entry(1, 0, join()).encode().to_vec(), State::default(), Vec::new());
+        bytes[at] = byte;
+        let is_applied = state.apply(1, &bytes, &mut changes).is_ok();
+        prop_assert_eq!((state != State::default(), !changes.is_empty()), (is_applied, is_applied));
+    }
+}

@@ -1,0 +1,117 @@
+//! Authorizes calls on tables and consumer groups, then serves them.
+
+use super::authorized_gateway::AuthorizedGateway;
+use crate::target::Target;
+use crate::{coordination, groups};
+use anabranch_api::*;
+use anabranch_coordination::{Command, Query, Reply};
+use anabranch_table::Access;
+use anabranch_types::GroupId;
+use futures::future::BoxFuture;
+
+/// What every call of a worker needs. With GetRecords among them, a policy that denies reading also ends running workers.
+const WORKER_ACTIONS: &[&str] = &["JoinConsumerGroup", "GetRecords"];
+
+impl AuthorizedGateway {
+    /// Keeps [`crate::Gateway::lag_metrics`] current while `leads` is true of the coordination group. It never returns.
+    pub async fn measure_lag(&self, leads: impl Fn(GroupId) -> bool) {
+        groups::measure_lag(&self.gateway, leads).await;
+    }
+
+    async fn authorize_on_stream(
+        &self,
+        context: &RequestContext,
+        actions: &[&str],
+        stream: &StreamSelector,
+    ) -> Result<(), ApiError> {
+        for action in actions {
+            self.authorize_named(context, action, Target::Stream(stream)).await?;
+        }
+        Ok(())
+    }
+
+    fn authorize_on_tables(&self, context: &RequestContext, accesses: &[Access<'_>]) -> Result<(), ApiError> {
+        accesses.iter().try_for_each(|access| {
+            let index = access.index.map(|index| format!("/index/{index}")).unwrap_or_default();
+            let path = access.table.map(|table| format!("table/{table}{index}"));
+            self.authorize_action(context, &format!("dynamodb:{}", access.action), path.as_deref())
+        })
+    }
+}
+
+fn table_result(reply: Reply) -> TableResult {
+    if let Reply::Table(result) = reply { Ok(result) } else { Err(coordination::unexpected_reply()) }
+}
+
+impl TableService for AuthorizedGateway {
+    fn execute<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        command: anabranch_table::Command,
+    ) -> BoxFuture<'a, TableResult> {
+        Box::pin(async move {
+            self.authorize_on_tables(context, &command.accesses())?;
+            table_result(coordination::execute(&self.gateway, context, Command::Table(command)).await?)
+        })
+    }
+
+    fn query<'a>(&'a self, context: &'a RequestContext, query: anabranch_table::Query) -> BoxFuture<'a, TableResult> {
+        Box::pin(async move {
+            self.authorize_on_tables(context, &query.accesses())?;
+            table_result(coordination::query(&self.gateway, context, Query::Table(query.into())).await?)
+        })
+    }
+}
+
+impl ConsumerGroups for AuthorizedGateway {
+    fn consume<'a>(&'a self, context: &'a RequestContext, request: Consume) -> GroupCall<'a, GroupEvents> {
+        Box::pin(async move {
+            self.authorize_on_stream(context, WORKER_ACTIONS, &request.group.stream).await?;
+            groups::consume(&self.gateway, context, request).await
+        })
+    }
+
+    fn update<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        group: GroupSelector,
+        update: GroupUpdate,
+    ) -> GroupCall<'a, ()> {
+        Box::pin(async move {
+            let actions = match update {
+                GroupUpdate::Checkpoint(..) | GroupUpdate::Renew(_) | GroupUpdate::Leave(_) => WORKER_ACTIONS,
+                GroupUpdate::Reset(_) => &["ResetConsumerGroup"],
+                GroupUpdate::Delete => &["DeleteConsumerGroup"],
+            };
+            self.authorize_on_stream(context, actions, &group.stream).await?;
+            groups::update(&self.gateway, context, &group, update).await
+        })
+    }
+
+    fn list<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> GroupCall<'a, Vec<GroupSummary>> {
+        Box::pin(async move {
+            self.authorize_on_stream(context, &["ListConsumerGroups"], &stream).await?;
+            groups::list(&self.gateway, context, &stream).await
+        })
+    }
+
+    fn describe<'a>(&'a self, context: &'a RequestContext, group: GroupSelector) -> GroupCall<'a, GroupDescription> {
+        Box::pin(async move {
+            self.authorize_on_stream(context, &["DescribeConsumerGroup"], &group.stream).await?;
+            groups::describe(&self.gateway, context, &group).await
+        })
+    }
+
+    fn describe_kcl<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        stream: StreamSelector,
+        table: String,
+    ) -> GroupCall<'a, GroupDescription> {
+        Box::pin(async move {
+            self.authorize_on_stream(context, &["DescribeConsumerGroup"], &stream).await?;
+            self.authorize_on_tables(context, &[Access { action: "Scan", table: Some(&table), index: None }])?;
+            groups::describe_kcl(&self.gateway, context, &stream, table).await
+        })
+    }
+}

@@ -1,0 +1,130 @@
+//! Sends commands and queries to the leader of the coordination group, and creates that group on first use.
+
+use crate::gateway::Gateway;
+use crate::resolve::{node_failed, read_failed};
+use anabranch_api::{ApiError, RequestContext, messages};
+use anabranch_catalog::{CommandKind, CreateCoordinationGroup, NodeState};
+use anabranch_cluster::{Attempt, ClusterView, NodeError};
+use anabranch_coordination::{Command, Executed, Query, Reply, Request, State, decode, encode};
+use anabranch_types::{GroupId, NodeId};
+use futures::future::select_ok;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+/// How long the first write waits for the new group's replicas. A new catalog leader places none for five seconds.
+const REPLICAS_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// What this gateway knows about the coordination group.
+#[derive(Default)]
+pub(crate) struct CoordinationCache {
+    /// The highest [`Executed::sequence`] seen. Above 0, the group is known to be in use.
+    sequence: AtomicU64,
+}
+
+/// Applies `command` at most once (I12).
+///
+/// # Errors
+/// `ServiceUnavailable` if it was not applied, and `InternalFailure` if the outcome is unknown.
+pub(crate) async fn execute(gateway: &Gateway, context: &RequestContext, command: Command) -> Result<Reply, ApiError> {
+    let group = writable_group(gateway, context).await?;
+    let (sequence, deadline) = (&gateway.coordination.sequence, gateway.deadline(context, gateway.options.put_timeout));
+    let mut request = Request { id: gateway.env.random.u128(), after: 0, command };
+    loop {
+        request.after = sequence.load(Ordering::Relaxed);
+        let (encoded, was_repeated) = (encode(&request), AtomicBool::new(false));
+        let call = gateway.router.call_with_attempt(group, deadline, |node, attempt| {
+            was_repeated.fetch_or(attempt == Attempt::Retry, Ordering::Relaxed);
+            let encoded = encoded.clone();
+            async move { node.execute(group, encoded).await }
+        });
+        let executed: Executed = call.await.and_then(|reply| decoded(&reply)).map_err(|error| node_failed(&error))?;
+        sequence.fetch_max(executed.sequence, Ordering::Relaxed);
+        match executed.reply {
+            Some(reply) => return Ok(reply),
+            None if was_repeated.into_inner() => {
+                return Err(node_failed(&NodeError::Unknown {
+                    reason: "the retry is too old to deduplicate".to_owned(),
+                }));
+            }
+            // The only attempt was not applied, so the request can start over with the current sequence.
+            None => {}
+        }
+    }
+}
+
+/// Evaluates `query` on the leader.
+///
+/// # Errors
+/// `ServiceUnavailable` if no leader responds.
+pub(crate) async fn query(gateway: &Gateway, context: &RequestContext, query: Query) -> Result<Reply, ApiError> {
+    let Some(group) = find_group(gateway).await? else { return Ok(State::default().query(&query)) };
+    let held = if let Query::Watch { wait, .. } = query { wait } else { Duration::ZERO };
+    let (encoded, deadline) = (encode(&query), gateway.deadline(context, gateway.options.read_timeout + held));
+    let call = gateway.router.call_long_poll(group, deadline, held, |node, _| {
+        let encoded = encoded.clone();
+        async move { node.query(group, encoded).await }
+    });
+    call.await.and_then(|reply| decoded(&reply)).map_err(|error| read_failed(&error))
+}
+
+/// The error for a reply of the wrong kind.
+pub(crate) fn unexpected_reply() -> ApiError {
+    node_failed(&NodeError::Corrupt { reason: "the coordination group's reply does not fit the request".to_owned() })
+}
+
+fn decoded<T: serde::de::DeserializeOwned>(reply: &[u8]) -> Result<T, NodeError> {
+    decode(reply).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
+}
+
+async fn find_group(gateway: &Gateway) -> Result<Option<GroupId>, ApiError> {
+    if gateway.view.load().map.coordination_group().is_none() {
+        gateway.refresh().await?;
+    }
+    Ok(gateway.view.load().map.coordination_group())
+}
+
+/// A new group has one replica. Its first write waits for more, so that it is as durable as a record. A group in use never
+/// waits: it must stay available while a growing cluster copies it.
+async fn writable_group(gateway: &Gateway, context: &RequestContext) -> Result<GroupId, ApiError> {
+    let group = match find_group(gateway).await? {
+        Some(group) => group,
+        None => create_group(gateway).await?,
+    };
+    let is_replicated = |view: &ClusterView| {
+        let wanted = view.map.data_groups().map(|group| group.members().count()).max().unwrap_or(1).min(3);
+        view.map.group(group).is_some_and(|group| group.members().count() >= wanted)
+    };
+    if gateway.coordination.sequence.load(Ordering::Relaxed) > 0
+        || is_replicated(&gateway.view.load())
+        || query(gateway, context, Query::IsUsed).await? == Reply::IsUsed(true)
+    {
+        return Ok(group);
+    }
+    let timeout = gateway.deadline(context, REPLICAS_TIMEOUT).saturating_sub(gateway.env.clock.monotonic());
+    let replicated = gateway.view.wait_within(timeout, is_replicated).await;
+    replicated.map(|_| group).ok_or_else(|| {
+        messages::not_yet(format!(
+            "coordination group {group} is new and needs three running nodes to get its replicas"
+        ))
+    })
+}
+
+async fn create_group(gateway: &Gateway) -> Result<GroupId, ApiError> {
+    gateway.check_level(CommandKind::CreateCoordinationGroup)?;
+    let command = CreateCoordinationGroup { node: responsive_node(gateway).await? };
+    let created = gateway.propose(&command).await?.map_err(messages::not_yet)?;
+    gateway.refresh().await?;
+    Ok(created.group)
+}
+
+/// The first active node that responds. A group that starts on a stopped node could not get further replicas.
+async fn responsive_node(gateway: &Gateway) -> Result<NodeId, ApiError> {
+    let view = gateway.view.load();
+    let active = view.map.nodes().filter(|node| node.state == NodeState::Active);
+    let roles = active.filter_map(|node| Some((node.id, gateway.router.node(node.id)?)));
+    let probes: Vec<_> = roles.map(|(id, role)| Box::pin(async move { role.report().await.map(|_| id) })).collect();
+    if probes.is_empty() {
+        return Err(messages::not_yet("no node is active"));
+    }
+    select_ok(probes).await.map(|(node, _)| node).map_err(|error| read_failed(&error))
+}

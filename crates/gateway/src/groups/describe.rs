@@ -1,0 +1,83 @@
+//! The owner, checkpoint and lag of each shard in a group.
+
+use super::Resolved;
+use super::reader::{next_counter, read_budget};
+use crate::coordination::unexpected_reply;
+use crate::gateway::Gateway;
+use anabranch_api::{ApiError, GroupDescription, GroupSelector, RequestContext, ShardProgress};
+use anabranch_catalog::StreamMap;
+use anabranch_cluster::{Attempt, ReadRequest, ShardKey, lineage};
+use anabranch_coordination::{Query, Reply};
+use anabranch_lease::Position;
+use anabranch_types::ShardId;
+use futures::StreamExt;
+use std::time::Duration;
+
+/// Shards whose lag is measured at the same time.
+const CONCURRENT_READS: usize = 8;
+
+/// A shard without its lag, and the position to measure that from, if it is known.
+pub(super) type Unmeasured = (ShardProgress, Option<Position>);
+
+pub(crate) async fn describe(
+    gateway: &Gateway,
+    context: &RequestContext,
+    group: &GroupSelector,
+) -> Result<GroupDescription, ApiError> {
+    let resolved = Resolved::of(gateway, context, group).await?;
+    let query = Query::DescribeGroup(resolved.key.clone());
+    let Reply::Group(group, leases) = resolved.query(gateway, context, query).await? else {
+        return Err(unexpected_reply());
+    };
+    let group = group.with_leases(leases);
+    // An older catalog would show a finished parent as an open shard.
+    gateway.refresh().await?;
+    let map = gateway.view.load().map.stream(resolved.key.stream).cloned().unwrap_or(resolved.map);
+    let progress = group.unfinished(&lineage(&map)).into_iter().map(|shard| {
+        let lease = group.lease(shard);
+        let owner = lease.owner.and_then(|owner| group.workers.get(&owner).cloned());
+        let checkpoint = lease.position.checkpoint();
+        (ShardProgress { shard, owner, epoch: lease.epoch.0, checkpoint, lag: None }, Some(lease.position))
+    });
+    let shards = with_lag(gateway, context, &map, progress.collect()).await;
+    let workers = group.workers.into_values().collect();
+    Ok(GroupDescription { generation: group.generation, lease_time: Some(group.lease_time), workers, shards })
+}
+
+pub(super) async fn with_lag(
+    gateway: &Gateway,
+    context: &RequestContext,
+    map: &StreamMap,
+    shards: Vec<Unmeasured>,
+) -> Vec<ShardProgress> {
+    let measured = futures::stream::iter(shards).map(|(progress, position)| async move {
+        ShardProgress { lag: lag(gateway, context, map, progress.shard, position).await, ..progress }
+    });
+    measured.buffered(CONCURRENT_READS).collect().await
+}
+
+/// Reads the first unprocessed record and returns its age.
+async fn lag(
+    gateway: &Gateway,
+    context: &RequestContext,
+    map: &StreamMap,
+    shard: ShardId,
+    position: Option<Position>,
+) -> Option<Duration> {
+    let shard = map.shard(shard)?;
+    let read = ReadRequest {
+        group: shard.group,
+        shard: ShardKey { stream: map.stream.uid, shard: shard.id },
+        from: next_counter(gateway, context, map, shard, position?).await.ok()?,
+        records_max: 1,
+        bytes_max: 1,
+        wait_max: Duration::ZERO,
+        // No group has id 0, and a repeated read is never throttled. So measuring takes nothing from consumers.
+        subscription: Some(read_budget(0, 0)),
+        attempt: Attempt::Retry,
+    };
+    let deadline = gateway.deadline(context, gateway.options.read_timeout);
+    let reply = gateway.router.call(shard.group, deadline, |node| async move { node.read(read).await }).await.ok()?;
+    let age = reply.records.first().map_or(0, |record| gateway.now().millis_since(record.arrival).max(1));
+    Some(Duration::from_millis(age))
+}

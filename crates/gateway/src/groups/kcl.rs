@@ -1,0 +1,70 @@
+//! A read-only view of a KCL application, from the items of its lease table.
+
+use super::describe::{Unmeasured, with_lag};
+use crate::coordination::{self, unexpected_reply};
+use crate::gateway::Gateway;
+use crate::resolve;
+use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupDescription, RequestContext, ShardProgress, StreamSelector};
+use anabranch_catalog::StreamMap;
+use anabranch_coordination::{Query, Reply};
+use anabranch_lease::Position;
+use anabranch_table::{Item, Query as TableQuery, Read, Response, Value};
+use anabranch_types::{Counter, SequenceNumber, ShardId, Timestamp};
+use std::collections::BTreeSet;
+
+pub(crate) async fn describe_kcl(
+    gateway: &Gateway,
+    context: &RequestContext,
+    stream: &StreamSelector,
+    table: String,
+) -> Result<GroupDescription, ApiError> {
+    gateway.refresh().await?;
+    let map = resolve::served_stream(gateway, context, stream).await?;
+    let (mut read, mut shards) = (Read { table, ..Read::default() }, Vec::new());
+    loop {
+        let page =
+            match coordination::query(gateway, context, Query::Table(TableQuery::Scan(read.clone(), None).into()))
+                .await?
+            {
+                Reply::Table(Ok(Response::Page(page))) => page,
+                Reply::Table(Err(error)) => return Err(ApiError::new(ErrorCode::ResourceNotFound, error.to_string())),
+                _ => return Err(unexpected_reply()),
+            };
+        shards.extend(page.items.iter().flatten().filter_map(|item| progress(item, &map)));
+        read.start_after = page.last_key;
+        if read.start_after.is_none() {
+            break;
+        }
+    }
+    shards.sort_by_key(|(progress, _)| progress.shard);
+    let workers: BTreeSet<String> = shards.iter().filter_map(|(progress, _)| progress.owner.clone()).collect();
+    let shards = with_lag(gateway, context, &map, shards).await;
+    Ok(GroupDescription { workers: workers.into_iter().collect(), shards, ..GroupDescription::default() })
+}
+
+/// `None` for a finished shard, a lease of another stream, and the items that KCL 3 keeps about its workers.
+fn progress(item: &Item, map: &StreamMap) -> Option<Unmeasured> {
+    let text = |name: &str| if let Value::String(text) = item.get(name)? { Some(text.as_str()) } else { None };
+    let number =
+        |name: &str| if let Value::Number(number) = item.get(name)? { number.to_string().parse().ok() } else { None };
+    // An application with several streams uses the key ACCOUNT:STREAM:CREATED:SHARD.
+    let shard = match text("leaseKey")?.split(':').collect::<Vec<_>>()[..] {
+        [shard] => shard,
+        [_, stream, _, shard] if stream == map.stream.name.as_str() => shard,
+        _ => return None,
+    };
+    let shard = map.shard(ShardId::parse(shard).ok()?)?;
+    let sub_sequence_number: Option<u64> = number("checkpointSubSequenceNumber");
+    let stored = text("checkpoint")?;
+    let sequence_number = SequenceNumber::parse(stored).ok().filter(|number| number.epoch == shard.epoch());
+    let position = match stored {
+        "SHARD_END" => return None,
+        "TRIM_HORIZON" => Some(Position::Counter(Counter::ZERO)),
+        "AT_TIMESTAMP" => sub_sequence_number.map(|millis| Position::Timestamp(Timestamp::from_millis(millis))),
+        // KCL stores a sub-sequence number for plain records too, so the record counts as processed. LATEST has no position.
+        _ => sequence_number.map(|number| Position::Counter(number.counter.next())),
+    };
+    let checkpoint = sequence_number.map(|sequence_number| Checkpoint { sequence_number, sub_sequence_number });
+    let (owner, epoch) = (text("leaseOwner").map(str::to_owned), number("leaseCounter").unwrap_or(0));
+    Some((ShardProgress { shard: shard.id, owner, epoch, checkpoint, lag: None }, position))
+}

@@ -1,0 +1,125 @@
+//! Reads one leased shard from its checkpoint until the lease or the shard ends.
+
+use super::session::{Message, RETRY_PAUSE, Shared};
+use crate::encryption;
+use crate::gateway::Gateway;
+use crate::records::get_shard_iterator::{first_counter, known_shard};
+use crate::resolve::node_failed;
+use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, RequestContext};
+use anabranch_catalog::{Shard, StreamMap};
+use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadRequest, ShardKey, SubscriptionRead};
+use anabranch_lease::Position;
+use anabranch_types::{Counter, MapVersion, RequestId, Timestamp, limits};
+use futures::SinkExt;
+use futures::channel::mpsc;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// How long a read waits at the tip.
+const READ_WAIT: Duration = Duration::from_secs(5);
+
+pub(super) struct Reader {
+    pub shared: Arc<Shared>,
+    pub group_id: u64,
+    pub lease: LeaseId,
+    pub position: Position,
+    /// The reader ends after its current read once the session drops this token. Cancelling instead would reset one peer
+    /// stream per lease at once.
+    pub is_wanted: Weak<()>,
+}
+
+/// Gives each group the read budget of a registered consumer, which the shard's leader tracks by consumer id. Catalog
+/// versions never have the highest bit. The leader prefers the higher subscription id, which is the later epoch.
+pub(super) fn read_budget(group_id: u64, epoch: u64) -> SubscriptionRead {
+    let (consumer, subscription) = (MapVersion(1 << 63 | group_id), RequestId(epoch.into()));
+    SubscriptionRead { consumer, subscription, begun: Timestamp::EPOCH, begins: false }
+}
+
+/// The counter of the first record that is not completely processed.
+pub(super) async fn next_counter(
+    gateway: &Gateway,
+    context: &RequestContext,
+    map: &StreamMap,
+    shard: &Shard,
+    position: Position,
+) -> Result<Counter, ApiError> {
+    Ok(match position {
+        Position::Counter(counter) => counter,
+        Position::Timestamp(time) => {
+            first_counter(gateway, context, map, shard, IteratorStart::AtTimestamp(time)).await?
+        }
+        Position::Checkpoint(Checkpoint { sequence_number, sub_sequence_number: None }) => {
+            sequence_number.counter.next()
+        }
+        Position::Checkpoint(partial) => partial.sequence_number.counter,
+        Position::End => Counter::END,
+    })
+}
+
+impl Reader {
+    pub async fn run(mut self, mut sender: mpsc::Sender<Message>) {
+        while self.is_wanted.strong_count() > 0 {
+            let message = match self.read().await {
+                Ok(None) => continue,
+                Ok(Some(event)) => Message::Read(self.lease, event),
+                // An unavailable shard must not stop the worker's other shards. An expired one soon loses its lease.
+                Err(error) if matches!(error.code, ErrorCode::ServiceUnavailable | ErrorCode::ResourceNotFound) => {
+                    self.shared.gateway.env.sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+                Err(error) => Message::Failed(error),
+            };
+            let is_last = !matches!(message, Message::Read(_, GroupEvent::Records { .. }));
+            if sender.send(message).await.is_err() || is_last {
+                return;
+            }
+        }
+    }
+
+    /// One read. The position moves only once its records can be delivered.
+    async fn read(&mut self) -> Result<Option<GroupEvent>, ApiError> {
+        let Shared { gateway, context, group, batch_bytes_max } = &*self.shared;
+        let stream = group.key.stream;
+        let map = gateway.view.load().map.stream(stream).map_or_else(|| Arc::clone(&group.map), Arc::clone);
+        let (map, shard) = known_shard(gateway, context, map, self.lease.shard).await?;
+        let from = next_counter(gateway, context, &map, &shard, self.position).await?;
+        let read = ReadRequest {
+            group: shard.group,
+            shard: ShardKey { stream, shard: shard.id },
+            from,
+            records_max: limits::GET_RECORDS_COUNT_MAX,
+            bytes_max: batch_bytes_max.load(Ordering::Relaxed),
+            wait_max: READ_WAIT,
+            subscription: Some(read_budget(self.group_id, self.lease.epoch.0)),
+            attempt: Attempt::First,
+        };
+        let deadline = gateway.deadline(context, READ_WAIT + gateway.options.read_timeout);
+        let call = gateway.router.call_long_poll(shard.group, deadline, READ_WAIT, |node, attempt| async move {
+            node.read(ReadRequest { attempt, ..read }).await
+        });
+        let mut reply = match call.await {
+            Ok(reply) => reply,
+            Err(error @ NodeError::Corrupt { .. }) => return Err(node_failed(&error)),
+            Err(error) => {
+                let pause =
+                    if let NodeError::Throttled { retry_after, .. } = error { retry_after } else { RETRY_PAUSE };
+                gateway.env.sleep(pause).await;
+                return Ok(None);
+            }
+        };
+        let records = encryption::decrypt_records(gateway, stream, &shard, &mut reply).await?;
+        assert!(reply.next >= from, "I5: a group's reader went back from {from:?} to {:?}", reply.next);
+        self.position = Position::Counter(reply.next);
+        if !records.is_empty() {
+            let (lease, millis_behind_latest) = (self.lease, reply.millis_behind_latest);
+            return Ok(Some(GroupEvent::Records { lease, records, millis_behind_latest }));
+        }
+        // A shard is sealed before the catalog closes it, and only a closed shard can be finished.
+        let is_closed = |view: &ClusterView| {
+            view.map.stream(stream).and_then(|map| map.shard(shard.id)).is_none_or(|shard| !shard.is_open())
+        };
+        let has_ended = reply.ended && gateway.view.wait_within(READ_WAIT, is_closed).await.is_some();
+        Ok(has_ended.then_some(GroupEvent::ShardEnded(self.lease)))
+    }
+}

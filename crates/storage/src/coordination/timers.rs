@@ -1,0 +1,75 @@
+//! The leader's own writes: it assigns and expires leases, and removes expired items.
+
+use super::with_coordinator;
+use crate::hosted_group::HostedGroup;
+use anabranch_cluster::{NodeError, Router, ViewWatch, lineage};
+use anabranch_coordination::{Command, Request, encode};
+use anabranch_lease::{Change, Command as LeaseCommand, GroupKey};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How late a lease can expire.
+const LEASE_CHECK_EVERY: Duration = Duration::from_millis(200);
+const ITEM_CHECK_EVERY: Duration = Duration::from_secs(2);
+
+/// Plans after every change of a group or of the catalog, and when a deadline passes.
+pub(super) async fn assign_leases(host: &HostedGroup, view: ViewWatch) {
+    let mut catalog_changes = view.changes();
+    loop {
+        let shared = host.current.now();
+        let mut revisions = shared.coordination.lease_revisions();
+        if host.group.is_leader()
+            && let Err(error) = plan(host, &view).await
+        {
+            tracing::debug!(%error, "lease plan not applied");
+        }
+        tokio::select! {
+            () = host.env.sleep(LEASE_CHECK_EVERY) => {}
+            Ok(()) = revisions.changed() => {}
+            Ok(()) = catalog_changes.changed() => {}
+        }
+    }
+}
+
+/// A new leader may plan before it has applied the whole log. The state machine rejects such a plan as stale.
+async fn plan(host: &HostedGroup, view: &ViewWatch) -> Result<(), NodeError> {
+    let (map, now) = (Arc::clone(&view.load().map), host.env.clock.monotonic());
+    let shards = |stream| map.stream(stream).map(|stream| lineage(stream));
+    let plans = with_coordinator(host, |coordinator, leases| coordinator.plan(leases, map.version(), shards, now))?;
+    let proposals = plans.into_iter().map(|(key, command)| async move {
+        submit(host, Command::Lease(key.clone(), command.clone())).await.map(|()| log(&key, &command))
+    });
+    futures::future::try_join_all(proposals).await.map(drop)
+}
+
+fn log(key: &GroupKey, command: &LeaseCommand) {
+    let LeaseCommand::Adjust { changes, .. } = command else { return };
+    let (stream_uid, group) = (key.stream.0, key.name.as_str());
+    for change in changes {
+        match change {
+            Change::Expire(worker) => tracing::info!(stream_uid, group, worker = worker.0, "worker's leases expired"),
+            Change::Seize(shard, _) => tracing::info!(stream_uid, group, %shard, "lease handover timed out"),
+            _ => {}
+        }
+    }
+}
+
+/// Like records, items expire by the time that a majority of the nodes has reached, never by one clock (I11).
+pub(super) async fn expire_items(host: &HostedGroup, router: Router) {
+    let has_expired = |now| host.current.now().coordination.read().tables().has_expired(now);
+    loop {
+        host.env.sleep(ITEM_CHECK_EVERY).await;
+        if !host.group.is_leader() || !has_expired(host.env.now()) {
+            continue;
+        }
+        let Some(now) = router.agreed_time(host.id()).await else { continue };
+        while has_expired(now) && submit(host, Command::Expire(now)).await.is_ok() {}
+    }
+}
+
+async fn submit(host: &HostedGroup, command: Command) -> Result<(), NodeError> {
+    let after = host.current.now().coordination.read().sequence();
+    let request = Request { id: host.env.random.u128(), after, command };
+    let bytes = encode(&request).len();
+    host.coordination()?.batcher.submit(request, bytes).await.map(drop)
+}
