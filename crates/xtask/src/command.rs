@@ -1,7 +1,7 @@
 //! The command line of xtask.
 
 use crate::workspace::Workspace;
-use crate::{bench, build, chaos, fix, fuzz, layers, run, show, sim, test, tidy, verify};
+use crate::{bench, build, chaos, fix, fuzz, layers, python, run, show, sim, test, tidy, verify};
 
 /// What `cargo xtask` and a misused command print.
 pub const USAGE: &str = "\
@@ -13,6 +13,7 @@ usage: cargo xtask <command>
   bench quick           compare speed and cost with other brokers (8 minutes); --as-built skips the build
   bench compare         compare three replicas and one durable node with other brokers (30 minutes)
   bench full            measure speed and cost by shards, record size, replicas and protocol (30 minutes)
+  bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
   show [NAME]           run one long-running test, or list them
   sim [--seeds A..B]    simulate whole clusters; --seed N runs one and keeps its trace
   chaos [--minutes M]   kill, pause and replace real nodes under load; --seed N repeats a run
@@ -29,6 +30,7 @@ pub enum Command {
     Test { part: Option<test::Part>, full: bool },
     Build { release: bool },
     Bench { what: bench::Suite, options: bench::Options },
+    BenchConsumers,
     Show { name: Option<String> },
     Sim { words: Vec<String> },
     Chaos { words: Vec<String> },
@@ -63,6 +65,7 @@ impl Command {
             }
             ["build"] => Ok(Command::Build { release: false }),
             ["build", "--release"] => Ok(Command::Build { release: true }),
+            ["bench", "consumers"] => Ok(Command::BenchConsumers),
             ["bench", what, options @ ..] => {
                 Ok(Command::Bench { what: bench::Suite::parse(what)?, options: bench::Options::parse(options)? })
             }
@@ -87,6 +90,9 @@ impl Command {
             Command::Test { part, full } => test::test(workspace, part, full),
             Command::Build { release } => build::build(workspace, release),
             Command::Bench { what, options } => bench::bench(workspace, what, options),
+            Command::BenchConsumers => {
+                python::pytest(workspace, build::Profile::Release, &["tests/aws/bench_consumers.py", "-s"], &[])
+            }
             Command::Show { name } => show::show(workspace, name.as_deref()),
             Command::Sim { words } => sim::sim(workspace, &words),
             Command::Chaos { words } => chaos::chaos(workspace, &words),
