@@ -209,7 +209,7 @@ fn next_step(row: &GroupRow, status: &GroupStatus) -> Option<Step> {
     if !wanted.contains(&status.replica) {
         let mut successors: Vec<&Progress> = status.progress.iter().collect();
         successors.retain(|other| wanted.contains(&other.replica) && voters.contains(&other.replica));
-        let next = successors.into_iter().min_by_key(|other| (!other.answers(), other.lag_entries));
+        let next = successors.into_iter().min_by_key(|other| (!other.is_responsive(), other.lag_entries));
         return next.map(|other| Step::HandOver(other.replica));
     }
     if wanted != voters || status.is_joint {
@@ -241,7 +241,7 @@ fn is_staying(state: ReplicaState) -> bool {
 /// written, and the catalog takes seconds to hear of a node that is gone.
 fn has_live_majority(status: &GroupStatus, voters: &BTreeSet<ReplicaId>) -> bool {
     let is_live = |id: &&ReplicaId| {
-        **id == status.replica || status.progress.iter().any(|other| other.replica == **id && other.answers())
+        **id == status.replica || status.progress.iter().any(|other| other.replica == **id && other.is_responsive())
     };
     voters.iter().filter(is_live).count() > voters.len() / 2
 }
@@ -250,7 +250,7 @@ fn has_live_majority(status: &GroupStatus, voters: &BTreeSet<ReplicaId>) -> bool
 fn has_caught_up(status: &GroupStatus, id: ReplicaId) -> bool {
     let has_most = |other: &Progress| {
         let lacks_little = !other.needs_snapshot && other.lag_entries <= CAUGHT_UP_ENTRIES;
-        other.matched_index.is_some() && lacks_little && other.answers()
+        other.matched_index.is_some() && lacks_little && other.is_responsive()
     };
     id == status.replica || status.progress.iter().any(|other| other.replica == id && has_most(other))
 }

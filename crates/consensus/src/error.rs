@@ -43,7 +43,7 @@ pub enum ProposeError {
     },
     /// Certainly not appended: the log got full while the command waited for its turn.
     #[error(transparent)]
-    NoRoom(#[from] NoRoom),
+    LogFull(#[from] LogFull),
     /// It may or may not be applied later: ask again with the same request id (I12).
     #[error("outcome unknown: {reason}")]
     Unknown {
@@ -55,7 +55,7 @@ pub enum ProposeError {
 /// The log takes no new commands now: its disk or its quota is full.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{reason}")]
-pub struct NoRoom {
+pub struct LogFull {
     /// What is missing.
     pub reason: String,
 }
@@ -129,7 +129,7 @@ pub enum MembersError {
     },
     /// Certainly not changed: another change is under way, or no such replica was added.
     #[error("members stay as they are: {reason}")]
-    Refused {
+    Rejected {
         /// Why.
         reason: String,
     },

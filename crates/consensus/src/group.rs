@@ -1,18 +1,25 @@
 //! One replica of a replication group.
 
-use crate::config::GroupOptions;
-use crate::confirmations::Confirmations;
-use crate::error::{NoRoom, ProposeError, StartError};
-use crate::held_purge::HeldPurge;
-use crate::in_flight::{Admission, InFlight};
-use crate::log_storage::{FULL_RETRY, LogStorage};
+mod barrier;
+pub(crate) mod config;
+pub(crate) mod confirmations;
+mod members;
+pub(crate) mod start_guard;
+pub(crate) mod status;
+
+use crate::error::{LogFull, ProposeError, StartError};
+use crate::group::config::GroupOptions;
+use crate::group::confirmations::Confirmations;
+use crate::group::start_guard::StartGuard;
+use crate::group::status::GroupStatus;
+use crate::log::in_flight::{Admission, InFlight};
+use crate::log::pending_purge::PendingPurge;
+use crate::log::storage::{FULL_RETRY, LogStorage};
 use crate::machine::Machine;
-use crate::machine_adapter::MachineAdapter;
+use crate::machine::adapter::MachineAdapter;
 use crate::network::Network;
 use crate::raft_types::{Command, Member, RaftTypes};
 use crate::snapshot::{Incoming, Outgoing, clear};
-use crate::start_guard::StartGuard;
-use crate::status::GroupStatus;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use anabranch_walog::{GroupLog, LogError};
 use bytes::Bytes;
@@ -42,7 +49,7 @@ pub struct Group<M: Machine> {
     in_flight: InFlight,
     guard: StartGuard,
     confirmations: Confirmations,
-    held_purge: HeldPurge,
+    pending_purge: PendingPurge,
     /// How long a read waits for a majority that follows this replica.
     lease: Duration,
     stopping: Arc<watch::Sender<bool>>,
@@ -61,7 +68,7 @@ impl<M: Machine> Clone for Group<M> {
             in_flight: self.in_flight.clone(),
             guard: self.guard,
             confirmations: self.confirmations.clone(),
-            held_purge: self.held_purge.clone(),
+            pending_purge: self.pending_purge.clone(),
             lease: self.lease,
             stopping: Arc::clone(&self.stopping),
             outgoing: self.outgoing.clone(),
@@ -105,20 +112,20 @@ impl<M: Machine> Group<M> {
             incoming = Some(Arc::new(Incoming::new(id, replica, snapshots.clone(), transport, staged)));
         }
         let confirmations = Confirmations::new();
-        let held_purge = HeldPurge::new(options.purge_wait_max, options.kept_entries);
+        let pending_purge = PendingPurge::new(options.purge_wait_max, options.kept_entries);
         let network = Network {
             group: id,
             replica,
             confirmations: confirmations.clone(),
             transport: Arc::clone(&options.transport),
             guard,
-            append_answer_max: options.append_answer_max,
-            held_purge: held_purge.clone(),
+            append_timeout: options.append_timeout,
+            pending_purge: pending_purge.clone(),
             outgoing: outgoing.clone(),
         };
         let (stopping, stopped) = watch::channel(false);
         let storage = LogStorage::new(log.clone(), stopped);
-        let raft = Raft::new(replica.0, config, network, storage, machine.keeping_for(outgoing.clone()));
+        let raft = Raft::new(replica.0, config, network, storage, machine.with_outgoing(outgoing.clone()));
         let raft = raft.await.map_err(|error| unreadable(error.to_string()))?;
         if let Some(outgoing) = &outgoing {
             let metrics = raft.metrics();
@@ -135,7 +142,7 @@ impl<M: Machine> Group<M> {
             in_flight,
             guard,
             confirmations,
-            held_purge,
+            pending_purge,
             lease,
             stopping,
             outgoing,
@@ -166,13 +173,13 @@ impl<M: Machine> Group<M> {
     /// start. A replica without peers elects itself at once instead of waiting for its timeout.
     ///
     /// # Errors
-    /// [`StartError::Unreadable`] when that takes longer than `patience`.
-    pub async fn wait_ready(&self, patience: Duration) -> Result<(), StartError> {
+    /// [`StartError::Unreadable`] when that takes longer than `timeout`.
+    pub async fn wait_ready(&self, timeout: Duration) -> Result<(), StartError> {
         let failed = |reason: String| StartError::Unreadable { group: self.id, reason };
         if self.is_alone().await && !self.raft.is_leader() {
             self.raft.trigger().elect(false).await.map_err(|error| failed(error.to_string()))?;
         }
-        self.raft.wait_for_recovery(Some(patience)).await.map_err(|error| failed(error.to_string()))?;
+        self.raft.wait_for_recovery(Some(timeout)).await.map_err(|error| failed(error.to_string()))?;
         Ok(())
     }
 
@@ -180,7 +187,7 @@ impl<M: Machine> Group<M> {
     /// a majority has it on disk (D2) and it is applied here.
     ///
     /// # Errors
-    /// [`ProposeError::NotLeader`] and [`ProposeError::NoRoom`] when it was certainly not appended,
+    /// [`ProposeError::NotLeader`] and [`ProposeError::LogFull`] when it was certainly not appended,
     /// [`ProposeError::Unknown`] when it may have been. Dropping the future leaves the outcome
     /// unknown, too.
     #[tracing::instrument(name = "group.propose", skip_all, fields(group = %self.id, bytes = command.len()))]
@@ -193,18 +200,18 @@ impl<M: Machine> Group<M> {
     /// those who make the command only when its turn has come. Cancel-safe.
     ///
     /// # Errors
-    /// [`NoRoom`] while the log is full.
-    pub async fn admit(&self, bytes_max: usize) -> Result<Admission, NoRoom> {
+    /// [`LogFull`] while the log is full.
+    pub async fn admit(&self, bytes_max: usize) -> Result<Admission, LogFull> {
         let admission = self.in_flight.admit(bytes_max).await;
         // After the wait: what is let in now is let in whatever becomes of the log.
-        self.check_room()?;
+        self.check_space()?;
         Ok(admission)
     }
 
     /// As [`Group::propose`], in room that [`Group::admit`] gave for at least so many bytes: it waits for none.
     ///
     /// # Errors
-    /// As [`Group::propose`], but for [`ProposeError::NoRoom`].
+    /// As [`Group::propose`], but for [`ProposeError::LogFull`].
     #[tracing::instrument(name = "group.propose", skip_all, fields(group = %self.id, bytes = command.len()))]
     pub async fn propose_admitted(&self, command: Bytes, admission: Admission) -> Result<Proposed, ProposeError> {
         let admission = admission.shrunk_to(command.len());
@@ -215,7 +222,7 @@ impl<M: Machine> Group<M> {
     /// for them while the log is full.
     ///
     /// # Errors
-    /// As [`Group::propose`], but for [`ProposeError::NoRoom`].
+    /// As [`Group::propose`], but for [`ProposeError::LogFull`].
     pub async fn propose_freeing(&self, command: Bytes) -> Result<Proposed, ProposeError> {
         let admission = self.in_flight.admit(command.len()).await;
         self.write(command, admission).await
@@ -237,9 +244,9 @@ impl<M: Machine> Group<M> {
     /// all the same waits until there is room.
     ///
     /// # Errors
-    /// [`NoRoom`] while the log is full.
-    pub fn check_room(&self) -> Result<(), NoRoom> {
-        self.log.check_room().map_err(|error| NoRoom { reason: error.to_string() })
+    /// [`LogFull`] while the log is full.
+    pub fn check_space(&self) -> Result<(), LogFull> {
+        self.log.check_space().map_err(|error| LogFull { reason: error.to_string() })
     }
 
     /// Whether the disk of the log hangs, as [`GroupLog::hangs`] says. A leader goes on to lead then, since heartbeats
@@ -260,14 +267,14 @@ impl<M: Machine> Group<M> {
     /// that does not wait for long for one that lags: it gets a snapshot (D3). To be asked now and then,
     /// also of a group that is idle; does nothing most of the time. What was pulled of a snapshot goes, too, once
     /// the log has brought all that it covers.
-    pub async fn relieve_log(&self) {
+    pub async fn reclaim_log_space(&self) {
         let status = self.status();
         if let Some(incoming) = &self.incoming {
             incoming.remove_passed(status.applied_index).await;
         }
         let (purged, flushed) = (self.log.state().purged.map(|id| id.index), status.flushed_index);
         let wanted = flushed.filter(|_| purged < flushed && self.log.is_long());
-        let Some(upto) = self.held_purge.ask(purged, wanted, self.log.is_crowded()) else { return };
+        let Some(upto) = self.pending_purge.request(purged, wanted, self.log.is_under_pressure()) else { return };
         if let Err(error) = self.raft.trigger().purge_log(upto).await {
             tracing::warn!(group = %self.id, %error, "purge request found the group stopped");
         }
@@ -278,16 +285,16 @@ impl<M: Machine> Group<M> {
     ///
     /// # Errors
     /// Why there will be none.
-    pub(crate) async fn room_for(&self, bytes: usize) -> Result<Admission, String> {
+    pub(crate) async fn admit_replicated(&self, bytes: usize) -> Result<Admission, String> {
         let mut stopping = self.stopping.subscribe();
         loop {
             let admission = self.in_flight.admit(bytes).await;
-            match self.log.check_room() {
+            match self.log.check_space() {
                 Ok(()) => {
-                    self.in_flight.log_has_room();
+                    self.in_flight.log_has_space();
                     return Ok(admission);
                 }
-                Err(LogError::Full(_)) if self.in_flight.lets_into_full_log(bytes) => return Ok(admission),
+                Err(LogError::Full(_)) if self.in_flight.admit_into_full_log(bytes) => return Ok(admission),
                 Err(LogError::Full(reason)) => {
                     drop(admission);
                     tracing::warn!(group = %self.id, reason, "the leader's entries wait for room in the log");
@@ -338,8 +345,9 @@ impl<M: Machine> Group<M> {
     /// older than the members that were just given; this is not.
     pub async fn is_alone(&self) -> bool {
         let this = self.replica.0;
-        let asked = self.raft.with_raft_state(move |state| state.membership_state.effective().voter_ids().eq([this]));
-        asked.await.unwrap_or(false)
+        let is_only_voter =
+            self.raft.with_raft_state(move |state| state.membership_state.effective().voter_ids().eq([this]));
+        is_only_voter.await.unwrap_or(false)
     }
 
     /// Whether this replica leads, as far as it knows.
@@ -378,8 +386,8 @@ impl<M: Machine> Group<M> {
     /// Resolves with the reason when the group has stopped by itself.
     pub async fn stopped(&self) -> String {
         // These tell of elections and members only, the others of each entry; both end with the group's task.
-        let mut seldom = self.raft.server_metrics();
-        while seldom.changed().await.is_ok() {}
+        let mut server_metrics = self.raft.server_metrics();
+        while server_metrics.changed().await.is_ok() {}
         match &self.raft.metrics().borrow_watched().running_state {
             Err(fatal) => fatal.to_string(),
             Ok(()) => "its task ended".to_owned(),

@@ -1,5 +1,8 @@
 //! What a group's entries are applied to.
 
+pub(crate) mod adapter;
+pub(crate) mod applied_row;
+
 use crate::error::MachineError;
 use anabranch_walog::LogId;
 use bytes::Bytes;

@@ -11,9 +11,11 @@
 //! heartbeat        | entries u32 | per entry: kind u8, log id, body bytes u32 | the bodies
 //! ```
 //! The kinds are those of [`MessageKind`], and 5 for a message of an append stream. A heartbeat
-//! has no entries. Answers are in `answer.rs`.
+//! has no entries. Answers are in `response.rs`.
 
-use crate::codec::{entry_in, entry_out, log_id_in, log_id_out};
+pub(crate) mod response;
+
+use crate::log::codec::{decode_entry, encode_entry, from_raft_log_id, to_raft_log_id};
 use crate::raft_types::{RaftEntry, RaftLogId, RaftTypes, RaftVote};
 use crate::transport::{AppendMessage, MessageKind};
 use anabranch_types::{GroupId, ReplicaId};
@@ -67,7 +69,7 @@ pub(crate) fn vote_request(envelope: Envelope, kind: MessageKind, request: &Vote
     out.freeze()
 }
 
-pub(crate) fn vote_request_in(
+pub(crate) fn decode_vote_request(
     mut bytes: Bytes,
     kind: MessageKind,
 ) -> Result<(Envelope, VoteRequest<RaftTypes>), MessageError> {
@@ -87,12 +89,12 @@ pub(crate) fn transfer_request(envelope: Envelope, request: &TransferLeaderReque
     out.freeze()
 }
 
-pub(crate) fn transfer_request_in(
+pub(crate) fn decode_transfer_request(
     mut bytes: Bytes,
 ) -> Result<(Envelope, TransferLeaderRequest<RaftTypes>), MessageError> {
     let envelope = take_head(&mut bytes, MessageKind::TransferLeader.code())?;
     let from = take_vote_of(&mut bytes, true)?;
-    let to = bytes.try_get_u64_le().map_err(|_| CUT)?;
+    let to = bytes.try_get_u64_le().map_err(|_| TRUNCATED)?;
     let request = TransferLeaderRequest::new(from, to, take_optional(&mut bytes)?);
     at_end(&bytes)?;
     Ok((envelope, request))
@@ -107,7 +109,7 @@ pub(crate) fn append_request(envelope: Envelope, kind: u8, request: AppendEntrie
     out.put_u32_le(u32::try_from(request.entries.len()).expect("a message holds at most some thousand entries"));
     let mut bodies = Vec::with_capacity(request.entries.len());
     for entry in request.entries {
-        let Entry { id, kind, body } = entry_out(entry);
+        let Entry { id, kind, body } = encode_entry(entry);
         out.put_u8(kind);
         put_log_id(&mut out, id);
         out.put_u32_le(u32::try_from(body.len()).expect("an entry fits half a segment of the log"));
@@ -119,7 +121,7 @@ pub(crate) fn append_request(envelope: Envelope, kind: u8, request: AppendEntrie
 }
 
 /// The entries' bodies are slices of `bytes`.
-pub(crate) fn append_request_in(
+pub(crate) fn decode_append_request(
     mut bytes: Bytes,
     kind: u8,
 ) -> Result<(Envelope, AppendEntriesRequest<RaftTypes>), MessageError> {
@@ -137,10 +139,10 @@ pub(crate) fn append_request_in(
 
 /// Entries follow `before` and each other without a gap: the log takes nothing else.
 fn take_entries(bytes: &mut Bytes, before: Option<&RaftLogId>) -> Result<Vec<RaftEntry>, MessageError> {
-    let count = bytes.try_get_u32_le().map_err(|_| CUT)? as usize;
-    let rows_bytes = count.checked_mul(ENTRY_ROW_BYTES).filter(|rows| *rows <= bytes.len()).ok_or(CUT)?;
+    let count = bytes.try_get_u32_le().map_err(|_| TRUNCATED)? as usize;
+    let rows_bytes = count.checked_mul(ENTRY_ROW_BYTES).filter(|rows| *rows <= bytes.len()).ok_or(TRUNCATED)?;
     let mut rows = bytes.split_to(rows_bytes);
-    let mut last = before.map(log_id_out);
+    let mut last = before.map(from_raft_log_id);
     let mut entries = Vec::with_capacity(count);
     for _ in 0..count {
         let kind = rows.get_u8();
@@ -154,16 +156,16 @@ fn take_entries(bytes: &mut Bytes, before: Option<&RaftLogId>) -> Result<Vec<Raf
             return Err(MessageError::Malformed("entries with a gap"));
         }
         if body_bytes > bytes.len() {
-            return Err(CUT);
+            return Err(TRUNCATED);
         }
         last = Some(id);
         let body = bytes.split_to(body_bytes);
-        entries.push(entry_in(Entry { id, kind, body }).map_err(|error| MessageError::Entry(error.to_string()))?);
+        entries.push(decode_entry(Entry { id, kind, body }).map_err(|error| MessageError::Entry(error.to_string()))?);
     }
     Ok(entries)
 }
 
-pub(crate) const CUT: MessageError = MessageError::Malformed("bytes are missing");
+pub(crate) const TRUNCATED: MessageError = MessageError::Malformed("bytes are missing");
 
 pub(crate) fn head(envelope: Envelope, kind: u8) -> BytesMut {
     let mut out = BytesMut::with_capacity(128);
@@ -178,18 +180,18 @@ pub(crate) fn head(envelope: Envelope, kind: u8) -> BytesMut {
 pub(crate) fn take_head(bytes: &mut Bytes, kind: u8) -> Result<Envelope, MessageError> {
     take_version_and_kind(bytes, kind)?;
     Ok(Envelope {
-        group: GroupId(bytes.try_get_u32_le().map_err(|_| CUT)?),
-        from: ReplicaId(bytes.try_get_u64_le().map_err(|_| CUT)?),
-        to: ReplicaId(bytes.try_get_u64_le().map_err(|_| CUT)?),
+        group: GroupId(bytes.try_get_u32_le().map_err(|_| TRUNCATED)?),
+        from: ReplicaId(bytes.try_get_u64_le().map_err(|_| TRUNCATED)?),
+        to: ReplicaId(bytes.try_get_u64_le().map_err(|_| TRUNCATED)?),
     })
 }
 
 pub(crate) fn take_version_and_kind(bytes: &mut Bytes, expected: u8) -> Result<(), MessageError> {
-    let found = bytes.try_get_u8().map_err(|_| CUT)?;
+    let found = bytes.try_get_u8().map_err(|_| TRUNCATED)?;
     if found != VERSION {
         return Err(MessageError::Version { found });
     }
-    match bytes.try_get_u8().map_err(|_| CUT)? {
+    match bytes.try_get_u8().map_err(|_| TRUNCATED)? {
         found if found == expected => Ok(()),
         found => Err(MessageError::Kind { found, expected }),
     }
@@ -202,8 +204,8 @@ pub(crate) fn put_vote(out: &mut BytesMut, vote: &RaftVote) {
 }
 
 pub(crate) fn take_vote(bytes: &mut Bytes) -> Result<RaftVote, MessageError> {
-    let term = bytes.try_get_u64_le().map_err(|_| CUT)?;
-    let voted_for = bytes.try_get_u64_le().map_err(|_| CUT)?;
+    let term = bytes.try_get_u64_le().map_err(|_| TRUNCATED)?;
+    let voted_for = bytes.try_get_u64_le().map_err(|_| TRUNCATED)?;
     match take_flag(bytes)? {
         true => Ok(RaftVote::new_committed(term, voted_for)),
         false => Ok(RaftVote::new(term, voted_for)),
@@ -224,7 +226,7 @@ fn put_log_id(out: &mut BytesMut, id: LogId) {
 pub(crate) fn put_optional(out: &mut BytesMut, id: Option<&RaftLogId>) {
     out.put_u8(u8::from(id.is_some()));
     if let Some(id) = id {
-        put_log_id(out, log_id_out(id));
+        put_log_id(out, from_raft_log_id(id));
     }
 }
 
@@ -232,13 +234,13 @@ pub(crate) fn take_optional(bytes: &mut Bytes) -> Result<Option<RaftLogId>, Mess
     if !take_flag(bytes)? {
         return Ok(None);
     }
-    let term = bytes.try_get_u64_le().map_err(|_| CUT)?;
-    let index = bytes.try_get_u64_le().map_err(|_| CUT)?;
-    Ok(Some(log_id_in(LogId { term, index })))
+    let term = bytes.try_get_u64_le().map_err(|_| TRUNCATED)?;
+    let index = bytes.try_get_u64_le().map_err(|_| TRUNCATED)?;
+    Ok(Some(to_raft_log_id(LogId { term, index })))
 }
 
 pub(crate) fn take_flag(bytes: &mut Bytes) -> Result<bool, MessageError> {
-    match bytes.try_get_u8().map_err(|_| CUT)? {
+    match bytes.try_get_u8().map_err(|_| TRUNCATED)? {
         0 => Ok(false),
         1 => Ok(true),
         _ => Err(MessageError::Malformed("a flag that is neither 0 nor 1")),

@@ -4,17 +4,20 @@
 //! that it does not wait on; heartbeats, votes and transfers are asked one by one, beside it.
 //! Snapshots are offered in such messages; their data is pulled by the receiver.
 
-use crate::answer::{append_answer_in, transfer_answer_in, vote_answer_in};
-use crate::append_answers::{Flow, answers_in};
-use crate::confirmations::Confirmations;
-use crate::held_purge::HeldPurge;
-use crate::late_commits::late_commits;
-use crate::machine_adapter::SnapshotData;
+mod append_stream;
+mod commit_delay;
+
+use crate::group::confirmations::Confirmations;
+use crate::group::start_guard::StartGuard;
+use crate::log::pending_purge::PendingPurge;
+use crate::machine::adapter::SnapshotData;
+use crate::message::response::{decode_append_response, decode_transfer_response, decode_vote_response};
 use crate::message::{Envelope, KIND_APPEND, append_request, transfer_request, vote_request};
+use crate::network::append_stream::{StreamState, read_responses};
+use crate::network::commit_delay::delay_commits;
 use crate::raft_types::{Member, RaftTypes, RaftVote};
 use crate::snapshot::{Outgoing, SendError};
-use crate::start_guard::StartGuard;
-use crate::transport::{MessageKind, Peer, Transport, Unreached};
+use crate::transport::{MessageKind, Peer, Transport, TransportError};
 use anabranch_types::{GroupId, ReplicaId};
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
@@ -50,8 +53,8 @@ pub(crate) struct Network {
     pub guard: StartGuard,
     pub confirmations: Confirmations,
     /// How long an append may stay unanswered.
-    pub append_answer_max: Duration,
-    pub held_purge: HeldPurge,
+    pub append_timeout: Duration,
+    pub pending_purge: PendingPurge,
     /// None on a node that moves no snapshots.
     pub outgoing: Option<Arc<Outgoing>>,
 }
@@ -64,8 +67,8 @@ impl Network {
             transport: Arc::clone(&self.transport),
             guard: self.guard,
             confirmations: self.confirmations.clone(),
-            append_answer_max: self.append_answer_max,
-            held_purge: self.held_purge.clone(),
+            append_timeout: self.append_timeout,
+            pending_purge: self.pending_purge.clone(),
             outgoing: self.outgoing.clone(),
             heartbeats,
         }
@@ -91,8 +94,8 @@ pub(crate) struct Client {
     transport: Arc<dyn Transport>,
     guard: StartGuard,
     confirmations: Confirmations,
-    append_answer_max: Duration,
-    held_purge: HeldPurge,
+    append_timeout: Duration,
+    pending_purge: PendingPurge,
     outgoing: Option<Arc<Outgoing>>,
     /// Appends are heartbeats: asked one by one, so that they never wait behind entries.
     heartbeats: bool,
@@ -112,21 +115,23 @@ impl Client {
     }
 
     /// One message, one answer, within the option's soft limit.
-    async fn ask(&self, kind: MessageKind, body: Bytes, option: &RPCOption) -> Result<Bytes, Unreached> {
-        self.ask_within(kind, body, option.soft_ttl()).await
+    async fn call(&self, kind: MessageKind, body: Bytes, option: &RPCOption) -> Result<Bytes, TransportError> {
+        self.call_within(kind, body, option.soft_ttl()).await
     }
 
-    pub(crate) async fn ask_within(
+    pub(crate) async fn call_within(
         &self,
         kind: MessageKind,
         body: Bytes,
         within: Duration,
-    ) -> Result<Bytes, Unreached> {
-        let late = Unreached::Late { peer: self.peer, within };
-        tokio::time::timeout(within, self.transport.ask(self.peer, kind, body, within)).await.unwrap_or(Err(late))
+    ) -> Result<Bytes, TransportError> {
+        let timeout = TransportError::Timeout { peer: self.peer, within };
+        tokio::time::timeout(within, self.transport.request(self.peer, kind, body, within))
+            .await
+            .unwrap_or(Err(timeout))
     }
 
-    async fn ask_for_vote(
+    async fn request_vote(
         &self,
         kind: MessageKind,
         request: VoteRequest<RaftTypes>,
@@ -136,23 +141,23 @@ impl Client {
             // openraft gives up on the request when its time is over, also while it waits here.
             self.guard.passed().await;
         }
-        let answer = self.ask(kind, vote_request(self.envelope(), kind, &request), &option).await;
-        let answer = answer.map_err(|unreached| self.failed(RPCTypes::Vote, unreached))?;
-        vote_answer_in(answer, kind).map_err(unreachable)
+        let response = self.call(kind, vote_request(self.envelope(), kind, &request), &option).await;
+        let response = response.map_err(|transport_error| self.rpc_error(RPCTypes::Vote, transport_error))?;
+        decode_vote_response(response, kind).map_err(unreachable)
     }
 
-    pub(crate) fn failed(&self, action: RPCTypes, unreached: Unreached) -> RpcError {
-        failed(self.replica, action, unreached)
+    pub(crate) fn rpc_error(&self, action: RPCTypes, transport_error: TransportError) -> RpcError {
+        rpc_error(self.replica, action, transport_error)
     }
 }
 
 /// openraft's word for it: what is late may be tried again at once, the rest after a pause.
-pub(crate) fn failed(replica: ReplicaId, action: RPCTypes, unreached: Unreached) -> RpcError {
-    match unreached {
-        Unreached::Late { peer, within } => {
+pub(crate) fn rpc_error(replica: ReplicaId, action: RPCTypes, transport_error: TransportError) -> RpcError {
+    match transport_error {
+        TransportError::Timeout { peer, within } => {
             RPCError::Timeout(Timeout { action, id: replica.0, target: peer.replica.0, timeout: within })
         }
-        Unreached::NoLink { .. } | Unreached::Refused { .. } => unreachable(unreached),
+        TransportError::NotConnected { .. } | TransportError::Rejected { .. } => unreachable(transport_error),
     }
 }
 
@@ -172,7 +177,7 @@ impl NetVote<RaftTypes> for Client {
         request: VoteRequest<RaftTypes>,
         option: RPCOption,
     ) -> Result<VoteResponse<RaftTypes>, RpcError> {
-        self.ask_for_vote(MessageKind::Vote, request, option).await
+        self.request_vote(MessageKind::Vote, request, option).await
     }
 
     async fn pre_vote(
@@ -180,7 +185,7 @@ impl NetVote<RaftTypes> for Client {
         request: VoteRequest<RaftTypes>,
         option: RPCOption,
     ) -> Result<VoteResponse<RaftTypes>, RpcError> {
-        self.ask_for_vote(MessageKind::PreVote, request, option).await
+        self.request_vote(MessageKind::PreVote, request, option).await
     }
 }
 
@@ -191,9 +196,9 @@ impl NetTransferLeader<RaftTypes> for Client {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<RaftTypes>, RpcError> {
         let body = transfer_request(self.envelope(), &request);
-        let answer = self.ask(MessageKind::TransferLeader, body, &option).await;
-        let answer = answer.map_err(|unreached| self.failed(RPCTypes::TransferLeader, unreached))?;
-        transfer_answer_in(answer).map_err(unreachable)
+        let response = self.call(MessageKind::TransferLeader, body, &option).await;
+        let response = response.map_err(|transport_error| self.rpc_error(RPCTypes::TransferLeader, transport_error))?;
+        decode_transfer_response(response).map_err(unreachable)
     }
 }
 
@@ -207,13 +212,13 @@ impl NetAppend<RaftTypes> for Client {
         let kind = MessageKind::Heartbeat;
         let sent = self.confirmations.send(request.vote.leader_id.term);
         let body = append_request(self.envelope(), kind.code(), request).into_bytes();
-        let answer = self.ask(kind, body, &option).await;
-        let answer = answer.map_err(|unreached| self.failed(RPCTypes::AppendEntries, unreached))?;
-        let answer = append_answer_in(answer, kind.code()).map_err(unreachable)?;
-        if !matches!(answer, Err(StreamAppendError::HigherVote(_))) {
+        let response = self.call(kind, body, &option).await;
+        let response = response.map_err(|transport_error| self.rpc_error(RPCTypes::AppendEntries, transport_error))?;
+        let response = decode_append_response(response, kind.code()).map_err(unreachable)?;
+        if !matches!(response, Err(StreamAppendError::HigherVote(_))) {
             self.confirmations.followed(self.peer.replica.0, sent);
         }
-        Ok(AppendEntriesResponse::from(answer))
+        Ok(AppendEntriesResponse::from(response))
     }
 }
 
@@ -230,20 +235,22 @@ impl NetStreamAppend<RaftTypes> for Client {
             return stream_append_sequential(self, input, option);
         }
         let (within, envelope) = (option.soft_ttl(), self.envelope());
-        let flow = Flow::new(self.confirmations.clone(), self.held_purge.clone());
-        let messages =
-            flow.noted(late_commits(input).boxed()).map(move |request| append_request(envelope, KIND_APPEND, request));
+        let state = StreamState::new(self.confirmations.clone(), self.pending_purge.clone());
+        let messages = state
+            .track(delay_commits(input).boxed())
+            .map(move |request| append_request(envelope, KIND_APPEND, request));
         let opening = self.transport.append(self.peer, messages.boxed(), within);
         async move {
-            let late = Unreached::Late { peer: self.peer, within };
-            let opened = tokio::time::timeout(within, opening).await.unwrap_or(Err(late));
+            let timeout = TransportError::Timeout { peer: self.peer, within };
+            let opened = tokio::time::timeout(within, opening).await.unwrap_or(Err(timeout));
             if opened.is_err() {
                 tokio::time::sleep_until(Instant::now() + REOPEN_PAUSE).await;
             }
-            let answers = opened.map_err(|unreached| self.failed(RPCTypes::AppendEntries, unreached))?;
-            let answers: BoxStream<'s, _> =
-                answers_in(answers, flow, self.replica, self.peer, self.append_answer_max).boxed();
-            Ok(answers)
+            let responses =
+                opened.map_err(|transport_error| self.rpc_error(RPCTypes::AppendEntries, transport_error))?;
+            let responses: BoxStream<'s, _> =
+                read_responses(responses, state, self.replica, self.peer, self.append_timeout).boxed();
+            Ok(responses)
         }
         .boxed()
     }

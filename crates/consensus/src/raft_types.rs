@@ -1,6 +1,6 @@
 //! The types openraft is configured with.
 
-use crate::in_flight::Admission;
+use crate::log::in_flight::Admission;
 use anabranch_types::NodeId;
 use bytes::Bytes;
 use openraft::impls::leader_id_std;

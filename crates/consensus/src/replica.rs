@@ -1,10 +1,12 @@
 //! The receiving side: how a replica answers the others of its group.
 
-use crate::answer::{append_answer, transfer_answer, vote_answer};
+mod append_stream;
+
 use crate::group::Group;
 use crate::machine::Machine;
-use crate::message::{Envelope, MessageError, append_request_in, transfer_request_in, vote_request_in};
-use crate::snapshot::{fetch_answer, fetch_in, offer_answer, offer_in};
+use crate::message::response::{append_response, transfer_response, vote_response};
+use crate::message::{Envelope, MessageError, decode_append_request, decode_transfer_request, decode_vote_request};
+use crate::snapshot::{decode_fetch, decode_offer, fetch_response, offer_response};
 use crate::transport::MessageKind;
 use anabranch_types::{GroupId, ReplicaId};
 use bytes::Bytes;
@@ -17,17 +19,17 @@ use std::time::Duration;
 
 /// A message is not answered.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum ReplicaError {
     /// It does not parse.
     #[error(transparent)]
     Message(#[from] MessageError),
     /// It is for another replica: ids are never used again (D14).
-    #[error("replica {asked} of group {group} was asked, this is replica {this} of group {this_group}")]
+    #[error("replica {target} of group {group} was asked, this is replica {this} of group {this_group}")]
     NotThisReplica {
         /// The group it is for.
         group: GroupId,
         /// The replica it is for.
-        asked: ReplicaId,
+        target: ReplicaId,
         /// The group of this replica.
         this_group: GroupId,
         /// This replica.
@@ -57,7 +59,7 @@ pub enum Refused {
 }
 
 /// The answers to an append stream, in the order of its messages, until an error.
-pub type ReplicaAnswers = BoxStream<'static, Result<Bytes, Refused>>;
+pub type ReplicaResponses = BoxStream<'static, Result<Bytes, ReplicaError>>;
 
 /// A [`Group`] of any machine, as other replicas see it. A node keeps a table of them by group
 /// and replica id and hands each message to the one that it is for.
@@ -69,14 +71,14 @@ pub trait Replica: Send + Sync + 'static {
     fn replica(&self) -> ReplicaId;
 
     /// Answers one message. Dropping the future does not undo what the message did.
-    fn answer(&self, kind: MessageKind, body: Bytes) -> BoxFuture<'static, Result<Bytes, Refused>>;
+    fn handle(&self, kind: MessageKind, body: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>>;
 
     /// Answers an append stream. The messages, each in one piece, are taken as fast as the log takes
     /// their entries; both streams end together.
-    fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaAnswers;
+    fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaResponses;
 
     /// Answers a fetch: bytes of a snapshot that this replica offers.
-    fn fetch(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, Refused>>;
+    fn fetch(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>>;
 }
 
 impl<M: Machine> Replica for Group<M> {
@@ -88,78 +90,78 @@ impl<M: Machine> Replica for Group<M> {
         self.replica_id()
     }
 
-    fn answer(&self, kind: MessageKind, body: Bytes) -> BoxFuture<'static, Result<Bytes, Refused>> {
+    fn handle(&self, kind: MessageKind, body: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>> {
         let group = self.clone();
-        async move { group.answer_message(kind, body).await }.boxed()
+        async move { group.handle_message(kind, body).await }.boxed()
     }
 
-    fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaAnswers {
-        crate::receive::append_stream(self.clone(), messages)
+    fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaResponses {
+        crate::replica::append_stream::append_stream(self.clone(), messages)
     }
 
-    fn fetch(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, Refused>> {
+    fn fetch(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>> {
         let group = self.clone();
         async move { group.fetch_piece(request).await }.boxed()
     }
 }
 
 impl<M: Machine> Group<M> {
-    async fn answer_message(&self, kind: MessageKind, body: Bytes) -> Result<Bytes, Refused> {
+    async fn handle_message(&self, kind: MessageKind, body: Bytes) -> Result<Bytes, ReplicaError> {
         match kind {
             MessageKind::Vote | MessageKind::PreVote => {
-                let (envelope, request) = vote_request_in(body, kind)?;
+                let (envelope, request) = decode_vote_request(body, kind)?;
                 self.check_envelope(envelope)?;
                 if let (Some(left), false) = (self.guard().left(), request.leadership_transfer) {
-                    return Err(Refused::JustStarted { left });
+                    return Err(ReplicaError::JustStarted { left });
                 }
-                let answer = if kind == MessageKind::Vote {
+                let response = if kind == MessageKind::Vote {
                     self.raft().vote(request).await
                 } else {
                     self.raft().pre_vote(request).await
                 };
-                Ok(vote_answer(kind, &answer.map_err(stopped)?))
+                Ok(vote_response(kind, &response.map_err(stopped)?))
             }
             MessageKind::Heartbeat => {
-                let (envelope, request) = append_request_in(body, kind.code())?;
+                let (envelope, request) = decode_append_request(body, kind.code())?;
                 self.check_envelope(envelope)?;
                 let before = request.prev_log_id;
-                let answer = self.raft().append_entries(request).await.map_err(stopped)?;
+                let response = self.raft().append_entries(request).await.map_err(stopped)?;
                 // openraft itself unwraps `before` on a conflict: without one nothing conflicts.
-                Ok(append_answer(kind.code(), &answer.into_stream_result(before, before)))
+                Ok(append_response(kind.code(), &response.into_stream_result(before, before)))
             }
             MessageKind::TransferLeader => {
-                let (envelope, request) = transfer_request_in(body)?;
+                let (envelope, request) = decode_transfer_request(body)?;
                 self.check_envelope(envelope)?;
-                let answer = self.raft().handle_transfer_leader(request).await.map_err(stopped)?;
-                Ok(transfer_answer(&answer))
+                let response = self.raft().handle_transfer_leader(request).await.map_err(stopped)?;
+                Ok(transfer_response(&response))
             }
             MessageKind::Offer => {
-                let (envelope, offer) = offer_in(body)?;
+                let (envelope, offer) = decode_offer(body)?;
                 self.check_envelope(envelope)?;
-                let incoming = self.incoming().ok_or(Refused::NoSnapshots)?;
-                Ok(offer_answer(&incoming.answer(self, offer)))
+                let incoming = self.incoming().ok_or(ReplicaError::NoSnapshots)?;
+                Ok(offer_response(&incoming.handle_offer(self, offer)))
             }
         }
     }
 
-    async fn fetch_piece(&self, request: Bytes) -> Result<Bytes, Refused> {
-        let (envelope, fetch) = fetch_in(request)?;
+    async fn fetch_piece(&self, request: Bytes) -> Result<Bytes, ReplicaError> {
+        let (envelope, fetch) = decode_fetch(request)?;
         self.check_envelope(envelope)?;
-        let outgoing = Arc::clone(self.outgoing().ok_or(Refused::NoSnapshots)?);
+        let outgoing = Arc::clone(self.outgoing().ok_or(ReplicaError::NoSnapshots)?);
         let read = anabranch_runtime::blocking(move || outgoing.read(&fetch)).await.map_err(stopped)?;
-        read.map(|piece| fetch_answer(&piece)).map_err(|reason| Refused::NoSuchPiece { reason })
+        read.map(|piece| fetch_response(&piece)).map_err(|reason| ReplicaError::NoSuchPiece { reason })
     }
 
-    pub(crate) fn check_envelope(&self, envelope: Envelope) -> Result<(), Refused> {
-        let Envelope { group, to: asked, from: _ } = envelope;
+    pub(crate) fn check_envelope(&self, envelope: Envelope) -> Result<(), ReplicaError> {
+        let Envelope { group, to: target, from: _ } = envelope;
         let (this_group, this) = (self.id(), self.replica_id());
-        if (group, asked) == (this_group, this) {
+        if (group, target) == (this_group, this) {
             return Ok(());
         }
-        Err(Refused::NotThisReplica { group, asked, this_group, this })
+        Err(ReplicaError::NotThisReplica { group, target, this_group, this })
     }
 }
 
-pub(crate) fn stopped(error: impl Display) -> Refused {
-    Refused::Stopped { reason: error.to_string() }
+pub(crate) fn stopped(error: impl Display) -> ReplicaError {
+    ReplicaError::Stopped { reason: error.to_string() }
 }

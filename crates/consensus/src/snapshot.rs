@@ -4,29 +4,29 @@
 //! a receiver pulls it (`incoming`, `pull`), checks every byte (`manifest`), keeps what it has over
 //! breaks and restarts (`staging`), and hands it to openraft and the machine when it is complete.
 
-#[cfg(feature = "fuzzing")]
-mod again;
 mod checkpoint;
+mod cleanup;
 mod config;
 mod incoming;
-mod leftovers;
 mod manifest;
 mod message;
 mod outgoing;
-mod pace;
 mod pull;
-mod room;
+mod rate_limit;
+#[cfg(feature = "fuzzing")]
+mod reencode;
 mod sending;
+mod space;
 mod staging;
 
-#[cfg(feature = "fuzzing")]
-pub(crate) use again::{fetch_again, offer_again, offer_answer_again};
+pub(crate) use cleanup::clear;
 pub use config::{SnapshotOptions, Snapshots};
 pub(crate) use incoming::Incoming;
-pub(crate) use leftovers::clear;
 #[cfg(feature = "fuzzing")]
-pub(crate) use manifest::again as manifest_again;
-pub(crate) use message::{fetch_answer, fetch_in, offer_answer, offer_in};
+pub(crate) use manifest::reencode as reencode_manifest;
+pub(crate) use message::{decode_fetch, decode_offer, fetch_response, offer_response};
 pub(crate) use outgoing::Outgoing;
-pub use room::LeftFree;
+#[cfg(feature = "fuzzing")]
+pub(crate) use reencode::{reencode_fetch, reencode_offer, reencode_offer_response};
 pub(crate) use sending::SendError;
+pub use space::ReservedSpace;

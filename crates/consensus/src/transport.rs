@@ -112,10 +112,10 @@ impl AppendMessage {
 
 /// A message or its answer did not arrive, or the other side refused it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unreached {
+pub enum TransportError {
     /// There is no connection and none can be made now.
     #[error("{peer} cannot be reached: {reason}")]
-    NoLink {
+    NotConnected {
         /// Whom it was for.
         peer: Peer,
         /// What is missing.
@@ -123,15 +123,15 @@ pub enum Unreached {
     },
     /// No answer in time.
     #[error("{peer} has not answered within {within:?}")]
-    Late {
+    Timeout {
         /// Whom it was for.
         peer: Peer,
         /// How long was waited.
         within: Duration,
     },
-    /// [`crate::Refused`], as the other side said it, or its node knows no such replica.
+    /// [`crate::ReplicaError`], as the other side said it, or its node knows no such replica.
     #[error("{peer} refused: {reason}")]
-    Refused {
+    Rejected {
         /// Whom it was for.
         peer: Peer,
         /// Why.
@@ -140,7 +140,7 @@ pub enum Unreached {
 }
 
 /// The answers to an append stream, one per message and in their order, until an error.
-pub type Answers = BoxStream<'static, Result<Bytes, Unreached>>;
+pub type AppendResponses = BoxStream<'static, Result<Bytes, TransportError>>;
 
 /// Reaches the replicas on other nodes. One for all groups of a node.
 ///
@@ -150,13 +150,13 @@ pub type Answers = BoxStream<'static, Result<Bytes, Unreached>>;
 pub trait Transport: fmt::Debug + Send + Sync + 'static {
     /// Carries one message and its answer. Gives up after `within`; a connection that is being
     /// made goes on being made.
-    fn ask(
+    fn request(
         &self,
         to: Peer,
         kind: MessageKind,
         body: Bytes,
         within: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, Unreached>>;
+    ) -> BoxFuture<'static, Result<Bytes, TransportError>>;
 
     /// Opens an append stream, within `within`. `messages` is polled no faster than the other side
     /// takes them: what is under way is bounded, in bytes. The stream ends on both sides when
@@ -167,29 +167,35 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
         to: Peer,
         messages: BoxStream<'static, AppendMessage>,
         within: Duration,
-    ) -> BoxFuture<'static, Result<Answers, Unreached>>;
+    ) -> BoxFuture<'static, Result<AppendResponses, TransportError>>;
 
-    /// Asks for a piece of a snapshot and carries it back: up to [`FETCH_ANSWER_BYTES_MAX`] bytes.
+    /// Asks for a piece of a snapshot and carries it back: up to [`FETCH_RESPONSE_BYTES_MAX`] bytes.
     /// Bulk: a transport keeps it off the ways of everything else. Gives up after `within`.
-    fn fetch(&self, from: Peer, request: Bytes, within: Duration) -> BoxFuture<'static, Result<Bytes, Unreached>>;
+    fn fetch(&self, from: Peer, request: Bytes, within: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>>;
 }
 
 /// Bytes of the answer to a fetch: a piece and what is put before it.
-pub const FETCH_ANSWER_BYTES_MAX: usize = (1 << 20) + 16;
+pub const FETCH_RESPONSE_BYTES_MAX: usize = (1 << 20) + 16;
 
 /// Reaches nobody: for groups of one replica.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoPeers;
 
 impl NoPeers {
-    fn unreached(peer: Peer) -> Unreached {
-        Unreached::NoLink { peer, reason: "this node has no node-to-node transport".to_owned() }
+    fn transport_error(peer: Peer) -> TransportError {
+        TransportError::NotConnected { peer, reason: "this node has no node-to-node transport".to_owned() }
     }
 }
 
 impl Transport for NoPeers {
-    fn ask(&self, to: Peer, _: MessageKind, _: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, Unreached>> {
-        async move { Err(Self::unreached(to)) }.boxed()
+    fn request(
+        &self,
+        to: Peer,
+        _: MessageKind,
+        _: Bytes,
+        _: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
+        async move { Err(Self::transport_error(to)) }.boxed()
     }
 
     fn append(
@@ -197,12 +203,12 @@ impl Transport for NoPeers {
         to: Peer,
         _: BoxStream<'static, AppendMessage>,
         _: Duration,
-    ) -> BoxFuture<'static, Result<Answers, Unreached>> {
-        async move { Err(Self::unreached(to)) }.boxed()
+    ) -> BoxFuture<'static, Result<AppendResponses, TransportError>> {
+        async move { Err(Self::transport_error(to)) }.boxed()
     }
 
-    fn fetch(&self, from: Peer, _: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, Unreached>> {
-        async move { Err(Self::unreached(from)) }.boxed()
+    fn fetch(&self, from: Peer, _: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
+        async move { Err(Self::transport_error(from)) }.boxed()
     }
 }
 

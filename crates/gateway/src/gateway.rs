@@ -75,7 +75,7 @@ impl Default for GatewayOptions {
             scaling: ScalingRules::AWS,
             limits_call_rates: false,
             calls_per_second: CallsPerSecond::default(),
-            subscription_duration: limits::SUBSCRIPTION_LASTS,
+            subscription_duration: limits::SUBSCRIPTION_DURATION,
             subscription_idle: Duration::from_secs(5),
             event_bytes_max: 512 * 1024,
             kms: Arc::new(NoKeys),

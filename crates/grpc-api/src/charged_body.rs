@@ -8,7 +8,7 @@
 //! that is not taken. What a produce stream has taken in is on its way to the disks, and does not.
 
 use crate::message_lengths::MessageLengths;
-use anabranch_runtime::{BudgetSpent, Charge, ClientWait, MemoryBudget, charge_ahead};
+use anabranch_runtime::{BudgetExhausted, Charge, ClientWait, MemoryBudget, charge_ahead};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use parking_lot::Mutex;
@@ -63,14 +63,14 @@ impl CallBytes {
         CallBytes { state, memory, gives_up }
     }
 
-    fn arrived(&self, bytes: &[u8]) -> Result<(), BudgetSpent> {
+    fn arrived(&self, bytes: &[u8]) -> Result<(), BudgetExhausted> {
         let mut state = self.state.lock();
         let held = state.held + bytes.len();
         state.charge.grow_to(cost(held))?;
         state.held = held;
         state.lengths.pass(bytes);
         let taken = state.charge.bytes();
-        state.wait.get_or_insert_with(|| self.wait_for_client(taken)).holds(taken);
+        state.wait.get_or_insert_with(|| self.wait_for_client(taken)).set_bytes(taken);
         Ok(())
     }
 
@@ -106,7 +106,7 @@ impl CallBytes {
     }
 
     /// A part of the answer, charged until the client has taken it.
-    pub fn outgoing(&self, part: Bytes) -> Result<Bytes, BudgetSpent> {
+    pub fn outgoing(&self, part: Bytes) -> Result<Bytes, BudgetExhausted> {
         if part.len() <= SMALL_PART_BYTES {
             return Ok(part);
         }
@@ -146,7 +146,7 @@ impl CallBytes {
         let keep = cost(state.held);
         state.charge.shrink_to(keep);
         if let Some(wait) = &state.wait {
-            wait.holds(keep);
+            wait.set_bytes(keep);
         }
     }
 }
@@ -199,7 +199,7 @@ impl Body for ChargedBody {
                 }
                 Ok(frame)
             }
-            Err(BudgetSpent) => Err(Box::new(no_memory())),
+            Err(BudgetExhausted) => Err(Box::new(no_memory())),
         }))
     }
 
@@ -233,7 +233,7 @@ mod tests {
         let (bytes, _) = call(&memory);
         bytes.arrived(&[0; 20_000]).expect("it fits");
         assert_eq!(memory.free_bytes(), 100_000 - 49_152);
-        assert_eq!(bytes.arrived(&[0; 30_000]), Err(BudgetSpent));
+        assert_eq!(bytes.arrived(&[0; 30_000]), Err(BudgetExhausted));
         bytes.release(15_000);
         assert_eq!(memory.free_bytes(), 100_000 - 16_384);
         bytes.arrived(&[0; 45_000]).expect_err("the last step is not there");
@@ -250,7 +250,7 @@ mod tests {
         whole.complete();
         tokio::time::advance(SLOW_AFTER).await;
         let (late, of_late) = call(&memory);
-        assert_eq!(late.arrived(&[0; 20_000]), Err(BudgetSpent));
+        assert_eq!(late.arrived(&[0; 20_000]), Err(BudgetExhausted));
         assert_eq!((of_part.is_cancelled(), of_whole.is_cancelled(), of_late.is_cancelled()), (true, false, false));
     }
 
@@ -285,7 +285,7 @@ mod tests {
         let (bytes, _) = call(&memory);
         let part = bytes.outgoing(Bytes::from(vec![7; 9_000])).expect("it fits");
         assert_eq!(memory.free_bytes(), 1_000);
-        assert_eq!(bytes.outgoing(Bytes::from(vec![7; 9_000])), Err(BudgetSpent));
+        assert_eq!(bytes.outgoing(Bytes::from(vec![7; 9_000])), Err(BudgetExhausted));
         assert!(bytes.outgoing(Bytes::from_static(b"small")).is_ok());
         drop(part);
         assert_eq!(memory.free_bytes(), 10_000);

@@ -3,7 +3,7 @@
 
 use crate::charged_body::{CallBytes, no_memory};
 use crate::metrics::{self, Present};
-use anabranch_runtime::{BudgetSpent, Charge, Clock};
+use anabranch_runtime::{BudgetExhausted, Charge, Clock};
 use bytes::Bytes;
 use http::HeaderMap;
 use hyper::body::{Body, Frame, SizeHint};
@@ -82,7 +82,7 @@ impl Body for ObservedBody {
             }
             Ok(data) => match self.bytes.outgoing(data) {
                 Ok(data) => Ok(Frame::data(data)),
-                Err(BudgetSpent) => {
+                Err(BudgetExhausted) => {
                     // The call's end, as its client reads it; an error of the body would break it off.
                     self.has_no_memory = true;
                     let mut trailers = HeaderMap::new();

@@ -98,14 +98,14 @@ impl BodyReader {
             if length > self.bytes_max {
                 return Err(BodyError::TooLarge);
             }
-            charge.grow_to_claiming(cost(length)).await.map_err(|_| BodyError::NoMemory)?;
+            charge.grow_to_reclaiming(cost(length)).await.map_err(|_| BodyError::NoMemory)?;
             if let Some(hash) = &mut hash {
                 hash.update(&data);
             }
             pieces.push(data);
             if !body.is_end_stream() {
                 let wait = || self.memory.wait_for_client(charge.bytes(), needed_elsewhere.clone());
-                waits.get_or_insert_with(wait).holds(charge.bytes());
+                waits.get_or_insert_with(wait).set_bytes(charge.bytes());
             }
         }
         let hash = hash.map(|context| context.finish());

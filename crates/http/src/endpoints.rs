@@ -4,7 +4,7 @@ use crate::connection::ConnectionState;
 use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES, buffered, full_body};
 use crate::server::HttpServer;
 use crate::unauthenticated::is_charged;
-use anabranch_runtime::BudgetSpent;
+use anabranch_runtime::BudgetExhausted;
 use bytes::Bytes;
 use http::request::Parts;
 use http::{Response, StatusCode};
@@ -76,8 +76,8 @@ impl HttpServer {
         }
         match self.hold_until_read(response.body.clone(), connection).await {
             Ok(body) => EndpointResponse { body, ..response }.into_http(),
-            Err(BudgetSpent) if is_small => response.into_http(),
-            Err(BudgetSpent) => {
+            Err(BudgetExhausted) if is_small => response.into_http(),
+            Err(BudgetExhausted) => {
                 buffered(StatusCode::SERVICE_UNAVAILABLE, "text/plain", NO_MEMORY.into()).map(full_body)
             }
         }

@@ -8,7 +8,7 @@
 use crate::body::{BodyError, Collected};
 use crate::connection::ConnectionState;
 use crate::server::{HttpServer, PUBLIC_BYTES};
-use anabranch_runtime::BudgetSpent;
+use anabranch_runtime::BudgetExhausted;
 use bytes::Bytes;
 use http::Version;
 use http::request::Parts;
@@ -70,7 +70,7 @@ impl HttpServer {
         }
         let bytes = REQUEST_OVERHEAD_BYTES + head_bytes(head) + head.headers.len() * HEADER_OVERHEAD_BYTES;
         let mut charge = self.public_memory.open();
-        charge.grow_to_claiming(bytes).await.ok()?;
+        charge.grow_to_reclaiming(bytes).await.ok()?;
         let reclaimed = CancellationToken::new();
         let _wait = self.public_memory.wait_for_client(charge.bytes(), reclaimed.clone());
         reclaimed.run_until_cancelled(read).await
@@ -88,7 +88,7 @@ impl HttpServer {
         if !is_charged(head, connection) {
             return body;
         }
-        self.hold_until_read(body.clone(), connection).await.unwrap_or_else(|BudgetSpent| {
+        self.hold_until_read(body.clone(), connection).await.unwrap_or_else(|BudgetExhausted| {
             connection.close_if_unauthenticated.cancel();
             body
         })
@@ -98,14 +98,14 @@ impl HttpServer {
     /// necessary. The charge is capped, so that a body of any size fits when it is alone.
     ///
     /// # Errors
-    /// [`BudgetSpent`] if it does not fit.
+    /// [`BudgetExhausted`] if it does not fit.
     pub(crate) async fn hold_until_read(
         &self,
         body: Bytes,
         connection: &ConnectionState,
-    ) -> Result<Bytes, BudgetSpent> {
+    ) -> Result<Bytes, BudgetExhausted> {
         let mut charge = self.public_memory.open();
-        charge.grow_to_claiming(PUBLIC_BYTES.min(REQUEST_OVERHEAD_BYTES + body.len())).await?;
+        charge.grow_to_reclaiming(PUBLIC_BYTES.min(REQUEST_OVERHEAD_BYTES + body.len())).await?;
         Ok(charge.hold_for_client(body, connection.close_if_unauthenticated.clone()))
     }
 }

@@ -81,39 +81,39 @@ impl KeyFile {
     ///
     /// # Errors
     /// [`KeyFileError::Unreadable`] when the disk refuses.
-    pub fn make(&self) -> Result<(), KeyFileError> {
-        let beside = self.path.with_extension(format!("{:032x}", self.random.u128()));
-        let made = write_new(&beside, MasterKeys::new_text(&*self.random).as_bytes()).and_then(|()| {
+    pub fn create_if_missing(&self) -> Result<(), KeyFileError> {
+        let temporary = self.path.with_extension(format!("{:032x}", self.random.u128()));
+        let created = write_new(&temporary, MasterKeys::new_text(&*self.random).as_bytes()).and_then(|()| {
             // Unlike a rename, a link replaces nothing.
-            match fs::hard_link(&beside, &self.path) {
+            match fs::hard_link(&temporary, &self.path) {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
                 linked => linked,
             }
         });
-        let removed = fs::remove_file(&beside);
+        let removed = fs::remove_file(&temporary);
         let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        let made = made.and(removed).and_then(|()| File::open(directory)?.sync_all());
-        made.map_err(|source| KeyFileError::Unreadable { path: self.path.clone(), source })
+        let created = created.and(removed).and_then(|()| File::open(directory)?.sync_all());
+        created.map_err(|source| KeyFileError::Unreadable { path: self.path.clone(), source })
     }
 
     /// Reads the file off the threads that serve others, and asks there what is to be made of it.
-    async fn ask<T: Send + 'static>(
+    async fn with_keys<T: Send + 'static>(
         &self,
-        question: impl FnOnce(Result<MasterKeys, KeyFileError>) -> Result<T, KmsError> + Send + 'static,
+        action: impl FnOnce(Result<MasterKeys, KeyFileError>) -> Result<T, KmsError> + Send + 'static,
     ) -> Result<T, KmsError> {
         let file = self.clone();
-        let asked = async {
+        let call = async {
             let turn = Arc::clone(&self.reads).acquire_owned().await.expect("the semaphore is never closed");
             // The read goes on, and has its turn, also when nobody waits for it any more.
             let read = blocking(move || {
                 let _turn = turn;
-                question(file.read())
+                action(file.read())
             });
             read.await
         };
         let unavailable = |reason: String| Err(KmsError::Unavailable { reason });
-        match tokio::time::timeout(READ_WITHIN, asked).await {
-            Ok(answered) => answered.unwrap_or_else(|error| unavailable(error.to_string())),
+        match tokio::time::timeout(READ_WITHIN, call).await {
+            Ok(result) => result.unwrap_or_else(|error| unavailable(error.to_string())),
             Err(_) => unavailable(format!("{} was not read within {READ_WITHIN:?}", self.path.display())),
         }
     }
@@ -127,14 +127,14 @@ fn write_new(path: &Path, text: &[u8]) -> io::Result<()> {
 }
 
 impl Kms for KeyFile {
-    fn make_data_key<'a>(
+    fn generate_data_key<'a>(
         &'a self,
         key: &'a KmsKeyId,
         stream: StreamUid,
     ) -> BoxFuture<'a, Result<WrappedKey, KmsError>> {
         let (name, random) = (key.clone(), Arc::clone(&self.random));
-        Box::pin(self.ask(move |keys| match keys {
-            Ok(keys) => keys.make_data_key(&name, stream, &*random),
+        Box::pin(self.with_keys(move |keys| match keys {
+            Ok(keys) => keys.generate_data_key(&name, stream, &*random),
             Err(error) => Err(KmsError::NotFound { key: name, reason: error.to_string() }),
         }))
     }
@@ -145,7 +145,7 @@ impl Kms for KeyFile {
         stream: StreamUid,
     ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
         let (own, path) = (wrapped.clone(), self.path.clone());
-        Box::pin(self.ask(move |keys| match keys {
+        Box::pin(self.with_keys(move |keys| match keys {
             Ok(keys) => keys.unwrap_data_key(&own, stream),
             // A file that is there and cannot be read, or has a line that is wrong, may be right in a moment.
             Err(error) if path.exists() => Err(KmsError::Unavailable { reason: error.to_string() }),
@@ -176,13 +176,13 @@ mod tests {
     async fn a_made_file_is_its_owners_only_and_stays_as_it_is() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let (first, second) = (key_file(scratch.path(), 1), key_file(scratch.path(), 2));
-        first.make().expect("made");
+        first.create_if_missing().expect("made");
         let text = fs::read_to_string(first.path()).expect("there");
         assert_eq!(fs::metadata(first.path()).expect("there").permissions().mode() & 0o777, 0o600);
-        second.make().expect("found");
+        second.create_if_missing().expect("found");
         assert_eq!(fs::read_to_string(second.path()).expect("there"), text);
         assert_eq!(fs::read_dir(scratch.path()).expect("listed").count(), 1, "nothing is left beside it");
-        let wrapped = first.make_data_key(&service_key(), STREAM).await.expect("a key of this name");
+        let wrapped = first.generate_data_key(&service_key(), STREAM).await.expect("a key of this name");
         assert_eq!(
             first.unwrap_data_key(&wrapped, STREAM).await.expect("its own"),
             second.unwrap_data_key(&wrapped, STREAM).await.expect("the same file")
@@ -193,10 +193,10 @@ mod tests {
     async fn a_file_that_is_gone_is_missed_and_one_that_is_back_is_found() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let file = key_file(scratch.path(), 1);
-        let missing = file.make_data_key(&service_key(), STREAM).await;
+        let missing = file.generate_data_key(&service_key(), STREAM).await;
         assert!(matches!(missing, Err(KmsError::NotFound { .. })), "{missing:?}");
-        file.make().expect("made");
-        let wrapped = file.make_data_key(&service_key(), STREAM).await.expect("a key of this name");
+        file.create_if_missing().expect("made");
+        let wrapped = file.generate_data_key(&service_key(), STREAM).await.expect("a key of this name");
         let away = scratch.path().join("away");
         fs::rename(file.path(), &away).expect("moved");
         let denied = file.unwrap_data_key(&wrapped, STREAM).await;
@@ -214,23 +214,23 @@ mod tests {
             let (mount, hangs) = mpsc::channel::<()>();
             mounts.push(mount);
             let begins = Arc::clone(&begun);
-            let asked = file.ask(move |_| {
+            let call = file.with_keys(move |_| {
                 begins.fetch_add(1, Ordering::Relaxed);
                 // Until the test ends.
                 let _ = hangs.recv();
                 Ok(())
             });
             // Time does not pass by itself while a thread is blocked.
-            let patience = async {
+            let deadline = async {
                 for _ in 0..10 {
                     tokio::time::advance(READ_WITHIN).await;
                 }
             };
-            let told = tokio::select! {
-                told = asked => told,
-                () = patience => panic!("it is waited for"),
+            let outcome = tokio::select! {
+                outcome = call => outcome,
+                () = deadline => panic!("it is waited for"),
             };
-            assert!(matches!(told, Err(KmsError::Unavailable { .. })), "{told:?}");
+            assert!(matches!(outcome, Err(KmsError::Unavailable { .. })), "{outcome:?}");
         }
         assert!(begun.load(Ordering::Relaxed) <= READS_MAX);
     }
@@ -239,8 +239,8 @@ mod tests {
     async fn a_file_with_a_wrong_line_is_a_reason_to_ask_again() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let file = key_file(scratch.path(), 1);
-        file.make().expect("made");
-        let wrapped = file.make_data_key(&service_key(), STREAM).await.expect("a key of this name");
+        file.create_if_missing().expect("made");
+        let wrapped = file.generate_data_key(&service_key(), STREAM).await.expect("a key of this name");
         fs::write(file.path(), "half a li").expect("written");
         let unavailable = file.unwrap_data_key(&wrapped, STREAM).await;
         assert!(matches!(unavailable, Err(KmsError::Unavailable { .. })), "{unavailable:?}");

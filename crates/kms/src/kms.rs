@@ -15,8 +15,11 @@ pub trait Kms: Send + Sync + Debug + 'static {
     ///
     /// # Errors
     /// [`KmsError`].
-    fn make_data_key<'a>(&'a self, key: &'a KmsKeyId, stream: StreamUid)
-    -> BoxFuture<'a, Result<WrappedKey, KmsError>>;
+    fn generate_data_key<'a>(
+        &'a self,
+        key: &'a KmsKeyId,
+        stream: StreamUid,
+    ) -> BoxFuture<'a, Result<WrappedKey, KmsError>>;
 
     /// The data key inside `wrapped`, which was made for `stream` and opens for no other.
     ///

@@ -97,7 +97,7 @@ impl MasterKeys {
     }
 
     /// Makes a data key for `stream` under the key that `name` names.
-    pub(crate) fn make_data_key(
+    pub(crate) fn generate_data_key(
         &self,
         name: &KmsKeyId,
         stream: StreamUid,
@@ -153,20 +153,21 @@ impl MasterKey {
         random.fill(&mut nonce);
         let mut bytes = vec![WRAPPED_VERSION];
         bytes.extend_from_slice(&nonce);
-        let mut sealed = data_key.bytes().to_vec();
+        let mut ciphertext = data_key.bytes().to_vec();
         let nonce = Nonce::assume_unique_for_key(nonce);
-        let sealing = self.cipher().seal_in_place_append_tag(nonce, Aad::from(self.associated(stream)), &mut sealed);
-        sealing.expect("32 bytes are far below the cipher's limit");
-        bytes.extend_from_slice(&sealed);
+        let encrypted =
+            self.cipher().seal_in_place_append_tag(nonce, Aad::from(self.associated(stream)), &mut ciphertext);
+        encrypted.expect("32 bytes are far below the cipher's limit");
+        bytes.extend_from_slice(&ciphertext);
         WrappedKey { master: self.id.clone(), bytes }
     }
 
     /// None when it is nothing that this key has wrapped for `stream`.
     fn open(&self, bytes: &[u8], stream: StreamUid) -> Option<DataKey> {
-        let (nonce, sealed) = bytes.strip_prefix(&[WRAPPED_VERSION])?.split_at_checked(NONCE_LEN)?;
+        let (nonce, ciphertext) = bytes.strip_prefix(&[WRAPPED_VERSION])?.split_at_checked(NONCE_LEN)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
-        let mut sealed = sealed.to_vec();
-        let opened = self.cipher().open_in_place(nonce, Aad::from(self.associated(stream)), &mut sealed).ok()?;
+        let mut ciphertext = ciphertext.to_vec();
+        let opened = self.cipher().open_in_place(nonce, Aad::from(self.associated(stream)), &mut ciphertext).ok()?;
         Some(DataKey::new((&*opened).try_into().ok()?))
     }
 

@@ -12,7 +12,7 @@ pub struct NoKeys;
 const REASON: &str = "this node has no key file";
 
 impl Kms for NoKeys {
-    fn make_data_key<'a>(&'a self, key: &'a KmsKeyId, _: StreamUid) -> BoxFuture<'a, Result<WrappedKey, KmsError>> {
+    fn generate_data_key<'a>(&'a self, key: &'a KmsKeyId, _: StreamUid) -> BoxFuture<'a, Result<WrappedKey, KmsError>> {
         Box::pin(ready(Err(KmsError::NotFound { key: key.clone(), reason: REASON.to_owned() })))
     }
 

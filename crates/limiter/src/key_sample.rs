@@ -17,7 +17,7 @@ const KEYS_MAX: usize = 128;
 /// Fewer keys say nothing. A shard that is full of records of 1 MiB gets so many in some seconds.
 const KEYS_MIN: usize = 12;
 /// What is so much older counts 1/e.
-const FADES_IN: Duration = Duration::from_secs(10);
+const DECAY_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy)]
 struct Sampled {
@@ -31,7 +31,7 @@ pub(crate) struct KeySample {
     /// In the order of their ranks.
     kept: Vec<Sampled>,
     /// xorshift64; never 0.
-    chance: u64,
+    rng_state: u64,
 }
 
 impl KeySample {
@@ -39,13 +39,13 @@ impl KeySample {
     pub fn new(seed: u64) -> Self {
         // Of a small number the generator's first draws are small as well.
         let mixed = seed.wrapping_add(0x9e37_79b9_7f4a_7c15).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        KeySample { kept: Vec::new(), chance: mixed | 1 }
+        KeySample { kept: Vec::new(), rng_state: mixed | 1 }
     }
 
     /// A record of `weight`, at least 1, that came `now`. Times may not go back by much: an earlier one
     /// counts as older.
     pub fn add(&mut self, key: HashKey, weight: u64, now: Duration) {
-        let fresh = now.as_secs_f64() / FADES_IN.as_secs_f64();
+        let fresh = now.as_secs_f64() / DECAY_TIME.as_secs_f64();
         let rank = (-self.draw().ln()).ln() - (weight.max(1) as f64).ln() - fresh;
         if self.kept.len() == KEYS_MAX {
             if self.kept[KEYS_MAX - 1].rank <= rank {
@@ -75,11 +75,11 @@ impl KeySample {
 
     /// A number drawn evenly from between 0 and 1, both excluded.
     fn draw(&mut self) -> f64 {
-        self.chance ^= self.chance << 13;
-        self.chance ^= self.chance >> 7;
-        self.chance ^= self.chance << 17;
+        self.rng_state ^= self.rng_state << 13;
+        self.rng_state ^= self.rng_state >> 7;
+        self.rng_state ^= self.rng_state << 17;
         // 52 bits and a half: neither end can come out.
-        ((self.chance >> 12) as f64 + 0.5) / (1u64 << 52) as f64
+        ((self.rng_state >> 12) as f64 + 0.5) / (1u64 << 52) as f64
     }
 }
 

@@ -13,7 +13,7 @@ mod shard_load;
 mod token_bucket;
 
 pub use load_meter::LoadMeter;
-pub use on_demand::{HotKey, OpenShard, Plan, Reshape, ShardBounds, plan};
+pub use on_demand::{HotKey, OpenShard, Plan, ShardBounds, ShardChange, plan};
 pub use shard_budget::{Bucket, Consumed, Exceeded, ShardBudget};
 pub use shard_limits::ShardLimits;
 pub use shard_load::{Cut, HeaviestKey, LoadRate, ShardLoad};

@@ -16,7 +16,7 @@ pub(crate) const QUIET_BELOW_PER_MILLE: u64 = 125;
 /// What comes within this span counts as coming at once.
 const STEP: Duration = Duration::from_millis(100);
 /// A rate is not told of a shorter time: a single record would make it boundless.
-const MEASURED_LEAST: Duration = Duration::from_secs(1);
+const MEASURED_MIN: Duration = Duration::from_secs(1);
 /// Without a record for so long, the keys of the last ones say nothing any more.
 const KEYS_KEPT_FOR: Duration = Duration::from_secs(60);
 /// What a record weighs beside its bytes, so that bytes and records are near their limits at the same
@@ -25,15 +25,15 @@ const RECORD_WEIGHT: u64 = SHARD_WRITE_BYTES_PER_SECOND / SHARD_WRITE_RECORDS_PE
 
 /// Sums over the past, of which what came a window ago counts 1/e.
 #[derive(Debug, Clone)]
-struct Fading {
+struct DecayingSum {
     window: Duration,
     bytes: f64,
     records: f64,
 }
 
-impl Fading {
+impl DecayingSum {
     fn new(window: Duration) -> Self {
-        Fading { window, bytes: 0.0, records: 0.0 }
+        DecayingSum { window, bytes: 0.0, records: 0.0 }
     }
 
     /// What is left after `elapsed`.
@@ -41,7 +41,7 @@ impl Fading {
         (-elapsed.as_secs_f64() / self.window.as_secs_f64()).exp()
     }
 
-    fn fade(&mut self, elapsed: Duration) {
+    fn decay(&mut self, elapsed: Duration) {
         let left = self.left(elapsed);
         self.bytes *= left;
         self.records *= left;
@@ -50,7 +50,7 @@ impl Fading {
     /// Per second, when the sums began `age` ago: an even load has the same rate from its first second
     /// on.
     fn rate(&self, age: Duration) -> LoadRate {
-        let seconds = self.window.as_secs_f64() * (1.0 - self.left(age.max(MEASURED_LEAST)));
+        let seconds = self.window.as_secs_f64() * (1.0 - self.left(age.max(MEASURED_MIN)));
         let per_second = |sum: f64| (sum / seconds).round() as u64;
         LoadRate { bytes_per_second: per_second(self.bytes), records_per_second: per_second(self.records) }
     }
@@ -60,16 +60,16 @@ impl Fading {
 #[derive(Debug, Clone)]
 pub struct LoadMeter {
     began: Duration,
-    /// Up to when the sums have faded; `began <= faded_to`.
-    faded_to: Duration,
+    /// Up to when the sums have faded; `began <= decayed_to`.
+    decayed_to: Duration,
     /// When the last record came.
     written: Duration,
     /// When there was last more to do than next to nothing.
     busy: Duration,
-    short: Fading,
-    long: Fading,
+    short: DecayingSum,
+    long: DecayingSum,
     /// Records only.
-    refused: Fading,
+    throttled: DecayingSum,
     keys: KeySample,
 }
 
@@ -79,12 +79,12 @@ impl LoadMeter {
     pub fn new(seed: u64, now: Duration) -> Self {
         LoadMeter {
             began: now,
-            faded_to: now,
+            decayed_to: now,
             written: now,
             busy: now,
-            short: Fading::new(SHORT),
-            long: Fading::new(LONG),
-            refused: Fading::new(SHORT),
+            short: DecayingSum::new(SHORT),
+            long: DecayingSum::new(LONG),
+            throttled: DecayingSum::new(SHORT),
             keys: KeySample::new(seed),
         }
     }
@@ -95,46 +95,46 @@ impl LoadMeter {
     }
 
     /// A record of `bytes` data and key bytes came, and was refused by the shard's limits or not.
-    pub fn note(&mut self, key: HashKey, bytes: u64, is_refused: bool, now: Duration) {
-        if now.saturating_sub(self.faded_to) >= STEP {
-            self.fade_to(now);
+    pub fn note(&mut self, key: HashKey, bytes: u64, is_throttled: bool, now: Duration) {
+        if now.saturating_sub(self.decayed_to) >= STEP {
+            self.decay_to(now);
         }
         self.written = self.written.max(now);
         for sums in [&mut self.short, &mut self.long] {
             sums.bytes += bytes as f64;
             sums.records += 1.0;
         }
-        self.refused.records += f64::from(u8::from(is_refused));
+        self.throttled.records += f64::from(u8::from(is_throttled));
         self.keys.add(key, bytes + RECORD_WEIGHT, now);
     }
 
     /// What the shard is asked to take, and where its keys are.
     pub fn load(&mut self, now: Duration) -> ShardLoad {
-        self.fade_to(now);
-        let age = self.faded_to - self.began;
+        self.decay_to(now);
+        let age = self.decayed_to - self.began;
         let (cut, heaviest) = self.keys.shape();
         ShardLoad {
             measured_for: age,
             short: self.short.rate(age),
             long: self.long.rate(age),
-            refused_per_second: self.refused.rate(age).records_per_second,
-            quiet_for: self.faded_to - self.busy,
+            refused_per_second: self.throttled.rate(age).records_per_second,
+            quiet_for: self.decayed_to - self.busy,
             cut,
             heaviest,
         }
     }
 
     /// A clock that goes back counts as standing still.
-    fn fade_to(&mut self, now: Duration) {
+    fn decay_to(&mut self, now: Duration) {
         // Before the sums fade: what came since the last time was never looked at. Over the whole window, however young
         // the meter is: a batch now and then is next to nothing.
         if self.short.rate(Duration::MAX).per_mille() >= QUIET_BELOW_PER_MILLE {
-            self.busy = self.faded_to;
+            self.busy = self.decayed_to;
         }
-        let elapsed = now.saturating_sub(self.faded_to);
-        self.faded_to += elapsed;
-        for sums in [&mut self.short, &mut self.long, &mut self.refused] {
-            sums.fade(elapsed);
+        let elapsed = now.saturating_sub(self.decayed_to);
+        self.decayed_to += elapsed;
+        for sums in [&mut self.short, &mut self.long, &mut self.throttled] {
+            sums.decay(elapsed);
         }
         if now.saturating_sub(self.written) >= KEYS_KEPT_FOR {
             self.keys.clear();
@@ -149,18 +149,18 @@ mod tests {
 
     const START: Duration = Duration::from_secs(1_000);
 
-    /// Writes evenly for so long, `refused` of each thousand records in vain; when it ended.
+    /// Writes evenly for so long, `throttled` of each thousand records in vain; when it ended.
     fn write(
         meter: &mut LoadMeter,
         from: Duration,
         seconds: u64,
         per_second: u64,
         bytes: u64,
-        refused: u64,
+        throttled: u64,
     ) -> Duration {
         for nth in 0..seconds * per_second {
             let now = from + Duration::from_micros(nth * 1_000_000 / per_second);
-            meter.note(HashKey(u128::from(nth) << 90), bytes, nth % 1_000 < refused, now);
+            meter.note(HashKey(u128::from(nth) << 90), bytes, nth % 1_000 < throttled, now);
         }
         from + Duration::from_secs(seconds)
     }
@@ -205,9 +205,9 @@ mod tests {
         assert_eq!((load.short, load.cut), (LoadRate::default(), None));
         // Ten seconds' sums take a while to fade.
         assert!((3_570..=3_600).contains(&load.quiet_for.as_secs()), "{load:?}");
-        let murmuring = write(&mut meter, rested, 60, 50, 100, 0);
-        assert!(meter.load(murmuring).quiet_for > load.quiet_for, "50 records a second are next to nothing");
-        let busy = write(&mut meter, murmuring, 10, 500, 100, 0);
+        let trickle = write(&mut meter, rested, 60, 50, 100, 0);
+        assert!(meter.load(trickle).quiet_for > load.quiet_for, "50 records a second are next to nothing");
+        let busy = write(&mut meter, trickle, 10, 500, 100, 0);
         assert!(meter.load(busy).quiet_for < Duration::from_secs(1));
     }
 
@@ -234,13 +234,13 @@ mod tests {
         #[test]
         fn no_order_of_times_breaks_a_meter(
             records in prop::collection::vec((0u64..2_000_000, 0u64..11_000_000, any::<bool>(), any::<u128>()), 0..200),
-            asked in 0u64..3_000_000,
+            queried_at in 0u64..3_000_000,
         ) {
             let mut meter = LoadMeter::new(3, START);
-            for (millis, bytes, refused, key) in records {
-                meter.note(HashKey(key), bytes, refused, Duration::from_millis(millis));
+            for (millis, bytes, throttled, key) in records {
+                meter.note(HashKey(key), bytes, throttled, Duration::from_millis(millis));
             }
-            let load = meter.load(Duration::from_millis(asked));
+            let load = meter.load(Duration::from_millis(queried_at));
             prop_assert!(load.quiet_for <= load.measured_for);
             prop_assert!(load.refused_per_second <= load.short.records_per_second);
         }

@@ -21,7 +21,7 @@ const FULL_FOR: Duration = Duration::from_secs(5);
 /// How long a shard is measured before it is split for being half full.
 const HALF_FULL_FOR: Duration = Duration::from_secs(60);
 /// A split that takes less of a shard's load away, in thousandths, is in vain.
-const CUT_LEAST_PER_MILLE: u32 = 50;
+const CUT_MIN_PER_MILLE: u32 = 50;
 /// A key is hot by itself when it alone takes so much of what a shard takes, in thousandths. Somewhat
 /// less than all: a shard's other keys, too few to be worth a split, have the rest.
 const HOT_KEY_PER_MILLE: u64 = 900;
@@ -55,7 +55,7 @@ pub struct ShardBounds {
 
 /// What is to become of open shards. No shard is in two of a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reshape {
+pub enum ShardChange {
     /// Cut in two.
     Split {
         /// The shard.
@@ -87,7 +87,7 @@ pub struct HotKey {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Plan {
     /// All of one kind: splits go before merges.
-    pub reshapes: Vec<Reshape>,
+    pub steps: Vec<ShardChange>,
     /// The hot keys, one of a shard at most.
     pub hot_keys: Vec<HotKey>,
 }
@@ -98,18 +98,18 @@ pub struct Plan {
 pub fn plan(open: &[OpenShard], bounds: ShardBounds) -> Plan {
     let hot_keys = open.iter().filter_map(OpenShard::hot_key).collect();
     let count = u32::try_from(open.len()).unwrap_or(u32::MAX);
-    let room = usize::try_from(bounds.most.saturating_sub(count)).unwrap_or(usize::MAX).min(STEPS_MAX);
-    let mut reshapes = splits(open, room);
-    let missing = usize::try_from(bounds.least.saturating_sub(count)).unwrap_or(usize::MAX).min(room);
-    if reshapes.len() < missing {
-        let others = widest(open, &reshapes);
-        let wanted = missing - reshapes.len();
-        reshapes.extend(others.into_iter().take(wanted));
+    let limit = usize::try_from(bounds.most.saturating_sub(count)).unwrap_or(usize::MAX).min(STEPS_MAX);
+    let mut steps = splits(open, limit);
+    let missing = usize::try_from(bounds.least.saturating_sub(count)).unwrap_or(usize::MAX).min(limit);
+    if steps.len() < missing {
+        let others = widest(open, &steps);
+        let wanted = missing - steps.len();
+        steps.extend(others.into_iter().take(wanted));
     }
-    if reshapes.is_empty() {
-        reshapes = merges(open, count.saturating_sub(bounds.least));
+    if steps.is_empty() {
+        steps = merges(open, count.saturating_sub(bounds.least));
     }
-    Plan { reshapes, hot_keys }
+    Plan { steps, hot_keys }
 }
 
 impl OpenShard {
@@ -130,20 +130,20 @@ impl OpenShard {
 }
 
 /// Cuts hot shards at the median of their load, the hottest first, where that takes enough away.
-fn splits(open: &[OpenShard], room: usize) -> Vec<Reshape> {
+fn splits(open: &[OpenShard], limit: usize) -> Vec<ShardChange> {
     let worth = |shard: &&OpenShard| {
         let cut = shard.load.and_then(|load| load.cut);
-        shard.is_hot() && cut.is_some_and(|cut| cut.smaller_per_mille() >= CUT_LEAST_PER_MILLE)
+        shard.is_hot() && cut.is_some_and(|cut| cut.smaller_per_mille() >= CUT_MIN_PER_MILLE)
     };
     let mut hot: Vec<&OpenShard> = open.iter().filter(worth).collect();
     hot.sort_by_key(|shard| Reverse(shard.load.map_or(0, |load| load.short.per_mille())));
-    hot.into_iter().filter_map(split).take(room).collect()
+    hot.into_iter().filter_map(split).take(limit).collect()
 }
 
 /// The shards that are in no step yet, the widest first.
-fn widest(open: &[OpenShard], taken: &[Reshape]) -> Vec<Reshape> {
+fn widest(open: &[OpenShard], taken: &[ShardChange]) -> Vec<ShardChange> {
     let is_taken = |shard: &OpenShard| {
-        taken.iter().any(|step| matches!(step, Reshape::Split { shard: split, .. } if *split == shard.id))
+        taken.iter().any(|step| matches!(step, ShardChange::Split { shard: split, .. } if *split == shard.id))
     };
     let mut others: Vec<&OpenShard> = open.iter().filter(|shard| !is_taken(shard)).collect();
     others.sort_by_key(|shard| Reverse(shard.range.end().0 - shard.range.start().0));
@@ -152,20 +152,20 @@ fn widest(open: &[OpenShard], taken: &[Reshape]) -> Vec<Reshape> {
 
 /// At the median of its load where that is known and more than next to nothing, else in the middle of its range. None
 /// for a range of three keys or fewer, which the catalog does not split. Source: AWS, SplitShard.
-fn split(shard: &OpenShard) -> Option<Reshape> {
+fn split(shard: &OpenShard) -> Option<ShardChange> {
     let (start, end) = (shard.range.start().0, shard.range.end().0);
     if end - start < 3 {
         return None;
     }
     let middle = start + (end - start).div_ceil(2);
     // A few stray records say nothing of the keys to come.
-    let tells = |load: &ShardLoad| load.short.per_mille().max(load.long.per_mille()) >= QUIET_BELOW_PER_MILLE;
-    let at = shard.load.filter(tells).and_then(|load| load.cut).map_or(middle, |cut| cut.at.0);
-    Some(Reshape::Split { shard: shard.id, at: HashKey(at.clamp(start + 2, end - 1)) })
+    let is_significant = |load: &ShardLoad| load.short.per_mille().max(load.long.per_mille()) >= QUIET_BELOW_PER_MILLE;
+    let at = shard.load.filter(is_significant).and_then(|load| load.cut).map_or(middle, |cut| cut.at.0);
+    Some(ShardChange::Split { shard: shard.id, at: HashKey(at.clamp(start + 2, end - 1)) })
 }
 
 /// Makes pairs of neighbours one that were idle for long, `surplus` at the most.
-fn merges(open: &[OpenShard], surplus: u32) -> Vec<Reshape> {
+fn merges(open: &[OpenShard], surplus: u32) -> Vec<ShardChange> {
     let is_quiet =
         |shard: &OpenShard| shard.open_for >= QUIET_FOR && shard.load.is_some_and(|load| load.quiet_for >= QUIET_FOR);
     let limit = usize::try_from(surplus).unwrap_or(usize::MAX).min(STEPS_MAX);
@@ -178,7 +178,7 @@ fn merges(open: &[OpenShard], surplus: u32) -> Vec<Reshape> {
             && is_quiet(lower)
             && is_quiet(upper)
         {
-            merges.push(Reshape::Merge { lower: lower.id, upper: upper.id });
+            merges.push(ShardChange::Merge { lower: lower.id, upper: upper.id });
             rest = after;
         }
     }

@@ -80,9 +80,9 @@ impl ShardBudget {
 
     /// How far back consumption matters to [`ShardBudget::rebuilt`]: one second fills a bucket, the
     /// next one is what it may have been used in.
-    pub const LOOKS_BACK: Duration = Duration::from_secs(2);
+    pub const LOOKBACK: Duration = Duration::from_secs(2);
 
-    /// The budget of a shard whose leader changed, of what it took within [`ShardBudget::LOOKS_BACK`],
+    /// The budget of a shard whose leader changed, of what it took within [`ShardBudget::LOOKBACK`],
     /// oldest first.
     ///
     /// What was left before is not known, and nothing is assumed. So a shard that is used to its limit
@@ -90,7 +90,7 @@ impl ShardBudget {
     /// is as if this node had admitted `consumed` itself. Debt that is older is forgiven.
     pub fn rebuilt(limits: &ShardLimits, consumed: impl IntoIterator<Item = Consumed>, now: Duration) -> Self {
         let mut budget = ShardBudget::of(limits, |rate| TokenBucket::empty(rate, now));
-        let mut ago = ShardBudget::LOOKS_BACK;
+        let mut ago = ShardBudget::LOOKBACK;
         for event in consumed {
             budget.earn(ago.saturating_sub(event.ago));
             budget.write_bytes.charge(event.write_bytes, now);
@@ -171,10 +171,10 @@ impl ShardBudget {
 }
 
 fn longest_wait(ready: [(Bucket, Result<(), RateExceeded>); 2]) -> Result<(), Exceeded> {
-    let refusals = ready.into_iter().filter_map(|(bucket, result)| {
+    let errors = ready.into_iter().filter_map(|(bucket, result)| {
         result.err().map(|RateExceeded { retry_after }| Exceeded { bucket, retry_after })
     });
-    refusals.max_by_key(|exceeded| exceeded.retry_after).map_or(Ok(()), Err)
+    errors.max_by_key(|exceeded| exceeded.retry_after).map_or(Ok(()), Err)
 }
 
 #[cfg(test)]
@@ -189,8 +189,8 @@ mod tests {
         let mut budget = ShardBudget::new(&ShardLimits::default(), START);
         budget.admit_write(10, 2_000, START).expect("full");
         let before = budget.clone();
-        let refusal = budget.admit_write(10, 1, START).expect_err("records are in debt");
-        assert_eq!(refusal.bucket, Bucket::WriteRecords);
+        let error = budget.admit_write(10, 1, START).expect_err("records are in debt");
+        assert_eq!(error.bucket, Bucket::WriteRecords);
         assert_eq!(budget, before);
     }
 
@@ -198,8 +198,8 @@ mod tests {
     fn a_refusal_names_the_bucket_and_when_to_retry() {
         let mut budget = ShardBudget::new(&ShardLimits::default(), START);
         budget.admit_write(3 * 1024 * 1024, 1_500, START).expect("full");
-        let refusal = budget.admit_write(1, 1, START).expect_err("both are in debt");
-        assert_eq!(refusal.to_string(), "write bytes per second exceeded, retry after 2.000001s");
+        let error = budget.admit_write(1, 1, START).expect_err("both are in debt");
+        assert_eq!(error.to_string(), "write bytes per second exceeded, retry after 2.000001s");
     }
 
     #[test]
@@ -208,8 +208,8 @@ mod tests {
         (0..100).for_each(|_| budget.admit_following_read(START).expect("no bytes were read"));
         (0..5).for_each(|_| budget.admit_read_call(START).expect("all five calls are left"));
         budget.charge_read_bytes(3 * 1024 * 1024, START);
-        let refusal = budget.admit_following_read(START).expect_err("1 MiB of debt");
-        assert_eq!((refusal.bucket, refusal.retry_after.as_millis()), (Bucket::ReadBytes, 500));
+        let error = budget.admit_following_read(START).expect_err("1 MiB of debt");
+        assert_eq!((error.bucket, error.retry_after.as_millis()), (Bucket::ReadBytes, 500));
     }
 
     #[test]
@@ -222,9 +222,9 @@ mod tests {
         let later = START + Duration::from_secs(1);
         budget.admit_read_call(later).expect("a second later");
         budget.charge_read_bytes(10 * 1024 * 1024, later);
-        let refusal = budget.admit_read_call(later).expect_err("8 MiB of debt");
-        assert_eq!(refusal.bucket, Bucket::ReadBytes);
-        assert_eq!(refusal.retry_after.as_millis(), 4_000);
+        let error = budget.admit_read_call(later).expect_err("8 MiB of debt");
+        assert_eq!(error.bucket, Bucket::ReadBytes);
+        assert_eq!(error.retry_after.as_millis(), 4_000);
     }
 
     #[test]
@@ -287,7 +287,7 @@ mod tests {
                     taken.push((now, bytes));
                 }
             }
-            let lately = taken.iter().filter(|(at, _)| now - *at <= ShardBudget::LOOKS_BACK);
+            let lately = taken.iter().filter(|(at, _)| now - *at <= ShardBudget::LOOKBACK);
             let consumed = lately.map(|&(at, write_bytes)| Consumed {
                 ago: now - at, write_bytes, write_records: 1, ..Consumed::default()
             });

@@ -126,10 +126,10 @@ mod tests {
     fn a_full_bucket_admits_more_than_it_holds_and_then_pays_off() {
         let mut bucket = bucket(1_000);
         assert_eq!(bucket.admit(10_000, Duration::ZERO), Ok(()));
-        let refusal = bucket.admit(1, Duration::ZERO).expect_err("in debt");
-        assert_eq!(refusal.retry_after, Duration::from_micros(9_000_001));
+        let error = bucket.admit(1, Duration::ZERO).expect_err("in debt");
+        assert_eq!(error.retry_after, Duration::from_micros(9_000_001));
         assert!(bucket.admit(1, Duration::from_secs(9)).is_err());
-        assert_eq!(bucket.admit(1, refusal.retry_after), Ok(()));
+        assert_eq!(bucket.admit(1, error.retry_after), Ok(()));
     }
 
     #[test]

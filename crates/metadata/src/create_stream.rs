@@ -41,7 +41,7 @@ pub(crate) async fn create_stream(
     let known = created_by();
     // Before the stream is recorded: its shards would be refused, and a CREATING stream left over.
     metadata.writable.check()?;
-    metadata.group.check_room().map_err(|error| NodeError::Unavailable { reason: error.to_string() })?;
+    metadata.group.check_space().map_err(|error| NodeError::Unavailable { reason: error.to_string() })?;
     let shard_limit = metadata.shards_max;
     let now = metadata.env.now();
     let command = CreateStream { account, name: name.clone(), shard_count, now, shard_limit, request };

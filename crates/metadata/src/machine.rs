@@ -7,7 +7,7 @@ use anabranch_consensus::{
 };
 #[cfg(feature = "planted-bugs")]
 use anabranch_runtime::planted;
-use anabranch_store::{Batch, Direction, Family, HomeError, Store, StoreError, StoreHome};
+use anabranch_store::{Batch, Direction, Family, ProviderError, Store, StoreError, StoreProvider};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -27,7 +27,7 @@ pub struct CatalogMachine {
     /// Commands above it stop the node (D15).
     level: u16,
     /// None where no snapshots of other replicas come.
-    home: Option<Arc<dyn StoreHome>>,
+    home: Option<Arc<dyn StoreProvider>>,
 }
 
 /// The state on disk cannot be read.
@@ -44,7 +44,7 @@ pub enum OpenError {
     Applied(#[from] AppliedRowError),
     /// A snapshot of another replica cannot be opened or put in place.
     #[error(transparent)]
-    Home(#[from] HomeError),
+    Home(#[from] ProviderError),
     /// The node is not set up to take snapshots of other replicas.
     #[error("this replica takes no snapshots")]
     NoHome,
@@ -56,7 +56,7 @@ impl CatalogMachine {
     ///
     /// # Errors
     /// [`OpenError`] when what is stored cannot be read.
-    pub fn open(store: Arc<dyn Store>, home: Option<Arc<dyn StoreHome>>) -> Result<Self, OpenError> {
+    pub fn open(store: Arc<dyn Store>, home: Option<Arc<dyn StoreProvider>>) -> Result<Self, OpenError> {
         let (catalog, applied) = load(&*store)?;
         let view = ViewWatch::new(view_of(&catalog));
         Ok(CatalogMachine { catalog, applied, store, view, level: FEATURE_LEVEL, home })
@@ -65,7 +65,7 @@ impl CatalogMachine {
     fn install_snapshot(&mut self, dir: &Path) -> Result<(), OpenError> {
         let home = self.home.as_ref().ok_or(OpenError::NoHome)?;
         // Read before it counts: one that this build cannot read leaves the catalog as it is (D15).
-        let store = home.take_in(dir)?;
+        let store = home.import(dir)?;
         let (catalog, applied) = load(&*store)?;
         home.commit()?;
         (self.catalog, self.applied, self.store) = (catalog, applied, store);

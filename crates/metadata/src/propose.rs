@@ -40,7 +40,7 @@ pub(crate) async fn propose_encoded(
 fn not_applied(group: &Group<CatalogMachine>, error: ProposeError) -> NodeError {
     match error {
         ProposeError::NotLeader { leader } => not_leader(group, leader),
-        ProposeError::NoRoom(full) => NodeError::Unavailable { reason: full.to_string() },
+        ProposeError::LogFull(full) => NodeError::Unavailable { reason: full.to_string() },
         ProposeError::Unknown { reason } => NodeError::Unknown { reason },
     }
 }

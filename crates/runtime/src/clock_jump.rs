@@ -14,7 +14,7 @@ pub const JUMP_TOLERATED: Duration = Duration::from_secs(60);
 /// How long a wall clock must run steadily after a jump before it is trusted again.
 pub const SETTLED_AFTER: Duration = Duration::from_secs(600);
 /// How far a steady clock may stray while it settles: corrections of a time daemon.
-pub const STRAY_TOLERATED: Duration = Duration::from_secs(1);
+pub const DRIFT_TOLERATED: Duration = Duration::from_secs(1);
 /// Time daemons slew by at most half of this, so the trusted difference follows at this rate
 /// and small steps still add up to a jump. Source: adjtimex(2), 500 parts per million.
 const DRIFT_FOLLOWED_MILLIONTHS: u128 = 1_000;
@@ -116,7 +116,7 @@ impl Watch {
     fn has_settled(&mut self, difference_millis: i128, monotonic: Duration) -> bool {
         match &self.settling {
             Some(settling)
-                if (difference_millis - settling.difference_millis).unsigned_abs() <= STRAY_TOLERATED.as_millis() =>
+                if (difference_millis - settling.difference_millis).unsigned_abs() <= DRIFT_TOLERATED.as_millis() =>
             {
                 monotonic.saturating_sub(settling.since) >= SETTLED_AFTER
             }
@@ -158,8 +158,8 @@ mod tests {
     fn a_jump_of_a_minute_is_ignored_and_a_longer_one_suspends() {
         let mut watch = steady_watch();
         assert_eq!(watch.observe(NOON.plus(secs(160)), secs(100)), Trust::Steady);
-        let verdict = watch.observe(NOON.plus(secs(171)), secs(110));
-        assert!(matches!(verdict, Trust::Suspended { jump: Jump::Forward(_) }), "{verdict:?}");
+        let trust = watch.observe(NOON.plus(secs(171)), secs(110));
+        assert!(matches!(trust, Trust::Suspended { jump: Jump::Forward(_) }), "{trust:?}");
     }
 
     #[test]
@@ -173,8 +173,8 @@ mod tests {
     fn small_steps_add_up_to_a_jump() {
         let mut watch = steady_watch();
         assert_eq!(watch.observe(NOON.plus(secs(110 + 50)), secs(110)), Trust::Steady);
-        let verdict = watch.observe(NOON.plus(secs(120 + 100)), secs(120));
-        assert!(matches!(verdict, Trust::Suspended { .. }), "{verdict:?}");
+        let trust = watch.observe(NOON.plus(secs(120 + 100)), secs(120));
+        assert!(matches!(trust, Trust::Suspended { .. }), "{trust:?}");
     }
 
     #[test]
@@ -198,8 +198,8 @@ mod tests {
         let mut watch = steady_watch();
         let ahead = secs(86_400);
         for second in (110..110 + SETTLED_AFTER.as_secs()).step_by(10) {
-            let verdict = watch.observe(NOON.plus(ahead + secs(second)), secs(second));
-            assert_eq!(verdict, Trust::Suspended { jump: Jump::Forward(ahead) }, "at {second}");
+            let trust = watch.observe(NOON.plus(ahead + secs(second)), secs(second));
+            assert_eq!(trust, Trust::Suspended { jump: Jump::Forward(ahead) }, "at {second}");
         }
         let settled = secs(110) + SETTLED_AFTER;
         assert_eq!(watch.observe(NOON.plus(ahead + settled), settled), Trust::Steady);

@@ -1,7 +1,7 @@
 //! Everything a part of the node takes from the outside world, in one value.
 
 use crate::fs::{Fs, StdFs};
-use crate::{Clock, DiskRoom, OsRandom, Random, SeededRandom, SimulatedClock, SystemClock, TaskGroup, TrustedWall};
+use crate::{Clock, DiskSpace, OsRandom, Random, SeededRandom, SimulatedClock, SystemClock, TaskGroup, TrustedWall};
 use anabranch_types::Timestamp;
 use std::fmt;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub struct Env {
     /// Files and directories.
     pub fs: Arc<dyn Fs>,
     /// How much room there is for files.
-    pub disk_room: DiskRoom,
+    pub disk_space: DiskSpace,
     /// Where tasks are started.
     pub tasks: TaskGroup,
 }
@@ -33,7 +33,7 @@ impl Env {
             wall: Arc::default(),
             random: Arc::new(OsRandom),
             fs: Arc::new(StdFs),
-            disk_room: DiskRoom::new(),
+            disk_space: DiskSpace::new(),
             tasks: TaskGroup::root("node"),
         }
     }
@@ -47,7 +47,7 @@ impl Env {
             wall: Arc::default(),
             random: Arc::new(SeededRandom::new(seed)),
             fs: Arc::new(StdFs),
-            disk_room: DiskRoom::new(),
+            disk_space: DiskSpace::new(),
             tasks: TaskGroup::root("node"),
         }
     }
@@ -95,9 +95,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn tasks_of_a_named_world_end_with_the_whole() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
-        let doors = env.in_group("doors");
-        let stopping = doors.tasks.stopping();
-        doors.tasks.spawn("listener", OnFailure::ShutDown, async move { stopping.cancelled().await });
+        let frontends = env.in_group("doors");
+        let stopping = frontends.tasks.stopping();
+        frontends.tasks.spawn("listener", OnFailure::ShutDown, async move { stopping.cancelled().await });
         assert_eq!(env.tasks.shutdown(Duration::from_secs(1)).await, Ok(()));
     }
 }

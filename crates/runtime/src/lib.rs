@@ -10,7 +10,7 @@ mod backoff;
 mod blocking;
 mod clock;
 mod clock_jump;
-mod disk_room;
+mod disk_space;
 mod env;
 pub mod fs;
 mod memory;
@@ -23,11 +23,12 @@ mod trusted_wall;
 pub use backoff::{Backoff, BackoffLimits};
 pub use blocking::{BlockingInPlace, blocking};
 pub use clock::{Clock, ManualClock, SimulatedClock, SystemClock};
-pub use clock_jump::{ClockJump, JUMP_TOLERATED, Jump, SETTLED_AFTER, STRAY_TOLERATED, Trust};
-pub use disk_room::DiskRoom;
+pub use clock_jump::{ClockJump, DRIFT_TOLERATED, JUMP_TOLERATED, Jump, SETTLED_AFTER, Trust};
+pub use disk_space::DiskSpace;
 pub use env::Env;
 pub use memory::{
-    BudgetSpent, Charge, ClientWait, ExpectedAnswer, MemoryBudget, MemoryUse, SLOW_AFTER, answer_cost, charge_ahead,
+    BudgetExhausted, Charge, ClientWait, ExpectedResponse, MemoryBudget, MemoryUse, SLOW_AFTER, charge_ahead,
+    response_cost,
 };
 pub use random::{OsRandom, Random, SeededRandom};
 pub use tasks::{FailureCause, OnFailure, Stragglers, TASK_SPAN_TARGET, TaskFailure, TaskGroup, TaskOutcome};

@@ -19,19 +19,19 @@ use tokio_util::sync::CancellationToken;
 /// largest size takes on a usual network.
 pub const SLOW_AFTER: Duration = Duration::from_secs(1);
 /// How long one that needs memory waits for what was claimed back from others.
-const CLAIMED_BACK_WITHIN: Duration = Duration::from_secs(1);
+const RECLAIM_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What a byte of an answer costs, as a fraction: the door prints what was read, in base64, before it
 /// lets go of it.
-const ANSWER_COST: (usize, usize) = (3, 2);
+const RESPONSE_COST: (usize, usize) = (3, 2);
 
 /// Whatever answers are expected, another one may be of one part in so many of what is free. By default that is half a
 /// MiB, as much as a shard gives in one of its five calls a second.
-const EXPECTED_PART: usize = 128;
+const EXPECTED_DIVISOR: usize = 128;
 
 /// What an answer of so many bytes costs.
-pub fn answer_cost(bytes: usize) -> usize {
-    bytes.div_ceil(ANSWER_COST.1).saturating_mul(ANSWER_COST.0)
+pub fn response_cost(bytes: usize) -> usize {
+    bytes.div_ceil(RESPONSE_COST.1).saturating_mul(RESPONSE_COST.0)
 }
 
 /// What to charge for bytes that come piece by piece and cost `cost` so far: a little ahead, so that not every piece
@@ -54,16 +54,16 @@ struct Shared {
     expected_bytes: AtomicUsize,
     /// Those that wait for their clients, oldest first.
     waiting: Mutex<BTreeMap<u64, Waiting>>,
-    next_place: AtomicU64,
-    refused: AtomicU64,
-    claimed_back: AtomicU64,
+    next_position: AtomicU64,
+    rejected: AtomicU64,
+    reclaimed: AtomicU64,
 }
 
 #[derive(Debug)]
 struct Waiting {
     since: Instant,
     bytes: Arc<AtomicUsize>,
-    gives_up: CancellationToken,
+    cancel: CancellationToken,
 }
 
 /// What became of a budget so far.
@@ -74,15 +74,15 @@ pub struct MemoryUse {
     /// Bytes that are taken now.
     pub taken_bytes: u64,
     /// Times that bytes were asked for in vain.
-    pub refused: u64,
+    pub rejected: u64,
     /// Clients whose bytes were claimed back.
-    pub claimed_back: u64,
+    pub reclaimed: u64,
 }
 
 /// The budget is used up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the node's memory for requests is used up")]
-pub struct BudgetSpent;
+pub struct BudgetExhausted;
 
 impl MemoryBudget {
     /// A budget of so many bytes.
@@ -94,9 +94,9 @@ impl MemoryBudget {
                 free: Arc::new(Semaphore::new(bytes_max)),
                 expected_bytes: AtomicUsize::new(0),
                 waiting: Mutex::default(),
-                next_place: AtomicU64::new(0),
-                refused: AtomicU64::new(0),
-                claimed_back: AtomicU64::new(0),
+                next_position: AtomicU64::new(0),
+                rejected: AtomicU64::new(0),
+                reclaimed: AtomicU64::new(0),
             }),
         }
     }
@@ -115,8 +115,8 @@ impl MemoryBudget {
     /// A charge of so many bytes.
     ///
     /// # Errors
-    /// [`BudgetSpent`] when they are not there now.
-    pub fn charge(&self, bytes: usize) -> Result<Charge, BudgetSpent> {
+    /// [`BudgetExhausted`] when they are not there now.
+    pub fn charge(&self, bytes: usize) -> Result<Charge, BudgetExhausted> {
         let mut charge = self.open();
         charge.grow_to(bytes)?;
         Ok(charge)
@@ -126,10 +126,10 @@ impl MemoryBudget {
     /// those that hold bytes need no more of this budget: else they wait for one another. Cancel-safe.
     ///
     /// # Errors
-    /// [`BudgetSpent`] when the whole budget has less.
-    pub async fn charge_when_free(&self, bytes: usize) -> Result<Charge, BudgetSpent> {
+    /// [`BudgetExhausted`] when the whole budget has less.
+    pub async fn charge_when_free(&self, bytes: usize) -> Result<Charge, BudgetExhausted> {
         let fitting = u32::try_from(bytes).ok().filter(|_| bytes <= self.shared.bytes_max);
-        let permit = Arc::clone(&self.shared.free).acquire_many_owned(fitting.ok_or(BudgetSpent)?).await;
+        let permit = Arc::clone(&self.shared.free).acquire_many_owned(fitting.ok_or(BudgetExhausted)?).await;
         Ok(Charge { permit: permit.expect("the semaphore is never closed"), shared: Arc::clone(&self.shared) })
     }
 
@@ -138,37 +138,37 @@ impl MemoryBudget {
     /// bytes: so many answers at once are shorter instead of some being refused.
     ///
     /// # Errors
-    /// [`BudgetSpent`] when there is no room for it now.
-    pub fn copy_for_answer(&self, bytes: &[u8], held: usize) -> Result<Bytes, BudgetSpent> {
-        if held > 0 && answer_cost(held + bytes.len()) > self.free_bytes() / 2 {
-            return Err(BudgetSpent);
+    /// [`BudgetExhausted`] when there is no room for it now.
+    pub fn copy_for_response(&self, bytes: &[u8], held: usize) -> Result<Bytes, BudgetExhausted> {
+        if held > 0 && response_cost(held + bytes.len()) > self.free_bytes() / 2 {
+            return Err(BudgetExhausted);
         }
-        Ok(self.charge(answer_cost(bytes.len()))?.hold(Bytes::copy_from_slice(bytes)))
+        Ok(self.charge(response_cost(bytes.len()))?.hold(Bytes::copy_from_slice(bytes)))
     }
 
     /// How large an answer may be that others make: `wanted`, or less where little is left beside those that are
-    /// expected already, but `least`. It takes nothing, since it may never come: its bytes are to be charged as they do.
+    /// expected already, but `minimum`. It takes nothing, since it may never come: its bytes are to be charged as they do.
     ///
     /// # Errors
-    /// [`BudgetSpent`] when there is no room for the least now.
-    pub fn expect_answer(&self, wanted: usize, least: usize) -> Result<ExpectedAnswer, BudgetSpent> {
+    /// [`BudgetExhausted`] when there is no room for the least now.
+    pub fn expect_response(&self, wanted: usize, minimum: usize) -> Result<ExpectedResponse, BudgetExhausted> {
         let (free, expected) = (self.free_bytes(), self.shared.expected_bytes.load(Ordering::Relaxed));
-        let cost_max = (free.saturating_sub(expected) / 3).max(free / EXPECTED_PART);
-        let bytes = wanted.min(least.max(cost_max / ANSWER_COST.0 * ANSWER_COST.1));
+        let cost_max = (free.saturating_sub(expected) / 3).max(free / EXPECTED_DIVISOR);
+        let bytes = wanted.min(minimum.max(cost_max / RESPONSE_COST.0 * RESPONSE_COST.1));
         // Given back at once: what is not there is claimed back from slow clients.
-        drop(self.charge(answer_cost(bytes.min(least)))?);
-        self.shared.expected_bytes.fetch_add(answer_cost(bytes), Ordering::Relaxed);
-        Ok(ExpectedAnswer { shared: Arc::clone(&self.shared), bytes })
+        drop(self.charge(response_cost(bytes.min(minimum)))?);
+        self.shared.expected_bytes.fetch_add(response_cost(bytes), Ordering::Relaxed);
+        Ok(ExpectedResponse { shared: Arc::clone(&self.shared), bytes })
     }
 
-    /// Says that `bytes` of a charge wait for a client from now on. While the guard lives, `gives_up`
+    /// Says that `bytes` of a charge wait for a client from now on. While the guard lives, `cancel`
     /// is cancelled when others need them; whoever holds them then lets go.
-    pub fn wait_for_client(&self, bytes: usize, gives_up: CancellationToken) -> ClientWait {
-        let (place, bytes) =
-            (self.shared.next_place.fetch_add(1, Ordering::Relaxed), Arc::new(AtomicUsize::new(bytes)));
-        let waiting = Waiting { since: Instant::now(), bytes: Arc::clone(&bytes), gives_up };
-        self.shared.waiting.lock().insert(place, waiting);
-        ClientWait { shared: Arc::clone(&self.shared), place, bytes }
+    pub fn wait_for_client(&self, bytes: usize, cancel: CancellationToken) -> ClientWait {
+        let (position, bytes) =
+            (self.shared.next_position.fetch_add(1, Ordering::Relaxed), Arc::new(AtomicUsize::new(bytes)));
+        let waiting = Waiting { since: Instant::now(), bytes: Arc::clone(&bytes), cancel };
+        self.shared.waiting.lock().insert(position, waiting);
+        ClientWait { shared: Arc::clone(&self.shared), position, bytes }
     }
 
     /// What is taken, and what was refused so far.
@@ -177,8 +177,8 @@ impl MemoryBudget {
         MemoryUse {
             bytes_max: shared.bytes_max as u64,
             taken_bytes: (shared.bytes_max - shared.free.available_permits().min(shared.bytes_max)) as u64,
-            refused: shared.refused.load(Ordering::Relaxed),
-            claimed_back: shared.claimed_back.load(Ordering::Relaxed),
+            rejected: shared.rejected.load(Ordering::Relaxed),
+            reclaimed: shared.reclaimed.load(Ordering::Relaxed),
         }
     }
 
@@ -191,7 +191,7 @@ impl MemoryBudget {
 impl Shared {
     /// Claims what is not free of `wanted` bytes back from the clients that have kept them waiting
     /// longest. Whether all will be there once those have let go.
-    fn claim_back(&self, wanted: usize) -> bool {
+    fn reclaim(&self, wanted: usize) -> bool {
         let mut waiting = self.waiting.lock();
         let (now, missing) = (Instant::now(), wanted.saturating_sub(self.free.available_permits()));
         let mut claimed = 0;
@@ -200,8 +200,8 @@ impl Shared {
         {
             let client = oldest.remove();
             claimed += client.bytes.load(Ordering::Relaxed);
-            client.gives_up.cancel();
-            self.claimed_back.fetch_add(1, Ordering::Relaxed);
+            client.cancel.cancel();
+            self.reclaimed.fetch_add(1, Ordering::Relaxed);
         }
         claimed >= missing
     }
@@ -209,21 +209,21 @@ impl Shared {
 
 /// An answer that others make; until it is dropped.
 #[derive(Debug)]
-pub struct ExpectedAnswer {
+pub struct ExpectedResponse {
     shared: Arc<Shared>,
     bytes: usize,
 }
 
-impl ExpectedAnswer {
+impl ExpectedResponse {
     /// Bytes that it may have.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 }
 
-impl Drop for ExpectedAnswer {
+impl Drop for ExpectedResponse {
     fn drop(&mut self) {
-        self.shared.expected_bytes.fetch_sub(answer_cost(self.bytes), Ordering::Relaxed);
+        self.shared.expected_bytes.fetch_sub(response_cost(self.bytes), Ordering::Relaxed);
     }
 }
 
@@ -244,35 +244,34 @@ impl Charge {
     /// slow clients, for the next one that asks.
     ///
     /// # Errors
-    /// [`BudgetSpent`]; what was taken before stays taken.
-    pub fn grow_to(&mut self, bytes: usize) -> Result<(), BudgetSpent> {
+    /// [`BudgetExhausted`]; what was taken before stays taken.
+    pub fn grow_to(&mut self, bytes: usize) -> Result<(), BudgetExhausted> {
         if self.try_grow_to(bytes) {
             return Ok(());
         }
-        self.shared.claim_back(bytes - self.bytes());
-        self.shared.refused.fetch_add(1, Ordering::Relaxed);
-        Err(BudgetSpent)
+        self.shared.reclaim(bytes - self.bytes());
+        self.shared.rejected.fetch_add(1, Ordering::Relaxed);
+        Err(BudgetExhausted)
     }
 
     /// As [`Charge::grow_to`], and waits a moment for bytes that were claimed back. Cancel-safe.
     ///
     /// # Errors
-    /// [`BudgetSpent`] when nobody has kept bytes waiting, or they did not come.
-    pub async fn grow_to_claiming(&mut self, bytes: usize) -> Result<(), BudgetSpent> {
+    /// [`BudgetExhausted`] when nobody has kept bytes waiting, or they did not come.
+    pub async fn grow_to_reclaiming(&mut self, bytes: usize) -> Result<(), BudgetExhausted> {
         if self.try_grow_to(bytes) {
             return Ok(());
         }
         let missing = bytes - self.bytes();
-        if self.shared.claim_back(missing)
+        if self.shared.reclaim(missing)
             && let Ok(missing) = u32::try_from(missing)
-            && let Ok(more) =
-                timeout(CLAIMED_BACK_WITHIN, Arc::clone(&self.shared.free).acquire_many_owned(missing)).await
+            && let Ok(more) = timeout(RECLAIM_TIMEOUT, Arc::clone(&self.shared.free).acquire_many_owned(missing)).await
         {
             self.permit.merge(more.expect("the semaphore is never closed"));
             return Ok(());
         }
-        self.shared.refused.fetch_add(1, Ordering::Relaxed);
-        Err(BudgetSpent)
+        self.shared.rejected.fetch_add(1, Ordering::Relaxed);
+        Err(BudgetExhausted)
     }
 
     fn try_grow_to(&mut self, bytes: usize) -> bool {
@@ -296,14 +295,14 @@ impl Charge {
         if bytes.is_empty() { bytes } else { Bytes::from_owner(Held { bytes, _charge: self, _wait: None }) }
     }
 
-    /// The same, for bytes that wait for a client: `gives_up` is cancelled when others need them. Where nothing is
+    /// The same, for bytes that wait for a client: `cancel` is cancelled when others need them. Where nothing is
     /// charged, others would gain nothing, and it is not.
-    pub fn hold_for_client(self, bytes: Bytes, gives_up: CancellationToken) -> Bytes {
+    pub fn hold_for_client(self, bytes: Bytes, cancel: CancellationToken) -> Bytes {
         if bytes.is_empty() || self.bytes() == 0 {
             return bytes;
         }
         let budget = MemoryBudget { shared: Arc::clone(&self.shared) };
-        let wait = budget.wait_for_client(self.bytes(), gives_up);
+        let wait = budget.wait_for_client(self.bytes(), cancel);
         Bytes::from_owner(Held { bytes, _charge: self, _wait: Some(wait) })
     }
 }
@@ -325,20 +324,20 @@ impl AsRef<[u8]> for Held {
 #[derive(Debug)]
 pub struct ClientWait {
     shared: Arc<Shared>,
-    place: u64,
+    position: u64,
     bytes: Arc<AtomicUsize>,
 }
 
 impl ClientWait {
     /// So many bytes wait now.
-    pub fn holds(&self, bytes: usize) {
+    pub fn set_bytes(&self, bytes: usize) {
         self.bytes.store(bytes, Ordering::Relaxed);
     }
 }
 
 impl Drop for ClientWait {
     fn drop(&mut self) {
-        self.shared.waiting.lock().remove(&self.place);
+        self.shared.waiting.lock().remove(&self.position);
     }
 }
 

@@ -57,7 +57,7 @@ fn print(text: &str) -> anyhow::Result<()> {
 #[allow(clippy::print_stderr, reason = "the log is already closed")]
 fn report(error: &anyhow::Error) {
     // A full pipe must not block the exit.
-    if anabranch_telemetry::stderr_is_read() {
+    if anabranch_telemetry::stderr_is_writable() {
         eprintln!("error: {error:#}");
     }
 }

@@ -114,9 +114,9 @@ impl Node {
             view.clone(),
             &env,
         ));
-        let left_free = disk_watch::snapshot_reserve(directory.path(), log, config.log.segment_bytes);
+        let reserved_space = disk_watch::snapshot_reserve(directory.path(), log, config.log.segment_bytes);
         let transport = Arc::new(net.links.clone());
-        let stores = if bound.peer.is_some() { stores.connected(transport, left_free, &work) } else { stores };
+        let stores = if bound.peer.is_some() { stores.connected(transport, reserved_space, &work) } else { stores };
         let identity = *directory.identity();
 
         let group = groups::start_metadata_group(&identity, machine, log, stores.group_options()).await?;

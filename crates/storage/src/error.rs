@@ -2,7 +2,7 @@
 
 use anabranch_cluster::NodeError;
 use anabranch_consensus::{AppliedRowError, StartError};
-use anabranch_store::{HomeError, StoreError};
+use anabranch_store::{ProviderError, StoreError};
 use anabranch_types::GroupId;
 use tokio::task::JoinError;
 
@@ -20,7 +20,7 @@ pub enum OpenError {
     Rows(String),
     /// A snapshot of another replica cannot be opened or put in place.
     #[error(transparent)]
-    Home(#[from] HomeError),
+    Home(#[from] ProviderError),
     /// The node is not set up to take snapshots of other replicas.
     #[error("this replica takes no snapshots")]
     NoHome,
@@ -65,7 +65,7 @@ pub(crate) struct GroupStopped {
 pub(crate) fn store_failed(error: StoreError) -> NodeError {
     let reason = error.to_string();
     match error {
-        StoreError::Damaged { .. } => NodeError::Corrupt { reason },
+        StoreError::Corrupt { .. } => NodeError::Corrupt { reason },
         StoreError::UnknownBucket { .. }
         | StoreError::DiskFull { .. }
         | StoreError::Engine { .. }
@@ -88,7 +88,7 @@ mod tests {
     async fn what_is_proven_is_damage_and_the_rest_may_be_asked_again() {
         let reason = || "it broke".to_owned();
         for (error, is_corrupt) in [
-            (StoreError::Damaged { operation: "scan", reason: reason() }, true),
+            (StoreError::Corrupt { operation: "scan", reason: reason() }, true),
             (StoreError::Engine { operation: "scan", reason: reason() }, false),
             (StoreError::Failed { first: reason() }, false),
             (StoreError::DiskFull { operation: "scan", reason: reason() }, false),

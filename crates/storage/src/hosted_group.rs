@@ -16,7 +16,7 @@ use anabranch_cluster::{GroupReport, NodeError, ShardKey, Writable};
 use anabranch_consensus::{BarrierError, Group, GroupOptions, ProposeError, TransferError};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_shard::{Init, Outcome, ShardNo};
-use anabranch_store::{Store, StoreHome};
+use anabranch_store::{Store, StoreProvider};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use anabranch_walog::GroupLog;
 use bytes::Bytes;
@@ -62,7 +62,7 @@ pub struct HostParts {
     /// Its applied state.
     pub store: Arc<dyn Store>,
     /// Where the store comes from; none where no snapshots of other replicas come.
-    pub home: Option<Arc<dyn StoreHome>>,
+    pub home: Option<Arc<dyn StoreProvider>>,
     /// Whether the node takes writes.
     pub writable: Writable,
 }
@@ -135,7 +135,7 @@ impl HostedGroup {
     /// what frees space (D3).
     pub(crate) fn check_writable(&self) -> Result<(), NodeError> {
         self.writable.check()?;
-        self.group.check_room().map_err(|error| NodeError::Unavailable { reason: error.to_string() })
+        self.group.check_space().map_err(|error| NodeError::Unavailable { reason: error.to_string() })
     }
 
     /// Shards that this replica meets for the first time as their leader go on with what they took
@@ -180,7 +180,7 @@ impl HostedGroup {
     pub(crate) fn propose_failed(&self, error: ProposeError) -> NodeError {
         match error {
             ProposeError::NotLeader { leader } => self.not_leader(leader),
-            ProposeError::NoRoom(full) => NodeError::Unavailable { reason: full.to_string() },
+            ProposeError::LogFull(full) => NodeError::Unavailable { reason: full.to_string() },
             ProposeError::Unknown { reason } => NodeError::Unknown { reason },
         }
     }

@@ -6,7 +6,7 @@ use crate::error::OpenError;
 use crate::shared_state::{CurrentState, SharedState};
 use anabranch_consensus::{AppliedState, CheckpointJob, Committed, FlushJob, Machine, MachineError, Payload};
 use anabranch_shard::{BucketId, ChunkKey, Effects, GroupState, ROWS_FROM, ROWS_TO, ShardNo};
-use anabranch_store::{Batch, Direction, Family, Store, StoreError, StoreHome};
+use anabranch_store::{Batch, Direction, Family, Store, StoreError, StoreProvider};
 use anabranch_types::Counter;
 use bytes::Bytes;
 use std::ops::ControlFlow;
@@ -18,7 +18,7 @@ pub struct ShardMachine {
     current: Arc<CurrentState>,
     applied: AppliedState,
     /// None where no snapshots of other replicas come.
-    home: Option<Arc<dyn StoreHome>>,
+    home: Option<Arc<dyn StoreProvider>>,
 }
 
 impl ShardMachine {
@@ -27,7 +27,7 @@ impl ShardMachine {
     ///
     /// # Errors
     /// [`OpenError`] when what is stored cannot be read.
-    pub fn open(store: Arc<dyn Store>, home: Option<Arc<dyn StoreHome>>) -> Result<Self, OpenError> {
+    pub fn open(store: Arc<dyn Store>, home: Option<Arc<dyn StoreProvider>>) -> Result<Self, OpenError> {
         let (state, applied) = load(store)?;
         Ok(ShardMachine { current: Arc::new(CurrentState::new(state)), applied, home })
     }
@@ -39,7 +39,7 @@ impl ShardMachine {
     fn install_snapshot(&mut self, dir: &Path) -> Result<(), OpenError> {
         let home = self.home.as_ref().ok_or(OpenError::NoHome)?;
         // Read before it counts: one that this build cannot read leaves the state as it is (D15).
-        let store = home.take_in(dir)?;
+        let store = home.import(dir)?;
         #[cfg(feature = "planted-bugs")]
         planted::spoil(&*store)?;
         let (state, applied) = load(store)?;

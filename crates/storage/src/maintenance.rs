@@ -35,12 +35,12 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
         let status = host.group.status();
         let pinning = status.applied_index > status.flushed_index;
         let due = now.saturating_sub(flushed_at) >= host.options.flush_every;
-        let log_is_full = host.group.check_room().is_err();
+        let log_is_full = host.group.check_space().is_err();
         if pinning && (due || log_is_full) && flush_largest::flush_fits_on_disk(&host) {
             host.group.request_flush().await;
             flushed_at = now;
         }
-        host.group.relieve_log().await;
+        host.group.reclaim_log_space().await;
         hand_over_after_failed_checkpoint(&host).await;
     }
 }

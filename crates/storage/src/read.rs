@@ -9,7 +9,7 @@ use crate::metrics;
 use crate::shared_state::SharedState;
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, RecordOut, SubscriptionRead};
 use anabranch_limiter::Bucket;
-use anabranch_runtime::{BudgetSpent, Clock, MemoryBudget};
+use anabranch_runtime::{BudgetExhausted, Clock, MemoryBudget};
 use anabranch_shard::{ChunkKey, ReadPlan, ReadStep, Shard, ShardNo, ShardState, TimeSearch};
 use anabranch_store::{Direction, Family, Store, StoreError};
 use anabranch_types::{Counter, Timestamp};
@@ -262,7 +262,7 @@ enum Stopped {
     Full,
     Late,
     /// There was no memory for the next chunk.
-    NoMemory(BudgetSpent),
+    NoMemory(BudgetExhausted),
     Corrupt(String),
 }
 
@@ -330,7 +330,7 @@ fn collect_chunk(
     value: &[u8],
     found: &mut ScanProgress<'_>,
 ) -> ControlFlow<()> {
-    let value = match found.memory.copy_for_answer(value, found.held) {
+    let value = match found.memory.copy_for_response(value, found.held) {
         Ok(value) => value,
         Err(spent) => {
             found.stopped = Some(Stopped::NoMemory(spent));

@@ -53,7 +53,7 @@ pub(crate) struct SharedState {
 impl SharedState {
     pub fn new(state: GroupState, coordination: CoordinationState, store: Arc<dyn Store>) -> Self {
         let (published, _) = watch::channel(state.latest().bits());
-        let (corruption, was_corrupt) = (OnceCell::new(), store.stats().damaged);
+        let (corruption, was_corrupt) = (OnceCell::new(), store.stats().corrupt);
         let (checkpoint_error, checkpoint_failure) = (Mutex::default(), OnceLock::new());
         SharedState {
             state: RwLock::new(state),

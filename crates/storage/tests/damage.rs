@@ -8,15 +8,15 @@ use anabranch_cluster::{
     StorageNode, Writable,
 };
 use anabranch_consensus::{
-    Answers, AppendMessage, Group, GroupOptions, MessageKind, Peer, Refused, Replica, SnapshotOptions, Snapshots,
-    Transport, Unreached,
+    AppendMessage, AppendResponses, Group, GroupOptions, MessageKind, Peer, Replica, ReplicaError, SnapshotOptions,
+    Snapshots, Transport, TransportError,
 };
 use anabranch_runtime::Env;
 use anabranch_runtime::fs::StdFs;
 use anabranch_storage::{HostParts, ShardMachine, Storage, StorageOptions};
 use anabranch_store::{
-    Batch, Direction, Family, RocksHome, SharedOptions, SharedResources, StatePlace, Store, StoreError, StoreOptions,
-    StoreStats, Visitor,
+    Batch, Direction, Family, RocksProvider, SharedOptions, SharedResources, StateDirs, Store, StoreError,
+    StoreOptions, StoreStats, Visitor,
 };
 use anabranch_types::{
     AccountId, Counter, GroupId, HashKey, HashKeyRange, MapVersion, NodeId, PartitionKey, ReplicaId, RequestId,
@@ -46,8 +46,8 @@ const SHARD: ShardKey = ShardKey { stream: StreamUid(7), shard: ShardId(0) };
 struct Wires(Arc<Mutex<BTreeMap<ReplicaId, Arc<dyn Replica>>>>);
 
 impl Wires {
-    fn replica(&self, peer: Peer) -> Result<Arc<dyn Replica>, Unreached> {
-        let no_link = Unreached::NoLink { peer, reason: "it is not running".to_owned() };
+    fn replica(&self, peer: Peer) -> Result<Arc<dyn Replica>, TransportError> {
+        let no_link = TransportError::NotConnected { peer, reason: "it is not running".to_owned() };
         self.0.lock().get(&peer.replica).cloned().ok_or(no_link)
     }
 }
@@ -58,20 +58,20 @@ impl fmt::Debug for Wires {
     }
 }
 
-fn refused(peer: Peer, refused: &Refused) -> Unreached {
-    Unreached::Refused { peer, reason: refused.to_string() }
+fn refused(peer: Peer, refused: &ReplicaError) -> TransportError {
+    TransportError::Rejected { peer, reason: refused.to_string() }
 }
 
 impl Transport for Wires {
-    fn ask(
+    fn request(
         &self,
         to: Peer,
         kind: MessageKind,
         body: Bytes,
         _: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, Unreached>> {
+    ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let replica = self.replica(to);
-        async move { replica?.answer(kind, body).await.map_err(|error| refused(to, &error)) }.boxed()
+        async move { replica?.handle(kind, body).await.map_err(|error| refused(to, &error)) }.boxed()
     }
 
     fn append(
@@ -79,7 +79,7 @@ impl Transport for Wires {
         to: Peer,
         messages: BoxStream<'static, AppendMessage>,
         _: Duration,
-    ) -> BoxFuture<'static, Result<Answers, Unreached>> {
+    ) -> BoxFuture<'static, Result<AppendResponses, TransportError>> {
         let replica = self.replica(to);
         async move {
             let answers = replica?.append(messages.map(AppendMessage::into_bytes).boxed());
@@ -88,7 +88,7 @@ impl Transport for Wires {
         .boxed()
     }
 
-    fn fetch(&self, from: Peer, request: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, Unreached>> {
+    fn fetch(&self, from: Peer, request: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let replica = self.replica(from);
         async move { replica?.fetch(request).await.map_err(|error| refused(from, &error)) }.boxed()
     }
@@ -134,7 +134,7 @@ impl Store for Disk {
         let bad_sector = self.bad_sector.lock().take();
         if let Some(told) = bad_sector {
             let _ = told.recv();
-            return Err(StoreError::Damaged { operation: "scan", reason: "a bad sector".to_owned() });
+            return Err(StoreError::Corrupt { operation: "scan", reason: "a bad sector".to_owned() });
         }
         self.store.scan(family, from, to, direction, visit)
     }
@@ -174,7 +174,7 @@ impl Node {
         let options = GroupOptions {
             election_min: Duration::from_secs(7),
             election_max: Duration::from_secs(8),
-            append_answer_max: PATIENCE,
+            append_timeout: PATIENCE,
             transport: Arc::new(wires.clone()),
             snapshots: Some(Snapshots::new(SnapshotOptions::in_dir(groups.clone()), env.clone())),
             ..GroupOptions::default()
@@ -182,7 +182,7 @@ impl Node {
         let storage = Arc::new(Storage::new(env.clone(), StorageOptions::default(), options));
         let shared = Arc::new(SharedResources::new(&SharedOptions::default()).unwrap());
         let uncompressed = StoreOptions { compress: false, ..StoreOptions::default() };
-        let home = RocksHome::new(StatePlace::new(&groups, "00001"), uncompressed, shared);
+        let home = RocksProvider::new(StateDirs::new(&groups, "00001"), uncompressed, shared);
         let (store, is_away, bad_sector) = (home.open().unwrap(), AtomicBool::new(false), Mutex::default());
         let store = Arc::new(Disk { store, is_away, bad_sector });
         let replica = ReplicaId(id);

@@ -21,8 +21,8 @@ use anabranch_store::{
     StoreStats, Visitor,
 };
 use anabranch_types::{
-    AccountId, Counter, GroupId, HashKeyRange, MapVersion, NodeId, PartitionKey, ReplicaId, RequestId, SEAL_BYTES,
-    ShardId, StreamName, StreamUid, Timestamp,
+    AccountId, Counter, ENCRYPTION_OVERHEAD_BYTES, GroupId, HashKeyRange, MapVersion, NodeId, PartitionKey, ReplicaId,
+    RequestId, ShardId, StreamName, StreamUid, Timestamp,
 };
 use anabranch_walog::{Options, Step, Walog};
 use bytes::Bytes;
@@ -453,7 +453,7 @@ async fn records_are_read_as_written_at_the_numbers_that_were_acknowledged() {
 async fn sealed_records_are_read_as_they_came_and_count_without_their_seals() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
-    let sealed = |byte: u8| Bytes::from(vec![byte; SEAL_BYTES + 100]);
+    let sealed = |byte: u8| Bytes::from(vec![byte; ENCRYPTION_OVERHEAD_BYTES + 100]);
     let mut items = vec![item(FIRST, &["a", "b", "c"])];
     for (record, byte) in items[0].records.iter_mut().skip(1).zip([1, 2]) {
         (record.partition_key, record.data) = (None, sealed(byte));

@@ -417,9 +417,9 @@ fn move_shard(store: &RocksStore, from: u32, to: u32, shard: u32) -> u64 {
         })
         .expect("scan");
     for batch in batches {
-        let mut making = Batch::new();
-        making.create_bucket(to);
-        store.write(making).expect("write");
+        let mut creating = Batch::new();
+        creating.create_bucket(to);
+        store.write(creating).expect("write");
         store.write(batch).expect("write");
         if store.unflushed_bytes() >= 32 * MIB {
             store.flush().expect("flush");

@@ -167,7 +167,7 @@ impl Batch {
     /// Checks that every operation finds its bucket, given which `exists` before the batch.
     /// Returns how many buckets the batch makes.
     pub(crate) fn check(&self, exists: impl Fn(u32) -> bool) -> Result<usize, StoreError> {
-        let mut makes = 0;
+        let mut creates = 0;
         let mut changed = BTreeMap::new();
         for recorded in &self.recorded {
             match *recorded {
@@ -183,14 +183,14 @@ impl Batch {
                 }
                 Recorded::CreateBucket(bucket) => {
                     let there = changed.insert(bucket, true).unwrap_or_else(|| exists(bucket));
-                    makes += usize::from(!there);
+                    creates += usize::from(!there);
                 }
                 Recorded::DropBucket(bucket) => {
                     changed.insert(bucket, false);
                 }
             }
         }
-        Ok(makes)
+        Ok(creates)
     }
 }
 

@@ -16,14 +16,14 @@ pub struct StoreOptions {
     /// Room that the disk must have for the largest merge of tables: a merge writes up to a whole bucket, and one that
     /// meets a full disk stops the store. The tables of a smaller bucket are merged while there is room for one and a
     /// half times their size, and a sixth of this for what is flushed meanwhile. Default 1.5 GiB, for buckets of one.
-    pub merge_room_bytes: u64,
+    pub compaction_space_bytes: u64,
     /// Compress tables with LZ4. Default true; false where payloads are known not to compress.
     pub compress: bool,
 }
 
 impl Default for StoreOptions {
     fn default() -> Self {
-        Self { flush_after_bytes: 32 << 20, open_files_max: 128, merge_room_bytes: 3 << 29, compress: true }
+        Self { flush_after_bytes: 32 << 20, open_files_max: 128, compaction_space_bytes: 3 << 29, compress: true }
     }
 }
 

@@ -21,7 +21,7 @@ pub enum StoreError {
     },
     /// Data on disk is not what was written.
     #[error("damaged data found during {operation}: {reason}")]
-    Damaged {
+    Corrupt {
         /// What the store was doing.
         operation: &'static str,
         /// What the engine said.
@@ -88,7 +88,7 @@ pub enum OpenError {
     },
     /// A record of the store's own, or a memory checkpoint, that does not parse.
     #[error("store in {dir} has a damaged record: {what}")]
-    DamagedRecord {
+    CorruptRecord {
         /// The store's directory.
         dir: PathBuf,
         /// What is wrong with which record.

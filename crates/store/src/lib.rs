@@ -14,20 +14,20 @@ mod batch;
 mod config;
 mod directory;
 mod error;
-mod home;
 mod memory;
-mod place;
+mod provider;
 mod rocks;
+mod state_dirs;
 mod stats;
 mod store;
 
 pub use batch::{Batch, Family, Operation};
 pub use config::{SharedOptions, StoreOptions};
 pub use error::{OpenError, StoreError};
-pub use home::{HomeError, MemoryHome, RocksHome, StoreHome};
 pub use memory::MemoryStore;
-pub use place::{PlaceError, StatePlace};
+pub use provider::{MemoryProvider, ProviderError, RocksProvider, StoreProvider};
 pub use rocks::{RocksStore, SharedResources};
+pub use state_dirs::{StateDirs, StateDirsError};
 pub use stats::StoreStats;
 pub use store::{Direction, Store, Visitor};
 

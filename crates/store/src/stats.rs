@@ -26,5 +26,5 @@ pub struct StoreStats {
     pub failed: bool,
     /// The store stopped at damage in an earlier run. What is whole is served and written as ever, but the tables of
     /// its buckets are merged no more: it is to be replaced, or opened again once those of that time have expired.
-    pub damaged: bool,
+    pub corrupt: bool,
 }

@@ -15,7 +15,7 @@ mod process;
 mod traces;
 
 pub use log_filter::{InvalidLogFilter, LogFilter};
-pub use logs::{end_logs, stderr_is_read};
+pub use logs::{end_logs, stderr_is_writable};
 pub use metrics::{BYTES_BUCKETS, COUNT_BUCKETS, Metrics, SECONDS_BUCKETS};
 pub use options::{LogFormat, TelemetryOptions, UnknownLogFormat};
 pub use otlp_endpoint::{InvalidOtlpEndpoint, OtlpEndpoint};

@@ -18,9 +18,9 @@ use tracing_subscriber::registry::LookupSpan;
 /// Lines that wait to be written; more are dropped. With a few hundred bytes each, they take some 4 MiB.
 const QUEUED_LINES_MAX: usize = 8_192;
 /// How long whoever reads stderr may stand still before the process ends without him.
-const READER_PATIENCE: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
+const WRITABLE_TIMEOUT: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
 /// How long the last lines may take.
-const LAST_LINES_PATIENCE: Duration = Duration::from_millis(1_500);
+const LAST_LINES_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// What writes the log of this process, from its start to its end.
 static WRITER: Mutex<Option<LogWriter>> = Mutex::new(None);
@@ -52,7 +52,7 @@ pub fn end_logs() {
     // Held to the end: whoever else ends the process meanwhile waits as well.
     let mut writer = WRITER.lock();
     let Some(LogWriter { thread, .. }) = writer.take() else { return };
-    if stderr_is_read() {
+    if stderr_is_writable() {
         // On a thread of its own: when lines fill the queue once more, it complains on stdout, which may stand still
         // or be closed.
         let (ending, ended) = mpsc::channel::<Infallible>();
@@ -61,7 +61,7 @@ pub fn end_logs() {
             drop(ending);
         };
         if std::thread::Builder::new().name("last lines".to_owned()).spawn(end).is_ok() {
-            let _late = ended.recv_timeout(LAST_LINES_PATIENCE);
+            let _late = ended.recv_timeout(LAST_LINES_TIMEOUT);
         }
     } else {
         // Dropped, it would complain of its full queue on stdout, which may stand still too.
@@ -70,10 +70,10 @@ pub fn end_logs() {
 }
 
 /// Whether stderr takes more, or does so within a second. Where it does not, a write might never return.
-pub fn stderr_is_read() -> bool {
+pub fn stderr_is_writable() -> bool {
     let stderr = std::io::stderr();
     let mut waiting = [PollFd::new(&stderr, PollFlags::OUT)];
-    retry_on_intr(|| poll(&mut waiting, Some(&READER_PATIENCE))) != Ok(0)
+    retry_on_intr(|| poll(&mut waiting, Some(&WRITABLE_TIMEOUT))) != Ok(0)
 }
 
 /// How many lines of the log were dropped so far.
@@ -112,11 +112,11 @@ mod tests {
     use std::sync::mpsc::Receiver;
 
     /// Takes nothing until the other end is dropped.
-    struct StandsStill(Receiver<()>);
+    struct StalledWriter(Receiver<()>);
 
-    impl Write for StandsStill {
+    impl Write for StalledWriter {
         fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
-            let _goes_on = self.0.recv();
+            let _resumed = self.0.recv();
             Ok(line.len())
         }
 
@@ -127,14 +127,14 @@ mod tests {
 
     #[test]
     fn who_logs_does_not_wait_for_who_reads_and_lines_that_are_lost_are_counted() {
-        let (goes_on, stands_still) = mpsc::channel();
-        let (lines, writer) = LogWriter::start(StandsStill(stands_still));
+        let (resume, stalled) = mpsc::channel();
+        let (lines, writer) = LogWriter::start(StalledWriter(stalled));
         let subscriber = tracing_subscriber::fmt().with_writer(lines).finish();
         tracing::subscriber::with_default(subscriber, || {
             // One is being written, the others wait, and the last one finds no place.
             (0..QUEUED_LINES_MAX + 2).for_each(|number| tracing::info!(number, "a line"));
         });
         assert!(writer.dropped.dropped_lines() > 0);
-        drop(goes_on);
+        drop(resume);
     }
 }

@@ -48,13 +48,13 @@ pub(crate) fn start(endpoint: &OtlpEndpoint, options: &TelemetryOptions) -> Resu
     let batches = BatchConfigBuilder::default().with_max_queue_size(QUEUED_SPANS_MAX).build();
     let provider = SdkTracerProvider::builder()
         .with_span_processor(BatchSpanProcessor::builder(exporter).with_batch_config(batches).build())
-        .with_resource(sender(options, Box::new(Environment)))
+        .with_resource(resource(options, Box::new(Environment)))
         .build();
     Ok(Traces { provider })
 }
 
 /// Who sends the traces: what `environment` says, and where it says nothing what `options` do.
-fn sender(options: &TelemetryOptions, environment: Box<dyn ResourceDetector>) -> Resource {
+fn resource(options: &TelemetryOptions, environment: Box<dyn ResourceDetector>) -> Resource {
     Resource::builder_empty()
         .with_detector(Box::new(TelemetryResourceDetector))
         .with_service_name(options.service_name.clone())
@@ -150,7 +150,7 @@ mod tests {
                 node: node.map(str::to_owned),
                 untraced_targets: &[],
             };
-            sender(&options, Box::new(Names(environment))).get(&Key::new(INSTANCE))
+            resource(&options, Box::new(Names(environment))).get(&Key::new(INSTANCE))
         };
         assert_eq!(instance(Some("pod-7"), Some("1")), Some(Value::from("pod-7")));
         assert_eq!(instance(None, Some("1")), Some(Value::from("1")));

@@ -58,13 +58,13 @@ pub struct RequestId(pub u128);
 pub struct ClusterId(pub u128);
 
 /// Made once per data directory: one that was wiped has another. A copy has the same, so that nothing
-/// tells a directory that was restored from a backup: see [`AFTER_A_LOSS`].
+/// tells a directory that was restored from a backup: see [`DATA_LOSS_REMEDY`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation(pub u128);
 
 /// What to do when a data directory has lost something; part of each message that says so. The others of a
 /// cluster count on all that a node has acknowledged and voted for, of which a backup lacks the newest (I1).
-pub const AFTER_A_LOSS: &str = "a node that is the whole cluster needs its data directory from a backup, \
+pub const DATA_LOSS_REMEDY: &str = "a node that is the whole cluster needs its data directory from a backup, \
     any other one is to join as a new node, with an empty directory";
 
 macro_rules! hex128 {

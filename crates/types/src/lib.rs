@@ -22,12 +22,12 @@ mod wrapped_key;
 pub use arn::{AccountId, ConsumerArn, InvalidArn, InvalidConsumerArn, Region, StreamArn};
 pub use hash_key::{HashKey, HashKeyRange, InvalidHashKey, InvalidHashKeyRange};
 pub use ids::{
-    AFTER_A_LOSS, ClusterId, DataKeyId, GroupId, Incarnation, MapVersion, NodeId, ReplicaId, RequestId, StreamUid,
+    ClusterId, DATA_LOSS_REMEDY, DataKeyId, GroupId, Incarnation, MapVersion, NodeId, ReplicaId, RequestId, StreamUid,
 };
 pub use kms_key_id::{InvalidKmsKeyId, KmsKeyId};
 pub use names::{ConsumerName, InvalidConsumerName, InvalidStreamName, StreamName};
 pub use partition_key::{InvalidPartitionKey, PartitionKey};
-pub use record_bytes::{SEAL_BYTES, record_bytes};
+pub use record_bytes::{ENCRYPTION_OVERHEAD_BYTES, record_bytes};
 pub use sequence_number::{Counter, InvalidSequenceNumber, SequenceNumber, ShardEpoch};
 pub use shard_id::{InvalidShardId, ShardId};
 pub use shard_metrics::{ShardMetric, ShardMetrics};

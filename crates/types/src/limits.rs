@@ -41,7 +41,7 @@ pub const MODE_CHANGES_PER_DAY: u32 = 2;
 pub const ON_DEMAND_STREAMS_PER_ACCOUNT_MAX: u32 = 50;
 /// Shards that an on-demand stream begins with, and never has fewer. Source: AWS, "4 MB/s and 4,000 records
 /// per second" of a new on-demand stream.
-pub const ON_DEMAND_SHARDS_AT_FIRST: u32 = 4;
+pub const ON_DEMAND_SHARDS_INITIAL: u32 = 4;
 /// Shards that an on-demand stream grows to by itself, and with them MiB per second that one is kept warm
 /// for. Source: AWS quotas and limits, 10 GB/s of writes in the largest regions.
 pub const ON_DEMAND_SHARDS_MAX: u32 = 10 * 1024;
@@ -61,7 +61,7 @@ pub const CONSUMERS_PER_COMMITTED_STREAM_MAX: u32 = 50;
 /// Bytes each consumer gets of a shard per second. Source: AWS quotas and limits, 2 MB/s.
 pub const CONSUMER_READ_BYTES_PER_SECOND: u64 = 2 * 1024 * 1024;
 /// How long a subscription lasts. Source: AWS SubscribeToShard.
-pub const SUBSCRIPTION_LASTS: Duration = Duration::from_secs(300);
+pub const SUBSCRIPTION_DURATION: Duration = Duration::from_secs(300);
 /// How long a subscription keeps its consumer's place at the shard from the next one. Source: AWS
 /// SubscribeToShard.
 pub const SUBSCRIPTION_TAKEOVER_AFTER: Duration = Duration::from_secs(5);

@@ -16,7 +16,7 @@ impl StreamName {
     /// # Errors
     /// [`InvalidStreamName`] when `name` has another length or another character.
     pub fn new(name: &str) -> Result<Self, InvalidStreamName> {
-        if is_name(name) { Ok(StreamName(name.into())) } else { Err(InvalidStreamName(shown(name))) }
+        if is_name(name) { Ok(StreamName(name.into())) } else { Err(InvalidStreamName(truncated(name))) }
     }
 
     /// The name as text.
@@ -44,7 +44,7 @@ impl ConsumerName {
     /// # Errors
     /// [`InvalidConsumerName`] when `name` has another length or another character.
     pub fn new(name: &str) -> Result<Self, InvalidConsumerName> {
-        if is_name(name) { Ok(ConsumerName(name.into())) } else { Err(InvalidConsumerName(shown(name))) }
+        if is_name(name) { Ok(ConsumerName(name.into())) } else { Err(InvalidConsumerName(truncated(name))) }
     }
 
     /// The name as text.
@@ -66,7 +66,7 @@ fn is_name(text: &str) -> bool {
 }
 
 /// What of a refused name is told.
-fn shown(text: &str) -> String {
+fn truncated(text: &str) -> String {
     text.chars().take(200).collect()
 }
 

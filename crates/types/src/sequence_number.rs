@@ -136,7 +136,7 @@ impl SequenceNumber {
     /// [`InvalidSequenceNumber`] when the text is not decimal, or of no layout.
     pub fn parse_minimum(text: &str) -> Result<Option<Self>, InvalidSequenceNumber> {
         let (hi, lo) = read_halves(text)?;
-        if is_of_earlier_layout(hi, lo) { Ok(None) } else { Self::from_halves(hi, lo).map(Some) }
+        if has_earlier_layout(hi, lo) { Ok(None) } else { Self::from_halves(hi, lo).map(Some) }
     }
 
     fn from_halves(hi: u64, lo: u128) -> Result<Self, InvalidSequenceNumber> {
@@ -206,7 +206,7 @@ const TEN_19: u128 = 10_000_000_000_000_000_000;
 /// layout 0  bits 185..128 are 0, 123..88 the create time in seconds
 /// layout 1  bits 185..184 are 2, 3..0 are 1
 /// ```
-fn is_of_earlier_layout(hi: u64, lo: u128) -> bool {
+fn has_earlier_layout(hi: u64, lo: u128) -> bool {
     let created_s = (lo >> 88) as u64 & MASK_36;
     let is_0 = hi == 0 && created_s < LAYOUT_0_CREATED_S_END;
     let is_1 = hi >> 56 == 2 && lo & 0xf == 1;

@@ -7,13 +7,13 @@ use anabranch_types::GroupId;
 /// Bodies in the order in which they came. The bodies themselves are in the groups' slots.
 #[derive(Debug, Default)]
 pub(crate) struct Cache {
-    kept: BTreeMap<u64, Kept>,
+    kept: BTreeMap<u64, CachedBody>,
     bytes: u64,
     next_tick: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Kept {
+pub(crate) struct CachedBody {
     pub group: GroupId,
     pub index: u64,
     bytes: u64,
@@ -23,7 +23,7 @@ impl Cache {
     /// Notes a body; the number names it from now on.
     pub(crate) fn insert(&mut self, group: GroupId, index: u64, bytes: u64) -> u64 {
         self.next_tick += 1;
-        self.kept.insert(self.next_tick, Kept { group, index, bytes });
+        self.kept.insert(self.next_tick, CachedBody { group, index, bytes });
         self.bytes += bytes;
         self.next_tick
     }
@@ -36,7 +36,7 @@ impl Cache {
     }
 
     /// The oldest body, when there are more bytes than `bytes_max`.
-    pub(crate) fn surplus(&self, bytes_max: u64) -> Option<(u64, Kept)> {
+    pub(crate) fn surplus(&self, bytes_max: u64) -> Option<(u64, CachedBody)> {
         if self.bytes <= bytes_max {
             return None;
         }

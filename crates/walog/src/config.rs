@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::error::OpenError;
-use crate::layout::{BLOCK_BYTES, SEGMENT_START};
+use crate::format::layout::{BLOCK_BYTES, SEGMENT_START};
 
 /// Told once, with the reason, that the log is poisoned. The process should exit.
 #[derive(Clone)]
@@ -45,11 +45,11 @@ pub struct Options {
     pub entry_bytes_max: u64,
     /// Entry bodies kept in memory, in bytes, over all groups. What waits to be written comes on top.
     pub cache_bytes: u64,
-    /// The log is crowded ([`crate::GroupLog::is_crowded`]) once the index of entries takes so many bytes of memory,
+    /// The log is crowded ([`crate::GroupLog::is_under_pressure`]) once the index of entries takes so many bytes of memory,
     /// over all groups: some 80 for each entry that is not purged, however small it is.
     pub index_bytes: u64,
     /// Old segments are kept for reuse up to so many bytes, unless the disk is short of room
-    /// ([`crate::Walog::set_short_of_room`]): a file system takes writes to blocks that were
+    /// ([`crate::Walog::set_low_on_space`]): a file system takes writes to blocks that were
     /// written before faster than the first ones. The reserve is kept anyway.
     pub spare_bytes_max: u64,
     /// A segment is prepared only while so many bytes stay available on the disk: they belong to

@@ -1,7 +1,7 @@
 //! Decides where the next frame goes: arithmetic only.
 
-use crate::batch::BATCH_HEADER_BYTES;
-use crate::layout::{SEGMENT_START, whole_blocks};
+use crate::format::batch::BATCH_HEADER_BYTES;
+use crate::format::layout::{SEGMENT_START, whole_blocks};
 
 /// The end of what is placed so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use anabranch_runtime::fs::{File, Fs, is_full};
 
-use crate::batch::BatchHeader;
 use crate::config::Options;
-use crate::layout::whole_blocks;
-use crate::segment_header::{FileName, SegmentHeader};
+use crate::format::batch::BatchHeader;
+use crate::format::layout::whole_blocks;
+use crate::format::segment_header::{FileName, SegmentHeader};
 use crate::staging::Staging;
-use crate::state::{Batch, seal};
+use crate::state::{Batch, checksummer};
 
 /// What went wrong with a file, in words.
 #[derive(Debug)]
@@ -41,13 +41,13 @@ pub(crate) struct Bounds {
 
 /// What becomes of a segment that nothing needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum Disposal {
     /// A spare, while one is wanted; else it is removed.
     Reuse,
     /// Removed: the log takes more than its quota.
     Remove,
     /// Its bytes are kept under another name.
-    SetAside,
+    Quarantine,
 }
 
 /// What the preparation of a spare segment came to.
@@ -116,7 +116,7 @@ impl Disk {
         };
         let (position, bytes) = (batch.place.position, batch.buffer.len() as u32);
         let header = BatchHeader { bytes, frames: batch.frames, ordinal: batch.ordinal, synced: self.synced };
-        header.write_to(&mut batch.buffer, seal(&self.options, self.salt, batch.place.segment), position);
+        header.write_to(&mut batch.buffer, checksummer(&self.options, self.salt, batch.place.segment), position);
         batch.buffer.resize(whole_blocks(u64::from(bytes)) as usize, 0);
         let written = self.staging.write(&*file, position, &batch.buffer);
         self.at("write", FileName::Segment(batch.place.segment), written)?;
@@ -153,10 +153,10 @@ impl Disk {
     }
 
     /// Takes an old segment out of the log.
-    pub(crate) fn retire(&mut self, number: u64, bytes: u64, fate: Fate) -> Result<(), DiskError> {
+    pub(crate) fn retire(&mut self, number: u64, bytes: u64, disposal: Disposal) -> Result<(), DiskError> {
         let from = FileName::Segment(number);
-        let reusable = fate == Fate::Reuse && bytes == self.options.segment_bytes;
-        if fate == Fate::SetAside {
+        let reusable = disposal == Disposal::Reuse && bytes == self.options.segment_bytes;
+        if disposal == Disposal::Quarantine {
             let to = self.path(FileName::Quarantined(number));
             self.at("rename", from, self.fs.rename(&self.path(from), &to))?;
         } else if reusable && self.wants_another_spare() {

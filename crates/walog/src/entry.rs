@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use anabranch_types::{AFTER_A_LOSS, GroupId};
+use anabranch_types::{DATA_LOSS_REMEDY, GroupId};
 use bytes::Bytes;
 
 use crate::error::LogError;
@@ -73,6 +73,6 @@ impl fmt::Display for Quarantine {
             Some(group) => write!(f, "group {group} is quarantined: ")?,
             None => write!(f, "groups unknown to this log are quarantined: ")?,
         }
-        write!(f, "{} at byte {} of {}; the file is kept: {AFTER_A_LOSS}", self.reason, self.position, self.file)
+        write!(f, "{} at byte {} of {}; the file is kept: {DATA_LOSS_REMEDY}", self.reason, self.position, self.file)
     }
 }

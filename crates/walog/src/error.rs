@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use anabranch_types::AFTER_A_LOSS;
+use anabranch_types::DATA_LOSS_REMEDY;
 
 use crate::entry::Quarantine;
 
@@ -20,7 +20,7 @@ pub enum LogError {
     Full(String),
     /// The bytes on disk are not what was written. Nothing of them is served.
     #[error("{file} is damaged at byte {position}: {reason}")]
-    Damaged {
+    Corrupt {
         /// Name of the file in the log's directory.
         file: String,
         /// Where in the file, in bytes.
@@ -87,7 +87,9 @@ pub enum OpenError {
         known: u16,
     },
     /// Nothing can be verified: both copies of the only segment's header are damaged.
-    #[error("{path} has no readable header and no other segment vouches for it; its bytes are kept: {AFTER_A_LOSS}")]
+    #[error(
+        "{path} has no readable header and no other segment vouches for it; its bytes are kept: {DATA_LOSS_REMEDY}"
+    )]
     NoHeader {
         /// The segment.
         path: PathBuf,

@@ -6,8 +6,8 @@ use anabranch_types::GroupId;
 use bytes::Bytes;
 
 use crate::entry::{GroupLogState, LogId, Quarantine};
-use crate::layout::Place;
-use crate::roster::RosterRow;
+use crate::format::layout::Location;
+use crate::format::roster::RosterRow;
 
 /// One entry: where it is on disk, and its body as long as it is kept in memory.
 #[derive(Debug, Clone)]
@@ -15,7 +15,7 @@ pub(crate) struct Slot {
     pub id: LogId,
     pub kind: u8,
     /// Where its frame begins.
-    pub place: Place,
+    pub place: Location,
     pub body_bytes: u32,
     /// Always there until the frame is durable; later while the cache has room.
     pub body: Option<Bytes>,
@@ -107,7 +107,7 @@ impl Group {
     }
 
     /// Why entries after `kept` cannot be cut, if so.
-    pub(crate) fn refuses_truncation(&self, kept: Option<LogId>) -> Option<String> {
+    pub(crate) fn truncation_error(&self, kept: Option<LogId>) -> Option<String> {
         let below = kept.map(|id| id.index) < self.purged.map(|id| id.index);
         if below || kept < self.purged {
             return Some(format!("truncation to {kept:?} is below the purge mark {:?}", self.purged));
@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     fn slot(term: u64, index: u64) -> Slot {
-        let place = Place { segment: 1, position: 0 };
+        let place = Location { segment: 1, position: 0 };
         Slot { id: LogId { term, index }, kind: 0, place, body_bytes: 0, body: None, tick: 0 }
     }
 
@@ -207,11 +207,11 @@ mod tests {
     fn truncation_never_goes_below_the_purge_mark() {
         let mut group = group_of(1..6);
         group.purge(LogId { term: 1, index: 3 });
-        assert!(group.refuses_truncation(Some(LogId { term: 1, index: 2 })).is_some());
-        assert!(group.refuses_truncation(None).is_some());
-        assert!(group.refuses_truncation(Some(LogId { term: 9, index: 2 })).is_some(), "a later term is no excuse");
-        assert!(group.refuses_truncation(Some(LogId { term: 7, index: 4 })).is_some());
-        assert_eq!(group.refuses_truncation(Some(LogId { term: 1, index: 3 })), None);
+        assert!(group.truncation_error(Some(LogId { term: 1, index: 2 })).is_some());
+        assert!(group.truncation_error(None).is_some());
+        assert!(group.truncation_error(Some(LogId { term: 9, index: 2 })).is_some(), "a later term is no excuse");
+        assert!(group.truncation_error(Some(LogId { term: 7, index: 4 })).is_some());
+        assert_eq!(group.truncation_error(Some(LogId { term: 1, index: 3 })), None);
         assert_eq!(group.truncate_after(Some(LogId { term: 1, index: 3 })).len(), 2);
         assert_eq!(group.last(), group.purged);
     }

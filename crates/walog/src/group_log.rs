@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::entry::{Done, Entry, GroupLogState, LogId, Quarantine};
 use crate::error::LogError;
-use crate::frame::{FRAME_HEADER_BYTES, FrameHeader, FrameKind};
+use crate::format::frame::{FRAME_HEADER_BYTES, FrameHeader, FrameKind};
 use crate::group::{Group, Slot};
 use crate::shared::{Class, Shared};
 use crate::state::State;
@@ -70,7 +70,7 @@ impl GroupLog {
     }
 
     /// As [`GroupLog::append`], and may enter the reserved segments: for owners that ask
-    /// [`GroupLog::check_room`] before they make new entries, so that what is under way, and the
+    /// [`GroupLog::check_space`] before they make new entries, so that what is under way, and the
     /// few entries that free space, still find room on a full disk.
     ///
     /// # Panics
@@ -95,7 +95,7 @@ impl GroupLog {
     /// # Errors
     /// [`LogError::Full`] from the moment on at which no further segment can be prepared: what is
     /// left of the newest one and the reserve are for entries under way. `Poisoned` and `Closed`.
-    pub fn check_room(&self) -> Result<(), LogError> {
+    pub fn check_space(&self) -> Result<(), LogError> {
         let state = self.shared.state.lock();
         state.usable()?;
         state.full.clone().map_or(Ok(()), |reason| Err(LogError::Full(reason)))
@@ -105,7 +105,7 @@ impl GroupLog {
     /// only: more than half of [`crate::Options::quota_bytes`], or so many entries that their index takes more than
     /// [`crate::Options::index_bytes`], over all groups; or the log is full.
     #[must_use]
-    pub fn is_crowded(&self) -> bool {
+    pub fn is_under_pressure(&self) -> bool {
         let state = self.shared.state.lock();
         let (kept_bytes_max, index_bytes_max) = (state.options.quota_bytes / 2, state.options.index_bytes);
         state.full.is_some() || state.kept_bytes() > kept_bytes_max || state.index_bytes() > index_bytes_max
@@ -116,7 +116,7 @@ impl GroupLog {
     #[must_use]
     pub fn is_long(&self) -> bool {
         let long_bytes = self.shared.options.long_bytes;
-        self.is_crowded() || self.shared.state.lock().kept_bytes() > long_bytes
+        self.is_under_pressure() || self.shared.state.lock().kept_bytes() > long_bytes
     }
 
     /// Whether the disk hangs: for two seconds it has finished nothing of what waits, of whatever group, and told
@@ -213,7 +213,7 @@ impl GroupLog {
     /// if there is one. Beyond the last entry there is nothing, which is no error.
     ///
     /// # Errors
-    /// [`LogError::Purged`] when the range begins before the first entry; [`LogError::Damaged`]
+    /// [`LogError::Purged`] when the range begins before the first entry; [`LogError::Corrupt`]
     /// when the disk does not hold what was written; `Quarantined`, `Poisoned`, `Unreadable`.
     pub fn read(&self, indexes: Range<u64>, bytes_max: u64) -> Result<Vec<Entry>, LogError> {
         let found = self.find(indexes, bytes_max)?;
@@ -271,37 +271,37 @@ impl GroupLog {
 
     fn read_slot(&self, slot: &Slot, file: Option<Arc<dyn File>>) -> Result<Entry, LogError> {
         let (position, name) = (slot.place.position, State::file_name(slot.place.segment));
-        let damaged = |reason: &str| LogError::Damaged { file: name.clone(), position, reason: reason.to_owned() };
-        let file = file.ok_or_else(|| damaged("the segment is not there"))?;
+        let corrupt = |reason: &str| LogError::Corrupt { file: name.clone(), position, reason: reason.to_owned() };
+        let file = file.ok_or_else(|| corrupt("the segment is not there"))?;
         let mut raw = vec![0u8; FRAME_HEADER_BYTES as usize + slot.body_bytes as usize];
         if let Err(error) = file.read_at(position, &mut raw) {
             return Err(LogError::Unreadable { file: name, position, reason: error.to_string() });
         }
-        let seal = {
+        let checksummer = {
             let mut state = self.shared.state.lock();
             state.counters.disk_reads += 1;
-            state.seal(slot.place.segment)
+            state.checksummer(slot.place.segment)
         };
-        let header = FrameHeader::read(&raw, seal, position).filter(|header| {
+        let header = FrameHeader::read(&raw, checksummer, position).filter(|header| {
             let expected = (self.group, FrameKind::Entry(slot.kind), slot.id, slot.body_bytes);
             (header.group, header.kind, header.id, header.body_bytes) == expected
         });
-        match header.map(|header| header.body(&raw, seal, position).is_some()) {
+        match header.map(|header| header.body(&raw, checksummer, position).is_some()) {
             Some(true) => {
                 let body = Bytes::from(raw).slice(FRAME_HEADER_BYTES as usize..);
                 Ok(Entry { id: slot.id, kind: slot.kind, body })
             }
-            Some(false) => Err(self.purged_or(slot, damaged("the checksum of the entry does not match"))),
-            None => Err(self.purged_or(slot, damaged("there is no frame of this entry"))),
+            Some(false) => Err(self.purged_or(slot, corrupt("the checksum of the entry does not match"))),
+            None => Err(self.purged_or(slot, corrupt("there is no frame of this entry"))),
         }
     }
 
     /// The segment may have been recycled while it was read, which is no damage.
-    fn purged_or(&self, slot: &Slot, damaged: LogError) -> LogError {
+    fn purged_or(&self, slot: &Slot, corrupt: LogError) -> LogError {
         let state = self.shared.state.lock();
         let group = state.groups.get(&self.group);
         match group.and_then(|group| group.slot(slot.id.index)) {
-            Some(now) if now.place == slot.place => damaged,
+            Some(now) if now.place == slot.place => corrupt,
             Some(_) | None => LogError::Purged { index: slot.id.index, first: group.map_or(0, Group::first_index) },
         }
     }

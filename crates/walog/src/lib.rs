@@ -5,25 +5,21 @@
 //! aside and never served. The log knows nothing of consensus: entries are opaque.
 //! docs/internals/adr/0001-shared-log.md says why, docs/internals/formats/walog.md gives the bytes.
 
-mod batch;
 mod cache;
 mod config;
 mod cursor;
 mod disk;
 mod entry;
 mod error;
-mod frame;
+mod format;
 mod group;
 mod group_log;
-mod hang;
-mod layout;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod recovery;
-mod roster;
-mod segment_header;
 mod shared;
 mod staging;
+mod stall;
 mod state;
 mod stats;
 mod walog;

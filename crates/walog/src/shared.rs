@@ -9,9 +9,9 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use crate::config::Options;
 use crate::disk::{Bounds, Disk, DiskError, Prepared};
 use crate::error::LogError;
-use crate::frame::frame_bytes;
+use crate::format::frame::frame_bytes;
+use crate::format::layout::{Location, SEGMENT_START};
 use crate::group::Group;
-use crate::layout::{Place, SEGMENT_START};
 use crate::state::{Batch, Completion, State};
 
 /// Buffers of written batches that are kept: one is filled while the other is written.
@@ -23,7 +23,7 @@ pub(crate) struct Shared {
     /// Something waits to be written, or the log is closing.
     pub work: Condvar,
     /// Something was written: there is room in the queue.
-    pub room: Condvar,
+    pub queue_space: Condvar,
     /// A thread drains the queue, so appends may wait for it.
     pub threaded: bool,
     pub options: Arc<Options>,
@@ -87,13 +87,13 @@ impl Shared {
             state.usable()?;
             if class.waits_for_queue() && self.threaded {
                 while state.queued_bytes > self.options.queue_bytes_max {
-                    self.room.wait(&mut state);
+                    self.queue_space.wait(&mut state);
                     state.usable()?;
                 }
             }
             prepare(&mut state)?;
             let rolls = state.rolls_for(body_bytes.iter().copied());
-            if state.has_room(class, rolls) {
+            if state.has_space(class, rolls) {
                 return Ok(state);
             }
             drop(state);
@@ -113,7 +113,7 @@ impl Shared {
             return false;
         }
         let queued = self.threaded && class.waits_for_queue() && state.queued_bytes > self.options.queue_bytes_max;
-        queued || !state.has_room(class, state.rolls_for(body_bytes))
+        queued || !state.has_space(class, state.rolls_for(body_bytes))
     }
 
     /// Prepares a spare for `class` and notes the outcome.
@@ -136,18 +136,18 @@ impl Shared {
     /// Notes that the batch is durable; its requests are to be answered, in order.
     pub(crate) fn finish(&self, batch: Batch, file: Arc<dyn File>) -> Vec<Completion> {
         let completions = self.state.lock().finish(batch, file);
-        self.room.notify_all();
+        self.queue_space.notify_all();
         completions
     }
 
     /// As [`Shared::poison`], when the writer panicked.
-    pub(crate) fn poison_after_panic(&self, unanswered: Vec<Completion>) {
+    pub(crate) fn poison_after_panic(&self, incomplete: Vec<Completion>) {
         let source = std::io::Error::other("the writer panicked");
-        self.poison(&DiskError { action: "write", path: self.dir.clone(), source }, unanswered);
+        self.poison(&DiskError { action: "write", path: self.dir.clone(), source }, incomplete);
     }
 
     /// Ends the log's life: every request that waits, and every later one, fails.
-    pub(crate) fn poison(&self, error: &DiskError, unanswered: Vec<Completion>) -> LogError {
+    pub(crate) fn poison(&self, error: &DiskError, incomplete: Vec<Completion>) -> LogError {
         let reason = error.to_string();
         let (first, waiting) = {
             let mut state = self.state.lock();
@@ -157,10 +157,10 @@ impl Shared {
             state.queued_bytes = 0;
             (first.then_some(reason), waiting)
         };
-        self.room.notify_all();
+        self.queue_space.notify_all();
         self.work.notify_all();
         let failed = LogError::Poisoned(error.to_string());
-        let completions = unanswered.into_iter().chain(waiting.into_iter().flat_map(|batch| batch.completions));
+        let completions = incomplete.into_iter().chain(waiting.into_iter().flat_map(|batch| batch.completions));
         for done in completions.filter_map(|completion| completion.done) {
             done(Err(failed.clone()));
         }
@@ -191,7 +191,7 @@ impl State {
     }
 
     /// Whether frames that need `rolls` new segments may be placed now.
-    fn has_room(&self, class: Class, rolls: usize) -> bool {
+    fn has_space(&self, class: Class, rolls: usize) -> bool {
         if self.spares_ready >= rolls + class.reserve(&self.options) {
             return true;
         }
@@ -236,9 +236,9 @@ impl State {
         self.counters.syncs += 1;
         self.counters.frames += u64::from(frames);
         self.counters.bytes_written += buffer.len() as u64;
-        self.durable = Place { position: place.position + buffer.len() as u64, ..place };
+        self.durable = Location { position: place.position + buffer.len() as u64, ..place };
         if place.position > SEGMENT_START {
-            self.proven_segment = place.segment;
+            self.confirmed_segment = place.segment;
         }
         let segment = self.segments.get_mut(&place.segment).expect("a segment stays while batches are written to it");
         if segment.file.is_none() {
@@ -247,7 +247,7 @@ impl State {
         }
         self.release();
         for (number, count) in completions.iter().flat_map(|completion| &completion.released) {
-            *self.released_unproven.entry(*number).or_default() += count;
+            *self.released_unconfirmed.entry(*number).or_default() += count;
         }
         self.written(&mut buffer);
         completions
@@ -255,7 +255,7 @@ impl State {
 
     /// Entries that the last durable batch gave up no longer count.
     pub(crate) fn release(&mut self) {
-        for (number, count) in std::mem::take(&mut self.released_unproven) {
+        for (number, count) in std::mem::take(&mut self.released_unconfirmed) {
             let segment = self.segments.get_mut(&number).expect("a segment with live entries stays");
             assert!(segment.live >= count, "segment {number} has {} live entries, {count} released", segment.live);
             segment.live -= count;

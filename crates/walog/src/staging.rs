@@ -4,7 +4,7 @@ use std::io;
 
 use anabranch_runtime::fs::File;
 
-use crate::layout::BLOCK_BYTES;
+use crate::format::layout::BLOCK_BYTES;
 
 /// How much of a batch is handed to the disk at a time: the kernel waits for each piece.
 const STAGING_BYTES: usize = 4 << 20;

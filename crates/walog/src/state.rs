@@ -10,25 +10,25 @@ use anabranch_runtime::fs::File;
 use anabranch_types::GroupId;
 use bytes::Bytes;
 
-use crate::batch::BATCH_HEADER_BYTES;
 use crate::cache::Cache;
 use crate::config::Options;
 use crate::cursor::{Cursor, Placement, PlacementSizes};
-use crate::disk::Fate;
+use crate::disk::Disposal;
 use crate::entry::{Done, Entry, LogId, Quarantine};
 use crate::error::LogError;
-use crate::frame::{FrameHeader, FrameKind, frame_bytes};
+use crate::format::batch::BATCH_HEADER_BYTES;
+use crate::format::frame::{FrameHeader, FrameKind, frame_bytes};
+use crate::format::layout::{Checksummer, Location, SEGMENT_START};
+use crate::format::roster::{ROSTER_BYTES, Roster, RosterRow};
+use crate::format::segment_header::FileName;
 use crate::group::{Group, Slot};
-use crate::hang::Busy;
-use crate::layout::{Place, SEGMENT_START, Seal};
-use crate::roster::{ROSTER_BYTES, Roster, RosterRow};
-use crate::segment_header::FileName;
+use crate::stall::Busy;
 use crate::stats::Counters;
 
 /// Bytes that wait to be written and synced together.
 pub(crate) struct Batch {
     pub ordinal: u64,
-    pub place: Place,
+    pub place: Location,
     /// Room for the header, then frames.
     pub buffer: Vec<u8>,
     pub frames: u32,
@@ -69,18 +69,18 @@ pub(crate) struct State {
     /// The last batch that is durable.
     pub synced: u64,
     /// End of that batch.
-    pub durable: Place,
+    pub durable: Location,
     /// The newest segment whose roster is durable and proven so by a durable batch behind it. Only
     /// segments before it are recycled: else damage to that roster could pass for a torn write
     /// and take with it what the recycled segments said.
-    pub proven_segment: u64,
+    pub confirmed_segment: u64,
     /// Segments, and how many entries in each the last durable batch gave up. They count until a
     /// later batch proves it: else damage to it could pass for a torn write and take the purge, and
     /// the entries would be neither there nor given up.
-    pub released_unproven: BTreeMap<u64, u64>,
+    pub released_unconfirmed: BTreeMap<u64, u64>,
     pub spares_ready: usize,
     /// The disk is short of room: nothing beyond the reserve is kept for reuse.
-    pub short_of_room: bool,
+    pub low_on_space: bool,
     /// Why no further segment can be prepared, while that is so and none is ready for entries.
     pub full: Option<String>,
     pub poisoned: Option<String>,
@@ -98,8 +98,8 @@ pub(crate) struct State {
 }
 
 impl State {
-    pub(crate) fn seal(&self, segment: u64) -> Seal {
-        seal(&self.options, self.salt, segment)
+    pub(crate) fn checksummer(&self, segment: u64) -> Checksummer {
+        checksummer(&self.options, self.salt, segment)
     }
 
     /// The group, made if it is new.
@@ -130,7 +130,7 @@ impl State {
     }
 
     /// Encodes one frame of `group` behind all others.
-    fn put(&mut self, group: GroupId, kind: FrameKind, id: LogId, body: &[u8]) -> Place {
+    fn put(&mut self, group: GroupId, kind: FrameKind, id: LogId, body: &[u8]) -> Location {
         match self.cursor.place(frame_bytes(body.len() as u64), self.placement_sizes()) {
             Placement::SameBatch => {}
             Placement::NewBatch => self.begin_batch(),
@@ -158,15 +158,15 @@ impl State {
         place
     }
 
-    fn append_frame(&mut self, header: &FrameHeader, body: &[u8]) -> Place {
-        let (segment, start, seal) = (self.head, self.cursor.batch_start, self.seal(self.head));
+    fn append_frame(&mut self, header: &FrameHeader, body: &[u8]) -> Location {
+        let (segment, start, checksummer) = (self.head, self.cursor.batch_start, self.checksummer(self.head));
         let batch = self.pending.back_mut().expect("a placed frame has an open batch");
         let position = start + batch.buffer.len() as u64;
         let before = batch.buffer.len();
-        header.append_to(&mut batch.buffer, body, seal, position);
+        header.append_to(&mut batch.buffer, body, checksummer, position);
         batch.frames += 1;
         self.queued_bytes += (batch.buffer.len() - before) as u64;
-        Place { segment, position }
+        Location { segment, position }
     }
 
     fn begin_batch(&mut self) {
@@ -174,7 +174,7 @@ impl State {
         buffer.clear();
         buffer.resize(BATCH_HEADER_BYTES as usize, 0);
         self.queued_bytes += BATCH_HEADER_BYTES;
-        let place = Place { segment: self.head, position: self.cursor.batch_start };
+        let place = Location { segment: self.head, position: self.cursor.batch_start };
         let ordinal = self.next_batch;
         self.pending.push_back(Batch { ordinal, place, buffer, frames: 0, completions: Vec::new() });
         self.next_batch += 1;
@@ -216,8 +216,8 @@ impl State {
 
     pub(crate) fn truncate_after(&mut self, group: GroupId, kept: Option<LogId>, done: Done) {
         let state = self.groups.get_mut(&group).expect("admitted");
-        let refusal = state.refuses_truncation(kept);
-        assert!(refusal.is_none(), "group {group}: {}", refusal.unwrap_or_default());
+        let error = state.truncation_error(kept);
+        assert!(error.is_none(), "group {group}: {}", error.unwrap_or_default());
         let kind = FrameKind::Truncate { keeps_some: kept.is_some() };
         self.put(group, kind, kept.unwrap_or(LogId { term: 0, index: 0 }), &[]);
         let cut = self.groups.get_mut(&group).expect("admitted").truncate_after(kept);
@@ -321,27 +321,27 @@ impl State {
 
     /// The oldest segment and its bytes, when nothing in it is needed any more, nor in those behind
     /// it that cannot be read without it.
-    pub(crate) fn take_unneeded_segment(&mut self) -> Option<(u64, u64, Fate)> {
-        let needed = |(number, segment): (&u64, &Segment)| segment.live > 0 || *number >= self.proven_segment;
+    pub(crate) fn take_unneeded_segment(&mut self) -> Option<(u64, u64, Disposal)> {
+        let needed = |(number, segment): (&u64, &Segment)| segment.live > 0 || *number >= self.confirmed_segment;
         let (number, segment) = self.segments.first_key_value()?;
-        let mut leaning = self.segments.range(number + 1..).take_while(|(_, segment)| segment.rosterless);
-        if needed((number, segment)) || leaning.any(needed) {
+        let mut dependents = self.segments.range(number + 1..).take_while(|(_, segment)| segment.rosterless);
+        if needed((number, segment)) || dependents.any(needed) {
             return None;
         }
-        let wanted = self.spares_ready < self.options.spares_wanted() || !self.short_of_room;
+        let wanted = self.spares_ready < self.options.spares_wanted() || !self.low_on_space;
         let reuse = wanted && self.disk_bytes() <= self.options.quota_bytes;
-        let fate = match (segment.keep, reuse) {
-            (true, _) => Fate::SetAside,
-            (false, false) => Fate::Remove,
-            (false, true) => Fate::Reuse,
+        let disposal = match (segment.keep, reuse) {
+            (true, _) => Disposal::Quarantine,
+            (false, false) => Disposal::Remove,
+            (false, true) => Disposal::Reuse,
         };
         let (number, segment) = self.segments.pop_first()?;
-        Some((number, segment.bytes, fate))
+        Some((number, segment.bytes, disposal))
     }
 
     /// Whether a spare beyond the reserve is to be given back.
     pub(crate) fn has_surplus_spare(&self) -> bool {
-        self.short_of_room && self.spares_ready > self.options.spares_wanted()
+        self.low_on_space && self.spares_ready > self.options.spares_wanted()
     }
 
     /// Takes a surplus spare off the account; its file is to be removed.
@@ -363,11 +363,11 @@ impl State {
 }
 
 /// The checksum maker of a segment.
-pub(crate) fn seal(options: &Options, salt: u64, segment: u64) -> Seal {
+pub(crate) fn checksummer(options: &Options, salt: u64, segment: u64) -> Checksummer {
     #[cfg(feature = "planted-bugs")]
     if options.planted == Some(crate::planted::Bug::AcceptRecycledFrames) {
-        return Seal::new(salt, 0);
+        return Checksummer::new(salt, 0);
     }
     let _ = options;
-    Seal::new(salt, segment)
+    Checksummer::new(salt, segment)
 }

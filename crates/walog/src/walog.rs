@@ -60,8 +60,8 @@ impl Walog {
         let fresh = recovered.segments.is_empty();
         let state = Mutex::new(State::recovered(recovered, Arc::clone(&options)));
         let (disk, dir) = (Mutex::new(disk), dir.to_owned());
-        let (work, room) = (Condvar::new(), Condvar::new());
-        let shared = Arc::new(Shared { state, disk, work, room, threaded, options, dir });
+        let (work, queue_space) = (Condvar::new(), Condvar::new());
+        let shared = Arc::new(Shared { state, disk, work, queue_space, threaded, options, dir });
         let mut driver = Driver { shared: Arc::clone(&shared) };
         first_batch(&shared, &mut driver, fresh)?;
         Ok((Walog { shared, thread: Arc::new(Mutex::new(None)) }, driver))
@@ -115,9 +115,9 @@ impl Walog {
 
     /// Tells the log whether others are short of room on its disk: then it keeps nothing for reuse
     /// beyond its reserve, and its writer gives back, soon, what it has kept.
-    pub fn set_short_of_room(&self, short: bool) {
+    pub fn set_low_on_space(&self, short: bool) {
         let mut state = self.shared.state.lock();
-        state.short_of_room = short;
+        state.low_on_space = short;
         // Only then: whoever is woken for nothing starts its wait for room anew.
         if state.has_surplus_spare() {
             self.shared.work.notify_all();
@@ -129,7 +129,7 @@ impl Walog {
     pub fn close(self) {
         self.shared.state.lock().closing = true;
         self.shared.work.notify_all();
-        self.shared.room.notify_all();
+        self.shared.queue_space.notify_all();
         if let Some(thread) = self.thread.lock().take() {
             // A writer that panicked has poisoned the log and answered everyone already.
             let _panicked = thread.join();
@@ -174,10 +174,10 @@ impl State {
             next_batch: recovered.next_batch,
             synced: recovered.next_batch - 1,
             durable: recovered.durable,
-            proven_segment: recovered.proven_segment,
-            released_unproven: BTreeMap::new(),
+            confirmed_segment: recovered.confirmed_segment,
+            released_unconfirmed: BTreeMap::new(),
             spares_ready: recovered.spares.len(),
-            short_of_room: false,
+            low_on_space: false,
             full: None,
             poisoned: None,
             closing: false,

@@ -44,14 +44,14 @@ impl Driver {
         if batches.is_empty() {
             return Step::Idle;
         }
-        let mut taken = Taken { shared: &self.shared, batches, answers: VecDeque::new() };
-        while !taken.batches.is_empty() {
-            if let Err(error) = self.write(&mut disk, &mut taken) {
-                self.shared.poison(&error, taken.unanswered());
+        let mut in_progress = InProgress { shared: &self.shared, batches, completions: VecDeque::new() };
+        while !in_progress.batches.is_empty() {
+            if let Err(error) = self.write(&mut disk, &mut in_progress) {
+                self.shared.poison(&error, in_progress.incomplete());
                 return Step::Stopped;
             }
         }
-        drop(taken);
+        drop(in_progress);
         match self.housekeeping(&mut disk) {
             Ok(()) => Step::Wrote,
             Err(error) => {
@@ -88,8 +88,8 @@ impl Driver {
     }
 
     /// Makes the first batch durable, then answers its requests, in order.
-    fn write(&self, disk: &mut Disk, taken: &mut Taken<'_>) -> Result<(), DiskError> {
-        let Some(batch) = taken.batches.front_mut() else { return Ok(()) };
+    fn write(&self, disk: &mut Disk, in_progress: &mut InProgress<'_>) -> Result<(), DiskError> {
+        let Some(batch) = in_progress.batches.front_mut() else { return Ok(()) };
         // One span for all groups' requests in it: they share the write and the sync.
         let bytes = batch.buffer.len();
         let span = tracing::info_span!("walog.sync", batch = batch.ordinal, frames = batch.frames, bytes).entered();
@@ -102,11 +102,11 @@ impl Driver {
         }
         disk.sync(batch, &*file)?;
         drop(span);
-        if let Some(batch) = taken.batches.pop_front() {
-            taken.answers = self.shared.finish(batch, file).into();
+        if let Some(batch) = in_progress.batches.pop_front() {
+            in_progress.completions = self.shared.finish(batch, file).into();
         }
-        while let Some(answer) = taken.answers.pop_front() {
-            if let Some(done) = answer.done {
+        while let Some(completion) = in_progress.completions.pop_front() {
+            if let Some(done) = completion.done {
                 done(Ok(()));
             }
         }
@@ -115,9 +115,9 @@ impl Driver {
 
     /// Recycles segments that nothing needs, gives back spares, prepares the next one.
     fn housekeeping(&self, disk: &mut Disk) -> Result<(), DiskError> {
-        while let Some((number, bytes, fate)) = { self.shared.state.lock().take_unneeded_segment() } {
+        while let Some((number, bytes, disposal)) = { self.shared.state.lock().take_unneeded_segment() } {
             let spares = disk.spares();
-            disk.retire(number, bytes, fate)?;
+            disk.retire(number, bytes, disposal)?;
             let mut state = self.shared.state.lock();
             state.counters.segments_recycled += 1;
             if disk.spares() > spares {
@@ -169,31 +169,31 @@ impl Driver {
 }
 
 /// What was taken to be written and is not answered yet.
-struct Taken<'a> {
+struct InProgress<'a> {
     shared: &'a Shared,
     batches: VecDeque<Batch>,
     /// Of a batch that is durable.
-    answers: VecDeque<Completion>,
+    completions: VecDeque<Completion>,
 }
 
-impl Taken<'_> {
-    fn unanswered(&mut self) -> Vec<Completion> {
+impl InProgress<'_> {
+    fn incomplete(&mut self) -> Vec<Completion> {
         let batches = self.batches.drain(..).flat_map(|batch| batch.completions);
-        self.answers.drain(..).chain(batches).collect()
+        self.completions.drain(..).chain(batches).collect()
     }
 }
 
 /// A callback that panics, or a broken invariant, must not leave the others waiting for ever.
-impl Drop for Taken<'_> {
+impl Drop for InProgress<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let unanswered = self.unanswered();
-            self.shared.poison_after_panic(unanswered);
+            let incomplete = self.incomplete();
+            self.shared.poison_after_panic(incomplete);
         }
     }
 }
 
-/// As [`Taken`], for a panic while nothing is taken.
+/// As [`InProgress`], for a panic while nothing is taken.
 struct PoisonOnPanic(Arc<Shared>);
 
 impl Drop for PoisonOnPanic {

@@ -46,21 +46,21 @@ fn done() -> (Done, mpsc::Receiver<Result<(), LogError>>) {
 }
 
 fn append(log: &GroupLog, index: u64) -> Result<(), LogError> {
-    let (done, heard) = done();
+    let (done, result_rx) = done();
     log.append(vec![entry(index)], done);
-    heard.recv().expect("an answer")
+    result_rx.recv().expect("an answer")
 }
 
 fn append_reserved(log: &GroupLog, index: u64) -> Result<(), LogError> {
-    let (done, heard) = done();
+    let (done, result_rx) = done();
     log.append_reserved(vec![entry(index)], done);
-    heard.recv().expect("an answer")
+    result_rx.recv().expect("an answer")
 }
 
 fn purge(log: &GroupLog, index: u64) -> Result<(), LogError> {
-    let (done, heard) = done();
+    let (done, result_rx) = done();
     log.purge(id(index), done);
-    heard.recv().expect("an answer")
+    result_rx.recv().expect("an answer")
 }
 
 #[test]
@@ -72,14 +72,14 @@ fn everything_answered_is_there_after_reopening() {
         append(&one, index).expect("append");
         append(&two, index).expect("append");
     }
-    let (voted, heard) = done();
+    let (voted, result_rx) = done();
     one.save_vote(Bytes::from_static(b"vote"), voted);
-    heard.recv().expect("an answer").expect("vote");
+    result_rx.recv().expect("an answer").expect("vote");
     one.save_committed(id(40));
     purge(&one, 9).expect("purge");
-    let (cut, heard) = done();
+    let (cut, result_rx) = done();
     two.truncate_after(Some(id(20)), cut);
-    heard.recv().expect("an answer").expect("truncate");
+    result_rx.recv().expect("an answer").expect("truncate");
     let (before_one, before_two) = (one.state(), two.state());
     walog.close();
 
@@ -117,9 +117,9 @@ fn purged_segments_are_recycled_and_votes_outlive_them() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     let (busy, quiet) = (walog.group(GroupId(1)), walog.group(GroupId(2)));
-    let (voted, heard) = done();
+    let (voted, result_rx) = done();
     quiet.save_vote(Bytes::from_static(b"old vote"), voted);
-    heard.recv().expect("an answer").expect("vote");
+    result_rx.recv().expect("an answer").expect("vote");
     for index in 0..400 {
         append(&busy, index).expect("append");
         if index % 10 == 9 {
@@ -139,15 +139,15 @@ fn purged_segments_are_recycled_and_votes_outlive_them() {
 }
 
 fn purge_to(log: &GroupLog, upto: LogId) {
-    let (done, heard) = done();
+    let (done, result_rx) = done();
     log.purge(upto, done);
-    heard.recv().expect("an answer").expect("purge");
+    result_rx.recv().expect("an answer").expect("purge");
 }
 
 fn append_at(log: &GroupLog, id: LogId) {
-    let (done, heard) = done();
+    let (done, result_rx) = done();
     log.append(vec![Entry { id, ..entry(id.index) }], done);
-    heard.recv().expect("an answer").expect("append");
+    result_rx.recv().expect("an answer").expect("append");
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn a_log_is_long_before_it_is_crowded() {
         index += 1;
     }
     assert_eq!(walog.stats().segments, 4, "more than three segments of 64 KiB: {:?}", walog.stats());
-    assert!(!log.is_crowded());
+    assert!(!log.is_under_pressure());
     walog.close();
 }
 
@@ -222,17 +222,17 @@ fn a_log_is_crowded_once_entries_that_are_kept_take_half_of_its_quota() {
     let walog = open(dir.path());
     let log = walog.group(GroupId(1));
     let mut index = 0;
-    while !log.is_crowded() {
+    while !log.is_under_pressure() {
         append(&log, index).expect("append");
         index += 1;
     }
-    assert!(log.check_room().is_ok(), "there is still room");
+    assert!(log.check_space().is_ok(), "there is still room");
     assert!(walog.stats().segments >= 8, "half of a mebibyte in segments of 64 KiB: {:?}", walog.stats());
     purge(&log, index - 1).expect("purge");
     for more in 0..2 {
         append(&log, index + more).expect("append");
     }
-    assert!(!log.is_crowded());
+    assert!(!log.is_under_pressure());
     walog.close();
 }
 
@@ -242,12 +242,12 @@ fn a_log_is_crowded_once_the_index_of_its_entries_takes_the_memory_for_it() {
     let walog =
         Walog::open(Arc::new(StdFs), dir.path(), Options { index_bytes: 4 << 10, ..options() }).expect("the log opens");
     let log = walog.group(GroupId(1));
-    let (told, heard) = done();
-    log.append((0..100).map(|index| Entry { id: id(index), kind: 3, body: Bytes::new() }).collect(), told);
-    heard.recv().expect("an answer").expect("append");
-    assert!(log.is_crowded(), "by a hundred entries that take two blocks of the disk");
+    let (notify, result_rx) = done();
+    log.append((0..100).map(|index| Entry { id: id(index), kind: 3, body: Bytes::new() }).collect(), notify);
+    result_rx.recv().expect("an answer").expect("append");
+    assert!(log.is_under_pressure(), "by a hundred entries that take two blocks of the disk");
     purge(&log, 90).expect("purge");
-    assert!(!log.is_crowded());
+    assert!(!log.is_under_pressure());
     walog.close();
 }
 
@@ -268,7 +268,7 @@ fn freed_segments_wait_for_reuse_until_the_disk_is_short_of_room() {
     (200..202).for_each(&mut write);
     assert_eq!((walog.stats().segments, walog.stats().spares), (1, 6), "{:?}", walog.stats());
 
-    walog.set_short_of_room(true);
+    walog.set_low_on_space(true);
     assert_ne!(driver.idle(), Step::Stopped);
     assert_eq!(walog.stats().spares, 3, "the reserve and the next one stay");
     let spares = StdFs.list(dir.path()).expect("list").into_iter().filter(|name| name.starts_with("spare-"));
@@ -286,8 +286,8 @@ fn a_segment_is_not_begun_in_the_room_that_others_need() {
     let short = Options { keep_free_bytes: u64::MAX / 2, ..options() };
     let walog = Walog::open(Arc::new(StdFs), dir.path(), short).expect("an old log opens");
     let log = walog.group(GroupId(1));
-    let refused = (0..1000).find_map(|index| append(&log, index).err()).expect("the log gets full");
-    assert!(matches!(&refused, LogError::Full(reason) if reason.contains("more are needed")), "{refused}");
+    let rejected = (0..1000).find_map(|index| append(&log, index).err()).expect("the log gets full");
+    assert!(matches!(&rejected, LogError::Full(reason) if reason.contains("more are needed")), "{rejected}");
     let last = log.state().last.expect("some entries were taken");
     purge(&log, last.index).expect("the reserve takes what frees room");
     walog.close();
@@ -323,9 +323,9 @@ fn purges_and_votes_go_on_in_the_room_kept_free_when_the_reserve_is_used_up() {
     }
     // Each is a batch of its own; 48 of them would use up three segments of 15 blocks.
     for nth in 0..100u32 {
-        let (voted, heard) = done();
+        let (voted, result_rx) = done();
         log.save_vote(Bytes::from(nth.to_le_bytes().to_vec()), voted);
-        heard.recv().expect("an answer").unwrap_or_else(|error| panic!("vote {nth}: {error}"));
+        result_rx.recv().expect("an answer").unwrap_or_else(|error| panic!("vote {nth}: {error}"));
     }
     assert!(matches!(append(&log, index), Err(LogError::Full(_))), "entries do not use that room");
     assert!(matches!(append_reserved(&log, index), Err(LogError::Full(_))), "nor do those let in before");
@@ -344,13 +344,13 @@ fn a_full_log_refuses_entries_takes_purges_and_serves_again() {
         Walog::open(Arc::new(StdFs), dir.path(), Options { quota_bytes: 384 << 10, ..options() }).expect("opens");
     let log = walog.group(GroupId(1));
     let mut index = 0;
-    let refusal = loop {
+    let error = loop {
         match append(&log, index) {
             Ok(()) => index += 1,
             Err(error) => break error,
         }
     };
-    assert!(matches!(refusal, LogError::Full(_)), "{refusal}");
+    assert!(matches!(error, LogError::Full(_)), "{error}");
     assert!(matches!(walog.stats().space, Space::Full { .. }));
     assert_eq!(walog.stats().pinning, vec![GroupId(1)]);
     assert_eq!(log.state().last, Some(id(index - 1)), "a refused append changes nothing");
@@ -372,19 +372,19 @@ fn entries_that_were_let_in_use_the_reserve_but_leave_its_last_segment_to_purges
     while append(&log, index).is_ok() {
         index += 1;
     }
-    assert!(matches!(log.check_room(), Err(LogError::Full(_))), "whoever asks is told");
+    assert!(matches!(log.check_space(), Err(LogError::Full(_))), "whoever asks is told");
     let first = index;
-    let refusal = loop {
+    let error = loop {
         match append_reserved(&log, index) {
             Ok(()) => index += 1,
             Err(error) => break error,
         }
     };
-    assert!(matches!(refusal, LogError::Full(_)), "{refusal}");
+    assert!(matches!(error, LogError::Full(_)), "{error}");
     assert!(index > first, "the reserve takes entries");
     assert_eq!(walog.stats().spares, 1, "one is left");
     purge(&log, index - 1).expect("a purge finds room");
-    while log.check_room().is_err() {
+    while log.check_space().is_err() {
         purge(&log, index - 1).expect("purge");
     }
     append(&log, index).expect("the log serves again");
@@ -402,9 +402,9 @@ fn purges_and_votes_go_beyond_the_quota_when_the_reserve_is_used_up_and_it_holds
         index += 1;
     }
     for nth in 0..100u32 {
-        let (voted, heard) = done();
+        let (voted, result_rx) = done();
         log.save_vote(Bytes::from(nth.to_le_bytes().to_vec()), voted);
-        heard.recv().expect("an answer").unwrap_or_else(|error| panic!("vote {nth}: {error}"));
+        result_rx.recv().expect("an answer").unwrap_or_else(|error| panic!("vote {nth}: {error}"));
     }
     assert!(walog.stats().disk_bytes > quota_bytes);
     assert!(matches!(append_reserved(&log, index), Err(LogError::Full(_))), "entries do not follow");
@@ -436,9 +436,9 @@ fn a_removed_group_is_gone_and_may_begin_anew() {
     let walog = open(dir.path());
     let log = walog.group(GroupId(1));
     append(&log, 0).expect("append");
-    let (removed, heard) = done();
+    let (removed, result_rx) = done();
     log.remove(removed);
-    heard.recv().expect("an answer").expect("remove");
+    result_rx.recv().expect("an answer").expect("remove");
     assert_eq!(walog.groups(), vec![]);
     walog.close();
     let walog = open(dir.path());
@@ -454,16 +454,16 @@ fn requests_that_wait_together_share_a_sync() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options()).expect("opens");
     let before = walog.stats().counters.syncs;
-    let heard: Vec<_> = (1..=8)
+    let result_rx: Vec<_> = (1..=8)
         .map(|group| {
-            let (done, heard) = done();
+            let (done, result_rx) = done();
             walog.group(GroupId(group)).append(vec![entry(0)], done);
-            heard
+            result_rx
         })
         .collect();
     driver.step();
-    for heard in heard {
-        heard.try_recv().expect("answered by the step").expect("append");
+    for result_rx in result_rx {
+        result_rx.try_recv().expect("answered by the step").expect("append");
     }
     assert_eq!(walog.stats().counters.syncs - before, 1);
 }
@@ -505,10 +505,10 @@ fn an_entry_beyond_the_bound_is_refused_and_leaves_no_trace() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     let log = walog.group(GroupId(1));
-    let (told, heard) = done();
-    log.append(vec![entry(0), Entry { id: id(1), kind: 0, body: Bytes::from(vec![0; 20 << 10]) }], told);
-    let refusal = heard.recv().expect("an answer");
-    assert_eq!(refusal, Err(LogError::TooLarge { bytes: 20 << 10, bytes_max: 16 << 10 }));
+    let (notify, result_rx) = done();
+    log.append(vec![entry(0), Entry { id: id(1), kind: 0, body: Bytes::from(vec![0; 20 << 10]) }], notify);
+    let error = result_rx.recv().expect("an answer");
+    assert_eq!(error, Err(LogError::TooLarge { bytes: 20 << 10, bytes_max: 16 << 10 }));
     assert_eq!(log.state().last, None);
     walog.close();
 }
@@ -582,9 +582,9 @@ fn damage_costs_the_group_it_hit_and_no_other() {
     let walog = open(dir.path());
     assert_eq!(walog.quarantined().len(), 1);
     assert!(dir.path().join("quarantined-0000000000000001.log").exists());
-    let (removed, heard) = done();
+    let (removed, result_rx) = done();
     walog.group(GroupId(1)).remove(removed);
-    heard.recv().expect("an answer").expect("remove");
+    result_rx.recv().expect("an answer").expect("remove");
     append(&walog.group(GroupId(1)), 0).expect("the group begins anew");
     walog.close();
     assert_eq!(open(dir.path()).quarantined(), vec![]);
@@ -657,17 +657,17 @@ fn log_of(options: Options, sizes: &[usize]) -> tempfile::TempDir {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = Walog::open(Arc::new(StdFs), dir.path(), options).expect("the log opens");
     for (index, bytes) in sizes.iter().enumerate() {
-        let (done, heard) = done();
+        let (done, result_rx) = done();
         let body = Bytes::from(vec![index as u8; *bytes]);
         walog.group(GroupId(1)).append(vec![Entry { id: id(index as u64), kind: 3, body }], done);
-        heard.recv().expect("an answer").expect("append");
+        result_rx.recv().expect("an answer").expect("append");
     }
     walog.close();
     dir
 }
 
 /// Opens the log three times: group 1 is quarantined each time, and the bytes of segment `number` stay.
-fn contradiction_lasts(dir: &Path, number: u64) {
+fn assert_stays_quarantined(dir: &Path, number: u64) {
     let path = dir.join(format!("segment-{number:016x}.log"));
     let bytes = std::fs::read(&path).expect("read");
     for time in 1..4 {
@@ -685,7 +685,7 @@ fn a_segment_of_another_past_is_a_contradiction_for_good() {
     let (ours, other) = (log_of(options(), &[1000; 10]), log_of(options(), &[16_000; 5]));
     let name = "segment-0000000000000002.log";
     std::fs::copy(other.path().join(name), ours.path().join(name)).expect("the other log has two segments");
-    contradiction_lasts(ours.path(), 2);
+    assert_stays_quarantined(ours.path(), 2);
 }
 
 #[test]
@@ -694,7 +694,7 @@ fn a_segment_that_begins_before_the_one_before_it_is_damage_and_is_not_overwritt
     let (ours, other) = (log_of(options(), &[1000; 20]), log_of(options(), &[16_000; 8]));
     let name = "segment-0000000000000003.log";
     std::fs::copy(other.path().join(name), ours.path().join(name)).expect("the other log has three segments");
-    contradiction_lasts(ours.path(), 3);
+    assert_stays_quarantined(ours.path(), 3);
 }
 
 #[test]
@@ -702,7 +702,7 @@ fn a_newest_segment_of_another_log_is_damage_and_is_not_overwritten() {
     let (ours, other) = (log_of(options(), &[1000; 10]), log_of(Options { salt: 7, ..options() }, &[16_000; 5]));
     let name = "segment-0000000000000002.log";
     std::fs::copy(other.path().join(name), ours.path().join(name)).expect("the other log has two segments");
-    contradiction_lasts(ours.path(), 2);
+    assert_stays_quarantined(ours.path(), 2);
 }
 
 #[test]
@@ -712,14 +712,14 @@ fn damage_to_the_last_batch_of_a_closed_log_is_found() {
     let walog = Walog::open(Arc::new(StdFs), dir.path(), options).expect("the log opens");
     append(&walog.group(GroupId(1)), 0).expect("append");
     walog.close();
-    damage_first_entry(dir.path());
+    corrupt_first_entry(dir.path());
 
     let quarantined = open(dir.path()).quarantined();
     assert_eq!(quarantined.iter().map(|q| q.group).collect::<Vec<_>>(), vec![Some(GroupId(1))]);
 }
 
 /// Flips a bit in the body of group 1's first entry.
-fn damage_first_entry(dir: &Path) {
+fn corrupt_first_entry(dir: &Path) {
     let path = dir.join("segment-0000000000000001.log");
     let mut bytes = std::fs::read(&path).expect("read");
     let frame = bytes.windows(6).position(|window| window == [1, 0, 0, 0, 1, 3]).expect("the entry's frame");
@@ -737,7 +737,7 @@ fn a_witness_does_not_get_into_the_batch_that_it_is_to_prove() {
         assert_ne!(driver.idle(), Step::Stopped);
     }
     drop((walog, driver));
-    damage_first_entry(dir.path());
+    corrupt_first_entry(dir.path());
     assert_eq!(quarantined_groups(&open(dir.path())), vec![GroupId(1)], "it passes for a torn write");
 }
 
@@ -804,7 +804,7 @@ fn quarantined_groups(walog: &Walog) -> Vec<GroupId> {
 }
 
 /// Flips a bit in the body of the segment's first frame.
-fn damage_roster(path: &Path) {
+fn corrupt_roster(path: &Path) {
     let mut bytes = std::fs::read(path).expect("read");
     bytes[4096 + 64 + 48 + 2] ^= 4;
     std::fs::write(path, bytes).expect("write");
@@ -823,7 +823,7 @@ fn a_damaged_roster_costs_nobody_though_the_segments_before_it_are_no_longer_nee
     let walog = open(dir.path());
     append_both(&walog, 0..12);
     walog.close();
-    damage_roster(&dir.path().join("segment-0000000000000002.log"));
+    corrupt_roster(&dir.path().join("segment-0000000000000002.log"));
 
     let walog = open(dir.path());
     assert_eq!(quarantined_groups(&walog), vec![], "later frames show that nothing of them is missing");
@@ -865,7 +865,7 @@ fn a_damaged_roster_without_the_segment_before_it_costs_only_groups_with_entries
     append(&walog.group(one), 18).expect("append");
     assert_eq!(walog.stats().segments, 2, "both groups' last frames are in the second");
     walog.close();
-    damage_roster(&dir.path().join("segment-0000000000000002.log"));
+    corrupt_roster(&dir.path().join("segment-0000000000000002.log"));
     open(dir.path()).close();
     // As if the process had died while it took both segments out of the log.
     std::fs::remove_file(dir.path().join("segment-0000000000000001.log")).expect("remove");
@@ -893,7 +893,7 @@ fn damage_met_while_reading_is_an_error_never_an_entry() {
     let frame = bytes.windows(6).position(|window| window == [1, 0, 0, 0, 1, 3]).expect("the first entry's frame");
     bytes[frame + 500] ^= 4;
     std::fs::write(&path, bytes).expect("write");
-    assert!(matches!(log.read(0..1, 1), Err(LogError::Damaged { .. })));
+    assert!(matches!(log.read(0..1, 1), Err(LogError::Corrupt { .. })));
     assert_eq!(log.read(1..2, 1).expect("read"), vec![entry(1)]);
     walog.close();
 }
@@ -927,16 +927,16 @@ fn an_append_that_needs_a_segment_or_a_drained_queue_says_that_it_would_wait() {
         }),
     );
     holds.recv().expect("the writer is in the callback");
-    let mut answers = Vec::new();
+    let mut receivers = Vec::new();
     while walog.stats().queued_bytes <= 20 << 10 {
-        let (done, heard) = done();
-        answers.push(heard);
-        log.append(vec![entry(answers.len() as u64)], done);
+        let (done, result_rx) = done();
+        receivers.push(result_rx);
+        log.append(vec![entry(receivers.len() as u64)], done);
     }
     assert!(log.would_wait(std::iter::once(1)), "the queue is full");
     hold.send(()).expect("the writer waits");
-    for heard in answers {
-        heard.recv().expect("an answer").expect("append");
+    for result_rx in receivers {
+        result_rx.recv().expect("an answer").expect("append");
     }
     assert!(!log.would_wait(std::iter::once(1)));
     walog.close();
@@ -950,17 +950,17 @@ fn a_callback_that_panics_leaves_nobody_without_an_answer() {
     let log = walog.group(GroupId(1));
     log.append(vec![entry(0)], Box::new(|_| panic!("a callback of the test")));
     // The same batch, and, since a batch takes 16 KiB, others that are taken with it.
-    let heard: Vec<_> = (1..40)
+    let result_rx: Vec<_> = (1..40)
         .map(|index| {
-            let (done, heard) = done();
+            let (done, result_rx) = done();
             log.append(vec![entry(index)], done);
-            heard
+            result_rx
         })
         .collect();
     let step = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| driver.step()));
     step.expect_err("the panic goes on");
-    for heard in heard {
-        assert!(matches!(heard.try_recv().expect("an answer"), Err(LogError::Poisoned(_))));
+    for result_rx in result_rx {
+        assert!(matches!(result_rx.try_recv().expect("an answer"), Err(LogError::Poisoned(_))));
     }
     assert!(matches!(append(&log, 40), Err(LogError::Poisoned(_))));
 }
@@ -1048,21 +1048,21 @@ fn the_first_failed_sync_poisons_the_log_for_ever_and_says_so() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let fs = FailingDisk::default();
     let fails_in = Arc::clone(&fs.fails_in);
-    let (sender, told) = mpsc::channel();
+    let (sender, notify) = mpsc::channel();
     let on_poison = OnPoison::new(move |reason| sender.send(reason.to_owned()).expect("the test waits"));
     let options = Options { on_poison: Some(on_poison), ..options() };
     let (walog, mut driver) = Walog::open_driven(Arc::new(fs), dir.path(), options).expect("opens");
     let log = walog.group(GroupId(1));
     fails_in.store(1, Ordering::SeqCst);
-    let (first, first_heard) = done();
+    let (first, first_rx) = done();
     log.append(vec![entry(0)], first);
     assert_eq!(driver.step(), Step::Stopped);
-    assert!(matches!(first_heard.recv().expect("an answer"), Err(LogError::Poisoned(_))));
-    assert!(told.recv().expect("the hook is called").contains("lost it"));
+    assert!(matches!(first_rx.recv().expect("an answer"), Err(LogError::Poisoned(_))));
+    assert!(notify.recv().expect("the hook is called").contains("lost it"));
     assert!(matches!(append(&log, 1), Err(LogError::Poisoned(_))), "the disk says yes again, the log does not");
     assert!(matches!(log.read(0..1, 1), Err(LogError::Poisoned(_))));
     assert_eq!(driver.step(), Step::Stopped);
-    assert!(told.try_recv().is_err(), "the hook is called once");
+    assert!(notify.try_recv().is_err(), "the hook is called once");
 }
 
 #[test]
@@ -1100,13 +1100,13 @@ fn a_disk_without_room_for_another_name_is_full_and_serves_again() {
     }
     fs.names_full.store(true, Ordering::SeqCst);
     let log = walog.group(GroupId(1));
-    let refused = (0..1000).find_map(|index| {
-        let (done, heard) = done();
+    let rejected = (0..1000).find_map(|index| {
+        let (done, result_rx) = done();
         log.append(vec![entry(index)], done);
         assert_ne!(driver.step(), Step::Stopped);
-        heard.recv().expect("an answer").err().map(|error| (index, error))
+        result_rx.recv().expect("an answer").err().map(|error| (index, error))
     });
-    let Some((index, LogError::Full(_))) = refused else { panic!("{refused:?}") };
+    let Some((index, LogError::Full(_))) = rejected else { panic!("{rejected:?}") };
     fs.names_full.store(false, Ordering::SeqCst);
     while walog.stats().spares < 3 {
         assert_ne!(driver.idle(), Step::Stopped);
@@ -1126,10 +1126,10 @@ fn a_log_with_a_segment_ready_for_entries_does_not_pass_for_full() {
     fs.full.store(true, Ordering::SeqCst);
     let log = walog.group(GroupId(1));
     let many = (0..12).map(|index| Entry { id: id(index), kind: 3, body: Bytes::from(vec![0; 16 << 10]) });
-    let (told, heard) = done();
-    log.append_reserved(many.collect(), told);
-    assert!(matches!(heard.recv().expect("an answer"), Err(LogError::Full(_))), "more than the spares hold");
-    assert_eq!(log.check_room(), Ok(()), "others need less");
+    let (notify, result_rx) = done();
+    log.append_reserved(many.collect(), notify);
+    assert!(matches!(result_rx.recv().expect("an answer"), Err(LogError::Full(_))), "more than the spares hold");
+    assert_eq!(log.check_space(), Ok(()), "others need less");
 }
 
 /// A log on a full disk whose last block is taken by the purge that gives up everything, and the
@@ -1142,10 +1142,10 @@ fn purged_in_the_last_block(dir: &Path, fs: &FailingDisk) -> (Walog, Driver, u64
     fs.full.store(true, Ordering::SeqCst);
     let log = walog.group(GroupId(1));
     let index = (0..1000).find(|index| {
-        let (done, heard) = done();
+        let (done, result_rx) = done();
         log.append(vec![entry(*index)], done);
         driver.step();
-        heard.recv().expect("an answer").is_err()
+        result_rx.recv().expect("an answer").is_err()
     });
     let index = index.expect("the log gets full");
     // The blocks that are left: of two reserved segments 15 each, and this one has none.
@@ -1155,9 +1155,9 @@ fn purged_in_the_last_block(dir: &Path, fs: &FailingDisk) -> (Walog, Driver, u64
     }
     log.purge(id(index - 1), Box::new(|result| result.expect("purge")));
     driver.step();
-    let (voted, heard) = done();
+    let (voted, result_rx) = done();
     log.save_vote(Bytes::from_static(b"one too many"), voted);
-    assert!(matches!(heard.recv().expect("an answer"), Err(LogError::Full(_))), "{:?}", walog.stats());
+    assert!(matches!(result_rx.recv().expect("an answer"), Err(LogError::Full(_))), "{:?}", walog.stats());
     (walog, driver, index)
 }
 

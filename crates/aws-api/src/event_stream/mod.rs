@@ -126,7 +126,7 @@ async fn charged(message: Bytes, memory: &MemoryBudget, connection: &Cancellatio
         return Some(message);
     }
     let mut charge = memory.open();
-    match charge.grow_to_claiming(message.len()).await {
+    match charge.grow_to_reclaiming(message.len()).await {
         Ok(()) => Some(charge.hold_for_client(message, connection.clone())),
         Err(spent) => {
             debug!(%spent, "subscription ended, no memory for its next event");

@@ -7,7 +7,7 @@ use crate::codec::{fields, variants};
 use crate::limits::MODE_CHANGES_PER_DAY;
 use crate::recent::with_recent_call;
 use crate::stream::daily_quota;
-use anabranch_types::limits::{ON_DEMAND_SHARDS_AT_FIRST, ON_DEMAND_SHARDS_MAX};
+use anabranch_types::limits::{ON_DEMAND_SHARDS_INITIAL, ON_DEMAND_SHARDS_MAX};
 use anabranch_types::{RequestId, StreamMode, Timestamp};
 
 variants!(StreamMode { 1 => Provisioned {}, 2 => OnDemand {} });
@@ -32,7 +32,7 @@ fields!(Capacity { mode, warm_mibps, changed, calls });
 impl Capacity {
     /// The minimum number of open shards in on-demand mode. A shard provides 1 MiB/s.
     pub fn min_shards(&self) -> u32 {
-        self.warm_mibps.clamp(ON_DEMAND_SHARDS_AT_FIRST, ON_DEMAND_SHARDS_MAX)
+        self.warm_mibps.clamp(ON_DEMAND_SHARDS_INITIAL, ON_DEMAND_SHARDS_MAX)
     }
 
     /// Records a mode change. `level` is the cluster's feature level.

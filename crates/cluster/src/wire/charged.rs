@@ -2,7 +2,7 @@
 //! those of the node that a client has called, and the calls of all others come on top of them.
 
 use crate::wire::rejection::{RejectedField, Rejection};
-use anabranch_runtime::{BudgetSpent, Charge, MemoryBudget};
+use anabranch_runtime::{BudgetExhausted, Charge, MemoryBudget};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
@@ -41,7 +41,7 @@ impl MessageCharge {
     }
 }
 
-fn exhausted(spent: BudgetSpent) -> Rejection {
+fn exhausted(spent: BudgetExhausted) -> Rejection {
     Rejection::new(RejectedField::Memory, spent.to_string())
 }
 

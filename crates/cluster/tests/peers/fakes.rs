@@ -6,7 +6,7 @@ use anabranch_cluster::{
     NodeError, PeerServices, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, Replicas, Role, ShardKey,
     StateHash, StorageNode, WallTimes,
 };
-use anabranch_consensus::{MessageKind, Peer, Refused, Replica, ReplicaAnswers};
+use anabranch_consensus::{MessageKind, Peer, Replica, ReplicaError, ReplicaResponses};
 use anabranch_types::{
     AccountId, Counter, GroupId, MapVersion, NodeId, ReplicaId, RequestId, ShardEpoch, ShardId, StreamName, StreamUid,
     Timestamp,
@@ -42,19 +42,19 @@ impl Replica for Echo {
         ReplicaId(2)
     }
 
-    fn answer(&self, _: MessageKind, body: Bytes) -> BoxFuture<'static, Result<Bytes, Refused>> {
+    fn handle(&self, _: MessageKind, body: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>> {
         async move { Ok(echoed(&body)) }.boxed()
     }
 
-    fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaAnswers {
+    fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaResponses {
         messages.map(|message| Ok(echoed(&message))).boxed()
     }
 
     /// The first byte, as often as the second says, in 4 KiB.
-    fn fetch(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, Refused>> {
+    fn fetch(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>> {
         let piece = match request[..] {
             [byte, count] => Ok(Bytes::from(vec![byte; usize::from(count) << 12])),
-            _ => Err(Refused::NoSuchPiece { reason: "two bytes name a piece".to_owned() }),
+            _ => Err(ReplicaError::NoSuchPiece { reason: "two bytes name a piece".to_owned() }),
         };
         async move { piece }.boxed()
     }
@@ -75,11 +75,11 @@ impl Replica for Stuck {
         ReplicaId(2)
     }
 
-    fn answer(&self, _: MessageKind, _: Bytes) -> BoxFuture<'static, Result<Bytes, Refused>> {
+    fn handle(&self, _: MessageKind, _: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>> {
         pending().boxed()
     }
 
-    fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaAnswers {
+    fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaResponses {
         let told = Tells(self.removed.clone());
         let never = async move {
             let _held = (messages, told);
@@ -88,7 +88,7 @@ impl Replica for Stuck {
         futures::stream::once(never).boxed()
     }
 
-    fn fetch(&self, _: Bytes) -> BoxFuture<'static, Result<Bytes, Refused>> {
+    fn fetch(&self, _: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>> {
         pending().boxed()
     }
 }

@@ -3,7 +3,7 @@
 use crate::fakes::peer;
 use crate::net::{Book, Node, PATIENCE, identity};
 use anabranch_cluster::{PeerOptions, PeerServices, SharedSecret};
-use anabranch_consensus::{MessageKind, Transport, Unreached};
+use anabranch_consensus::{MessageKind, Transport, TransportError};
 use anabranch_proto::peer::v1 as proto;
 use bytes::{BufMut, Bytes};
 use http::{HeaderMap, Request, Response};
@@ -49,14 +49,14 @@ async fn pretend(listener: TcpListener, heard: Arc<Mutex<Vec<HeaderMap>>>) {
 }
 
 /// What node 1 gets for a vote from somebody at the address of node 2, and what he has heard.
-async fn asked(options: PeerOptions) -> (Result<Bytes, Unreached>, Vec<HeaderMap>) {
+async fn asked(options: PeerOptions) -> (Result<Bytes, TransportError>, Vec<HeaderMap>) {
     let book = Arc::new(Book::default());
     let caller = Node::start(1, &book, PeerServices::default(), options).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     book.write(2, listener.local_addr().unwrap().to_string(), identity(2).incarnation);
     let heard: Arc<Mutex<Vec<HeaderMap>>> = Arc::default();
     let impostor = tokio::spawn(pretend(listener, Arc::clone(&heard)));
-    let answer = caller.links.ask(peer(7), MessageKind::Vote, Bytes::new(), PATIENCE).await;
+    let answer = caller.links.request(peer(7), MessageKind::Vote, Bytes::new(), PATIENCE).await;
     caller.stop().await;
     impostor.abort();
     let heard = std::mem::take(&mut *heard.lock());
@@ -67,7 +67,7 @@ async fn asked(options: PeerOptions) -> (Result<Bytes, Unreached>, Vec<HeaderMap
 async fn an_answer_that_passes_for_a_refusal_is_checked_like_any_other() {
     for options in [PeerOptions::default(), secret()] {
         let (answer, _) = asked(options).await;
-        assert!(matches!(answer, Err(Unreached::NoLink { .. })), "{answer:?}");
+        assert!(matches!(answer, Err(TransportError::NotConnected { .. })), "{answer:?}");
     }
 }
 

@@ -6,7 +6,7 @@ use anabranch_catalog::{Bootstrap, Catalog, Command, FEATURE_LEVEL, NodeAddresse
 use anabranch_cluster::{
     ClusterView, JoinRequest, KnownPeers, NodeIdentity, PeerOptions, SharedSecret, ViewWatch, join,
 };
-use anabranch_consensus::{MessageKind, Peer, Transport, Unreached};
+use anabranch_consensus::{MessageKind, Peer, Transport, TransportError};
 use anabranch_runtime::Env;
 use anabranch_types::{NodeId, Timestamp};
 use bytes::Bytes;
@@ -49,9 +49,9 @@ async fn nodes_that_have_all_moved_meet_once_one_is_told_where_another_is() {
     let (first, first_at) = moved(1, &secret).await;
     let (second, second_at) = moved(2, &secret).await;
     let to_first = Peer { node: NodeId(1), ..peer(7) };
-    let vote = |from: &Node, to: Peer| from.links.ask(to, MessageKind::Vote, Bytes::from_static(b"vote"), PATIENCE);
+    let vote = |from: &Node, to: Peer| from.links.request(to, MessageKind::Vote, Bytes::from_static(b"vote"), PATIENCE);
     for lost in [vote(&first, peer(7)).await, vote(&second, to_first).await] {
-        assert!(matches!(lost, Err(Unreached::NoLink { .. })), "{lost:?}");
+        assert!(matches!(lost, Err(TransportError::NotConnected { .. })), "{lost:?}");
     }
 
     let (caller, addresses) = (identity(2), addresses(&second_at));

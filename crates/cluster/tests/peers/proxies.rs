@@ -3,7 +3,7 @@
 use crate::fakes::{Echo, echoed, peer, serving};
 use crate::net::{PATIENCE, identity, pair_with};
 use anabranch_cluster::{PeerOptions, Peers, SharedSecret};
-use anabranch_consensus::{MessageKind, Transport, Unreached};
+use anabranch_consensus::{MessageKind, Transport, TransportError};
 use anabranch_types::NodeId;
 use bytes::Bytes;
 use http::Request;
@@ -47,14 +47,14 @@ async fn a_node_that_restarts_behind_a_proxy_of_http2_is_greeted_anew() {
     book.write(2, proxy.local_addr().unwrap().to_string(), identity(2).incarnation);
     let onward = Arc::new(Mutex::new(connect(&address).await));
     let passing = tokio::spawn(pass_on(proxy, Arc::clone(&onward)));
-    let ask = || caller.links.ask(peer(7), MessageKind::Vote, Bytes::from_static(b"vote"), PATIENCE);
+    let ask = || caller.links.request(peer(7), MessageKind::Vote, Bytes::from_static(b"vote"), PATIENCE);
     assert_eq!(ask().await.unwrap(), echoed(b"vote"));
 
     // All that the caller notices of a restart: the node has drawn another nonce, for the proxy's next connection.
     let next = connect(&address).await;
     *onward.lock() = next;
     let refused = ask().await.unwrap_err();
-    assert!(matches!(refused, Unreached::Refused { .. }), "{refused}");
+    assert!(matches!(refused, TransportError::Rejected { .. }), "{refused}");
     assert_eq!(ask().await.unwrap(), echoed(b"vote"));
 
     passing.abort();

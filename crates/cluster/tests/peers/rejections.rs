@@ -6,7 +6,7 @@ use anabranch_cluster::{
     Attempt, NodeError, NodeIdentity, PeerLinks, PeerOptions, PeerServices, PutRequest, RejectedField, Role,
     SharedSecret, StorageNode,
 };
-use anabranch_consensus::{MessageKind, Peer, Transport, Unreached};
+use anabranch_consensus::{MessageKind, Peer, Transport, TransportError};
 use anabranch_runtime::Env;
 use anabranch_types::{ClusterId, GroupId, Incarnation, NodeId, ReplicaId, RequestId, Timestamp};
 use bytes::Bytes;
@@ -33,26 +33,26 @@ async fn a_caller_of_another_directory_gets_no_piece_of_a_snapshot() {
 }
 
 /// What node 2 answers to a vote of `this`.
-async fn asked(this: NodeIdentity, book: &Arc<Book>, options: PeerOptions, to: Peer) -> Result<Bytes, Unreached> {
+async fn asked(this: NodeIdentity, book: &Arc<Book>, options: PeerOptions, to: Peer) -> Result<Bytes, TransportError> {
     let env = Env::system();
     let links = PeerLinks::new(this, book.clone(), options, env.clone());
-    let answer = links.ask(to, MessageKind::Vote, Bytes::from_static(b"vote"), PATIENCE).await;
+    let answer = links.request(to, MessageKind::Vote, Bytes::from_static(b"vote"), PATIENCE).await;
     drop(links);
     env.tasks.shutdown(PATIENCE).await.unwrap();
     answer
 }
 
 /// Why nothing was sent to node 2.
-fn unsent(answer: Result<Bytes, Unreached>) -> String {
+fn unsent(answer: Result<Bytes, TransportError>) -> String {
     match answer.unwrap_err() {
-        Unreached::NoLink { reason, .. } => reason,
+        TransportError::NotConnected { reason, .. } => reason,
         other => panic!("it was sent: {other}"),
     }
 }
 
-fn rejection(answer: Result<Bytes, Unreached>) -> String {
+fn rejection(answer: Result<Bytes, TransportError>) -> String {
     match answer.unwrap_err() {
-        Unreached::Refused { reason, .. } => reason,
+        TransportError::Rejected { reason, .. } => reason,
         other => panic!("not refused: {other}"),
     }
 }
@@ -102,7 +102,7 @@ async fn an_answer_from_another_directory_does_not_count() {
     let (caller, callee, book) = pair(serving([Arc::new(Echo(7)) as _])).await;
     let address = anabranch_cluster::Peers::peer(&*book, NodeId(2)).unwrap().address;
     book.write(2, address, Incarnation(9));
-    let answer = caller.links.ask(peer(7), MessageKind::Vote, Bytes::new(), PATIENCE).await;
+    let answer = caller.links.request(peer(7), MessageKind::Vote, Bytes::new(), PATIENCE).await;
     let reason = answer.unwrap_err().to_string();
     assert!(reason.contains("the answer does not count: refused for its incarnation"), "{reason}");
     caller.stop().await;
@@ -114,7 +114,7 @@ async fn without_a_secret_no_other_machine_is_called() {
     let (caller, callee, book) = pair(PeerServices::default()).await;
     book.write(3, "192.0.2.1:4569".to_owned(), identity(3).incarnation);
     let to = Peer { node: NodeId(3), ..peer(7) };
-    let reason = caller.links.ask(to, MessageKind::Vote, Bytes::new(), PATIENCE).await.unwrap_err().to_string();
+    let reason = caller.links.request(to, MessageKind::Vote, Bytes::new(), PATIENCE).await.unwrap_err().to_string();
     assert!(reason.contains("refused for its origin: 192.0.2.1 is another machine"), "{reason}");
     caller.stop().await;
     callee.stop().await;
@@ -179,7 +179,7 @@ async fn a_call_that_finds_no_place_may_be_served_by_another_node() {
         PeerServices { storage: Role::of(Arc::new(Script::default()) as _), ..serving([Arc::new(Echo(7)) as _]) };
     let one_place = PeerOptions { connections_max: 1, ..PeerOptions::default() };
     let (caller, callee, _) = pair_with(served, [PeerOptions::default(), one_place]).await;
-    caller.links.ask(peer(7), MessageKind::Vote, Bytes::new(), PATIENCE).await.expect("there is a place");
+    caller.links.request(peer(7), MessageKind::Vote, Bytes::new(), PATIENCE).await.expect("there is a place");
     let refused = caller.links.storage(NodeId(2)).report().await.unwrap_err();
     assert!(matches!(refused, NodeError::NotLeader { leader: None, .. }), "{refused}");
     caller.stop().await;

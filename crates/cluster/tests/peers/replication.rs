@@ -110,7 +110,7 @@ impl Cluster {
                 for node in self.running() {
                     match self.group(node, group).propose(command.clone()).await {
                         Ok(proposed) => return proposed.index,
-                        Err(ProposeError::NotLeader { .. } | ProposeError::NoRoom(_)) => {}
+                        Err(ProposeError::NotLeader { .. } | ProposeError::LogFull(_)) => {}
                         Err(ProposeError::Unknown { reason }) => tracing::info!(reason, "proposed again"),
                     }
                 }

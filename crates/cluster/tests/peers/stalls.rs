@@ -3,7 +3,7 @@
 use crate::fakes::{Echo, Stuck, echoed, peer, serving};
 use crate::net::{Book, Node, PATIENCE, identity, pair, pair_with, soon};
 use anabranch_cluster::{PeerOptions, PeerServices, Peers};
-use anabranch_consensus::{AppendMessage, MessageKind, Peer, Transport, Unreached};
+use anabranch_consensus::{AppendMessage, MessageKind, Peer, Transport, TransportError};
 use anabranch_types::NodeId;
 use bytes::Bytes;
 use futures::StreamExt;
@@ -49,7 +49,7 @@ async fn a_message_above_the_limit_ends_its_stream_only() {
             assert!(answers.len() <= 2 && answers.last().is_some_and(Result::is_err), "{answers:?}");
         }
         // It can end before the other side has opened it.
-        Err(unreached) => assert!(matches!(unreached, Unreached::NoLink { .. }), "{unreached}"),
+        Err(unreached) => assert!(matches!(unreached, TransportError::NotConnected { .. }), "{unreached}"),
     }
     more.send(message(50)).await.unwrap();
     assert_eq!(soon("the other stream", other.next()).await, Some(Ok(echoed(&message(50).into_bytes()))));
@@ -65,24 +65,24 @@ async fn a_node_that_answers_nothing_holds_up_no_other() {
     book.write(3, silent.local_addr().unwrap().to_string(), identity(3).incarnation);
     let to_silent = Peer { node: NodeId(3), ..peer(7) };
     let asks: Vec<_> = (0..100)
-        .map(|_| caller.links.ask(to_silent, MessageKind::Heartbeat, Bytes::from(vec![0; 60 << 10]), PATIENCE))
+        .map(|_| caller.links.request(to_silent, MessageKind::Heartbeat, Bytes::from(vec![0; 60 << 10]), PATIENCE))
         .map(tokio::spawn)
         .collect();
     let append = tokio::spawn(caller.links.append(to_silent, endless(1 << 20), PATIENCE));
     for _ in 0..100 {
-        let answer = caller.links.ask(peer(7), MessageKind::Heartbeat, Bytes::from_static(b"beat"), PATIENCE).await;
+        let answer = caller.links.request(peer(7), MessageKind::Heartbeat, Bytes::from_static(b"beat"), PATIENCE).await;
         assert_eq!(answer, Ok(echoed(b"beat")));
     }
     let messages = futures::stream::iter((0..50).map(|_| message(1 << 20))).boxed();
     let answers = caller.links.append(peer(7), messages, PATIENCE).await.unwrap();
     assert_eq!(soon("the answers", answers.count()).await, 50);
     let within = Duration::from_millis(50);
-    let late = caller.links.ask(to_silent, MessageKind::Vote, Bytes::new(), within).await;
-    assert_eq!(late, Err(Unreached::Late { peer: to_silent, within }));
+    let late = caller.links.request(to_silent, MessageKind::Vote, Bytes::new(), within).await;
+    assert_eq!(late, Err(TransportError::Timeout { peer: to_silent, within }));
     tracing::info!("pings find out that the connection is dead");
     for ask in asks {
         let answer = soon("an error", ask).await.unwrap();
-        assert!(matches!(answer, Err(Unreached::NoLink { .. })), "{answer:?}");
+        assert!(matches!(answer, Err(TransportError::NotConnected { .. })), "{answer:?}");
     }
     assert!(soon("an error", append).await.unwrap().is_err());
     caller.stop().await;
@@ -98,7 +98,7 @@ async fn connections_without_a_call_keep_no_node_out() {
     for _ in 0..10 {
         idle.push(TcpStream::connect(&address).await.unwrap());
     }
-    let beat = caller.links.ask(peer(7), MessageKind::Heartbeat, Bytes::from_static(b"beat"), PATIENCE).await;
+    let beat = caller.links.request(peer(7), MessageKind::Heartbeat, Bytes::from_static(b"beat"), PATIENCE).await;
     assert_eq!(beat, Ok(echoed(b"beat")));
     drop(idle);
     caller.stop().await;
@@ -114,7 +114,7 @@ async fn a_replica_that_takes_nothing_holds_up_no_other_on_its_connection() {
     let messages = futures::stream::iter((0..100).map(|_| message(1 << 20))).boxed();
     let answers = caller.links.append(peer(7), messages, PATIENCE).await.unwrap();
     assert_eq!(soon("the answers", answers.count()).await, 100);
-    let beat = caller.links.ask(peer(7), MessageKind::Heartbeat, Bytes::from_static(b"beat"), PATIENCE).await;
+    let beat = caller.links.request(peer(7), MessageKind::Heartbeat, Bytes::from_static(b"beat"), PATIENCE).await;
     assert_eq!(beat, Ok(echoed(b"beat")));
     tracing::info!("consensus gives up on it again and again");
     for _ in 0..5 {
@@ -154,11 +154,14 @@ async fn a_piece_of_a_snapshot_passes_whole_and_beside_everything_else() {
     let largest = caller.links.fetch(peer(7), Bytes::from_static(&[5, 255]), PATIENCE).await.unwrap();
     assert!(largest.len() == 255 << 12 && largest.iter().all(|byte| *byte == 5));
     let refused = caller.links.fetch(peer(7), Bytes::from_static(&[5]), PATIENCE).await.unwrap_err();
-    assert!(matches!(&refused, Unreached::Refused { reason, .. } if reason.contains("two bytes")), "{refused}");
+    assert!(matches!(&refused, TransportError::Rejected { reason, .. } if reason.contains("two bytes")), "{refused}");
     let elsewhere = Peer { replica: anabranch_types::ReplicaId(3), ..peer(7) };
     let refused = caller.links.fetch(elsewhere, Bytes::from_static(&[5, 1]), PATIENCE).await.unwrap_err();
-    assert!(matches!(&refused, Unreached::Refused { reason, .. } if reason.contains("no replica 3")), "{refused}");
-    let vote = caller.links.ask(peer(7), MessageKind::Vote, Bytes::from_static(b"vote"), PATIENCE).await.unwrap();
+    assert!(
+        matches!(&refused, TransportError::Rejected { reason, .. } if reason.contains("no replica 3")),
+        "{refused}"
+    );
+    let vote = caller.links.request(peer(7), MessageKind::Vote, Bytes::from_static(b"vote"), PATIENCE).await.unwrap();
     assert_eq!(vote, echoed(b"vote"));
     stuck.abort();
     caller.stop().await;

@@ -1,6 +1,7 @@
 use super::*;
-use crate::answer::{
-    append_answer, append_answer_in, transfer_answer, transfer_answer_in, vote_answer, vote_answer_in,
+use crate::message::response::{
+    append_response, decode_append_response, decode_transfer_response, decode_vote_response, transfer_response,
+    vote_response,
 };
 use crate::raft_types::{Command, Member, RaftMembership};
 use anabranch_types::NodeId;
@@ -27,7 +28,7 @@ fn votes_of(leader: bool) -> impl Strategy<Value = RaftVote> {
 }
 
 fn log_ids() -> impl Strategy<Value = RaftLogId> {
-    (any::<u64>(), any::<u64>()).prop_map(|(term, index)| log_id_in(LogId { term, index }))
+    (any::<u64>(), any::<u64>()).prop_map(|(term, index)| to_raft_log_id(LogId { term, index }))
 }
 
 fn maybe_log_ids() -> impl Strategy<Value = Option<RaftLogId>> {
@@ -44,7 +45,7 @@ fn append_requests() -> impl Strategy<Value = AppendEntriesRequest<RaftTypes>> {
     let parts =
         (votes_of(true), 0u64..9, 0u64..9, maybe_log_ids(), prop::collection::vec(payloads(), 0..6), any::<bool>());
     parts.prop_map(|(vote, term, first, leader_commit, payloads, with_members)| {
-        let id = |index| log_id_in(LogId { term, index });
+        let id = |index| to_raft_log_id(LogId { term, index });
         let mut entries: Vec<RaftEntry> = Vec::new();
         for payload in payloads {
             let payload = match payload {
@@ -63,7 +64,7 @@ fn append_requests() -> impl Strategy<Value = AppendEntriesRequest<RaftTypes>> {
 }
 
 /// Refused at every cut, read or refused without panic at every flipped bit.
-fn survives_damage<T>(bytes: &Bytes, read: impl Fn(Bytes) -> Result<T, MessageError>) {
+fn assert_handles_corruption<T>(bytes: &Bytes, read: impl Fn(Bytes) -> Result<T, MessageError>) {
     for cut in 0..bytes.len() {
         assert!(read(bytes.slice(..cut)).is_err(), "cut at {cut} of {}", bytes.len());
         for bit in 0..8 {
@@ -77,7 +78,7 @@ fn survives_damage<T>(bytes: &Bytes, read: impl Fn(Bytes) -> Result<T, MessageEr
 }
 
 fn same(left: &[RaftEntry], right: &[RaftEntry]) -> bool {
-    let plain = |entries: &[RaftEntry]| entries.iter().cloned().map(entry_out).collect::<Vec<_>>();
+    let plain = |entries: &[RaftEntry]| entries.iter().cloned().map(encode_entry).collect::<Vec<_>>();
     plain(left) == plain(right)
 }
 
@@ -89,23 +90,23 @@ proptest! {
         let mut request = VoteRequest::new(vote, last);
         request.leadership_transfer = transfer;
         let bytes = vote_request(envelope, MessageKind::PreVote, &request);
-        survives_damage(&bytes, |bytes| vote_request_in(bytes, MessageKind::PreVote));
-        prop_assert_eq!(vote_request_in(bytes, MessageKind::PreVote), Ok((envelope, request)));
+        assert_handles_corruption(&bytes, |bytes| decode_vote_request(bytes, MessageKind::PreVote));
+        prop_assert_eq!(decode_vote_request(bytes, MessageKind::PreVote), Ok((envelope, request)));
     }
 
     #[test]
     fn a_transfer_request_reads_back_as_written(envelope in envelopes(), vote in votes_of(true), to: u64, last in maybe_log_ids()) {
         let request = TransferLeaderRequest::new(vote, to, last);
         let bytes = transfer_request(envelope, &request);
-        survives_damage(&bytes, transfer_request_in);
-        prop_assert_eq!(transfer_request_in(bytes), Ok((envelope, request)));
+        assert_handles_corruption(&bytes, decode_transfer_request);
+        prop_assert_eq!(decode_transfer_request(bytes), Ok((envelope, request)));
     }
 
     #[test]
     fn an_append_request_reads_back_as_written(envelope in envelopes(), request in append_requests()) {
         let bytes = append_request(envelope, KIND_APPEND, request.clone()).into_bytes();
-        survives_damage(&bytes, |bytes| append_request_in(bytes, KIND_APPEND));
-        let (envelope_in, request_in) = append_request_in(bytes, KIND_APPEND).expect("own bytes");
+        assert_handles_corruption(&bytes, |bytes| decode_append_request(bytes, KIND_APPEND));
+        let (envelope_in, request_in) = decode_append_request(bytes, KIND_APPEND).expect("own bytes");
         prop_assert_eq!(envelope_in, envelope);
         prop_assert_eq!(request_in.vote, request.vote);
         prop_assert_eq!(request_in.prev_log_id, request.prev_log_id);
@@ -115,23 +116,23 @@ proptest! {
 
     #[test]
     fn answers_read_back_as_written(vote in votes(), other in votes(), at in log_ids(), last in maybe_log_ids(), granted: bool) {
-        let answer = VoteResponse::new(vote, last, granted);
-        let bytes = vote_answer(MessageKind::Vote, &answer);
-        survives_damage(&bytes, |bytes| vote_answer_in(bytes, MessageKind::Vote));
-        prop_assert_eq!(vote_answer_in(bytes, MessageKind::Vote), Ok(answer));
+        let response = VoteResponse::new(vote, last, granted);
+        let bytes = vote_response(MessageKind::Vote, &response);
+        assert_handles_corruption(&bytes, |bytes| decode_vote_response(bytes, MessageKind::Vote));
+        prop_assert_eq!(decode_vote_response(bytes, MessageKind::Vote), Ok(response));
 
-        for answer in [Ok(last), Err(StreamAppendError::Conflict(at)), Err(StreamAppendError::HigherVote(vote))] {
-            let bytes = append_answer(KIND_APPEND, &answer);
-            survives_damage(&bytes, |bytes| append_answer_in(bytes, KIND_APPEND));
-            prop_assert_eq!(append_answer_in(bytes, KIND_APPEND), Ok(answer));
+        for response in [Ok(last), Err(StreamAppendError::Conflict(at)), Err(StreamAppendError::HigherVote(vote))] {
+            let bytes = append_response(KIND_APPEND, &response);
+            assert_handles_corruption(&bytes, |bytes| decode_append_response(bytes, KIND_APPEND));
+            prop_assert_eq!(decode_append_response(bytes, KIND_APPEND), Ok(response));
         }
 
         let changed = TransferLeaderError::VoteChanged { expected: vote, actual: other };
         let missing = TransferLeaderError::LogNotFlushed { expected: Some(at), actual: last };
-        for answer in [Ok(()), Err(changed), Err(missing)] {
-            let bytes = transfer_answer(&answer);
-            survives_damage(&bytes, transfer_answer_in);
-            prop_assert_eq!(transfer_answer_in(bytes), Ok(answer));
+        for response in [Ok(()), Err(changed), Err(missing)] {
+            let bytes = transfer_response(&response);
+            assert_handles_corruption(&bytes, decode_transfer_response);
+            prop_assert_eq!(decode_transfer_response(bytes), Ok(response));
         }
     }
 
@@ -139,13 +140,13 @@ proptest! {
     fn any_bytes_are_read_or_refused_without_panic(tail: Vec<u8>, kind in 1u8..6, honest: bool) {
         let bytes = if honest { [&[VERSION, kind], tail.as_slice()].concat() } else { tail };
         let bytes = Bytes::from(bytes);
-        let _ = append_request_in(bytes.clone(), kind);
-        let _ = append_answer_in(bytes.clone(), kind);
-        let _ = transfer_request_in(bytes.clone());
-        let _ = transfer_answer_in(bytes.clone());
+        let _ = decode_append_request(bytes.clone(), kind);
+        let _ = decode_append_response(bytes.clone(), kind);
+        let _ = decode_transfer_request(bytes.clone());
+        let _ = decode_transfer_response(bytes.clone());
         if let Some(kind) = MessageKind::from_code(kind) {
-            let _ = vote_request_in(bytes.clone(), kind);
-            let _ = vote_answer_in(bytes, kind);
+            let _ = decode_vote_request(bytes.clone(), kind);
+            let _ = decode_vote_response(bytes, kind);
         }
     }
 }
@@ -154,7 +155,7 @@ const ENVELOPE: Envelope = Envelope { group: GroupId(1), from: ReplicaId(2), to:
 
 fn command(term: u64, index: u64, bytes: &'static [u8]) -> RaftEntry {
     let command = Command { bytes: Bytes::from_static(bytes), admission: None };
-    RaftEntry::new(log_id_in(LogId { term, index }), EntryPayload::Normal(command))
+    RaftEntry::new(to_raft_log_id(LogId { term, index }), EntryPayload::Normal(command))
 }
 
 fn with_entries(entries: Vec<RaftEntry>) -> AppendEntriesRequest<RaftTypes> {
@@ -163,16 +164,16 @@ fn with_entries(entries: Vec<RaftEntry>) -> AppendEntriesRequest<RaftTypes> {
 
 #[test]
 fn a_message_of_a_newer_build_is_refused_by_both_versions() {
-    let refusal = transfer_request_in(Bytes::from_static(&[9, 4])).expect_err("version 9");
-    assert_eq!(refusal.to_string(), "message has version 9, this build reads version 1");
+    let error = decode_transfer_request(Bytes::from_static(&[9, 4])).expect_err("version 9");
+    assert_eq!(error.to_string(), "message has version 9, this build reads version 1");
 }
 
 #[test]
 fn a_message_that_came_as_another_kind_is_refused() {
     let bytes = append_request(ENVELOPE, KIND_APPEND, with_entries(Vec::new())).into_bytes();
     let heartbeat = MessageKind::Heartbeat.code();
-    let refusal = append_request_in(bytes, heartbeat).expect_err("it is of an append stream");
-    assert_eq!(refusal, MessageError::Kind { found: 5, expected: 3 });
+    let error = decode_append_request(bytes, heartbeat).expect_err("it is of an append stream");
+    assert_eq!(error, MessageError::Kind { found: 5, expected: 3 });
 }
 
 #[test]
@@ -180,8 +181,8 @@ fn entries_with_a_gap_or_a_falling_term_are_refused() {
     for (second_term, second_index) in [(5, 2), (5, 0), (4, 1)] {
         let request = with_entries(vec![command(5, 0, b"a"), command(second_term, second_index, b"b")]);
         let bytes = append_request(ENVELOPE, KIND_APPEND, request).into_bytes();
-        let refusal = append_request_in(bytes, KIND_APPEND).expect_err("entries do not follow each other");
-        assert_eq!(refusal, MessageError::Malformed("entries with a gap"));
+        let error = decode_append_request(bytes, KIND_APPEND).expect_err("entries do not follow each other");
+        assert_eq!(error, MessageError::Malformed("entries with a gap"));
     }
 }
 
@@ -190,7 +191,7 @@ fn a_heartbeat_brings_no_entries() {
     let heartbeat = MessageKind::Heartbeat.code();
     let bytes = append_request(ENVELOPE, heartbeat, with_entries(vec![command(5, 0, b"a")])).into_bytes();
     assert_eq!(
-        append_request_in(bytes, heartbeat).expect_err("entries"),
+        decode_append_request(bytes, heartbeat).expect_err("entries"),
         MessageError::Malformed("a heartbeat with entries")
     );
 }
@@ -200,21 +201,21 @@ fn an_entry_of_an_unknown_kind_is_refused_by_name() {
     let mut bytes = append_request(ENVELOPE, KIND_APPEND, with_entries(vec![command(5, 0, b"")])).into_bytes().to_vec();
     let row = bytes.len() - ENTRY_ROW_BYTES;
     bytes[row] = 9;
-    let refusal = append_request_in(bytes.into(), KIND_APPEND).expect_err("kind 9");
-    assert!(refusal.to_string().contains("kind 9"), "{refusal}");
+    let error = decode_append_request(bytes.into(), KIND_APPEND).expect_err("kind 9");
+    assert!(error.to_string().contains("kind 9"), "{error}");
 }
 
 #[test]
 fn bodies_are_neither_copied_into_a_message_nor_out_of_one() {
     let body = Bytes::from(vec![7; 100]);
     let entry = RaftEntry::new(
-        log_id_in(LogId { term: 5, index: 0 }),
+        to_raft_log_id(LogId { term: 5, index: 0 }),
         EntryPayload::Normal(Command { bytes: body.clone(), admission: None }),
     );
     let message = append_request(ENVELOPE, KIND_APPEND, with_entries(vec![entry]));
     assert!(message.parts().any(|part| part.as_ptr() == body.as_ptr()), "the body is a part of its own");
     let whole = message.into_bytes();
-    let (_, request) = append_request_in(whole.clone(), KIND_APPEND).expect("own bytes");
+    let (_, request) = decode_append_request(whole.clone(), KIND_APPEND).expect("own bytes");
     let EntryPayload::Normal(command) = &request.entries[0].payload else { panic!("a command") };
     assert!(whole.as_ptr_range().contains(&command.bytes.as_ptr()), "a slice of the message");
 }

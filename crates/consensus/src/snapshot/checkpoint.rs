@@ -49,7 +49,7 @@ pub(crate) enum CheckpointError {
     Machine(String),
     /// It covers nothing, or has what does not travel.
     #[error("the copy cannot be sent: {0}")]
-    Unfit(&'static str),
+    Unusable(&'static str),
     /// The disk failed.
     #[error("the copy could not be read")]
     Io(#[from] io::Error),
@@ -57,7 +57,7 @@ pub(crate) enum CheckpointError {
 
 impl Checkpoint {
     /// Runs `job`, which fills `dir`, and takes the checksums of all files: reads each once, while it is wanted.
-    pub(crate) fn make(
+    pub(crate) fn create(
         group: GroupId,
         origin: ReplicaId,
         dir: PathBuf,
@@ -67,15 +67,15 @@ impl Checkpoint {
         let dir = CopyDir(dir);
         let applied = job().map_err(|error| CheckpointError::Machine(error.0))?;
         let AppliedState { last: Some(last), .. } = applied else {
-            return Err(CheckpointError::Unfit("it covers no entry"));
+            return Err(CheckpointError::Unusable("it covers no entry"));
         };
         let mut files = Vec::new();
         for entry in fs::read_dir(&dir.0)? {
             let entry = entry?;
             let name = entry.file_name().into_string().ok().filter(|name| is_plain_name(name));
-            let name = name.ok_or(CheckpointError::Unfit("a file's name is not plain"))?;
+            let name = name.ok_or(CheckpointError::Unusable("a file's name is not plain"))?;
             if !entry.file_type()?.is_file() {
-                return Err(CheckpointError::Unfit("there is more in it than files"));
+                return Err(CheckpointError::Unusable("there is more in it than files"));
             }
             files.push(checksummed(&entry.path(), name, is_wanted)?);
         }
@@ -132,14 +132,14 @@ mod tests {
     use super::*;
     use anabranch_walog::LogId;
 
-    fn make(dir: &Path, fill: impl FnOnce(&Path) + Send + 'static) -> Result<Checkpoint, CheckpointError> {
+    fn create(dir: &Path, fill: impl FnOnce(&Path) + Send + 'static) -> Result<Checkpoint, CheckpointError> {
         let (copy, dir) = (dir.join("copy"), dir.join("copy"));
         let job = move || {
             fs::create_dir(&dir).expect("new");
             fill(&dir);
             Ok(AppliedState { last: Some(LogId { term: 2, index: 9 }), membership: None })
         };
-        Checkpoint::make(GroupId(1), ReplicaId(3), copy, &|| true, job)
+        Checkpoint::create(GroupId(1), ReplicaId(3), copy, &|| true, job)
     }
 
     #[tokio::test]
@@ -147,7 +147,7 @@ mod tests {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let long = vec![5; PIECE_BYTES as usize + 10];
         let content = long.clone();
-        let made = make(temporary.path(), move |dir| {
+        let made = create(temporary.path(), move |dir| {
             fs::write(dir.join("b.sst"), content).expect("written");
             fs::write(dir.join("a-empty"), []).expect("written");
         })
@@ -167,8 +167,8 @@ mod tests {
     #[tokio::test]
     async fn a_copy_with_a_directory_in_it_is_refused_and_removed() {
         let temporary = tempfile::tempdir().expect("temporary directory");
-        let refusal = make(temporary.path(), |dir| fs::create_dir(dir.join("inner")).expect("new")).expect_err("unfit");
-        assert!(matches!(refusal, CheckpointError::Unfit(_)), "{refusal}");
+        let error = create(temporary.path(), |dir| fs::create_dir(dir.join("inner")).expect("new")).expect_err("unfit");
+        assert!(matches!(error, CheckpointError::Unusable(_)), "{error}");
         assert!(!temporary.path().join("copy").exists());
     }
 }

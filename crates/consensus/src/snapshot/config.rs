@@ -1,7 +1,7 @@
 //! What moving snapshots may take of a node, and where they lie meanwhile.
 
-use super::pace::Pace;
-use super::room::{LeftFree, PullRoom};
+use super::rate_limit::RateLimit;
+use super::space::{PullSpace, ReservedSpace};
 use anabranch_runtime::Env;
 use anabranch_types::GroupId;
 use std::fmt;
@@ -22,7 +22,7 @@ pub struct SnapshotOptions {
     /// Bytes per second that this node pulls, over all groups; none for as many as there are.
     pub bytes_per_second: Option<NonZeroU64>,
     /// What pulls leave available on the disk of `dir`, in bytes: what the node needs to go on taking puts (D3).
-    pub left_free: LeftFree,
+    pub reserved_space: ReservedSpace,
     /// Pieces, a MiB each, that one pull has under way.
     pub fetches_max: usize,
     /// A copy that nobody has been pulling for so long is removed, and the log it held with it.
@@ -30,9 +30,9 @@ pub struct SnapshotOptions {
     /// How often a leader asks its receiver how far it is.
     pub offer_every: Duration,
     /// How long an offer may stay unanswered.
-    pub offer_answer_max: Duration,
+    pub offer_timeout: Duration,
     /// How long a piece may take.
-    pub fetch_max: Duration,
+    pub fetch_timeout: Duration,
     /// How often both sides tell how far a pull is.
     pub progress_every: Duration,
 }
@@ -44,12 +44,12 @@ impl SnapshotOptions {
             dir,
             incoming_max: 2,
             bytes_per_second: None,
-            left_free: LeftFree::default(),
+            reserved_space: ReservedSpace::default(),
             fetches_max: 4,
             idle_max: Duration::from_secs(300),
             offer_every: Duration::from_millis(500),
-            offer_answer_max: Duration::from_secs(5),
-            fetch_max: Duration::from_secs(10),
+            offer_timeout: Duration::from_secs(5),
+            fetch_timeout: Duration::from_secs(10),
             progress_every: Duration::from_secs(5),
         }
     }
@@ -64,17 +64,17 @@ pub(crate) struct Shared {
     pub env: Env,
     /// Pulls that may run.
     pub incoming: Arc<Semaphore>,
-    pub pace: Pace,
-    pub room: PullRoom,
+    pub rate_limit: RateLimit,
+    pub space: PullSpace,
 }
 
 impl Snapshots {
     /// `env` gives the tasks in which snapshots are pulled.
     pub fn new(options: SnapshotOptions, env: Env) -> Self {
         let incoming = Arc::new(Semaphore::new(options.incoming_max.max(1)));
-        let pace = Pace::new(options.bytes_per_second);
-        let room = PullRoom::new(options.left_free.clone(), env.disk_room.clone());
-        Snapshots(Arc::new(Shared { options, env, incoming, pace, room }))
+        let rate_limit = RateLimit::new(options.bytes_per_second);
+        let space = PullSpace::new(options.reserved_space.clone(), env.disk_space.clone());
+        Snapshots(Arc::new(Shared { options, env, incoming, rate_limit, space }))
     }
 
     pub(crate) fn incoming_dir(&self, group: GroupId) -> PathBuf {

@@ -5,17 +5,17 @@
 
 use super::config::Snapshots;
 use super::manifest::{Manifest, ManifestError, SnapshotId};
-use super::message::{Offer, OfferAnswer};
+use super::message::{Offer, OfferResponse};
 use super::pull::Puller;
 use super::staging::Staging;
-use crate::codec::{log_id_in, membership_in};
 use crate::group::Group;
+use crate::log::codec::{decode_membership, to_raft_log_id};
 use crate::machine::Machine;
-use crate::machine_adapter::SnapshotData;
+use crate::machine::adapter::SnapshotData;
 use crate::message::MessageError;
 use crate::metrics;
 use crate::raft_types::{RaftMembership, RaftStoredMembership, RaftVote};
-use crate::transport::{Peer, Transport, Unreached};
+use crate::transport::{Peer, Transport, TransportError};
 use anabranch_runtime::OnFailure;
 use anabranch_types::{GroupId, ReplicaId};
 use openraft::async_runtime::watch::WatchReceiver;
@@ -36,7 +36,7 @@ pub(crate) enum PullError {
     NotWanted,
     /// The leader does not answer, or has it no more.
     #[error(transparent)]
-    Unreached(#[from] Unreached),
+    Transport(#[from] TransportError),
     /// It says what this build does not read.
     #[error(transparent)]
     Message(#[from] MessageError),
@@ -45,13 +45,13 @@ pub(crate) enum PullError {
     Manifest(#[from] ManifestError),
     /// What came is not what was offered.
     #[error("the manifest is another snapshot's")]
-    AnotherSnapshot,
+    WrongSnapshot,
     /// A piece kept coming damaged.
     #[error("a piece came damaged again and again")]
-    Damaged,
+    Corrupt,
     /// It does not fit the disk.
     #[error("the disk has no room for {bytes} bytes")]
-    NoRoom {
+    DiskFull {
         /// What is missing of the snapshot.
         bytes: u64,
     },
@@ -108,17 +108,17 @@ impl Incoming {
     }
 
     /// Answers an offer; begins to pull what is offered when it is of use and nothing is being pulled.
-    pub(crate) fn answer<M: Machine>(self: &Arc<Self>, group: &Group<M>, offer: Offer) -> OfferAnswer {
+    pub(crate) fn handle_offer<M: Machine>(self: &Arc<Self>, group: &Group<M>, offer: Offer) -> OfferResponse {
         let (vote, applied) = {
             let metrics = group.raft().metrics();
             let now = metrics.borrow_watched();
             (now.vote, now.last_applied)
         };
         if offer.vote.leader_id.term < vote.leader_id.term {
-            return OfferAnswer::HigherVote { vote };
+            return OfferResponse::HigherVote { vote };
         }
         if applied.is_some_and(|applied| applied.index >= offer.id.last.index) {
-            return OfferAnswer::Has { vote };
+            return OfferResponse::Installed { vote };
         }
         let mut current = self.pull.lock();
         if let Some(pull) = current.clone() {
@@ -131,26 +131,26 @@ impl Incoming {
                 (None, false) => {
                     // Both write in one place: the new one begins when this one has ended.
                     pull.cancel.cancel();
-                    return OfferAnswer::Waits;
+                    return OfferResponse::Waiting;
                 }
                 (Some(Ok(vote)), true) => {
                     *current = None;
-                    return OfferAnswer::Has { vote };
+                    return OfferResponse::Installed { vote };
                 }
                 (Some(Err(error)), true) => {
                     *current = None;
-                    return OfferAnswer::Failed { reason: error.to_string() };
+                    return OfferResponse::Failed { reason: error.to_string() };
                 }
                 (Some(_), false) => {}
             }
         }
         if self.stopped.load(Ordering::Acquire) {
-            return OfferAnswer::Waits;
+            return OfferResponse::Waiting;
         }
         let pull = Arc::new(Pull::new(&offer));
         *current = Some(Arc::clone(&pull));
         // Made here: a node that stops drops the task before it begins.
-        let end = End(Arc::clone(&pull));
+        let end = OutcomeGuard(Arc::clone(&pull));
         let pulling = pull_in_turn(Arc::clone(self), group.clone(), end, offer);
         self.snapshots.0.env.tasks.spawn("snapshot-pull", OnFailure::Log, pulling);
         pull.progress()
@@ -198,31 +198,31 @@ impl Pull {
         }
     }
 
-    fn progress(&self) -> OfferAnswer {
+    fn progress(&self) -> OfferResponse {
         if self.runs.load(Ordering::Relaxed) {
-            OfferAnswer::Pulls { bytes: self.bytes.load(Ordering::Relaxed) }
+            OfferResponse::Pulling { bytes: self.bytes.load(Ordering::Relaxed) }
         } else {
-            OfferAnswer::Waits
+            OfferResponse::Waiting
         }
     }
 }
 
 /// Says how a pull ended, also when its task is dropped or panics.
-struct End(Arc<Pull>);
+struct OutcomeGuard(Arc<Pull>);
 
-impl Drop for End {
+impl Drop for OutcomeGuard {
     fn drop(&mut self) {
         self.0.outcome.send_if_modified(|outcome| {
-            let unsaid = outcome.is_none();
-            if unsaid {
+            let is_unset = outcome.is_none();
+            if is_unset {
                 *outcome = Some(Err(PullError::NotWanted));
             }
-            unsaid
+            is_unset
         });
     }
 }
 
-async fn pull_in_turn<M: Machine>(incoming: Arc<Incoming>, group: Group<M>, end: End, offer: Offer) {
+async fn pull_in_turn<M: Machine>(incoming: Arc<Incoming>, group: Group<M>, end: OutcomeGuard, offer: Offer) {
     let pull = &end.0;
     let outcome = pull_and_install(&incoming, &group, pull, offer).await;
     match &outcome {
@@ -289,17 +289,17 @@ async fn install<M: Machine>(
     let last_membership = match manifest.applied.membership {
         None => RaftStoredMembership::new(None, RaftMembership::default()),
         Some((id, members)) => {
-            let members = membership_in(members).map_err(not_installed)?;
-            RaftStoredMembership::new(Some(log_id_in(id)), members)
+            let members = decode_membership(members).map_err(not_installed)?;
+            RaftStoredMembership::new(Some(to_raft_log_id(id)), members)
         }
     };
-    let meta = SnapshotMeta { last_log_id: manifest.applied.last.map(log_id_in), last_membership };
+    let meta = SnapshotMeta { last_log_id: manifest.applied.last.map(to_raft_log_id), last_membership };
     let snapshot = Snapshot { meta, snapshot: SnapshotData::Received(staging.files()) };
-    let answer = group.raft().install_full_snapshot(vote, snapshot).await.map_err(not_installed)?;
-    if answer.vote.leader_id.term > vote.leader_id.term {
+    let response = group.raft().install_full_snapshot(vote, snapshot).await.map_err(not_installed)?;
+    if response.vote.leader_id.term > vote.leader_id.term {
         return Err(PullError::NotWanted);
     }
-    Ok(answer.vote)
+    Ok(response.vote)
 }
 
 fn not_installed(error: impl Display) -> PullError {

@@ -125,18 +125,18 @@ impl Manifest {
     /// # Errors
     /// [`ManifestError`]; a manifest that is answered is whole and makes sense.
     pub(crate) fn decode(bytes: &Bytes) -> Result<(Self, SnapshotId), ManifestError> {
-        let version = *bytes.first().ok_or(CUT)?;
+        let version = *bytes.first().ok_or(TRUNCATED)?;
         if version != VERSION {
             return Err(ManifestError::Version { found: version });
         }
-        let body_bytes = bytes.len().checked_sub(4).ok_or(CUT)?;
+        let body_bytes = bytes.len().checked_sub(4).ok_or(TRUNCATED)?;
         let (mut body, mut end) = (bytes.slice(1..body_bytes.max(1)), bytes.slice(body_bytes..));
         let manifest_crc = end.get_u32_le();
         if crc32c::crc32c(&bytes[..body_bytes]) != manifest_crc {
             return Err(ManifestError::Malformed("the checksum does not match"));
         }
-        let group = GroupId(body.try_get_u32_le().map_err(|_| CUT)?);
-        let origin = ReplicaId(body.try_get_u64_le().map_err(|_| CUT)?);
+        let group = GroupId(body.try_get_u32_le().map_err(|_| TRUNCATED)?);
+        let origin = ReplicaId(body.try_get_u64_le().map_err(|_| TRUNCATED)?);
         let applied = take_applied(&mut body)?;
         let last = applied.last.ok_or(ManifestError::Malformed("it covers no entry"))?;
         let files = take_files(&mut body)?;
@@ -148,21 +148,21 @@ impl Manifest {
     }
 }
 
-const CUT: ManifestError = ManifestError::Malformed("bytes are missing");
+const TRUNCATED: ManifestError = ManifestError::Malformed("bytes are missing");
 
 fn take_applied(body: &mut Bytes) -> Result<AppliedState, ManifestError> {
-    let row_bytes = body.try_get_u32_le().map_err(|_| CUT)? as usize;
+    let row_bytes = body.try_get_u32_le().map_err(|_| TRUNCATED)? as usize;
     if row_bytes > body.len() {
-        return Err(CUT);
+        return Err(TRUNCATED);
     }
     let row = body.split_to(row_bytes);
     AppliedState::from_row(row).map_err(|_| ManifestError::Malformed("the applied row does not parse"))
 }
 
 fn take_files(body: &mut Bytes) -> Result<Vec<ManifestFile>, ManifestError> {
-    let count = body.try_get_u32_le().map_err(|_| CUT)? as usize;
+    let count = body.try_get_u32_le().map_err(|_| TRUNCATED)? as usize;
     if count.checked_mul(FILE_BYTES_MIN).is_none_or(|least| least > body.len()) {
-        return Err(CUT);
+        return Err(TRUNCATED);
     }
     let mut names = BTreeSet::new();
     let mut files = Vec::with_capacity(count);
@@ -179,17 +179,17 @@ fn take_files(body: &mut Bytes) -> Result<Vec<ManifestFile>, ManifestError> {
 }
 
 fn take_file(body: &mut Bytes) -> Result<ManifestFile, ManifestError> {
-    let name_bytes = usize::from(body.try_get_u16_le().map_err(|_| CUT)?);
+    let name_bytes = usize::from(body.try_get_u16_le().map_err(|_| TRUNCATED)?);
     if name_bytes > body.len() {
-        return Err(CUT);
+        return Err(TRUNCATED);
     }
     let name = String::from_utf8(body.split_to(name_bytes).to_vec()).ok().filter(|name| is_plain_name(name));
     let name = name.ok_or(ManifestError::Malformed("a file name that could lead elsewhere"))?;
-    let bytes = body.try_get_u64_le().map_err(|_| CUT)?;
-    let whole = body.try_get_u32_le().map_err(|_| CUT)?;
-    let pieces = usize::try_from(bytes.div_ceil(PIECE_BYTES)).map_err(|_| CUT)?;
+    let bytes = body.try_get_u64_le().map_err(|_| TRUNCATED)?;
+    let whole = body.try_get_u32_le().map_err(|_| TRUNCATED)?;
+    let pieces = usize::try_from(bytes.div_ceil(PIECE_BYTES)).map_err(|_| TRUNCATED)?;
     if pieces.checked_mul(4).is_none_or(|needed| needed > body.len()) {
-        return Err(CUT);
+        return Err(TRUNCATED);
     }
     let piece_crcs = (0..pieces).map(|_| body.get_u32_le()).collect();
     let file = ManifestFile { name, bytes, piece_crcs };
@@ -201,7 +201,7 @@ fn take_file(body: &mut Bytes) -> Result<ManifestFile, ManifestError> {
 
 /// The manifest in `bytes`, written again.
 #[cfg(feature = "fuzzing")]
-pub(crate) fn again(bytes: &Bytes) -> Option<Bytes> {
+pub(crate) fn reencode(bytes: &Bytes) -> Option<Bytes> {
     let (manifest, id) = Manifest::decode(bytes).ok()?;
     let pieces = manifest.files.iter().flat_map(|file| (0..file.piece_crcs.len()).map(|number| file.piece(number)));
     assert_eq!(pieces.map(|(_, bytes)| bytes).sum::<u64>(), manifest.total_bytes(), "pieces make up {id}");

@@ -14,7 +14,7 @@
 
 use super::manifest::{MANIFEST_BYTES_MAX, PIECE_BYTES, SnapshotId};
 use crate::message::{
-    CUT, Envelope, MessageError, VERSION, at_end, head, put_vote, take_head, take_version_and_kind, take_vote,
+    Envelope, MessageError, TRUNCATED, VERSION, at_end, head, put_vote, take_head, take_version_and_kind, take_vote,
     take_vote_of,
 };
 use crate::raft_types::RaftVote;
@@ -44,13 +44,13 @@ pub(crate) struct Offer {
 
 /// How far the receiver is with the snapshot that it was offered.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum OfferAnswer {
+pub(crate) enum OfferResponse {
     /// As many as may are being pulled on its node.
-    Waits,
+    Waiting,
     /// It pulls.
-    Pulls { bytes: u64 },
+    Pulling { bytes: u64 },
     /// It shows all that the snapshot covers, or more.
-    Has { vote: RaftVote },
+    Installed { vote: RaftVote },
     /// It follows another leader.
     HigherVote { vote: RaftVote },
     /// It gave up for now.
@@ -85,13 +85,13 @@ pub(crate) fn offer(envelope: Envelope, offer: &Offer) -> Bytes {
     out.freeze()
 }
 
-pub(crate) fn offer_in(mut bytes: Bytes) -> Result<(Envelope, Offer), MessageError> {
+pub(crate) fn decode_offer(mut bytes: Bytes) -> Result<(Envelope, Offer), MessageError> {
     let envelope = take_head(&mut bytes, MessageKind::Offer.code())?;
     let vote = take_vote_of(&mut bytes, true)?;
     let id = take_id(&mut bytes)?;
-    let node = NodeId(bytes.try_get_u64_le().map_err(|_| CUT)?);
-    let manifest_bytes = bytes.try_get_u32_le().map_err(|_| CUT)?;
-    let total_bytes = bytes.try_get_u64_le().map_err(|_| CUT)?;
+    let node = NodeId(bytes.try_get_u64_le().map_err(|_| TRUNCATED)?);
+    let manifest_bytes = bytes.try_get_u32_le().map_err(|_| TRUNCATED)?;
+    let total_bytes = bytes.try_get_u64_le().map_err(|_| TRUNCATED)?;
     at_end(&bytes)?;
     if u64::from(manifest_bytes) > MANIFEST_BYTES_MAX {
         return Err(MessageError::Malformed("a manifest larger than any"));
@@ -106,23 +106,23 @@ pub(crate) fn offer_in(mut bytes: Bytes) -> Result<(Envelope, Offer), MessageErr
     Ok((envelope, Offer { vote, id, node, manifest_bytes, total_bytes }))
 }
 
-pub(crate) fn offer_answer(answer: &OfferAnswer) -> Bytes {
-    let mut out = answer_head(MessageKind::Offer.code());
-    match answer {
-        OfferAnswer::Waits => out.put_u8(0),
-        OfferAnswer::Pulls { bytes } => {
+pub(crate) fn offer_response(response: &OfferResponse) -> Bytes {
+    let mut out = response_head(MessageKind::Offer.code());
+    match response {
+        OfferResponse::Waiting => out.put_u8(0),
+        OfferResponse::Pulling { bytes } => {
             out.put_u8(1);
             out.put_u64_le(*bytes);
         }
-        OfferAnswer::Has { vote } => {
+        OfferResponse::Installed { vote } => {
             out.put_u8(2);
             put_vote(&mut out, vote);
         }
-        OfferAnswer::HigherVote { vote } => {
+        OfferResponse::HigherVote { vote } => {
             out.put_u8(3);
             put_vote(&mut out, vote);
         }
-        OfferAnswer::Failed { reason } => {
+        OfferResponse::Failed { reason } => {
             out.put_u8(4);
             out.put_slice(&reason.as_bytes()[..reason.floor_char_boundary(REASON_BYTES_MAX)]);
         }
@@ -130,21 +130,21 @@ pub(crate) fn offer_answer(answer: &OfferAnswer) -> Bytes {
     out.freeze()
 }
 
-pub(crate) fn offer_answer_in(mut bytes: Bytes) -> Result<OfferAnswer, MessageError> {
+pub(crate) fn decode_offer_response(mut bytes: Bytes) -> Result<OfferResponse, MessageError> {
     take_version_and_kind(&mut bytes, MessageKind::Offer.code())?;
-    let answer = match bytes.try_get_u8().map_err(|_| CUT)? {
-        0 => OfferAnswer::Waits,
-        1 => OfferAnswer::Pulls { bytes: bytes.try_get_u64_le().map_err(|_| CUT)? },
-        2 => OfferAnswer::Has { vote: take_vote(&mut bytes)? },
-        3 => OfferAnswer::HigherVote { vote: take_vote(&mut bytes)? },
+    let response = match bytes.try_get_u8().map_err(|_| TRUNCATED)? {
+        0 => OfferResponse::Waiting,
+        1 => OfferResponse::Pulling { bytes: bytes.try_get_u64_le().map_err(|_| TRUNCATED)? },
+        2 => OfferResponse::Installed { vote: take_vote(&mut bytes)? },
+        3 => OfferResponse::HigherVote { vote: take_vote(&mut bytes)? },
         4 => {
             let reason = String::from_utf8(bytes.split_to(bytes.len()).to_vec());
-            OfferAnswer::Failed { reason: reason.map_err(|_| MessageError::Malformed("a reason that is no text"))? }
+            OfferResponse::Failed { reason: reason.map_err(|_| MessageError::Malformed("a reason that is no text"))? }
         }
         _ => return Err(MessageError::Malformed("an outcome of unknown number")),
     };
     at_end(&bytes)?;
-    Ok(answer)
+    Ok(response)
 }
 
 pub(crate) fn fetch(envelope: Envelope, fetch: &Fetch) -> Bytes {
@@ -159,15 +159,15 @@ pub(crate) fn fetch(envelope: Envelope, fetch: &Fetch) -> Bytes {
     out.freeze()
 }
 
-pub(crate) fn fetch_in(mut bytes: Bytes) -> Result<(Envelope, Fetch), MessageError> {
+pub(crate) fn decode_fetch(mut bytes: Bytes) -> Result<(Envelope, Fetch), MessageError> {
     let envelope = take_head(&mut bytes, KIND_FETCH)?;
     let id = take_id(&mut bytes)?;
-    let part = match bytes.try_get_u32_le().map_err(|_| CUT)? {
+    let part = match bytes.try_get_u32_le().map_err(|_| TRUNCATED)? {
         MANIFEST => Part::Manifest,
         number => Part::File(number),
     };
-    let offset = bytes.try_get_u64_le().map_err(|_| CUT)?;
-    let wanted = bytes.try_get_u32_le().map_err(|_| CUT)?;
+    let offset = bytes.try_get_u64_le().map_err(|_| TRUNCATED)?;
+    let wanted = bytes.try_get_u32_le().map_err(|_| TRUNCATED)?;
     at_end(&bytes)?;
     if u64::from(wanted) > PIECE_BYTES {
         return Err(MessageError::Malformed("more than a piece is wanted"));
@@ -175,7 +175,7 @@ pub(crate) fn fetch_in(mut bytes: Bytes) -> Result<(Envelope, Fetch), MessageErr
     Ok((envelope, Fetch { id, part, offset, bytes: wanted }))
 }
 
-pub(crate) fn fetch_answer(piece: &[u8]) -> Bytes {
+pub(crate) fn fetch_response(piece: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(2 + piece.len());
     out.put_u8(VERSION);
     out.put_u8(KIND_FETCH);
@@ -184,12 +184,12 @@ pub(crate) fn fetch_answer(piece: &[u8]) -> Bytes {
 }
 
 /// The piece is a slice of `bytes`.
-pub(crate) fn fetch_answer_in(mut bytes: Bytes) -> Result<Bytes, MessageError> {
+pub(crate) fn decode_fetch_response(mut bytes: Bytes) -> Result<Bytes, MessageError> {
     take_version_and_kind(&mut bytes, KIND_FETCH)?;
     Ok(bytes)
 }
 
-fn answer_head(kind: u8) -> BytesMut {
+fn response_head(kind: u8) -> BytesMut {
     let mut out = BytesMut::with_capacity(64);
     out.put_u8(VERSION);
     out.put_u8(kind);
@@ -204,10 +204,10 @@ fn put_id(out: &mut BytesMut, id: SnapshotId) {
 }
 
 fn take_id(bytes: &mut Bytes) -> Result<SnapshotId, MessageError> {
-    let origin = ReplicaId(bytes.try_get_u64_le().map_err(|_| CUT)?);
-    let term = bytes.try_get_u64_le().map_err(|_| CUT)?;
-    let index = bytes.try_get_u64_le().map_err(|_| CUT)?;
-    let manifest_crc = bytes.try_get_u32_le().map_err(|_| CUT)?;
+    let origin = ReplicaId(bytes.try_get_u64_le().map_err(|_| TRUNCATED)?);
+    let term = bytes.try_get_u64_le().map_err(|_| TRUNCATED)?;
+    let index = bytes.try_get_u64_le().map_err(|_| TRUNCATED)?;
+    let manifest_crc = bytes.try_get_u32_le().map_err(|_| TRUNCATED)?;
     Ok(SnapshotId { origin, last: LogId { term, index }, manifest_crc })
 }
 
@@ -229,14 +229,14 @@ mod tests {
         }
     }
 
-    fn answers() -> impl Strategy<Value = OfferAnswer> {
+    fn responses() -> impl Strategy<Value = OfferResponse> {
         let vote = (any::<u64>(), any::<u64>()).prop_map(|(term, replica)| RaftVote::new(term, replica));
         prop_oneof![
-            Just(OfferAnswer::Waits),
-            any::<u64>().prop_map(|bytes| OfferAnswer::Pulls { bytes }),
-            vote.clone().prop_map(|vote| OfferAnswer::Has { vote }),
-            vote.prop_map(|vote| OfferAnswer::HigherVote { vote }),
-            "[a-z]{0,50}".prop_map(|reason| OfferAnswer::Failed { reason }),
+            Just(OfferResponse::Waiting),
+            any::<u64>().prop_map(|bytes| OfferResponse::Pulling { bytes }),
+            vote.clone().prop_map(|vote| OfferResponse::Installed { vote }),
+            vote.prop_map(|vote| OfferResponse::HigherVote { vote }),
+            "[a-z]{0,50}".prop_map(|reason| OfferResponse::Failed { reason }),
         ]
     }
 
@@ -248,14 +248,14 @@ mod tests {
             let made = Offer { vote, id, node: NodeId(node), manifest_bytes: 77, total_bytes };
             let bytes = offer(envelope, &made);
             for cut in 0..bytes.len() {
-                prop_assert!(offer_in(bytes.slice(..cut)).is_err());
+                prop_assert!(decode_offer(bytes.slice(..cut)).is_err());
             }
-            prop_assert_eq!(offer_in(bytes), Ok((envelope, made)));
+            prop_assert_eq!(decode_offer(bytes), Ok((envelope, made)));
         }
 
         #[test]
-        fn an_answer_to_an_offer_reads_back_as_written(answer in answers()) {
-            prop_assert_eq!(offer_answer_in(offer_answer(&answer)), Ok(answer));
+        fn an_answer_to_an_offer_reads_back_as_written(response in responses()) {
+            prop_assert_eq!(decode_offer_response(offer_response(&response)), Ok(response));
         }
 
         #[test]
@@ -266,24 +266,24 @@ mod tests {
             let made = Fetch { id, part, offset, bytes };
             let bytes = fetch(envelope, &made);
             for cut in 0..bytes.len() {
-                prop_assert!(fetch_in(bytes.slice(..cut)).is_err());
+                prop_assert!(decode_fetch(bytes.slice(..cut)).is_err());
             }
-            prop_assert_eq!(fetch_in(bytes), Ok((envelope, made)));
+            prop_assert_eq!(decode_fetch(bytes), Ok((envelope, made)));
         }
 
         #[test]
         fn a_fetched_piece_reads_back_as_written(piece: Vec<u8>) {
-            prop_assert_eq!(fetch_answer_in(fetch_answer(&piece)), Ok(Bytes::from(piece)));
+            prop_assert_eq!(decode_fetch_response(fetch_response(&piece)), Ok(Bytes::from(piece)));
         }
 
         #[test]
         fn any_bytes_are_read_or_refused_without_panic(mut bytes: Vec<u8>, kind in 6u8..8) {
             bytes.splice(0..0, [VERSION, kind]);
             let bytes = Bytes::from(bytes);
-            let _ = offer_in(bytes.clone());
-            let _ = offer_answer_in(bytes.clone());
-            let _ = fetch_in(bytes.clone());
-            let _ = fetch_answer_in(bytes);
+            let _ = decode_offer(bytes.clone());
+            let _ = decode_offer_response(bytes.clone());
+            let _ = decode_fetch(bytes.clone());
+            let _ = decode_fetch_response(bytes);
         }
     }
 
@@ -293,19 +293,19 @@ mod tests {
         let envelope = Envelope { group: GroupId(1), from: ReplicaId(1), to: ReplicaId(2) };
         let vote = RaftVote::new_committed(7, 1);
         let made = Offer { vote, id, node: NodeId(1), manifest_bytes: 9, total_bytes: 9 };
-        assert!(offer_in(offer(envelope, &made)).is_err(), "an entry of term 8 under a leader of term 7");
+        assert!(decode_offer(offer(envelope, &made)).is_err(), "an entry of term 8 under a leader of term 7");
         let candidate = Offer { vote: RaftVote::new(9, 1), ..made };
-        assert!(offer_in(offer(envelope, &candidate)).is_err(), "a candidate offers nothing");
+        assert!(decode_offer(offer(envelope, &candidate)).is_err(), "a candidate offers nothing");
         let of_another = Offer { vote: RaftVote::new_committed(9, 1), ..made };
-        assert!(offer_in(offer(envelope, &of_another)).is_ok());
+        assert!(decode_offer(offer(envelope, &of_another)).is_ok());
         let envelope = Envelope { from: ReplicaId(3), ..envelope };
-        assert!(offer_in(offer(envelope, &of_another)).is_err(), "nobody offers what another one keeps");
+        assert!(decode_offer(offer(envelope, &of_another)).is_err(), "nobody offers what another one keeps");
     }
 
     #[test]
     fn a_reason_is_cut_between_characters() {
         let reason = "ä".repeat(REASON_BYTES_MAX);
-        let answer = offer_answer_in(offer_answer(&OfferAnswer::Failed { reason })).expect("valid text");
-        assert!(matches!(answer, OfferAnswer::Failed { reason } if reason.len() == REASON_BYTES_MAX));
+        let response = decode_offer_response(offer_response(&OfferResponse::Failed { reason })).expect("valid text");
+        assert!(matches!(response, OfferResponse::Failed { reason } if reason.len() == REASON_BYTES_MAX));
     }
 }

@@ -37,7 +37,7 @@ pub(crate) struct Outgoing {
     begin: Begin,
     leads: OnceLock<Leads>,
     /// Held while a copy is made.
-    making: tokio::sync::Mutex<()>,
+    creating: tokio::sync::Mutex<()>,
     kept: Mutex<Option<Arc<KeptCopy>>>,
     holds: Holds,
     copies: AtomicU64,
@@ -81,7 +81,7 @@ impl Outgoing {
             log,
             begin,
             leads: OnceLock::new(),
-            making: tokio::sync::Mutex::default(),
+            creating: tokio::sync::Mutex::default(),
             kept: Mutex::default(),
             holds: Holds::default(),
             copies: AtomicU64::new(0),
@@ -102,10 +102,10 @@ impl Outgoing {
     }
 
     /// What of `flushed` openraft may hear.
-    pub(crate) fn answerable(&self, flushed: AppliedState) -> AppliedState {
+    pub(crate) fn reportable(&self, flushed: AppliedState) -> AppliedState {
         let holds = self.holds.lock();
         match holds.values().min_by_key(|held| held.last) {
-            Some(held) if held.last < flushed.last && !self.log.is_crowded() => held.clone(),
+            Some(held) if held.last < flushed.last && !self.log.is_under_pressure() => held.clone(),
             Some(_) | None => flushed,
         }
     }
@@ -113,9 +113,9 @@ impl Outgoing {
     /// A copy that covers `at_least`: the one there is, or a new one. Cancel-safe: a copy in the making
     /// is then given up and removed.
     pub(crate) async fn checkpoint(self: &Arc<Self>, at_least: LogId) -> Result<Arc<KeptCopy>, CheckpointError> {
-        let _making = self.making.lock().await;
+        let _making = self.creating.lock().await;
         if self.stopped.is_cancelled() {
-            return Err(CheckpointError::Unfit("this replica stops"));
+            return Err(CheckpointError::Unusable("this replica stops"));
         }
         let kept = self.kept.lock().clone();
         if let Some(kept) = kept.filter(|kept| kept.copy.id.last.index >= at_least.index) {
@@ -124,12 +124,12 @@ impl Outgoing {
         let this = Arc::clone(self);
         let given_up = self.stopped.child_token();
         let _given_up_with_this = given_up.clone().drop_guard();
-        let make = move || this.make(&|| !given_up.is_cancelled());
-        let made = anabranch_runtime::blocking(make).await.map_err(io::Error::other)??;
-        let kept = Arc::new(made);
+        let create = move || this.create(&|| !given_up.is_cancelled());
+        let created = anabranch_runtime::blocking(create).await.map_err(io::Error::other)??;
+        let kept = Arc::new(created);
         let replaced = self.kept.lock().replace(Arc::clone(&kept));
         remove(replaced).await;
-        metrics::snapshot_made();
+        metrics::snapshot_created();
         tracing::info!(
             group = %self.group,
             snapshot = %kept.copy.id,
@@ -142,21 +142,21 @@ impl Outgoing {
         Ok(kept)
     }
 
-    fn make(&self, is_wanted: &dyn Fn() -> bool) -> Result<KeptCopy, CheckpointError> {
+    fn create(&self, is_wanted: &dyn Fn() -> bool) -> Result<KeptCopy, CheckpointError> {
         let parent = self.snapshots.outgoing_dir(self.group);
         std::fs::create_dir_all(&parent)?;
         let number = self.copies.fetch_add(1, Ordering::Relaxed);
         let dir = parent.join(number.to_string());
         let hold = Hold { holds: Arc::clone(&self.holds), number };
         let (moment, unflushed_bytes, job) = (self.begin)(dir.clone());
-        if !self.snapshots.0.env.disk_room.holds_flush(unflushed_bytes) {
-            return Err(CheckpointError::Unfit("the disk has no room for a flush"));
+        if !self.snapshots.0.env.disk_space.fits_flush(unflushed_bytes) {
+            return Err(CheckpointError::Unusable("the disk has no room for a flush"));
         }
         // From now on: entries after the copy are to be there when the first receiver wants them.
         hold.set(moment);
         // The machine may have read for long before it copied: what the copy covers may go, before checksums are taken.
         let job = || job(is_wanted).inspect(|covers| hold.set(covers.clone()));
-        let copy = Checkpoint::make(self.group, self.replica, dir, is_wanted, job)?;
+        let copy = Checkpoint::create(self.group, self.replica, dir, is_wanted, job)?;
         Ok(KeptCopy { copy, _hold: hold })
     }
 
@@ -212,15 +212,15 @@ async fn remove(kept: Option<Arc<KeptCopy>>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::{log_id_in, membership_out};
-    use crate::confirmations::Confirmations;
-    use crate::held_purge::HeldPurge;
+    use crate::group::confirmations::Confirmations;
+    use crate::group::start_guard::StartGuard;
+    use crate::log::codec::{encode_membership, to_raft_log_id};
+    use crate::log::pending_purge::PendingPurge;
     use crate::network::Network;
     use crate::raft_types::{Member, RaftMembership, RaftStoredMembership, RaftTypes, RaftVote};
     use crate::snapshot::SnapshotOptions;
-    use crate::snapshot::message::{OfferAnswer, offer_answer};
-    use crate::start_guard::StartGuard;
-    use crate::transport::{Answers, AppendMessage, MessageKind, NoPeers, Peer, Transport, Unreached};
+    use crate::snapshot::message::{OfferResponse, offer_response};
+    use crate::transport::{AppendMessage, AppendResponses, MessageKind, NoPeers, Peer, Transport, TransportError};
     use anabranch_runtime::Env;
     use anabranch_runtime::fs::StdFs;
     use anabranch_types::NodeId;
@@ -247,7 +247,7 @@ mod tests {
         let walog = Walog::open(Arc::new(StdFs), &dir.join("log"), options).expect("the log opens");
         let members = BTreeMap::from([(1_u64, Member { node: NodeId(1) })]);
         let members = RaftMembership::new(vec![BTreeSet::from([1])], members).expect("the voter is a member");
-        let covers = AppliedState { last: Some(LAST), membership: Some((LAST, membership_out(&members))) };
+        let covers = AppliedState { last: Some(LAST), membership: Some((LAST, encode_membership(&members))) };
         let begin = move |dir: PathBuf| {
             let (copied, work) = (covers.clone(), work.clone());
             let job: CheckpointJob = Box::new(move |is_wanted| {
@@ -273,10 +273,10 @@ mod tests {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let (env, disk) = (Env::system(), temporary.path().join("disk"));
         // One that cannot be looked at has no room.
-        env.disk_room.look_at(&env.fs, &disk);
+        env.disk_space.watch(&env.fs, &disk);
         let (outgoing, walog) = start(temporary.path(), &env, |_| {});
-        let refusal = outgoing.checkpoint(LAST).await.err().expect("no room");
-        assert!(matches!(refusal, CheckpointError::Unfit(_)), "{refusal}");
+        let error = outgoing.checkpoint(LAST).await.err().expect("no room");
+        assert!(matches!(error, CheckpointError::Unusable(_)), "{error}");
         std::fs::create_dir(&disk).expect("new");
         drop(outgoing.checkpoint(LAST).await.expect("there is room"));
         stop(&outgoing, &env, walog).await;
@@ -285,19 +285,19 @@ mod tests {
     #[tokio::test]
     async fn a_copy_that_nobody_waits_for_any_more_is_given_up() {
         let (temporary, env) = (tempfile::tempdir().expect("temporary directory"), Env::system());
-        let (tell, mut told) = tokio::sync::mpsc::channel(1);
+        let (events, mut received) = tokio::sync::mpsc::channel(1);
         let (outgoing, walog) = start(temporary.path(), &env, move |is_wanted| {
-            tell.blocking_send("begun").expect("the test listens");
+            events.blocking_send("begun").expect("the test listens");
             while is_wanted() {
                 std::thread::yield_now();
             }
-            tell.blocking_send("given up").expect("the test listens");
+            events.blocking_send("given up").expect("the test listens");
         });
         tokio::select! {
             _ = outgoing.checkpoint(LAST) => panic!("it takes as long as it is wanted"),
-            begun = told.recv() => assert_eq!(begun, Some("begun")),
+            begun = received.recv() => assert_eq!(begun, Some("begun")),
         }
-        assert_eq!(told.recv().await, Some("given up"));
+        assert_eq!(received.recv().await, Some("given up"));
         stop(&outgoing, &env, walog).await;
     }
 
@@ -312,13 +312,13 @@ mod tests {
             transport: Arc::new(transport),
             guard: StartGuard::none(),
             confirmations: Confirmations::new(),
-            append_answer_max: Duration::ZERO,
-            held_purge: HeldPurge::new(Duration::ZERO, 0),
+            append_timeout: Duration::ZERO,
+            pending_purge: PendingPurge::new(Duration::ZERO, 0),
             outgoing: None,
         };
         let client = network.new_client(2, &Member { node: NodeId(2) }).await;
         let last_membership = RaftStoredMembership::new(None, RaftMembership::default());
-        let meta = SnapshotMeta { last_log_id: Some(log_id_in(LAST)), last_membership };
+        let meta = SnapshotMeta { last_log_id: Some(to_raft_log_id(LAST)), last_membership };
         client.send_snapshot(outgoing, RaftVote::new_committed(1, 1), &meta).await
     }
 
@@ -333,21 +333,21 @@ mod tests {
 
     /// Answers heartbeats, and an offer with the last of these.
     #[derive(Debug)]
-    struct Receiver(Mutex<Vec<OfferAnswer>>);
+    struct Receiver(Mutex<Vec<OfferResponse>>);
 
     impl Transport for Receiver {
-        fn ask(
+        fn request(
             &self,
             _: Peer,
             kind: MessageKind,
             _: Bytes,
             _: Duration,
-        ) -> BoxFuture<'static, Result<Bytes, Unreached>> {
+        ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
             if kind == MessageKind::Heartbeat {
                 return ready(Ok(Bytes::new())).boxed();
             }
-            let answer = self.0.lock().pop().expect("an answer to each offer");
-            ready(Ok(offer_answer(&answer))).boxed()
+            let response = self.0.lock().pop().expect("an answer to each offer");
+            ready(Ok(offer_response(&response))).boxed()
         }
 
         fn append(
@@ -355,11 +355,16 @@ mod tests {
             to: Peer,
             messages: BoxStream<'static, AppendMessage>,
             within: Duration,
-        ) -> BoxFuture<'static, Result<Answers, Unreached>> {
+        ) -> BoxFuture<'static, Result<AppendResponses, TransportError>> {
             NoPeers.append(to, messages, within)
         }
 
-        fn fetch(&self, from: Peer, request: Bytes, within: Duration) -> BoxFuture<'static, Result<Bytes, Unreached>> {
+        fn fetch(
+            &self,
+            from: Peer,
+            request: Bytes,
+            within: Duration,
+        ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
             NoPeers.fetch(from, request, within)
         }
     }
@@ -370,9 +375,9 @@ mod tests {
         let (outgoing, walog) = start(temporary.path(), &env, |_| {});
         let kept = outgoing.checkpoint(LAST).await.expect("made");
         let vote = RaftVote::new_committed(1, 1);
-        for (answer, is_use) in [(OfferAnswer::Waits, false), (OfferAnswer::Pulls { bytes: 0 }, true)] {
+        for (response, is_use) in [(OfferResponse::Waiting, false), (OfferResponse::Pulling { bytes: 0 }, true)] {
             let used = *kept.copy.used.lock();
-            let receiver = Receiver(Mutex::new(vec![OfferAnswer::Has { vote }, answer]));
+            let receiver = Receiver(Mutex::new(vec![OfferResponse::Installed { vote }, response]));
             send(&outgoing, receiver).await.expect("it has it");
             assert_eq!(*kept.copy.used.lock() > used, is_use);
         }

@@ -3,12 +3,12 @@
 use super::config::Snapshots;
 use super::incoming::PullError;
 use super::manifest::{Manifest, ManifestFile, PIECE_BYTES};
-use super::message::{Fetch, Offer, Part, fetch, fetch_answer_in};
-use super::room::KeptRoom;
+use super::message::{Fetch, Offer, Part, decode_fetch_response, fetch};
+use super::space::SpaceReservation;
 use super::staging::Staging;
 use crate::message::Envelope;
 use crate::metrics;
-use crate::transport::{Peer, Transport, Unreached};
+use crate::transport::{Peer, Transport, TransportError};
 use anabranch_types::ReplicaId;
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// How often one piece is asked for before the pull gives up. The leader offers again.
-const TRIES_MAX: u32 = 5;
+const ATTEMPTS_MAX: u32 = 5;
 /// The wait after a piece that did not come; doubled each time.
 const FIRST_WAIT: Duration = Duration::from_millis(50);
 
@@ -47,8 +47,8 @@ impl Puller {
     pub(crate) async fn run(&self) -> Result<Manifest, PullError> {
         let manifest = self.manifest().await?;
         let pulled = self.files(&manifest).await;
-        if matches!(pulled, Err(PullError::NoRoom { .. })) {
-            self.give_back().await?;
+        if matches!(pulled, Err(PullError::DiskFull { .. })) {
+            self.release_space().await?;
         }
         pulled.map(|()| manifest)
     }
@@ -56,26 +56,26 @@ impl Puller {
     async fn files(&self, manifest: &Manifest) -> Result<(), PullError> {
         // Before what is there is read: a pull that cannot end takes nothing of the disk, and does not look like one
         // that goes on.
-        let mut room = self.room(manifest).await?;
+        let mut space = self.space(manifest).await?;
         let good = self.good_pieces(manifest).await?;
-        let there: u64 = manifest.files.iter().zip(&good).map(|(file, good)| good_bytes(file, *good)).sum();
-        if there > 0 {
-            tracing::info!(snapshot = %self.offer.id, from = %self.peer, bytes = there, "an earlier pull is gone on with");
+        let present_bytes: u64 = manifest.files.iter().zip(&good).map(|(file, good)| good_bytes(file, *good)).sum();
+        if present_bytes > 0 {
+            tracing::info!(snapshot = %self.offer.id, from = %self.peer, bytes = present_bytes, "an earlier pull is gone on with");
         }
-        self.bytes.store(there, Ordering::Relaxed);
-        let mut told = Instant::now();
+        self.bytes.store(present_bytes, Ordering::Relaxed);
+        let mut logged_at = Instant::now();
         for (number, (file, good)) in (0..).zip(manifest.files.iter().zip(good)) {
-            self.file(number, file, good, &mut room, &mut told).await?;
+            self.file(number, file, good, &mut space, &mut logged_at).await?;
         }
         let staging = self.staging.clone();
-        blocking(move || staging.seal()).await
+        blocking(move || staging.sync_names()).await
     }
 
     /// Removes the files that are there if the disk has less than pulls leave free.
-    async fn give_back(&self) -> Result<(), PullError> {
-        let room = &self.snapshots.0.room;
-        let _turn = room.giving_back.lock().await;
-        if room.is_left_free() {
+    async fn release_space(&self) -> Result<(), PullError> {
+        let space = &self.snapshots.0.space;
+        let _turn = space.releasing.lock().await;
+        if space.has_reserved_space() {
             return Ok(());
         }
         let staging = self.staging.clone();
@@ -100,7 +100,7 @@ impl Puller {
         let bytes = bytes.freeze();
         let (manifest, found) = Manifest::decode(&bytes)?;
         if found != id || manifest.group != self.peer.group {
-            return Err(PullError::AnotherSnapshot);
+            return Err(PullError::WrongSnapshot);
         }
         let staging = self.staging.clone();
         blocking(move || staging.begin(&bytes)).await?;
@@ -108,11 +108,11 @@ impl Puller {
     }
 
     /// Keeps the room on the disk for what is missing.
-    async fn room(&self, manifest: &Manifest) -> Result<KeptRoom, PullError> {
+    async fn space(&self, manifest: &Manifest) -> Result<SpaceReservation, PullError> {
         let (staging, of) = (self.staging.clone(), manifest.clone());
-        let there = blocking(move || staging.bytes_there(&of)).await?;
-        let bytes = manifest.total_bytes() - there;
-        self.snapshots.0.room.keep(bytes).ok_or(PullError::NoRoom { bytes })
+        let present_bytes = blocking(move || staging.bytes_on_disk(&of)).await?;
+        let bytes = manifest.total_bytes() - present_bytes;
+        self.snapshots.0.space.reserve(bytes).ok_or(PullError::DiskFull { bytes })
     }
 
     /// What is there of each file from an earlier pull.
@@ -134,8 +134,8 @@ impl Puller {
         number: u32,
         file: &ManifestFile,
         good: usize,
-        room: &mut KeptRoom,
-        told: &mut Instant,
+        space: &mut SpaceReservation,
+        logged_at: &mut Instant,
     ) -> Result<(), PullError> {
         let (staging, of) = (self.staging.clone(), file.clone());
         let out = Arc::new(blocking(move || staging.open(&of, good)).await?);
@@ -148,17 +148,17 @@ impl Puller {
         while let Some(piece) = pieces.next().await {
             let (offset, content) = piece?;
             // Others write meanwhile.
-            if !self.snapshots.0.room.is_left_free() {
-                return Err(PullError::NoRoom { bytes: room.missing_bytes() });
+            if !self.snapshots.0.space.has_reserved_space() {
+                return Err(PullError::DiskFull { bytes: space.missing_bytes() });
             }
             let (out, bytes) = (Arc::clone(&out), content.len());
             // Dropping the pull here would leave a write under way: it only ends between two of them.
             blocking(move || out.write_all_at(&content, offset)).await?;
-            room.fill(bytes as u64);
+            space.fill(bytes as u64);
             metrics::snapshot_received(bytes);
             let so_far = self.bytes.fetch_add(bytes as u64, Ordering::Relaxed) + bytes as u64;
-            if told.elapsed() >= self.snapshots.0.options.progress_every {
-                *told = Instant::now();
+            if logged_at.elapsed() >= self.snapshots.0.options.progress_every {
+                *logged_at = Instant::now();
                 let (snapshot, of) = (self.offer.id, self.offer.total_bytes);
                 tracing::info!(%snapshot, from = %self.peer, bytes = so_far, of, "pulling a snapshot");
             }
@@ -168,13 +168,13 @@ impl Puller {
 
     /// `bytes` of `part`, good if its checksum is known.
     async fn piece(&self, part: Part, offset: u64, bytes: u64, crc: Option<u32>) -> Result<Bytes, PullError> {
-        let wait = self.snapshots.0.pace.take(bytes, Instant::now());
+        let wait = self.snapshots.0.rate_limit.take(bytes, Instant::now());
         self.unless_cancelled(self.snapshots.0.env.sleep(wait)).await?;
         let wanted = u32::try_from(bytes).expect("a piece is a MiB at the most");
         let wanted = Fetch { id: self.offer.id, part, offset, bytes: wanted };
-        let mut tries = 0;
+        let mut attempts = 0;
         loop {
-            tries += 1;
+            attempts += 1;
             let failure = match self.fetch(&wanted).await? {
                 Ok(content)
                     if content.len() as u64 == bytes && crc.is_none_or(|crc| crc == crc32c::crc32c(&content)) =>
@@ -182,28 +182,28 @@ impl Puller {
                     return Ok(content);
                 }
                 Ok(_) => {
-                    metrics::snapshot_piece_refused();
+                    metrics::snapshot_piece_rejected();
                     tracing::warn!(snapshot = %self.offer.id, from = %self.peer, ?part, offset, "a piece came damaged");
-                    PullError::Damaged
+                    PullError::Corrupt
                 }
-                Err(refused @ Unreached::Refused { .. }) => return Err(PullError::Unreached(refused)),
-                Err(unreached) => PullError::Unreached(unreached),
+                Err(rejected @ TransportError::Rejected { .. }) => return Err(PullError::Transport(rejected)),
+                Err(transport_error) => PullError::Transport(transport_error),
             };
-            if tries == TRIES_MAX {
+            if attempts == ATTEMPTS_MAX {
                 return Err(failure);
             }
-            self.unless_cancelled(self.snapshots.0.env.sleep(FIRST_WAIT * 2_u32.pow(tries - 1))).await?;
+            self.unless_cancelled(self.snapshots.0.env.sleep(FIRST_WAIT * 2_u32.pow(attempts - 1))).await?;
         }
     }
 
-    async fn fetch(&self, wanted: &Fetch) -> Result<Result<Bytes, Unreached>, PullError> {
-        let (peer, within) = (self.peer, self.snapshots.0.options.fetch_max);
+    async fn fetch(&self, wanted: &Fetch) -> Result<Result<Bytes, TransportError>, PullError> {
+        let (peer, within) = (self.peer, self.snapshots.0.options.fetch_timeout);
         let envelope = Envelope { group: peer.group, from: self.replica, to: peer.replica };
         let fetching = self.transport.fetch(peer, fetch(envelope, wanted), within);
         let fetched = self.unless_cancelled(tokio::time::timeout(within, fetching)).await?;
-        match fetched.unwrap_or(Err(Unreached::Late { peer, within })) {
-            Ok(answer) => Ok(Ok(fetch_answer_in(answer)?)),
-            Err(unreached) => Ok(Err(unreached)),
+        match fetched.unwrap_or(Err(TransportError::Timeout { peer, within })) {
+            Ok(response) => Ok(Ok(decode_fetch_response(response)?)),
+            Err(transport_error) => Ok(Err(transport_error)),
         }
     }
 

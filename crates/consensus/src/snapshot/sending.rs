@@ -4,13 +4,13 @@
 //! The offers carry no data: the receiver pulls at its own pace, and goes on pulling when this
 //! begins anew.
 
-use super::message::{Offer, OfferAnswer, offer, offer_answer_in};
+use super::message::{Offer, OfferResponse, decode_offer_response, offer};
 use super::outgoing::{KeptCopy, Outgoing};
-use crate::codec::{log_id_out, membership_in};
+use crate::log::codec::{decode_membership, from_raft_log_id};
 use crate::message::append_request;
 use crate::network::{Client, RpcError, unreachable};
 use crate::raft_types::{RaftTypes, RaftVote};
-use crate::transport::{MessageKind, Peer, Unreached};
+use crate::transport::{MessageKind, Peer, TransportError};
 use anabranch_types::{NodeId, ReplicaId};
 use openraft::RPCTypes;
 use openraft::alias::SnapshotMetaOf;
@@ -52,10 +52,10 @@ impl Client {
     ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
         let peer = self.peer();
         let at_least =
-            meta.last_log_id.as_ref().map(log_id_out).ok_or_else(|| unreachable(SendError::NoState(peer)))?;
+            meta.last_log_id.as_ref().map(from_raft_log_id).ok_or_else(|| unreachable(SendError::NoState(peer)))?;
         let options = &outgoing.snapshots.0.options;
         // A copy takes a flush and two reads of the whole state.
-        self.reach(vote, options.offer_answer_max).await?;
+        self.probe(vote, options.offer_timeout).await?;
         let kept = outgoing.checkpoint(at_least).await.map_err(unreachable)?;
         let node = node_of(&kept, self.replica()).ok_or_else(|| unreachable(SendError::NoState(peer)))?;
         let copy = &kept.copy;
@@ -66,23 +66,25 @@ impl Client {
             manifest_bytes: u32::try_from(copy.manifest_bytes.len()).unwrap_or(u32::MAX),
             total_bytes: copy.manifest.total_bytes(),
         };
-        let mut told = Instant::now();
+        let mut logged_at = Instant::now();
         while outgoing.keeps(&kept) {
             let body = offer(self.envelope(), &made);
-            let answer = self.ask_within(MessageKind::Offer, body, options.offer_answer_max).await;
-            let answer = answer.map_err(|unreached: Unreached| self.failed(RPCTypes::InstallSnapshot, unreached))?;
-            match offer_answer_in(answer).map_err(unreachable)? {
-                OfferAnswer::Has { vote } | OfferAnswer::HigherVote { vote } => {
+            let response = self.call_within(MessageKind::Offer, body, options.offer_timeout).await;
+            let response = response.map_err(|transport_error: TransportError| {
+                self.rpc_error(RPCTypes::InstallSnapshot, transport_error)
+            })?;
+            match decode_offer_response(response).map_err(unreachable)? {
+                OfferResponse::Installed { vote } | OfferResponse::HigherVote { vote } => {
                     tracing::info!(%peer, snapshot = %made.id, "snapshot is settled");
                     return Ok(SnapshotResponse::new(vote));
                 }
-                OfferAnswer::Failed { reason } => return Err(unreachable(SendError::Failed { peer, reason }).into()),
-                OfferAnswer::Waits => {}
-                OfferAnswer::Pulls { bytes } => {
+                OfferResponse::Failed { reason } => return Err(unreachable(SendError::Failed { peer, reason }).into()),
+                OfferResponse::Waiting => {}
+                OfferResponse::Pulling { bytes } => {
                     // It fetches nothing while it goes through what an earlier pull left.
                     *copy.used.lock() = Instant::now();
-                    if told.elapsed() >= options.progress_every {
-                        told = Instant::now();
+                    if logged_at.elapsed() >= options.progress_every {
+                        logged_at = Instant::now();
                         let (snapshot, of) = (made.id, made.total_bytes);
                         tracing::info!(%peer, %snapshot, bytes, of, "snapshot is being pulled");
                     }
@@ -94,19 +96,19 @@ impl Client {
     }
 
     /// Whether the receiver answers: a heartbeat that supposes nothing of its log, so that a new one takes it too.
-    async fn reach(&self, vote: RaftVote, within: Duration) -> Result<(), RpcError> {
+    async fn probe(&self, vote: RaftVote, within: Duration) -> Result<(), RpcError> {
         let kind = MessageKind::Heartbeat;
         let request = AppendEntriesRequest { vote, prev_log_id: None, leader_commit: None, entries: Vec::new() };
         let body = append_request(self.envelope(), kind.code(), request).into_bytes();
-        let answer = self.ask_within(kind, body, within).await;
-        answer.map(drop).map_err(|unreached| self.failed(RPCTypes::InstallSnapshot, unreached))
+        let response = self.call_within(kind, body, within).await;
+        response.map(drop).map_err(|transport_error| self.rpc_error(RPCTypes::InstallSnapshot, transport_error))
     }
 }
 
 /// Where this replica lives, as the members in the copy say.
 fn node_of(kept: &KeptCopy, replica: ReplicaId) -> Option<NodeId> {
     let (_, membership) = kept.copy.manifest.applied.membership.as_ref()?;
-    let membership = membership_in(membership.clone()).ok()?;
+    let membership = decode_membership(membership.clone()).ok()?;
     let found = membership.nodes().find(|(id, _)| **id == replica.0);
     found.map(|(_, member)| member.node)
 }

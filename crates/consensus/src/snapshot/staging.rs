@@ -15,7 +15,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 const MANIFEST: &str = "manifest";
-const MANIFEST_IN_THE_MAKING: &str = "manifest.new";
+const MANIFEST_TEMPORARY: &str = "manifest.new";
 const FILES: &str = "files";
 
 /// The directory of one group's pull.
@@ -45,7 +45,7 @@ impl Staging {
     pub(crate) fn begin(&self, manifest: &Bytes) -> io::Result<()> {
         self.remove()?;
         fs::create_dir_all(self.files())?;
-        let new = self.dir.join(MANIFEST_IN_THE_MAKING);
+        let new = self.dir.join(MANIFEST_TEMPORARY);
         let mut file = File::create(&new)?;
         file.write_all(manifest)?;
         file.sync_all()?;
@@ -56,17 +56,17 @@ impl Staging {
     /// Removes the files. The manifest stays: to fetch it with each offer would look as if the snapshot were pulled, so
     /// that its leader would keep the copy, and the log behind it, for as long as there is no room here.
     pub(crate) fn remove_files(&self) -> io::Result<()> {
-        remove_if_there(&self.files())?;
+        remove_if_exists(&self.files())?;
         fs::create_dir(self.files())
     }
 
     /// Removes everything.
     pub(crate) fn remove(&self) -> io::Result<()> {
-        remove_if_there(&self.dir)
+        remove_if_exists(&self.dir)
     }
 
     /// How many bytes of `manifest`'s files are there, good or not.
-    pub(crate) fn bytes_there(&self, manifest: &Manifest) -> io::Result<u64> {
+    pub(crate) fn bytes_on_disk(&self, manifest: &Manifest) -> io::Result<u64> {
         let there = |file: &ManifestFile| match fs::metadata(self.path(file)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
             found => found.map(|found| found.len().min(file.bytes)),
@@ -104,7 +104,7 @@ impl Staging {
     }
 
     /// Makes the names of all files durable; the files are.
-    pub(crate) fn seal(&self) -> io::Result<()> {
+    pub(crate) fn sync_names(&self) -> io::Result<()> {
         sync_dir(&self.files())?;
         sync_dir(&self.dir)
     }
@@ -114,7 +114,7 @@ impl Staging {
     }
 }
 
-pub(crate) fn remove_if_there(dir: &Path) -> io::Result<()> {
+pub(crate) fn remove_if_exists(dir: &Path) -> io::Result<()> {
     match fs::remove_dir_all(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed,
@@ -156,14 +156,14 @@ mod tests {
         assert_eq!(staging.found().expect("begun").0, manifest);
         let (file, good) = (&manifest.files[0], content());
         assert_eq!(staging.good_pieces(file).expect("readable"), 0);
-        assert_eq!(staging.bytes_there(&manifest).expect("readable"), 0);
+        assert_eq!(staging.bytes_on_disk(&manifest).expect("readable"), 0);
 
         let write = |content: &[u8]| fs::write(staging.path(file), content).expect("written");
         write(&good);
         assert_eq!(staging.good_pieces(file).expect("readable"), 3);
         write(&good[..good.len() - 1]);
         assert_eq!(staging.good_pieces(file).expect("readable"), 2, "the last piece is cut");
-        assert_eq!(staging.bytes_there(&manifest).expect("readable"), good.len() as u64 - 1);
+        assert_eq!(staging.bytes_on_disk(&manifest).expect("readable"), good.len() as u64 - 1);
         let mut torn = good.clone();
         torn[PIECE_BYTES as usize + 7] ^= 1;
         write(&torn);
@@ -204,7 +204,7 @@ mod tests {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let staging = Staging::in_dir(temporary.path().to_owned());
         fs::create_dir(staging.files()).expect("new");
-        fs::write(temporary.path().join(MANIFEST_IN_THE_MAKING), manifest().encode()).expect("written");
+        fs::write(temporary.path().join(MANIFEST_TEMPORARY), manifest().encode()).expect("written");
         assert!(staging.found().is_none());
         fs::write(temporary.path().join(MANIFEST), &manifest().encode()[..20]).expect("written");
         assert!(staging.found().is_none());

@@ -17,18 +17,18 @@ use std::time::Duration;
 use tempfile::TempDir;
 use wires::{Wire, Wires};
 
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const GROUP: GroupId = GroupId(7);
 
 pub async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, future).await.unwrap_or_else(|_| panic!("waited in vain: {what}"))
+    tokio::time::timeout(TIMEOUT, future).await.unwrap_or_else(|_| panic!("waited in vain: {what}"))
 }
 
 /// No election comes between the steps of a test, and no answer that it holds back is given up, on a machine with
 /// much else to do.
-pub fn unhurried() -> GroupOptions {
+pub fn long_timeouts() -> GroupOptions {
     let (election_min, election_max) = (Duration::from_secs(7), Duration::from_secs(8));
-    GroupOptions { election_min, election_max, append_answer_max: PATIENCE, ..GroupOptions::default() }
+    GroupOptions { election_min, election_max, append_timeout: TIMEOUT, ..GroupOptions::default() }
 }
 
 /// A running replica.
@@ -118,7 +118,7 @@ impl Cluster {
         let node = self.nodes[at].take().expect("it runs");
         self.wires.disconnect(node.group.replica_id());
         node.group.shutdown().await;
-        node.env.tasks.shutdown(PATIENCE).await.expect("tasks end");
+        node.env.tasks.shutdown(TIMEOUT).await.expect("tasks end");
         node.log.close();
     }
 
@@ -210,7 +210,7 @@ impl Cluster {
                 for at in among {
                     match self.group(*at).propose(command.clone()).await {
                         Ok(proposed) => return proposed.index,
-                        Err(ProposeError::NotLeader { .. } | ProposeError::NoRoom(_)) => {}
+                        Err(ProposeError::NotLeader { .. } | ProposeError::LogFull(_)) => {}
                         Err(ProposeError::Unknown { reason }) => tracing::info!(reason, "proposed again"),
                     }
                 }
@@ -222,32 +222,32 @@ impl Cluster {
 
     /// Adds a learner through whoever of `among` leads; it catches up afterwards.
     pub async fn add_learner(&self, among: &[usize], learner: ReplicaId, node: NodeId) {
-        let added = self.by_the_leader(among, async |group| group.add_learner(learner, node).await);
+        let added = self.on_leader(among, async |group| group.add_learner(learner, node).await);
         soon("a learner", added).await;
     }
 
     /// Makes `voters` the voters, through whoever of `among` leads and sees that they have caught up.
     pub async fn change_voters(&self, among: &[usize], voters: &[ReplicaId]) {
-        let changed = self.by_the_leader(among, async |group| group.change_voters(voters).await);
+        let changed = self.on_leader(among, async |group| group.change_voters(voters).await);
         soon("other voters", changed).await;
     }
 
     /// Hands leadership to `next`, by whoever leads.
     pub async fn hand_over(&self, next: usize) {
-        let ask = async |group: &Group<Memory>| group.transfer_leader(replica(next), PATIENCE).await;
-        soon("another leader", self.by_the_leader(&[0, 1, 2], ask)).await;
+        let action = async |group: &Group<Memory>| group.transfer_leader(replica(next), TIMEOUT).await;
+        soon("another leader", self.on_leader(&[0, 1, 2], action)).await;
     }
 
     /// Asks each of `among` in turn until one does it: an election may come between any two steps, and
     /// whoever leads then has yet to hear of the others.
-    async fn by_the_leader<E: std::fmt::Display>(
+    async fn on_leader<E: std::fmt::Display>(
         &self,
         among: &[usize],
-        ask: impl AsyncFn(&Group<Memory>) -> Result<(), E>,
+        action: impl AsyncFn(&Group<Memory>) -> Result<(), E>,
     ) {
         loop {
             for at in among {
-                match ask(self.group(*at)).await {
+                match action(self.group(*at)).await {
                     Ok(()) => return,
                     Err(error) => tracing::info!(at, %error, "not done there"),
                 }

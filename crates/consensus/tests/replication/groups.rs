@@ -9,13 +9,13 @@ use futures::StreamExt;
 use futures::future::join_all;
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 async fn start(log: &Walog, id: u32, disk: &Disk) -> Group<Memory> {
     let (id, replica) = (GroupId(id), ReplicaId(1));
     let machine = Memory(disk.clone());
     let group = Group::start(id, replica, log.group(id), machine, &GroupOptions::default()).await.expect("starts");
     group.bootstrap(&[(replica, NodeId(1))]).await.expect("bootstraps");
-    group.wait_ready(PATIENCE).await.expect("gets ready");
+    group.wait_ready(TIMEOUT).await.expect("gets ready");
     group
 }
 
@@ -52,7 +52,7 @@ async fn flush(group: &Group<Memory>) {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, flushed).await.expect("a flush ends");
+    tokio::time::timeout(TIMEOUT, flushed).await.expect("a flush ends");
 }
 
 fn flushed_index(disk: &Disk) -> u64 {
@@ -120,7 +120,7 @@ async fn flushed_entries_are_purged_and_their_segments_used_again() {
             round += 1;
         }
     };
-    tokio::time::timeout(PATIENCE, rounds).await.expect("segments are recycled");
+    tokio::time::timeout(TIMEOUT, rounds).await.expect("segments are recycled");
     let stats = log.stats();
     assert!(stats.segments <= 6, "{} segments hold what two groups have flushed", stats.segments);
     stop_all(log, &groups).await;
@@ -141,9 +141,9 @@ async fn a_machine_that_fails_stops_its_own_group_only() {
     let log = open_log(dir.path(), log_options());
     let disks: Vec<Disk> = (0..2).map(|_| Disk::default()).collect();
     let groups = start_all(&log, &disks).await;
-    let refusal = groups[0].propose(Bytes::from_static(POISON)).await.expect_err("the machine fails");
-    assert!(matches!(refusal, ProposeError::Unknown { .. }), "it stands in the log: {refusal}");
-    let reason = tokio::time::timeout(PATIENCE, groups[0].stopped()).await.expect("the group stops");
+    let error = groups[0].propose(Bytes::from_static(POISON)).await.expect_err("the machine fails");
+    assert!(matches!(error, ProposeError::Unknown { .. }), "it stands in the log: {error}");
+    let reason = tokio::time::timeout(TIMEOUT, groups[0].stopped()).await.expect("the group stops");
     assert!(reason.contains("poisoned command"), "{reason}");
     assert_eq!(propose_many(&groups[1], 0, 10, 100).await.len(), 10);
     assert_eq!(groups[1].status().failure, None);
@@ -189,12 +189,12 @@ async fn a_full_log_warns_stalls_and_goes_on_after_a_purge() {
     let (filler, staller) = (&groups[0], &groups[1]);
     // What a stalled group has not flushed stays in the log: here it is to pin nothing.
     flush(staller).await;
-    while filler.check_room().is_ok() {
+    while filler.check_space().is_ok() {
         propose_many(filler, 0, 4, 8 << 10).await;
     }
 
-    let refusal = filler.propose(Bytes::from_static(b"more")).await.expect_err("the log is full");
-    assert!(matches!(refusal, ProposeError::NoRoom(_)), "certainly not appended: {refusal}");
+    let error = filler.propose(Bytes::from_static(b"more")).await.expect_err("the log is full");
+    assert!(matches!(error, ProposeError::LogFull(_)), "certainly not appended: {error}");
 
     tracing::info!("commands that free space still pass");
     propose_many(staller, 0, 1, 100).await;
@@ -210,20 +210,20 @@ async fn a_full_log_warns_stalls_and_goes_on_after_a_purge() {
             }
         }
     };
-    tokio::time::timeout(PATIENCE, to_the_last_spare).await.expect("the reserve is used");
+    tokio::time::timeout(TIMEOUT, to_the_last_spare).await.expect("the reserve is used");
     assert_eq!((staller.status().failure, filler.status().failure), (None, None));
 
     tracing::info!("a purge makes room");
     flush(filler).await;
     let rest = async { while waiting.next().await.is_some() {} };
-    tokio::time::timeout(PATIENCE, rest).await.expect("what waited is written");
+    tokio::time::timeout(TIMEOUT, rest).await.expect("what waited is written");
     assert_eq!(disks[1].commands().len(), 129);
-    let room = async {
-        while staller.check_room().is_err() {
+    let space = async {
+        while staller.check_space().is_err() {
             propose_many(staller, 0, 1, 100).await;
         }
     };
-    tokio::time::timeout(PATIENCE, room).await.expect("there is room again");
+    tokio::time::timeout(TIMEOUT, space).await.expect("there is room again");
     stop_all(log, &groups).await;
 }
 
@@ -237,26 +237,26 @@ async fn entries_kept_for_followers_are_given_up_once_the_log_is_crowded() {
     let options = GroupOptions { kept_entries: GroupOptions::KEPT_ENTRIES, ..GroupOptions::default() };
     let group = Group::start(id, replica, log.group(id), Memory(disk.clone()), &options).await.expect("starts");
     group.bootstrap(&[(replica, NodeId(1))]).await.expect("bootstraps");
-    group.wait_ready(PATIENCE).await.expect("gets ready");
+    group.wait_ready(TIMEOUT).await.expect("gets ready");
     propose_many(&group, 0, 50, 100).await;
     flush(&group).await;
-    group.relieve_log().await;
+    group.reclaim_log_space().await;
     flush(&group).await;
     assert_eq!(log.group(id).state().purged, None, "flushed entries stay while there is room");
 
     let mut number = 50;
-    while !log.group(id).is_crowded() {
+    while !log.group(id).is_under_pressure() {
         propose_many(&group, number, 16, 8 << 10).await;
         flush(&group).await;
         number += 16;
     }
     let relieved = async {
-        while log.group(id).is_crowded() {
-            group.relieve_log().await;
+        while log.group(id).is_under_pressure() {
+            group.reclaim_log_space().await;
             propose_many(&group, number, 1, 100).await;
         }
     };
-    tokio::time::timeout(PATIENCE, relieved).await.expect("kept entries are given up");
-    assert!(log.group(id).check_room().is_ok());
+    tokio::time::timeout(TIMEOUT, relieved).await.expect("kept entries are given up");
+    assert!(log.group(id).check_space().is_ok());
     stop_all(log, &[group]).await;
 }

@@ -1,6 +1,6 @@
 //! Groups of three replicas over real logs: what is acknowledged survives whatever fails.
 
-use crate::cluster::{Cluster, PATIENCE, replica, soon, unhurried};
+use crate::cluster::{Cluster, TIMEOUT, long_timeouts, replica, soon};
 use crate::memory::log_options;
 use anabranch_consensus::{GroupOptions, MembersError, TransferError};
 use anabranch_types::{NodeId, ReplicaId};
@@ -62,11 +62,11 @@ async fn nothing_is_acknowledged_without_a_majority() {
     cluster.propose(&[next], "with a majority").await;
 
     cluster.wires.heal_all();
-    let answer = match early {
-        Some(answer) => answer,
+    let response = match early {
+        Some(response) => response,
         None => soon("the old leader's answer", proposal).await,
     };
-    assert!(answer.is_err(), "it never had a majority");
+    assert!(response.is_err(), "it never had a majority");
     let last = cluster.propose(&[0, 1, 2], "together").await;
     for at in 0..3 {
         cluster.applied(at, last).await;
@@ -97,8 +97,8 @@ async fn a_follower_that_restarts_catches_up() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_that_lost_what_it_had_acknowledged_gets_it_again_from_the_same_leader() {
     // The stream that ends with the follower is given up soon.
-    let append_answer_max = GroupOptions::default().append_answer_max;
-    let options = GroupOptions { append_answer_max, ..unhurried() };
+    let append_timeout = GroupOptions::default().append_timeout;
+    let options = GroupOptions { append_timeout, ..long_timeouts() };
     let mut cluster = Cluster::start_with(options, log_options()).await;
     let leader = cluster.leader().await;
     let term = cluster.group(leader).term();
@@ -207,16 +207,16 @@ async fn leadership_goes_to_voters_that_have_caught_up_and_from_leaders_only() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let follower = cluster.group(others(leader)[0]);
-    let refusal = follower.transfer_leader(replica(others(leader)[1]), PATIENCE).await.unwrap_err();
-    assert!(matches!(refusal, TransferError::NotLeader { .. }), "{refusal}");
-    let refusal = cluster.group(leader).transfer_leader(ReplicaId(9), PATIENCE).await.unwrap_err();
-    assert_eq!(refusal, TransferError::NotVoter { replica: ReplicaId(9) });
+    let error = follower.transfer_leader(replica(others(leader)[1]), TIMEOUT).await.unwrap_err();
+    assert!(matches!(error, TransferError::NotLeader { .. }), "{error}");
+    let error = cluster.group(leader).transfer_leader(ReplicaId(9), TIMEOUT).await.unwrap_err();
+    assert_eq!(error, TransferError::NotVoter { replica: ReplicaId(9) });
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_does_not_let_go_for_a_replica_that_hears_nothing_of_it() {
-    let cluster = Cluster::start_with(unhurried(), log_options()).await;
+    let cluster = Cluster::start_with(long_timeouts(), log_options()).await;
     let leader = cluster.leader().await;
     let [deaf, other] = others(leader);
     let group = cluster.group(leader);
@@ -224,8 +224,8 @@ async fn a_leader_does_not_let_go_for_a_replica_that_hears_nothing_of_it() {
     until_others_lack(&cluster, leader, 0).await;
     cluster.wires.cut_one_way(replica(leader), replica(deaf));
     cluster.propose(&[leader], "the deaf one lacks this").await;
-    let refusal = group.transfer_leader(replica(deaf), PATIENCE).await.unwrap_err();
-    assert_eq!(refusal, TransferError::Behind { replica: replica(deaf), lag_entries: 1 });
+    let error = group.transfer_leader(replica(deaf), TIMEOUT).await.unwrap_err();
+    assert_eq!(error, TransferError::Behind { replica: replica(deaf), lag_entries: 1 });
     cluster.propose(&[leader], "nobody else was asked to lead").await;
     assert_eq!((group.term(), cluster.group(other).term()), (term, term));
     cluster.stop().await;
@@ -233,7 +233,7 @@ async fn a_leader_does_not_let_go_for_a_replica_that_hears_nothing_of_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_to_stop_hands_over_to_the_next_replica_when_the_first_does_not_follow() {
-    let cluster = Cluster::start_with(unhurried(), log_options()).await;
+    let cluster = Cluster::start_with(long_timeouts(), log_options()).await;
     let leader = cluster.leader().await;
     let mut followers = others(leader);
     followers.sort_unstable();
@@ -241,26 +241,26 @@ async fn a_leader_that_is_to_stop_hands_over_to_the_next_replica_when_the_first_
     let group = cluster.group(leader);
     until_others_lack(&cluster, leader, 0).await;
     for follower in followers {
-        cluster.wires.hold_answers(replica(follower), replica(leader));
+        cluster.wires.hold_responses(replica(follower), replica(leader));
     }
     let mut proposal = Box::pin(group.propose(Bytes::from_static(b"entry")));
     assert!(proposal.as_mut().now_or_never().is_none(), "nobody has answered");
     until_others_lack(&cluster, leader, 1).await;
 
     tracing::info!("both lack as much, so the first is asked, whose answer never comes");
-    let mut handover = Box::pin(group.hand_over(PATIENCE));
+    let mut handover = Box::pin(group.hand_over(TIMEOUT));
     assert!(handover.as_mut().now_or_never().is_none(), "it waits for the first to follow");
-    cluster.wires.let_answers_go(replica(other), replica(leader));
+    cluster.wires.release_responses(replica(other), replica(leader));
     soon("the commit", proposal).await.expect("a majority has it");
     soon("the end of the handover", handover).await;
     assert_eq!(group.status().leader, Some(replica(other)));
-    cluster.wires.let_answers_go(replica(slow), replica(leader));
+    cluster.wires.release_responses(replica(slow), replica(leader));
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_disk_hangs_hands_over_without_it() {
-    let cluster = Cluster::start_with(unhurried(), log_options()).await;
+    let cluster = Cluster::start_with(long_timeouts(), log_options()).await;
     let leader = cluster.leader().await;
     let [next, _] = others(leader);
     let group = cluster.group(leader);
@@ -273,7 +273,7 @@ async fn a_leader_whose_disk_hangs_hands_over_without_it() {
         // Only now the old leader can tell of it: it has to write down its vote first.
         drop(hanging);
     };
-    let (handed_over, ()) = tokio::join!(group.transfer_leader(replica(next), PATIENCE), led_by_the_next);
+    let (handed_over, ()) = tokio::join!(group.transfer_leader(replica(next), TIMEOUT), led_by_the_next);
     assert_eq!(handed_over, Ok(()));
     cluster.stop().await;
 }
@@ -291,8 +291,8 @@ async fn a_replica_is_replaced_by_one_that_caught_up() {
     let voters = [replica(leader), replica(stays), ReplicaId(4)];
     let leader = cluster.leader_above(0, &[leader, stays]).await;
     let group = cluster.group(leader);
-    let refusal = group.change_voters(&voters).await.expect_err("it is not even a learner");
-    assert!(matches!(refusal, MembersError::Behind { .. }), "{refusal}");
+    let error = group.change_voters(&voters).await.expect_err("it is not even a learner");
+    assert!(matches!(error, MembersError::Behind { .. }), "{error}");
     group.add_learner(ReplicaId(4), NodeId(4)).await.unwrap();
     let caught_up = group.wait_status(|status| {
         status.progress.iter().any(|other| other.replica == ReplicaId(4) && other.lag_entries == 0)
@@ -320,12 +320,12 @@ async fn a_message_for_another_replica_is_refused() {
     cluster.wires.misdirect(replica(other), replica(follower));
     let index = cluster.propose(&[leader], "for the other").await;
     cluster.applied(follower, index).await;
-    let refused = async {
-        while !cluster.wires.refusals().iter().any(|reason| reason.contains("was asked, this is replica")) {
+    let rejected = async {
+        while !cluster.wires.rejections().iter().any(|reason| reason.contains("was asked, this is replica")) {
             tokio::task::yield_now().await;
         }
     };
-    soon("a refusal", refused).await;
+    soon("a refusal", rejected).await;
     assert_eq!(cluster.shown(other, "for the other"), 0);
     cluster.stop().await;
 }
@@ -360,7 +360,7 @@ async fn a_restarted_replica_neither_grants_nor_seeks_votes_for_one_lease() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn i5_an_answer_to_an_older_message_does_not_confirm_a_read() {
-    let cluster = Cluster::start_with(unhurried(), log_options()).await;
+    let cluster = Cluster::start_with(long_timeouts(), log_options()).await;
     let leader = cluster.leader().await;
     let [slow, other] = others(leader);
     let group = cluster.group(leader);
@@ -369,7 +369,7 @@ async fn i5_an_answer_to_an_older_message_does_not_confirm_a_read() {
 
     tracing::info!("both followers write an entry, then nothing reaches them any more; their answers are late");
     for follower in [slow, other] {
-        cluster.wires.hold_answers(replica(follower), replica(leader));
+        cluster.wires.hold_responses(replica(follower), replica(leader));
     }
     let index = group.status().last_index.map(|last| last + 1);
     let mut proposal = Box::pin(group.propose(Bytes::from_static(b"entry")));
@@ -385,7 +385,7 @@ async fn i5_an_answer_to_an_older_message_does_not_confirm_a_read() {
 
     tracing::info!("one answer commits the entry: news of it set out to the follower whose answer is still to come");
     let before = cluster.wires.appended(replica(leader), replica(slow));
-    cluster.wires.let_answers_go(replica(other), replica(leader));
+    cluster.wires.release_responses(replica(other), replica(leader));
     soon("the commit", proposal).await.expect("a majority has it");
     let news = async {
         while cluster.wires.appended(replica(leader), replica(slow)) == before {
@@ -393,7 +393,7 @@ async fn i5_an_answer_to_an_older_message_does_not_confirm_a_read() {
         }
     };
     soon("news of the commit", news).await;
-    cluster.wires.let_answers_go(replica(slow), replica(leader));
+    cluster.wires.release_responses(replica(slow), replica(leader));
     let confirmed = soon("the end of the read", read).await;
     assert!(confirmed.is_err(), "nobody has followed since the read began: others may have elected a leader");
     cluster.stop().await;
@@ -401,8 +401,8 @@ async fn i5_an_answer_to_an_older_message_does_not_confirm_a_read() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_busy_group_on_two_cores_keeps_its_leader() {
-    let room_for_all = Options { quota_bytes: 256 << 20, ..log_options() };
-    let cluster = Cluster::start_with(GroupOptions::default(), room_for_all).await;
+    let large_quota = Options { quota_bytes: 256 << 20, ..log_options() };
+    let cluster = Cluster::start_with(GroupOptions::default(), large_quota).await;
     let leader = cluster.leader().await;
     let term = cluster.group(leader).term();
     for round in 0..20 {
@@ -452,7 +452,7 @@ async fn a_follower_with_a_full_log_still_flushes_and_then_goes_on() {
     cluster.applied(small, cluster.propose(&[0, 1, 2], "small").await).await;
     let mut number = 0;
     let full = async {
-        while cluster.group(small).check_room().is_ok() {
+        while cluster.group(small).check_space().is_ok() {
             number += 1;
             let command = format!("{number} {}", "x".repeat(8 << 10));
             cluster.propose(&[leader, large], &command).await;
@@ -465,13 +465,13 @@ async fn a_follower_with_a_full_log_still_flushes_and_then_goes_on() {
         last = cluster.propose(&[leader, large], &format!("more {number} {}", "x".repeat(8 << 10))).await;
     }
     assert!(cluster.group(small).status().applied_index < Some(last), "there was room for all");
-    let room = async {
+    let space = async {
         while cluster.group(small).status().applied_index < Some(last) {
             cluster.group(small).request_flush().await;
             tokio::task::yield_now().await;
         }
     };
-    soon("the follower to flush, purge and go on", room).await;
+    soon("the follower to flush, purge and go on", space).await;
     assert_eq!(cluster.group(small).status().failure, None);
     cluster.stop().await;
 }

@@ -1,8 +1,8 @@
 //! Replicas that lack purged entries catch up by snapshot, whatever breaks meanwhile.
 
-use crate::cluster::{Cluster, GROUP, replica, soon, unhurried};
+use crate::cluster::{Cluster, GROUP, long_timeouts, replica, soon};
 use crate::memory::log_options;
-use anabranch_consensus::{GroupOptions, LeftFree};
+use anabranch_consensus::{GroupOptions, ReservedSpace};
 use anabranch_types::{NodeId, ReplicaId};
 use anabranch_walog::Options;
 use std::sync::Arc;
@@ -30,8 +30,8 @@ async fn with_one_behind(ballast_bytes: u64) -> (Cluster, usize, usize) {
 /// A leader and a follower that have all in their logs that the third replica lacks: it is down.
 async fn with_one_down(options: GroupOptions, ballast_bytes: u64) -> (Cluster, usize, usize) {
     // A crowded log would be let go behind a copy that is being pulled.
-    let room_for_all = Options { quota_bytes: 256 << 20, ..log_options() };
-    let mut cluster = Cluster::start_with(options, room_for_all).await;
+    let large_quota = Options { quota_bytes: 256 << 20, ..log_options() };
+    let mut cluster = Cluster::start_with(options, large_quota).await;
     for disk in &cluster.disks {
         disk.ballast_bytes.store(ballast_bytes, Ordering::Relaxed);
     }
@@ -54,7 +54,7 @@ async fn propose(cluster: &Cluster, among: &[usize], what: &str, count: usize) -
 }
 
 /// Everything acknowledged is on all of `among`, each exactly where the others have it (I1, I9).
-async fn all_show_the_same(cluster: &Cluster, among: &[usize]) {
+async fn assert_converged(cluster: &Cluster, among: &[usize]) {
     let last = cluster.propose(among, "together").await;
     for at in among {
         cluster.applied(*at, last).await;
@@ -82,13 +82,13 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
 async fn a_replica_that_is_behind_the_log_catches_up_by_snapshot() {
     let (mut cluster, _, behind) = with_one_behind(0).await;
     cluster.boot(behind).await;
-    all_show_the_same(&cluster, &[0, 1, 2]).await;
+    assert_converged(&cluster, &[0, 1, 2]).await;
     assert_eq!(installs(&cluster, behind), 1);
 
     tracing::info!("a restart finds the installed state and the log that begins behind it");
     cluster.kill(behind).await;
     cluster.boot(behind).await;
-    all_show_the_same(&cluster, &[0, 1, 2]).await;
+    assert_converged(&cluster, &[0, 1, 2]).await;
     assert_eq!(installs(&cluster, behind), 1);
     cluster.stop().await;
 }
@@ -101,7 +101,7 @@ async fn an_empty_replica_catches_up_by_snapshot_and_then_votes() {
     cluster.add_learner(&up, ReplicaId(4), NodeId(4)).await;
     cluster.change_voters(&up, &[replica(up[0]), replica(up[1]), ReplicaId(4)]).await;
     assert_eq!(installs(&cluster, gone), 1, "it votes once it has caught up");
-    all_show_the_same(&cluster, &[0, 1, 2]).await;
+    assert_converged(&cluster, &[0, 1, 2]).await;
     cluster.stop().await;
 }
 
@@ -138,7 +138,7 @@ async fn a_replica_catches_up_by_one_snapshot_while_others_write_and_purge() {
         () = caught_up => {}
         () = load => {}
     }
-    all_show_the_same(&cluster, &[0, 1, 2]).await;
+    assert_converged(&cluster, &[0, 1, 2]).await;
     assert_eq!(installs(&cluster, behind), 1, "the log behind the copy was kept for it");
     cluster.stop().await;
 }
@@ -148,7 +148,8 @@ async fn a_follower_that_answers_but_is_too_slow_for_a_crowded_log_gets_a_snapsh
     // One entry a message: the follower lacks most of them when it answers. Fewer are kept than the log has, as on
     // a busy node.
     let wait_max = Duration::ZERO;
-    let options = GroupOptions { payload_entries_max: 1, kept_entries: 20, purge_wait_max: wait_max, ..unhurried() };
+    let options =
+        GroupOptions { payload_entries_max: 1, kept_entries: 20, purge_wait_max: wait_max, ..long_timeouts() };
     let small = Options { quota_bytes: 4 << 20, ..log_options() };
     let cluster = Cluster::start_with(options, small).await;
     let leader = cluster.leader().await;
@@ -156,7 +157,7 @@ async fn a_follower_that_answers_but_is_too_slow_for_a_crowded_log_gets_a_snapsh
     let (group, log) = (cluster.group(leader), cluster.nodes[leader].as_ref().unwrap().log.group(GROUP));
     cluster.wires.pass_messages(replica(leader), replica(slow), 0);
     let mut last = 0;
-    while !log.is_crowded() {
+    while !log.is_under_pressure() {
         last = cluster.propose(&[leader], &"x".repeat(8 << 10)).await;
     }
 
@@ -166,7 +167,7 @@ async fn a_follower_that_answers_but_is_too_slow_for_a_crowded_log_gets_a_snapsh
         group.request_flush().await;
         let flushed = group.wait_status(|status| status.flushed_index >= Some(last));
         soon("a flush", flushed).await.expect("it runs");
-        group.relieve_log().await;
+        group.reclaim_log_space().await;
         last = cluster.propose(&[leader], "more").await;
     }
 
@@ -193,7 +194,7 @@ async fn a_receiver_that_is_killed_goes_on_with_what_it_had() {
     cluster.kill(behind).await;
     cluster.wires.pass_pieces(u64::MAX);
     cluster.boot(behind).await;
-    all_show_the_same(&cluster, &[0, 1, 2]).await;
+    assert_converged(&cluster, &[0, 1, 2]).await;
     assert_eq!(installs(&cluster, behind), 1);
     let again = cluster.wires.pieces_carried() - 7;
     assert!(again <= PIECES - 4, "{again} pieces of {PIECES} were pulled after seven");
@@ -206,13 +207,13 @@ async fn a_pull_gives_back_what_it_took_once_the_disk_is_short_of_what_the_node_
     let (mut cluster, _, behind) = with_one_behind(BALLAST_BYTES).await;
     let needed = Arc::new(AtomicU64::new(0));
     let asked = Arc::clone(&needed);
-    cluster.snapshots.left_free = LeftFree::new(move || asked.load(Ordering::Relaxed));
+    cluster.snapshots.reserved_space = ReservedSpace::new(move || asked.load(Ordering::Relaxed));
     // What is held back here is asked for again soon.
-    cluster.snapshots.fetch_max = Duration::from_secs(1);
+    cluster.snapshots.fetch_timeout = Duration::from_secs(1);
     cluster.wires.pass_pieces(7);
     cluster.boot(behind).await;
     let env = &cluster.nodes[behind].as_ref().unwrap().env;
-    env.disk_room.look_at(&env.fs, &cluster.snapshots.dir);
+    env.disk_space.watch(&env.fs, &cluster.snapshots.dir);
     until("a pull that is half done", || cluster.wires.pieces_carried() == 7).await;
     let staged = cluster.snapshots_dir(&behind.to_string()).join("00007.incoming/files/ballast");
     assert!(staged.exists());
@@ -225,7 +226,7 @@ async fn a_pull_gives_back_what_it_took_once_the_disk_is_short_of_what_the_node_
 
     tracing::info!("there is room again");
     needed.store(0, Ordering::Relaxed);
-    all_show_the_same(&cluster, &[0, 1, 2]).await;
+    assert_converged(&cluster, &[0, 1, 2]).await;
     assert_eq!(installs(&cluster, behind), 1);
     cluster.stop().await;
 }
@@ -233,29 +234,29 @@ async fn a_pull_gives_back_what_it_took_once_the_disk_is_short_of_what_the_node_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_pulled_is_removed_once_the_log_has_brought_as_much() {
     // No election comes in between, and a replica that is down holds up no purge for long.
-    let append_answer_max = GroupOptions::default().append_answer_max;
-    let options = GroupOptions { append_answer_max, ..unhurried() };
+    let append_timeout = GroupOptions::default().append_timeout;
+    let options = GroupOptions { append_timeout, ..long_timeouts() };
     let (mut cluster, leader, behind) = with_one_down(options, BALLAST_BYTES).await;
-    let heir = 3 - leader - behind;
+    let successor = 3 - leader - behind;
     cluster.purge(leader).await;
     // What is held back here is asked for again soon.
-    cluster.snapshots.fetch_max = Duration::from_secs(1);
+    cluster.snapshots.fetch_timeout = Duration::from_secs(1);
     cluster.wires.pass_pieces(7);
     cluster.boot(behind).await;
     until("a pull that is half done", || cluster.wires.pieces_carried() == 7).await;
 
     tracing::info!("the next leader has the whole log");
-    cluster.hand_over(heir).await;
+    cluster.hand_over(successor).await;
     cluster.kill(leader).await;
     cluster.wires.pass_pieces(u64::MAX);
-    let last = cluster.propose(&[heir], "by the log").await;
+    let last = cluster.propose(&[successor], "by the log").await;
     cluster.applied(behind, last).await;
     assert_eq!(installs(&cluster, behind), 0);
     let staged = cluster.snapshots_dir(&behind.to_string()).join("00007.incoming");
     assert!(staged.exists());
     let removed = async {
         while staged.exists() {
-            cluster.group(behind).relieve_log().await;
+            cluster.group(behind).reclaim_log_space().await;
             tokio::task::yield_now().await;
         }
     };
@@ -271,23 +272,23 @@ async fn a_sender_that_is_killed_is_replaced_by_the_next_leader() {
     cluster.boot(behind).await;
     until("a pull that is half done", || cluster.wires.pieces_carried() == 5).await;
     let sender = cluster.leader_above(0, &[leader, follower]).await;
-    let heir = leader + follower - sender;
+    let successor = leader + follower - sender;
     cluster.kill(sender).await;
     cluster.wires.pass_pieces(u64::MAX);
-    all_show_the_same(&cluster, &[heir, behind]).await;
+    assert_converged(&cluster, &[successor, behind]).await;
     assert_eq!(installs(&cluster, behind), 1);
     cluster.boot(sender).await;
-    all_show_the_same(&cluster, &[0, 1, 2]).await;
+    assert_converged(&cluster, &[0, 1, 2]).await;
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_piece_that_comes_damaged_is_pulled_again() {
     let (mut cluster, _, behind) = with_one_behind(BALLAST_BYTES).await;
-    cluster.wires.damage_a_piece_of(1 << 20);
+    cluster.wires.corrupt_next_piece(1 << 20);
     cluster.boot(behind).await;
-    all_show_the_same(&cluster, &[0, 1, 2]).await;
-    assert!(cluster.wires.damage_is_done());
+    assert_converged(&cluster, &[0, 1, 2]).await;
+    assert!(cluster.wires.was_piece_corrupted());
     assert_eq!((installs(&cluster, behind), cluster.wires.pieces_carried()), (1, PIECES + 1));
     cluster.stop().await;
 }
@@ -296,10 +297,10 @@ async fn a_piece_that_comes_damaged_is_pulled_again() {
 async fn a_snapshot_older_than_what_the_replica_has_changes_nothing() {
     let (mut cluster, _, behind) = with_one_behind(0).await;
     cluster.boot(behind).await;
-    all_show_the_same(&cluster, &[0, 1, 2]).await;
+    assert_converged(&cluster, &[0, 1, 2]).await;
     let (before, pieces) = (cluster.disks[behind].commands(), cluster.wires.pieces_carried());
-    let answer = cluster.wires.offer_again(replica(behind)).await.expect("an answer");
-    assert_eq!(answer[..3], [1, 6, 2], "it has it");
+    let response = cluster.wires.repeat_offer(replica(behind)).await.expect("an answer");
+    assert_eq!(response[..3], [1, 6, 2], "it has it");
     assert_eq!((cluster.disks[behind].commands(), cluster.wires.pieces_carried()), (before, pieces));
     assert_eq!(installs(&cluster, behind), 1);
     cluster.stop().await;
@@ -333,7 +334,7 @@ async fn a_copy_that_nobody_pulls_is_removed_and_the_log_let_go() {
 async fn what_a_crash_left_of_snapshots_is_removed_at_start() {
     let (mut cluster, leader, behind) = with_one_behind(0).await;
     cluster.boot(behind).await;
-    all_show_the_same(&cluster, &[0, 1, 2]).await;
+    assert_converged(&cluster, &[0, 1, 2]).await;
     cluster.kill(leader).await;
     let dir = cluster.snapshots_dir(&leader.to_string());
     let (copy, pull) = (dir.join("00007.outgoing/0"), dir.join("00007.incoming/files"));
@@ -343,7 +344,7 @@ async fn what_a_crash_left_of_snapshots_is_removed_at_start() {
     }
     cluster.boot(leader).await;
     assert!(!copy.exists() && !pull.exists());
-    all_show_the_same(&cluster, &[0, 1, 2]).await;
+    assert_converged(&cluster, &[0, 1, 2]).await;
     cluster.stop().await;
 }
 
@@ -366,7 +367,7 @@ async fn a_crash_between_the_swap_and_the_purge_is_mended_at_start() {
             .any(|other| other.replica == replica(behind) && other.matched_index >= Some(covered.index))
     })
     .await;
-    all_show_the_same(&cluster, &[0, 1, 2]).await;
+    assert_converged(&cluster, &[0, 1, 2]).await;
     assert_eq!(installs(&cluster, behind), 0);
     cluster.stop().await;
 }

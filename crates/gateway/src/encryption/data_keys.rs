@@ -183,7 +183,11 @@ mod tests {
     }
 
     impl Kms for SlowKms {
-        fn make_data_key<'a>(&'a self, _: &'a KmsKeyId, _: StreamUid) -> BoxFuture<'a, Result<WrappedKey, KmsError>> {
+        fn generate_data_key<'a>(
+            &'a self,
+            _: &'a KmsKeyId,
+            _: StreamUid,
+        ) -> BoxFuture<'a, Result<WrappedKey, KmsError>> {
             Box::pin(pending())
         }
 

@@ -9,7 +9,7 @@ use crate::resolve::node_failed;
 use anabranch_api::{ApiError, Record, messages};
 use anabranch_catalog::{Shard, StreamKey};
 use anabranch_cluster::{NodeError, ReadReply, RecordOut};
-use anabranch_runtime::{BudgetSpent, MemoryBudget, answer_cost, blocking};
+use anabranch_runtime::{BudgetExhausted, MemoryBudget, blocking, response_cost};
 use anabranch_types::{Counter, DataKeyId, SequenceNumber, StreamUid};
 use bytes::Bytes;
 use std::collections::{BTreeMap, HashMap};
@@ -114,7 +114,7 @@ fn corrupt(stream: StreamUid, shard: &Shard, counter: Counter, reason: DecryptEr
 
 /// Why a record cannot be returned.
 enum DecryptFailure {
-    NoMemory(BudgetSpent),
+    NoMemory(BudgetExhausted),
     Corrupt { counter: Counter, reason: DecryptError },
 }
 
@@ -152,7 +152,7 @@ impl Decryptor {
         bytes: usize,
         readable: &mut Vec<Record>,
     ) -> Result<(), DecryptFailure> {
-        let charge = self.memory.charge(answer_cost(bytes)).map_err(DecryptFailure::NoMemory)?;
+        let charge = self.memory.charge(response_cost(bytes)).map_err(DecryptFailure::NoMemory)?;
         let (mut decrypted, mut ranges, mut start, mut corruption) = (vec![0; bytes], Vec::new(), 0, None);
         for (index, record) in chunk.iter().enumerate().filter(|(_, record)| record.partition_key.is_none()) {
             let end = start + plaintext_len(record);

@@ -9,8 +9,8 @@ use crate::records::route::IndexedRecord;
 use anabranch_api::{ApiError, ErrorCode, messages};
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::PutRecordIn;
-use anabranch_runtime::{BudgetSpent, Charge, blocking};
-use anabranch_types::SEAL_BYTES;
+use anabranch_runtime::{BudgetExhausted, Charge, blocking};
+use anabranch_types::ENCRYPTION_OVERHEAD_BYTES;
 use bytes::Bytes;
 use futures::future::{Either, select};
 use std::pin::pin;
@@ -53,13 +53,13 @@ pub(crate) async fn encrypt_records(
 }
 
 /// Waits for memory. This cannot deadlock: holders need no more, and release theirs when their groups respond.
-async fn charge(gateway: &Gateway, bytes: usize, deadline: Duration) -> Result<Charge, BudgetSpent> {
+async fn charge(gateway: &Gateway, bytes: usize, deadline: Duration) -> Result<Charge, BudgetExhausted> {
     let left = deadline.saturating_sub(gateway.env.clock.monotonic());
     let charged = pin!(gateway.options.encryption_memory.charge_when_free(bytes));
     let timeout = pin!(gateway.env.sleep(left));
     match select(charged, timeout).await {
         Either::Left((charged, _)) => charged,
-        Either::Right(_) => Err(BudgetSpent),
+        Either::Right(_) => Err(BudgetExhausted),
     }
 }
 
@@ -68,7 +68,7 @@ fn key_of(record: &PutRecordIn) -> &[u8] {
 }
 
 fn encrypted_bytes(record: &PutRecordIn) -> usize {
-    record.data.len() + key_of(record).len() + SEAL_BYTES
+    record.data.len() + key_of(record).len() + ENCRYPTION_OVERHEAD_BYTES
 }
 
 /// Encrypts into one buffer of the size of `charge`. The charge is released when the last record is dropped.

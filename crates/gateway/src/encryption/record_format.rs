@@ -12,7 +12,7 @@
 
 use anabranch_kms::DataKey;
 use anabranch_runtime::Random;
-use anabranch_types::{DataKeyId, SEAL_BYTES, StreamUid};
+use anabranch_types::{DataKeyId, ENCRYPTION_OVERHEAD_BYTES, StreamUid};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::hkdf::{HKDF_SHA256, Salt};
 
@@ -30,7 +30,8 @@ const PURPOSE: &[u8] = b"anabranch record";
 /// invocations and 2^64 blocks.
 pub(crate) const RECORDS_MAX: u32 = 1 << 24;
 
-const _: () = assert!(HEAD + LENGTH + TAG == SEAL_BYTES, "limits subtract exactly the encryption overhead");
+const _: () =
+    assert!(HEAD + LENGTH + TAG == ENCRYPTION_OVERHEAD_BYTES, "limits subtract exactly the encryption overhead");
 
 /// The header fields from which a record's key is derived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -67,7 +68,7 @@ impl RecordKeyId {
     /// [`DecryptError`] if the header is truncated or has an unknown version.
     pub fn of(record: &[u8]) -> Result<Self, DecryptError> {
         match record.first() {
-            Some(&VERSION) if record.len() >= SEAL_BYTES => {}
+            Some(&VERSION) if record.len() >= ENCRYPTION_OVERHEAD_BYTES => {}
             Some(&VERSION) | None => return Err(DecryptError::Corrupt),
             Some(&found) => return Err(DecryptError::Version { found }),
         }
@@ -125,7 +126,7 @@ impl Encryptor {
         Encryptor { key: RecordKey::derive(data_key, RecordKeyId { data_key: id, salt }, stream), start }
     }
 
-    /// Encrypts a record into `out`, which must be [`SEAL_BYTES`] longer than the data and key together. #P If `out`
+    /// Encrypts a record into `out`, which must be [`ENCRYPTION_OVERHEAD_BYTES`] longer than the data and key together. #P If `out`
     /// has another length.
     pub fn encrypt(&self, number: u32, partition_key: &[u8], data: &[u8], out: &mut [u8]) {
         let (head, rest) = out.split_at_mut(HEAD);
@@ -160,7 +161,7 @@ mod tests {
     }
 
     fn encrypt(number: u32, key: &str, data: &[u8]) -> Vec<u8> {
-        let mut record = vec![0; data.len() + key.len() + SEAL_BYTES];
+        let mut record = vec![0; data.len() + key.len() + ENCRYPTION_OVERHEAD_BYTES];
         Encryptor::new(&data_key(1), KEY, STREAM, &SeededRandom::new(1)).encrypt(
             number,
             key.as_bytes(),
@@ -219,7 +220,7 @@ mod tests {
         let mut seen = std::collections::BTreeSet::new();
         for encryptor in &encryptors {
             for number in 0..2 {
-                let mut record = vec![0; 11 + 9 + SEAL_BYTES];
+                let mut record = vec![0; 11 + 9 + ENCRYPTION_OVERHEAD_BYTES];
                 encryptor.encrypt(number, b"customer7", b"hello world", &mut record);
                 assert!(!record.windows(5).any(|part| part == b"hello" || part == b"custo"));
                 seen.insert(record[HEAD..].to_vec());

@@ -25,7 +25,7 @@ pub(super) fn replace_when_old(gateway: &Gateway, key: &Arc<PlaintextKey>, store
     let (metadata, kms) = (Arc::clone(&gateway.metadata), Arc::clone(&gateway.options.kms));
     let (uid, replaced, master) = (key.stream, key.id, stored.wrapped.master.clone());
     gateway.env.tasks.spawn("rotate-data-key", OnFailure::Log, async move {
-        let wrapped = match kms.make_data_key(&master, uid).await {
+        let wrapped = match kms.generate_data_key(&master, uid).await {
             Ok(wrapped) => wrapped,
             Err(error) => {
                 tracing::warn!(stream = %uid, %error, "failed to rotate a data key");

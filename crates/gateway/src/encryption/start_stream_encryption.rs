@@ -16,7 +16,7 @@ pub(crate) async fn start_stream_encryption(
     let map = resolve::latest_stream(gateway, context, &request.stream).await?;
     gateway.check_level(CommandKind::StartStreamEncryption)?;
     let uid = map.stream.uid;
-    let wrapped = gateway.options.kms.make_data_key(&request.key, uid).await;
+    let wrapped = gateway.options.kms.generate_data_key(&request.key, uid).await;
     let wrapped = wrapped.map_err(|error| {
         tracing::warn!(stream = %map.stream.name, %error, "cannot start stream encryption: no data key was created");
         match error {

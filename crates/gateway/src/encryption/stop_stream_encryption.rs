@@ -46,7 +46,7 @@ async fn check(gateway: &Gateway, map: &StreamMap, key: &KmsKeyId) -> Result<(),
     if active_key.master == *key {
         return Ok(());
     }
-    match gateway.options.kms.make_data_key(key, map.stream.uid).await {
+    match gateway.options.kms.generate_data_key(key, map.stream.uid).await {
         Err(KmsError::NotFound { .. }) => Err(messages::invalid_key_id()),
         Ok(_) | Err(KmsError::Disabled { .. } | KmsError::AccessDenied { .. } | KmsError::Unavailable { .. }) => Ok(()),
     }

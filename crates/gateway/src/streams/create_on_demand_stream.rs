@@ -10,12 +10,12 @@ use anabranch_catalog::{
     CommandKind, CreateOnDemandStream, CreateOnDemandStreamError, CreateStream, CreateStreamError, StreamStatus,
 };
 use anabranch_types::StreamName;
-use anabranch_types::limits::{ON_DEMAND_SHARDS_AT_FIRST, ON_DEMAND_SHARDS_MAX};
+use anabranch_types::limits::{ON_DEMAND_SHARDS_INITIAL, ON_DEMAND_SHARDS_MAX};
 use std::num::NonZeroU32;
 
 /// A shard provides 1 MiB/s of warm throughput.
 fn initial_shards(warm_mibps: u32) -> NonZeroU32 {
-    let count = warm_mibps.clamp(ON_DEMAND_SHARDS_AT_FIRST, ON_DEMAND_SHARDS_MAX);
+    let count = warm_mibps.clamp(ON_DEMAND_SHARDS_INITIAL, ON_DEMAND_SHARDS_MAX);
     NonZeroU32::new(count).expect("the minimum shard count is not zero")
 }
 

@@ -39,7 +39,11 @@ fn key(name: &str) -> KmsKeyId {
 }
 
 impl Kms for FakeKms {
-    fn make_data_key<'a>(&'a self, name: &'a KmsKeyId, _: StreamUid) -> BoxFuture<'a, Result<WrappedKey, KmsError>> {
+    fn generate_data_key<'a>(
+        &'a self,
+        name: &'a KmsKeyId,
+        _: StreamUid,
+    ) -> BoxFuture<'a, Result<WrappedKey, KmsError>> {
         let made = match name.as_str() {
             "alias/orders" | "m-1" => {
                 *self.made.lock() += 1;

@@ -173,7 +173,7 @@ impl<S: Kinesis> Session<S> {
             let wakes_at = self.sequencer.wakes_at().unwrap_or(Duration::MAX).min(ends_at);
             if self.sequencer.has_answers() && answers.capacity() == 0 {
                 let charged = self.call.bytes.charged();
-                untaken.get_or_insert_with(|| self.call.bytes.wait_for_client(charged)).holds(charged);
+                untaken.get_or_insert_with(|| self.call.bytes.wait_for_client(charged)).set_bytes(charged);
             }
             tokio::select! {
                 message = inbound.message(), if self.reads => match message {

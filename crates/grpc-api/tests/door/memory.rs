@@ -70,7 +70,7 @@ async fn an_answer_without_room_gives_back_what_its_request_was_charged_when_its
     let _answer = client.server_streaming(Request::new(request), path, codec).await.expect("the head");
     let _of_others = world.memory.charge(world.memory.free_bytes()).expect("it is free");
     tokio::time::advance(SLOW_AFTER).await;
-    assert_eq!(world.memory.open().grow_to_claiming(1).await, Ok(()));
+    assert_eq!(world.memory.open().grow_to_reclaiming(1).await, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]

@@ -273,7 +273,7 @@ async fn an_idle_stream_does_not_give_way_for_a_failure_that_it_keeps() {
     producer.answers(1).await;
     tokio::time::advance(SLOW_AFTER).await;
     assert!(world.memory.charge(world.memory.free_bytes() + 1).is_err());
-    assert_eq!(world.memory.usage().claimed_back, 0);
+    assert_eq!(world.memory.usage().reclaimed, 0);
 }
 
 /// Each put is answered once the gate has a permit for it.
@@ -329,12 +329,12 @@ async fn a_stream_without_memory_for_its_next_batch_answers_what_it_took_and_end
     tokio::time::advance(SLOW_AFTER).await;
     let _of_others = world.memory.charge(world.memory.free_bytes()).expect("it is free");
     producer.say(sized_batch(2, &[(2, "a", 10_000)])).await;
-    while world.memory.usage().refused == 0 {
+    while world.memory.usage().rejected == 0 {
         tokio::task::yield_now().await;
     }
     tokio::time::advance(SLOW_AFTER).await;
     assert!(world.memory.charge(1).is_err());
-    assert_eq!(world.memory.usage().claimed_back, 0);
+    assert_eq!(world.memory.usage().reclaimed, 0);
     let credits = producer.credits;
     gate.add_permits(1);
     assert_eq!(producer.answers(1).await, told(&[(1, "stored")]));
@@ -545,7 +545,7 @@ async fn a_client_that_never_hears_gives_way_whether_or_not_it_has_said_all() {
         gate.add_permits(1);
         world.env.sleep(SLOW_AFTER / 2).await;
         assert!(world.memory.charge(world.memory.free_bytes() + 1).is_err());
-        assert_eq!(world.memory.usage().claimed_back, 1, "has said all: {has_said_all}");
+        assert_eq!(world.memory.usage().reclaimed, 1, "has said all: {has_said_all}");
     }
 }
 

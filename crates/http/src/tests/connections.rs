@@ -2,7 +2,7 @@
 
 use super::transports::signed_with_authority;
 use super::*;
-use anabranch_runtime::{BudgetSpent, SLOW_AFTER};
+use anabranch_runtime::{BudgetExhausted, SLOW_AFTER};
 use futures::StreamExt;
 use futures::stream::{self, Pending};
 use http_body_util::StreamBody;
@@ -264,7 +264,7 @@ async fn gives_way_untaken(server: &Arc<HttpServer>, asked: Request<Full<Bytes>>
     let free = server.public_memory.free_bytes();
     tokio::time::advance(SLOW_AFTER).await;
     let mut needed = server.public_memory.open();
-    assert_eq!(needed.grow_to_claiming(free + 1).await, Ok(()), "its connection has ended");
+    assert_eq!(needed.grow_to_reclaiming(free + 1).await, Ok(()), "its connection has ended");
 }
 
 /// What a probe asks by HTTP/2.
@@ -294,7 +294,7 @@ async fn a_refusal_that_is_not_taken_ends_no_connection_on_which_somebody_was_le
     sender.send_request(signed_with_authority()).await.expect("somebody is let in");
     let free = server.public_memory.free_bytes();
     tokio::time::advance(SLOW_AFTER).await;
-    assert_eq!(server.public_memory.open().grow_to_claiming(free + 1).await, Err(BudgetSpent));
+    assert_eq!(server.public_memory.open().grow_to_reclaiming(free + 1).await, Err(BudgetExhausted));
     sender.send_request(signed_with_authority()).await.expect("the connection goes on");
 }
 

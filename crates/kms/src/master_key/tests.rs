@@ -13,8 +13,8 @@ fn keys(lines: &str) -> MasterKeys {
     MasterKeys::parse(&format!("{HEAD}\n{lines}")).expect("a good file")
 }
 
-fn make(keys: &MasterKeys, name: &str) -> Result<WrappedKey, KmsError> {
-    keys.make_data_key(&id(name), STREAM, &SeededRandom::new(1))
+fn generate(keys: &MasterKeys, name: &str) -> Result<WrappedKey, KmsError> {
+    keys.generate_data_key(&id(name), STREAM, &SeededRandom::new(1))
 }
 
 #[test]
@@ -27,25 +27,25 @@ fn a_key_is_found_by_its_id_its_arn_and_its_aliases() {
         "arn:aws:kms:eu-west-1:123456789012:key/k-1",
         "arn:aws-cn:kms:cn-north-1:123456789012:alias/orders",
     ] {
-        assert_eq!(make(&keys, name).expect(name).master, id("k-1"), "{name}");
+        assert_eq!(generate(&keys, name).expect(name).master, id("k-1"), "{name}");
     }
     for name in ["k-2", "orders", "alias/other", "key/k-1", "arn:aws:kinesis:r:123456789012:key/k-1", "arn:aws:kms"] {
-        assert!(matches!(make(&keys, name), Err(KmsError::NotFound { .. })), "{name}");
+        assert!(matches!(generate(&keys, name), Err(KmsError::NotFound { .. })), "{name}");
     }
 }
 
 #[test]
 fn a_disabled_key_neither_makes_nor_unwraps_data_keys() {
-    let wrapped = make(&keys(&format!("key k enabled {SECRET}")), "k").expect("enabled");
+    let wrapped = generate(&keys(&format!("key k enabled {SECRET}")), "k").expect("enabled");
     let disabled = keys(&format!("key k disabled {SECRET}"));
-    assert_eq!(make(&disabled, "k"), Err(KmsError::Disabled { key: id("k") }));
+    assert_eq!(generate(&disabled, "k"), Err(KmsError::Disabled { key: id("k") }));
     assert_eq!(disabled.unwrap_data_key(&wrapped, STREAM), Err(KmsError::Disabled { key: id("k") }));
 }
 
 #[test]
 fn a_data_key_opens_for_its_stream_and_its_master_key_only() {
     let all = keys(&format!("key one enabled {SECRET}\nkey two enabled {SECRET}"));
-    let wrapped = make(&all, "one").expect("enabled");
+    let wrapped = generate(&all, "one").expect("enabled");
     let data_key = all.unwrap_data_key(&wrapped, STREAM).expect("its own");
     assert_ne!(data_key.bytes(), &[0; 32]);
     let denied =
@@ -61,7 +61,7 @@ proptest! {
     #[test]
     fn every_flipped_bit_and_every_cut_of_a_wrapped_key_is_found(at in 0usize..61, bit in 0u8..8, seed: u64) {
         let all = keys(&format!("key k enabled {SECRET}"));
-        let wrapped = all.make_data_key(&id("k"), STREAM, &SeededRandom::new(seed)).expect("enabled");
+        let wrapped = all.generate_data_key(&id("k"), STREAM, &SeededRandom::new(seed)).expect("enabled");
         prop_assert_eq!(wrapped.bytes.len(), 61);
         prop_assert!(all.unwrap_data_key(&wrapped, STREAM).is_ok());
         let mut flipped = wrapped.clone();
@@ -93,9 +93,12 @@ fn a_bad_line_is_told_by_its_number_and_not_repeated() {
         (format!("{HEAD}\n{good} alias/a alias/a"), 2, "an id or an alias is there twice"),
     ] {
         let error = MasterKeys::parse(&text).expect_err(rule);
-        let told = error.to_string();
-        assert!(matches!(error, KeyFileError::Line { line: found, .. } if found == line), "{told}, not {line}: {text}");
-        assert!(told.contains(rule) && !told.contains(&SECRET[..8]), "{told}");
+        let outcome = error.to_string();
+        assert!(
+            matches!(error, KeyFileError::Line { line: found, .. } if found == line),
+            "{outcome}, not {line}: {text}"
+        );
+        assert!(outcome.contains(rule) && !outcome.contains(&SECRET[..8]), "{outcome}");
     }
 }
 
@@ -105,7 +108,7 @@ fn a_new_file_has_one_key_for_the_alias_of_the_service() {
     let (first, second) = (MasterKeys::new_text(&random), MasterKeys::new_text(&random));
     assert_ne!(first, second);
     let keys = MasterKeys::parse(&first).expect("a good file");
-    let master = make(&keys, "alias/aws/kinesis").expect("enabled").master;
+    let master = generate(&keys, "alias/aws/kinesis").expect("enabled").master;
     assert!(keys.has(&master) && !MasterKeys::parse(&second).expect("a good file").has(&master));
     let text = master.as_str();
     assert_eq!((text.len(), text.as_bytes()[14]), (36, b'4'), "{text}");

@@ -27,15 +27,15 @@ fn stream(loads: &[ShardLoad], open_for: Duration) -> Vec<OpenShard> {
     shards.map(|((id, range), load)| OpenShard { id, range, open_for, load: Some(*load) }).collect()
 }
 
-fn split_at(shard: u32, at: u128) -> Reshape {
-    Reshape::Split { shard: ShardId(shard), at: HashKey(at) }
+fn split_at(shard: u32, at: u128) -> ShardChange {
+    ShardChange::Split { shard: ShardId(shard), at: HashKey(at) }
 }
 
 #[test]
 fn a_full_shard_is_split_at_the_median_of_its_load_after_some_seconds() {
     let second = |per_mille, seconds| {
         let full = cut_at(load(per_mille, Duration::from_secs(seconds)), (1 << 126) + 77, 480);
-        plan(&stream(&[load(10, DAY), full, load(10, DAY), load(10, DAY)], DAY), BOUNDS).reshapes
+        plan(&stream(&[load(10, DAY), full, load(10, DAY), load(10, DAY)], DAY), BOUNDS).steps
     };
     assert_eq!(second(1_400, 4), [], "a burst of moments");
     assert_eq!(second(1_400, 5), [split_at(1, (1 << 126) + 77)]);
@@ -48,14 +48,14 @@ fn a_full_shard_is_split_at_the_median_of_its_load_after_some_seconds() {
 fn all_full_shards_are_split_at_once_and_the_hottest_first() {
     let full = |per_mille| cut_at(load(per_mille, DAY), 0, 500);
     let shards = stream(&[full(1_100), full(3_000), full(2_000), full(1_500)], DAY);
-    let split: Vec<_> = plan(&shards, BOUNDS).reshapes;
+    let split: Vec<_> = plan(&shards, BOUNDS).steps;
     assert_eq!(split.len(), 4);
-    assert!(matches!(split[0], Reshape::Split { shard: ShardId(1), .. }), "{split:?}");
+    assert!(matches!(split[0], ShardChange::Split { shard: ShardId(1), .. }), "{split:?}");
     let two_left = ShardBounds { most: 6, ..BOUNDS };
-    let hottest = plan(&shards, two_left).reshapes;
+    let hottest = plan(&shards, two_left).steps;
     assert_eq!(hottest, split[..2]);
-    assert_eq!(plan(&shards, ShardBounds { most: 4, ..BOUNDS }).reshapes, []);
-    assert_eq!(plan(&shards, ShardBounds { most: 3, ..BOUNDS }).reshapes, []);
+    assert_eq!(plan(&shards, ShardBounds { most: 4, ..BOUNDS }).steps, []);
+    assert_eq!(plan(&shards, ShardBounds { most: 3, ..BOUNDS }).steps, []);
 }
 
 #[test]
@@ -65,32 +65,32 @@ fn a_key_that_is_hot_by_itself_is_told_and_not_split_in_vain() {
         let full = ShardLoad { heaviest, cut, ..load(2_000, DAY) };
         plan(&stream(&[full, load(0, DAY), load(0, DAY), load(0, DAY)], DAY), BOUNDS)
     };
-    let told = HotKey { shard: ShardId(0), key: HashKey(9), per_mille: 2_000 };
-    assert_eq!(of_one_key(None, 1_000), Plan { reshapes: Vec::new(), hot_keys: vec![told] });
+    let expected = HotKey { shard: ShardId(0), key: HashKey(9), per_mille: 2_000 };
+    assert_eq!(of_one_key(None, 1_000), Plan { steps: Vec::new(), hot_keys: vec![expected] });
     // Next to nothing is beside it.
-    let beside = |at, below_per_mille| Some(Cut { at: HashKey(at), below_per_mille });
-    let in_vain = of_one_key(beside(10, 970), 970);
-    assert_eq!((in_vain.reshapes.len(), in_vain.hot_keys.len()), (0, 1));
+    let cut_of = |at, below_per_mille| Some(Cut { at: HashKey(at), below_per_mille });
+    let useless = of_one_key(cut_of(10, 970), 970);
+    assert_eq!((useless.steps.len(), useless.hot_keys.len()), (0, 1));
     // A third of the load is: it is taken away from the key, which stays too hot.
-    let of_use = of_one_key(beside(10, 660), 660);
-    assert_eq!((of_use.reshapes, of_use.hot_keys.len()), (vec![split_at(0, 10)], 1));
+    let of_use = of_one_key(cut_of(10, 660), 660);
+    assert_eq!((of_use.steps, of_use.hot_keys.len()), (vec![split_at(0, 10)], 1));
     // With two others it is no hotter than a shard.
-    assert_eq!(of_one_key(beside(10, 400), 400).hot_keys, []);
+    assert_eq!(of_one_key(cut_of(10, 400), 400).hot_keys, []);
 }
 
 #[test]
 fn idle_neighbours_are_merged_after_a_day_down_to_the_least() {
     let idle = [ShardLoad::idle(DAY); 7];
-    let merge = |lower, upper| Reshape::Merge { lower: ShardId(lower), upper: ShardId(upper) };
-    assert_eq!(plan(&stream(&idle, DAY), BOUNDS).reshapes, [merge(0, 1), merge(2, 3), merge(4, 5)]);
-    assert_eq!(plan(&stream(&idle[..5], DAY), BOUNDS).reshapes, [merge(0, 1)]);
-    assert_eq!(plan(&stream(&idle[..4], DAY), BOUNDS).reshapes, []);
+    let merge = |lower, upper| ShardChange::Merge { lower: ShardId(lower), upper: ShardId(upper) };
+    assert_eq!(plan(&stream(&idle, DAY), BOUNDS).steps, [merge(0, 1), merge(2, 3), merge(4, 5)]);
+    assert_eq!(plan(&stream(&idle[..5], DAY), BOUNDS).steps, [merge(0, 1)]);
+    assert_eq!(plan(&stream(&idle[..4], DAY), BOUNDS).steps, []);
     let almost = DAY - Duration::from_secs(1);
-    assert_eq!(plan(&stream(&idle, almost), BOUNDS).reshapes, [], "just opened");
-    assert_eq!(plan(&stream(&[ShardLoad::idle(almost); 7], DAY), BOUNDS).reshapes, [], "a new leader does not know");
+    assert_eq!(plan(&stream(&idle, almost), BOUNDS).steps, [], "just opened");
+    assert_eq!(plan(&stream(&[ShardLoad::idle(almost); 7], DAY), BOUNDS).steps, [], "a new leader does not know");
     let mut one_is_busy = idle;
     one_is_busy[1].quiet_for = almost;
-    assert_eq!(plan(&stream(&one_is_busy, DAY), BOUNDS).reshapes, [merge(2, 3), merge(4, 5)]);
+    assert_eq!(plan(&stream(&one_is_busy, DAY), BOUNDS).steps, [merge(2, 3), merge(4, 5)]);
     let mut shards = stream(&idle, DAY);
     shards.iter_mut().for_each(|shard| shard.load = None);
     assert_eq!(plan(&shards, BOUNDS), Plan::default(), "of a group that does not answer nothing is known");
@@ -99,17 +99,17 @@ fn idle_neighbours_are_merged_after_a_day_down_to_the_least() {
 #[test]
 fn a_stream_with_too_few_shards_gets_them_without_any_load() {
     let mut shards = stream(&[ShardLoad::idle(Duration::ZERO)], Duration::ZERO);
-    assert_eq!(plan(&shards, BOUNDS).reshapes, [split_at(0, 1 << 127)]);
+    assert_eq!(plan(&shards, BOUNDS).steps, [split_at(0, 1 << 127)]);
     shards = stream(&[ShardLoad::idle(DAY); 3], DAY);
-    assert_eq!(plan(&shards, BOUNDS).reshapes.len(), 1);
+    assert_eq!(plan(&shards, BOUNDS).steps.len(), 1);
     let warm = ShardBounds { least: 100, most: 10_240 };
-    assert_eq!(plan(&shards, warm).reshapes.len(), 3);
-    assert_eq!(plan(&stream(&[ShardLoad::idle(DAY); 99], DAY), warm).reshapes.len(), 1);
+    assert_eq!(plan(&shards, warm).steps.len(), 3);
+    assert_eq!(plan(&stream(&[ShardLoad::idle(DAY); 99], DAY), warm).steps.len(), 1);
 }
 
 #[test]
 fn a_few_stray_records_do_not_decide_where_a_shard_is_cut() {
-    let only = |per_mille| plan(&stream(&[cut_at(load(per_mille, DAY), 77, 500)], DAY), BOUNDS).reshapes;
+    let only = |per_mille| plan(&stream(&[cut_at(load(per_mille, DAY), 77, 500)], DAY), BOUNDS).steps;
     assert_eq!(only(124), [split_at(0, 1 << 127)]);
     assert_eq!(only(125), [split_at(0, 77)]);
 }
@@ -142,24 +142,24 @@ proptest! {
             ShardLoad { quiet_for, ..cut_at(load(per_mille, measured), at, below) }
         }).collect();
         let mut open = stream(&loads, DAY);
-        for (shard, (.., is_told)) in open.iter_mut().zip(&shards) {
-            shard.load = shard.load.filter(|_| *is_told);
+        for (shard, (.., is_reported)) in open.iter_mut().zip(&shards) {
+            shard.load = shard.load.filter(|_| *is_reported);
         }
         let bounds = ShardBounds { least, most: least + spare };
-        let reshapes = plan(&open, bounds).reshapes;
-        prop_assert!(reshapes.len() <= STEPS_MAX);
+        let steps = plan(&open, bounds).steps;
+        prop_assert!(steps.len() <= STEPS_MAX);
         let mut seen = std::collections::BTreeSet::new();
         let mut count = open.len() as i64;
-        for step in reshapes {
+        for step in steps {
             match step {
-                Reshape::Split { shard, at } => {
+                ShardChange::Split { shard, at } => {
                     let range = open[shard.0 as usize].range;
                     prop_assert!(at.0 > range.start().0 + 1 && at < range.end());
                     prop_assert!(seen.insert(shard));
                     count += 1;
                     prop_assert!(count <= i64::from(bounds.most));
                 }
-                Reshape::Merge { lower, upper } => {
+                ShardChange::Merge { lower, upper } => {
                     prop_assert_eq!(lower.0 + 1, upper.0);
                     prop_assert!(seen.insert(lower) && seen.insert(upper));
                     count -= 1;

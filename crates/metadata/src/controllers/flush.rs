@@ -19,10 +19,10 @@ pub(crate) async fn flush(metadata: &Metadata) {
         }
         let status = metadata.group.status();
         // A flush that meets a full disk stops the group; what waits is safe in the log.
-        let fits = metadata.env.disk_room.holds(FLUSH_SPACE_BYTES);
+        let fits = metadata.env.disk_space.fits(FLUSH_SPACE_BYTES);
         if fits && status.applied_index > status.flushed_index {
             metadata.group.request_flush().await;
         }
-        metadata.group.relieve_log().await;
+        metadata.group.reclaim_log_space().await;
     }
 }

@@ -10,7 +10,7 @@ use crate::metrics;
 use crate::propose::propose;
 use anabranch_catalog::{BeginReshard, BeginReshardError, CommandKind, ReshardStep, StreamMap, StreamStatus};
 use anabranch_cluster::{collect_loads, shards_with_loads};
-use anabranch_limiter::{HotKey, Reshape, ShardBounds, plan};
+use anabranch_limiter::{HotKey, ShardBounds, ShardChange, plan};
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
 use anabranch_types::{HashKey, RequestId, StreamUid};
 use std::collections::BTreeMap;
@@ -78,8 +78,8 @@ async fn poll(service: &MetadataService, history: &mut History) {
         let plan = plan(&shards_with_loads(map, &loads, wall), bounds);
         hot_keys += plan.hot_keys.len();
         history.log_hot_keys(map, &plan.hot_keys, now);
-        if map.stream.status == StreamStatus::Active && history.may_begin(map, now) && !plan.reshapes.is_empty() {
-            begin(service, map, &plan.reshapes, history).await;
+        if map.stream.status == StreamStatus::Active && history.may_begin(map, now) && !plan.steps.is_empty() {
+            begin(service, map, &plan.steps, history).await;
         }
     }
     history.hot_keys.retain(|_, seen| now.saturating_sub(*seen) < HOT_KEY_LOG_EXPIRY);
@@ -110,12 +110,12 @@ impl History {
     }
 }
 
-async fn begin(service: &MetadataService, map: &StreamMap, reshapes: &[Reshape], history: &mut History) {
+async fn begin(service: &MetadataService, map: &StreamMap, reshapes: &[ShardChange], history: &mut History) {
     let metadata = &service.metadata;
     let (uid, stream) = (map.stream.uid, &map.stream.name);
     let is_known = metadata.view.load().feature_level >= CommandKind::BeginReshard.level();
     // New shards take space, as what clients ask for.
-    if !is_known || metadata.writable.check().is_err() || metadata.group.check_room().is_err() {
+    if !is_known || metadata.writable.check().is_err() || metadata.group.check_space().is_err() {
         return;
     }
     let command = BeginReshard {
@@ -148,9 +148,9 @@ async fn begin(service: &MetadataService, map: &StreamMap, reshapes: &[Reshape],
     }
 }
 
-fn step(reshape: &Reshape) -> ReshardStep {
+fn step(reshape: &ShardChange) -> ReshardStep {
     match *reshape {
-        Reshape::Split { shard, at } => ReshardStep::Split { parent: shard, at },
-        Reshape::Merge { lower, upper } => ReshardStep::Merge { parent: lower, adjacent: upper },
+        ShardChange::Split { shard, at } => ReshardStep::Split { parent: shard, at },
+        ShardChange::Merge { lower, upper } => ReshardStep::Merge { parent: lower, adjacent: upper },
     }
 }

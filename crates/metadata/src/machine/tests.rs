@@ -3,12 +3,12 @@
 use super::*;
 use anabranch_catalog::{Bootstrap, Command, FEATURE_LEVEL, NodeAddresses, TokenSecret};
 use anabranch_consensus::Payload;
-use anabranch_store::{MemoryHome, MemoryStore};
+use anabranch_store::{MemoryProvider, MemoryStore};
 use anabranch_types::{ClusterId, Incarnation, NodeId, Timestamp};
 use anabranch_walog::LogId;
 
 fn machine() -> CatalogMachine {
-    CatalogMachine::open(Arc::new(MemoryStore::new()), Some(Arc::new(MemoryHome))).expect("opens")
+    CatalogMachine::open(Arc::new(MemoryStore::new()), Some(Arc::new(MemoryProvider))).expect("opens")
 }
 
 #[test]

@@ -225,7 +225,7 @@ impl World {
         let other = self.log.group(GroupId(99));
         let body = Bytes::from(vec![0; 256 << 10]);
         for index in 1.. {
-            if self.group.check_room().is_err() {
+            if self.group.check_space().is_err() {
                 return;
             }
             let entry = Entry { id: LogId { term: 1, index }, kind: 0, body: body.clone() };

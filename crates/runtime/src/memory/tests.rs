@@ -6,14 +6,14 @@ fn a_charge_grows_until_the_budget_is_spent_and_gives_all_back() {
     let budget = MemoryBudget::new(100);
     let (mut first, mut second) = (budget.open(), budget.open());
     assert_eq!((first.grow_to(60), second.grow_to(40)), (Ok(()), Ok(())));
-    assert_eq!((first.grow_to(60), first.grow_to(61)), (Ok(()), Err(BudgetSpent)));
+    assert_eq!((first.grow_to(60), first.grow_to(61)), (Ok(()), Err(BudgetExhausted)));
     second.shrink_to(10);
     assert_eq!(budget.free_bytes(), 30);
     second.shrink_to(50);
     assert_eq!(budget.free_bytes(), 30);
     drop(second);
     assert_eq!(first.grow_to(100), Ok(()));
-    let expected = MemoryUse { bytes_max: 100, taken_bytes: 100, refused: 1, claimed_back: 0 };
+    let expected = MemoryUse { bytes_max: 100, taken_bytes: 100, rejected: 1, reclaimed: 0 };
     assert_eq!(budget.usage(), expected);
     drop(first);
     assert_eq!(budget.free_bytes(), 100);
@@ -28,21 +28,21 @@ async fn a_charge_that_can_wait_comes_with_the_bytes_that_others_give_back() {
     drop(others);
     assert_eq!(large.await.map(|charge| charge.bytes()), Ok(100));
     assert_eq!(budget.free_bytes(), 100);
-    assert_eq!(budget.charge_when_free(101).await.err(), Some(BudgetSpent), "it would wait for ever");
+    assert_eq!(budget.charge_when_free(101).await.err(), Some(BudgetExhausted), "it would wait for ever");
 }
 
 #[test]
 fn more_than_can_be_counted_is_refused() {
     let budget = MemoryBudget::unbounded();
-    assert_eq!(budget.charge(usize::MAX).err(), Some(BudgetSpent));
+    assert_eq!(budget.charge(usize::MAX).err(), Some(BudgetExhausted));
     assert!(budget.charge(1 << 31).is_ok());
 }
 
 #[test]
 fn bytes_are_charged_until_the_last_part_of_them_is_dropped() {
     let budget = MemoryBudget::new(14);
-    let copy = budget.copy_for_answer(b"12345678", 0).expect("it fits");
-    assert_eq!(budget.copy_for_answer(b"12", 0).err(), Some(BudgetSpent));
+    let copy = budget.copy_for_response(b"12345678", 0).expect("it fits");
+    assert_eq!(budget.copy_for_response(b"12", 0).err(), Some(BudgetExhausted));
     let part = copy.slice(2..4);
     drop(copy);
     assert_eq!((budget.free_bytes(), &part[..]), (2, &b"34"[..]));
@@ -57,33 +57,33 @@ fn bytes_are_charged_until_the_last_part_of_them_is_dropped() {
 #[test]
 fn many_answers_at_once_are_shorter_and_none_is_refused() {
     let budget = MemoryBudget::new(1 << 20);
-    let mut answers: Vec<Vec<Bytes>> = (0..16).map(|_| Vec::new()).collect();
-    let grow = |answer: &mut Vec<Bytes>| {
-        let held = answer.iter().map(Bytes::len).sum();
-        budget.copy_for_answer(&[7; 1_000], held).map(|more| answer.push(more)).is_ok()
+    let mut responses: Vec<Vec<Bytes>> = (0..16).map(|_| Vec::new()).collect();
+    let grow = |response: &mut Vec<Bytes>| {
+        let held = response.iter().map(Bytes::len).sum();
+        budget.copy_for_response(&[7; 1_000], held).map(|more| response.push(more)).is_ok()
     };
-    while answers.iter_mut().map(grow).filter(|has_grown| *has_grown).count() > 0 {}
-    let (least, most) = (answers.iter().map(Vec::len).min(), answers.iter().map(Vec::len).max());
-    assert!(least >= Some(30) && most <= Some(50), "{least:?} {most:?}");
+    while responses.iter_mut().map(grow).filter(|has_grown| *has_grown).count() > 0 {}
+    let (minimum, most) = (responses.iter().map(Vec::len).min(), responses.iter().map(Vec::len).max());
+    assert!(minimum >= Some(30) && most <= Some(50), "{minimum:?} {most:?}");
     assert!(grow(&mut Vec::new()), "and another one begins");
 }
 
 #[test]
 fn an_answer_of_others_may_have_a_part_of_what_is_left_and_takes_nothing() {
     let budget = MemoryBudget::new(9_000);
-    let expect = || budget.expect_answer(10_000, 10);
-    let small = budget.expect_answer(1_000, 10).expect("it fits");
+    let expect = || budget.expect_response(10_000, 10);
+    let small = budget.expect_response(1_000, 10).expect("it fits");
     let large = expect().expect("a part of it fits");
     assert_eq!((small.bytes(), large.bytes()), (1_000, 1_666));
     let silent: Vec<_> = (0..100).map(|_| expect().expect("none of them is there")).collect();
-    assert_eq!(silent.last().map(ExpectedAnswer::bytes), Some(46), "a little, whoever does not answer");
+    assert_eq!(silent.last().map(ExpectedResponse::bytes), Some(46), "a little, whoever does not answer");
     assert_eq!(budget.free_bytes(), 9_000);
     drop((small, large, silent));
-    assert_eq!(expect().map(|answer| answer.bytes()), Ok(2_000));
+    assert_eq!(expect().map(|response| response.bytes()), Ok(2_000));
     let _others = budget.charge(9_000 - 20).expect("it fits");
-    assert_eq!(expect().map(|answer| answer.bytes()), Ok(10), "the least");
+    assert_eq!(expect().map(|response| response.bytes()), Ok(10), "the least");
     let _all = budget.charge(20).expect("it fits");
-    assert_eq!(expect().err(), Some(BudgetSpent));
+    assert_eq!(expect().err(), Some(BudgetExhausted));
 }
 
 #[tokio::test(start_paused = true)]
@@ -97,13 +97,13 @@ async fn the_slowest_clients_lose_as_much_as_is_missing() {
         tokio::time::advance(SLOW_AFTER / 2).await;
     }
     let mut quick = budget.open();
-    let mut growing = Box::pin(quick.grow_to_claiming(50));
+    let mut growing = Box::pin(quick.grow_to_reclaiming(50));
     assert!(growing.as_mut().now_or_never().is_none(), "20 bytes are there, 30 are claimed back");
     let gave_up: Vec<bool> = tokens.iter().map(CancellationToken::is_cancelled).collect();
     assert_eq!(gave_up, [true, true, false, false]);
     held.drain(..2);
     assert_eq!(growing.await, Ok(()));
-    assert_eq!(budget.usage().claimed_back, 2);
+    assert_eq!(budget.usage().reclaimed, 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -114,13 +114,13 @@ async fn nothing_is_claimed_back_from_those_that_do_not_wait_or_not_for_long() {
     let mut quick = budget.charge(50).expect("it fits");
     let wait = budget.wait_for_client(50, token.clone());
     tokio::time::advance(SLOW_AFTER - Duration::from_millis(1)).await;
-    assert_eq!(budget.charge(1).err(), Some(BudgetSpent));
+    assert_eq!(budget.charge(1).err(), Some(BudgetExhausted));
     assert_eq!(
-        budget.open().grow_to_claiming(1).now_or_never(),
-        Some(Err(BudgetSpent)),
+        budget.open().grow_to_reclaiming(1).now_or_never(),
+        Some(Err(BudgetExhausted)),
         "there is nothing to wait for"
     );
-    wait.holds(10);
+    wait.set_bytes(10);
     quick.shrink_to(10);
     drop((working, wait));
     tokio::time::advance(SLOW_AFTER).await;
@@ -147,6 +147,6 @@ async fn bytes_that_are_claimed_back_and_do_not_come_are_not_waited_for_long() {
     tokio::time::advance(SLOW_AFTER).await;
     let mut charge = budget.open();
     let began = Instant::now();
-    assert_eq!(charge.grow_to_claiming(1).await, Err(BudgetSpent));
-    assert_eq!(began.elapsed(), CLAIMED_BACK_WITHIN);
+    assert_eq!(charge.grow_to_reclaiming(1).await, Err(BudgetExhausted));
+    assert_eq!(began.elapsed(), RECLAIM_TIMEOUT);
 }

@@ -81,12 +81,12 @@ async fn tasks_that_outlast_the_deadline_are_named_and_aborted() {
 #[tokio::test(start_paused = true)]
 async fn a_child_stops_while_its_siblings_go_on() {
     let root = TaskGroup::root("node");
-    let (doors, storage) = (root.child("doors"), root.child("storage"));
-    for group in [&doors, &storage] {
+    let (frontends, storage) = (root.child("doors"), root.child("storage"));
+    for group in [&frontends, &storage] {
         let stopping = group.stopping();
         group.spawn("worker", OnFailure::ShutDown, async move { stopping.cancelled().await });
     }
-    assert_eq!(doors.shutdown(DEADLINE).await, Ok(()));
+    assert_eq!(frontends.shutdown(DEADLINE).await, Ok(()));
     assert_eq!((storage.running(), root.running()), (1, 1));
     assert_eq!(root.shutdown(DEADLINE).await, Ok(()));
 }

@@ -5,7 +5,7 @@
 
 use crate::metrics;
 use anabranch_cluster::Writable;
-use anabranch_consensus::LeftFree;
+use anabranch_consensus::ReservedSpace;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_walog::{Space, Walog};
 use std::path::{Path, PathBuf};
@@ -23,16 +23,16 @@ const SPARES_PERCENT_MIN: u64 = 10;
 /// Watches the file system of `data_dir` until the node stops. The log's free-space reserve is for the flushes that
 /// must precede a purge.
 pub(super) fn start(env: &Env, data_dir: &Path, log: &Walog, writable: &Writable) {
-    env.disk_room.look_at(&env.fs, data_dir);
+    env.disk_space.watch(&env.fs, data_dir);
     let (data_dir, log, writable) = (data_dir.to_owned(), log.clone(), writable.clone());
     let watch = DiskWatch { env: env.clone(), data_dir, log, writable };
     env.tasks.spawn("disk-watch", OnFailure::ShutDown, async move { watch.run().await });
 }
 
 /// Returns the space that snapshot transfers must leave free: enough for puts to resume and for one more log segment.
-pub(super) fn snapshot_reserve(data_dir: &Path, log: &Walog, segment_bytes: u64) -> LeftFree {
+pub(super) fn snapshot_reserve(data_dir: &Path, log: &Walog, segment_bytes: u64) -> ReservedSpace {
     let (data_dir, log) = (data_dir.to_owned(), log.clone());
-    LeftFree::new(move || {
+    ReservedSpace::new(move || {
         let flush_reserve = log.keep_free_bytes();
         // If `statvfs` fails, a transfer cannot start anyway.
         let for_puts =
@@ -102,7 +102,7 @@ impl DiskWatch {
         };
         metrics::disk_available(disk.available);
         let flush_reserve = self.log.keep_free_bytes();
-        self.log.set_short_of_room(disk.available < (2 * flush_reserve).max(disk.all / 100 * SPARES_PERCENT_MIN));
+        self.log.set_low_on_space(disk.available < (2 * flush_reserve).max(disk.all / 100 * SPARES_PERCENT_MIN));
         if let Space::Full { reason } = self.log.stats().space {
             return Some(format!("the log is full: {reason}"));
         }

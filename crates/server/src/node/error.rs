@@ -5,7 +5,7 @@ use crate::data_dir::DataDirError;
 use anabranch_http::TlsError;
 use anabranch_metadata::MetadataError;
 use anabranch_storage::HostingError;
-use anabranch_types::{AFTER_A_LOSS, GroupId};
+use anabranch_types::{DATA_LOSS_REMEDY, GroupId};
 use std::path::PathBuf;
 
 /// A node failed to start. No data was deleted.
@@ -35,7 +35,7 @@ pub enum StartError {
         group: GroupId,
         /// The underlying error.
         #[source]
-        source: anabranch_store::HomeError,
+        source: anabranch_store::ProviderError,
     },
     /// The resources that all stores share cannot be created.
     #[error("cannot prepare the state stores")]
@@ -77,13 +77,13 @@ pub enum StartError {
         reason: String,
     },
     /// The node has had the catalog, but its log no longer contains it.
-    #[error("the log in {dir} has lost the catalog of a cluster that exists: {AFTER_A_LOSS}")]
+    #[error("the log in {dir} has lost the catalog of a cluster that exists: {DATA_LOSS_REMEDY}")]
     CatalogLost {
         /// The data directory.
         dir: PathBuf,
     },
     /// The catalog says that a group holds shards, but its log and state are gone.
-    #[error("group {group} holds shards, but its log and state in {dir} are gone: {AFTER_A_LOSS}")]
+    #[error("group {group} holds shards, but its log and state in {dir} are gone: {DATA_LOSS_REMEDY}")]
     Lost {
         /// The group.
         group: GroupId,

@@ -6,11 +6,11 @@ use crate::config::NodeConfig;
 use crate::data_dir::{DataDir, Identity};
 use anabranch_catalog::{Group as GroupRow, Replica, ShardMap};
 use anabranch_cluster::Writable;
-use anabranch_consensus::{Group, GroupOptions, LeftFree, SnapshotOptions, Snapshots, Transport};
+use anabranch_consensus::{Group, GroupOptions, ReservedSpace, SnapshotOptions, Snapshots, Transport};
 use anabranch_metadata::{CatalogMachine, MetadataError};
 use anabranch_runtime::Env;
 use anabranch_storage::{FilesError, HostParts, ReplicaFiles, initial_members};
-use anabranch_store::{RocksHome, SharedOptions, SharedResources, StatePlace, Store, StoreHome, StoreOptions};
+use anabranch_store::{RocksProvider, SharedOptions, SharedResources, StateDirs, Store, StoreOptions, StoreProvider};
 use anabranch_types::GroupId;
 use anabranch_walog::Walog;
 use futures::future::BoxFuture;
@@ -67,9 +67,9 @@ impl Stores {
     }
 
     /// Configures the groups for a node with peers: they retain entries for followers and transfer snapshots. Incoming
-    /// snapshots leave `left_free` on the disk.
-    pub(super) fn connected(mut self, transport: Arc<dyn Transport>, left_free: LeftFree, env: &Env) -> Self {
-        let snapshots = SnapshotOptions { left_free, ..SnapshotOptions::in_dir(self.data_dir.join("groups")) };
+    /// snapshots leave `reserved_space` on the disk.
+    pub(super) fn connected(mut self, transport: Arc<dyn Transport>, reserved_space: ReservedSpace, env: &Env) -> Self {
+        let snapshots = SnapshotOptions { reserved_space, ..SnapshotOptions::in_dir(self.data_dir.join("groups")) };
         self.group_options = GroupOptions {
             transport,
             kept_entries: GroupOptions::KEPT_ENTRIES,
@@ -83,12 +83,12 @@ impl Stores {
         self.options.flush_after_bytes as u64
     }
 
-    fn place(&self, group: GroupId) -> StatePlace {
-        StatePlace::new(&self.data_dir.join("groups"), &format!("{:05}", group.0))
+    fn place(&self, group: GroupId) -> StateDirs {
+        StateDirs::new(&self.data_dir.join("groups"), &format!("{:05}", group.0))
     }
 
-    async fn open(&self, group: GroupId) -> Result<(Arc<dyn Store>, Arc<dyn StoreHome>), StartError> {
-        let home = Arc::new(RocksHome::new(self.place(group), self.options.clone(), Arc::clone(&self.shared)));
+    async fn open(&self, group: GroupId) -> Result<(Arc<dyn Store>, Arc<dyn StoreProvider>), StartError> {
+        let home = Arc::new(RocksProvider::new(self.place(group), self.options.clone(), Arc::clone(&self.shared)));
         let opening = Arc::clone(&home);
         // The store creates and syncs its own directory.
         let opened = tokio::task::spawn_blocking(move || opening.open()).await?;

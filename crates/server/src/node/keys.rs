@@ -28,7 +28,7 @@ pub(super) fn open(config: &NodeConfig, directory: &DataDir, view: &ClusterView,
     let file = KeyFile::new(path, Arc::clone(&env.random));
     let needed = needed(view);
     if may_create && needed.is_empty() && !file.path().exists() {
-        match file.make() {
+        match file.create_if_missing() {
             Ok(()) => tracing::info!(path = %file.path().display(), "created the key file; back it up"),
             Err(error) => tracing::warn!(%error, "cannot create the key file"),
         }

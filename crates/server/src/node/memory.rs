@@ -90,8 +90,8 @@ impl MemoryShares {
                 let usage = requests.usage();
                 gauge!("anabranch_memory_requests_bytes").set(usage.taken_bytes as f64);
                 gauge!("anabranch_memory_requests_bytes_max").set(usage.bytes_max as f64);
-                counter!("anabranch_memory_refused_total").absolute(usage.refused);
-                counter!("anabranch_memory_claimed_back_total").absolute(usage.claimed_back);
+                counter!("anabranch_memory_refused_total").absolute(usage.rejected);
+                counter!("anabranch_memory_claimed_back_total").absolute(usage.reclaimed);
                 tokio::select! {
                     () = stopping.cancelled() => {}
                     () = sleeping.sleep(METRICS_INTERVAL) => {}
@@ -105,14 +105,14 @@ impl MemoryShares {
 mod tests {
     use super::*;
     use crate::config::{EXAMPLE, MemoryConfig};
-    use anabranch_types::{SEAL_BYTES, limits};
+    use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, limits};
     use std::path::Path;
 
     /// The peak cost of a request: 2.5 times a 16 MiB body (see `anabranch-http`).
     const LARGEST_REQUEST_BYTES: usize = 40 << 20;
     /// The maximum encrypted size of one request's records.
     const LARGEST_SEALED_BYTES: usize =
-        limits::PUT_RECORDS_BYTES_MAX as usize + limits::PUT_RECORDS_COUNT_MAX * SEAL_BYTES;
+        limits::PUT_RECORDS_BYTES_MAX as usize + limits::PUT_RECORDS_COUNT_MAX * ENCRYPTION_OVERHEAD_BYTES;
 
     fn shares(memory: MemoryConfig) -> MemoryShares {
         let example = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");

@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 /// How far back consumption matters.
-const LOOKBACK: Duration = ShardBudget::LOOKS_BACK;
+const LOOKBACK: Duration = ShardBudget::LOOKBACK;
 
 /// Whether anything was written to `shard` within [`LOOKBACK`] before `now`.
 pub(crate) fn is_recent(shared: &SharedState, shard: ShardNo, now: Timestamp) -> bool {

@@ -3,7 +3,9 @@
 use super::*;
 use anabranch_consensus::Payload;
 use anabranch_shard::{CreateShards, Init, NewShard, Parents, Policy, PutBuilder};
-use anabranch_store::{MemoryHome, MemoryStore, RocksHome, SharedOptions, SharedResources, StatePlace, StoreOptions};
+use anabranch_store::{
+    MemoryProvider, MemoryStore, RocksProvider, SharedOptions, SharedResources, StateDirs, StoreOptions,
+};
 use anabranch_types::{
     AccountId, HashKey, HashKeyRange, RequestId, ShardEpoch, ShardId, StreamName, StreamUid, Timestamp,
 };
@@ -79,13 +81,13 @@ fn records(shared: &SharedState, uid: u64) -> Vec<String> {
 
 fn on_disk(dir: &Path, name: &str) -> ShardMachine {
     let shared = Arc::new(SharedResources::new(&SharedOptions::default()).expect("resources"));
-    let home = RocksHome::new(StatePlace::new(dir, name), StoreOptions::default(), shared);
+    let home = RocksProvider::new(StateDirs::new(dir, name), StoreOptions::default(), shared);
     let store = home.open().expect("opens");
     ShardMachine::open(store, Some(Arc::new(home))).expect("opens")
 }
 
 fn in_memory() -> ShardMachine {
-    ShardMachine::open(Arc::new(MemoryStore::new()), Some(Arc::new(MemoryHome))).expect("opens")
+    ShardMachine::open(Arc::new(MemoryStore::new()), Some(Arc::new(MemoryProvider))).expect("opens")
 }
 
 /// Installs a copy of one machine on another that has another past; answers what it shows then.

@@ -51,5 +51,5 @@ pub(crate) fn unflushed_bytes(host: &HostedGroup) -> u64 {
 
 /// Whether the disk holds a flush.
 pub(crate) fn flush_fits_on_disk(host: &HostedGroup) -> bool {
-    host.env.disk_room.holds_flush(unflushed_bytes(host))
+    host.env.disk_space.fits_flush(unflushed_bytes(host))
 }

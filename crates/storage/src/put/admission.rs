@@ -5,7 +5,7 @@ use crate::hosted_group::HostedGroup;
 use crate::limits::budgets::Budgets;
 use anabranch_cluster::{Attempt, PutItem, PutRecordIn, PutRequest, RecordResult};
 use anabranch_shard::{PutBuilder, Shard, ShardNo, ShardState};
-use anabranch_types::{HashKeyRange, SEAL_BYTES};
+use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, HashKeyRange};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -58,7 +58,11 @@ impl AdmittedPut {
     /// alike, as those of one call are.
     fn seal_bytes(&self) -> u64 {
         let first = self.request.items.first().and_then(|item| item.records.first());
-        if first.is_some_and(|record| record.partition_key.is_none()) { self.records() * SEAL_BYTES as u64 } else { 0 }
+        if first.is_some_and(|record| record.partition_key.is_none()) {
+            self.records() * ENCRYPTION_OVERHEAD_BYTES as u64
+        } else {
+            0
+        }
     }
 
     /// Whether a shard of it takes no more records.

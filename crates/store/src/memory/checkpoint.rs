@@ -61,10 +61,10 @@ fn put_entries(file: &mut Vec<u8>, tag: u8, entries: &Entries) {
 /// Reads what [`write`] left in `dir`.
 pub(super) fn read(dir: &Path) -> Result<State, OpenError> {
     let content = fs::read(dir.join(FILE_NAME)).map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
-    let damaged = |what: &str| OpenError::DamagedRecord { dir: dir.to_path_buf(), what: what.to_owned() };
+    let corrupt = |what: &str| OpenError::CorruptRecord { dir: dir.to_path_buf(), what: what.to_owned() };
     let content = Bytes::from(content);
     if content.len() < MAGIC.len() + 8 || !content.starts_with(MAGIC) {
-        return Err(damaged("not a memory checkpoint"));
+        return Err(corrupt("not a memory checkpoint"));
     }
     let body = content.slice(..content.len() - 4);
     let mut rest = body.slice(MAGIC.len()..);
@@ -73,9 +73,9 @@ pub(super) fn read(dir: &Path) -> Result<State, OpenError> {
         return Err(OpenError::NewerFormat { dir: dir.to_path_buf(), found, supported: FORMAT_VERSION });
     }
     if crc32c::crc32c(&body) != content.slice(content.len() - 4..).get_u32() {
-        return Err(damaged("memory checkpoint with a wrong checksum"));
+        return Err(corrupt("memory checkpoint with a wrong checksum"));
     }
-    parse(rest).ok_or_else(|| damaged("memory checkpoint that does not parse"))
+    parse(rest).ok_or_else(|| corrupt("memory checkpoint that does not parse"))
 }
 
 fn parse(mut rest: Bytes) -> Option<State> {
@@ -161,7 +161,7 @@ mod tests {
         let mut content = fs::read(&path).expect("the checkpoint is there");
         content[MAGIC.len() + 3] = 9;
         fs::write(&path, &content).expect("writable");
-        let refusal = MemoryStore::from_checkpoint(&dir).expect_err("newer");
-        assert!(matches!(refusal, OpenError::NewerFormat { found: 9, supported: FORMAT_VERSION, .. }), "{refusal}");
+        let error = MemoryStore::from_checkpoint(&dir).expect_err("newer");
+        assert!(matches!(error, OpenError::NewerFormat { found: 9, supported: FORMAT_VERSION, .. }), "{error}");
     }
 }

@@ -7,41 +7,43 @@ use crate::directory;
 
 /// Is in the directory of a store that stopped at damage: what the engine said, for people, and a line for each table
 /// that its buckets had. Once none of them is left, neither is the damage.
-const DAMAGE: &str = "damage";
+const CORRUPTION_MARKER: &str = "damage";
 
 /// A store's directory. To be dropped after the engine is closed.
 #[derive(Debug)]
 pub(super) struct Files {
     dir: PathBuf,
-    damaged: bool,
+    corrupt: bool,
     unwanted: AtomicBool,
 }
 
 impl Files {
     pub(super) fn in_dir(dir: &Path) -> Self {
-        let note = dir.join(DAMAGE);
+        let note = dir.join(CORRUPTION_MARKER);
         let noted = std::fs::read_to_string(&note).unwrap_or_default();
-        let damaged = noted.lines().any(|table| dir.join(table).is_file());
-        if !damaged {
+        let corrupt = noted.lines().any(|table| dir.join(table).is_file());
+        if !corrupt {
             // Mostly there is none. One that stays says the same the next time.
             let _ = std::fs::remove_file(note);
         }
-        Files { dir: dir.to_owned(), damaged, unwanted: AtomicBool::new(false) }
+        Files { dir: dir.to_owned(), corrupt, unwanted: AtomicBool::new(false) }
     }
 
     /// Whether the store had stopped at damage before it was opened.
-    pub(super) fn is_damaged(&self) -> bool {
-        self.damaged
+    pub(super) fn is_corrupt(&self) -> bool {
+        self.corrupt
     }
 
-    /// Whether tables may be merged: none is damaged, and the disk has `room_bytes`.
-    pub(super) fn can_merge(&self, room_bytes: u64) -> bool {
-        !self.damaged && directory::available_bytes(&self.dir) >= room_bytes
+    /// Whether tables may be merged: none is damaged, and the disk has `space_bytes`.
+    pub(super) fn can_compact(&self, space_bytes: u64) -> bool {
+        !self.corrupt && directory::available_bytes(&self.dir) >= space_bytes
     }
 
     /// Tells whoever opens the store next, while any of `tables` is there.
-    pub(super) fn note_damage(&self, reason: &str, tables: &[String]) {
-        if let Err(error) = std::fs::write(self.dir.join(DAMAGE), format!("{reason}\n{}\n", tables.join("\n"))) {
+    pub(super) fn record_corruption(&self, reason: &str, tables: &[String]) {
+        if let Err(error) =
+            std::fs::write(self.dir.join(CORRUPTION_MARKER), format!("{reason}\n{}\n", tables.join("\n")))
+        {
             tracing::warn!(dir = %self.dir.display(), %error, "the next start does not know of this store's damage");
         }
     }

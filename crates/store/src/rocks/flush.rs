@@ -29,7 +29,7 @@ impl RocksStore {
     /// See [`Store::flush`](crate::Store::flush).
     pub(super) fn flush_all(&self) -> Result<(), StoreError> {
         let flushing = self.flushing.lock();
-        let result = self.flush_while(&flushing);
+        let result = self.flush_locked(&flushing);
         // An owner that flushes again at once must not starve a writer that waits for a family.
         MutexGuard::unlock_fair(flushing);
         result
@@ -45,16 +45,16 @@ impl RocksStore {
     ) -> Result<Option<Bytes>, StoreError> {
         self.copy_to(dir, row)?;
         read_all(dir)?;
-        std::fs::remove_dir_all(dir).map_err(not_copied)?;
+        std::fs::remove_dir_all(dir).map_err(checkpoint_error)?;
         self.copy_to(dir, row)
     }
 
     fn copy_to(&self, dir: &Path, row: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let flushing = self.flushing.lock();
         // Twice: the second one leaves little for the moment in which nothing is written.
-        self.flush_while(&flushing)?;
-        self.flush_while(&flushing)?;
-        let writes_wait = self.changing.lock();
+        self.flush_locked(&flushing)?;
+        self.flush_locked(&flushing)?;
+        let writes_wait = self.pool.lock();
         let row = self.get(Family::Meta, row)?;
         // Flushes once more, whatever was written since: that is safe while no family is made.
         // An error here says something about `dir`, so it is not latched.
@@ -63,32 +63,32 @@ impl RocksStore {
             .map_err(|error| translate("checkpoint", error))?;
         drop(writes_wait);
         // The engine syncs what is in `dir`, but not the name of `dir` itself.
-        directory::sync_parent(dir).map_err(not_copied)?;
+        directory::sync_parent(dir).map_err(checkpoint_error)?;
         Ok(row)
     }
 
-    fn flush_while(&self, flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
-        self.refuse_after_failure()?;
+    fn flush_locked(&self, flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
+        self.check_not_failed()?;
         self.flush_selected(&self.select())?;
-        self.keep_a_spare(flushing)
+        self.ensure_spare(flushing)
     }
 
     /// What a flush that begins now covers. Spares are part of it: one may become a bucket, and
     /// receive its share of a batch, before the engine has switched memtables.
     fn select(&self) -> Selection {
         // Between two batches: all that is counted has been applied.
-        let changing = self.changing.lock();
+        let pool = self.pool.lock();
         let buckets = self.buckets.read();
-        let families = buckets.values().chain(&changing.spares).chain(&changing.pending_drops);
+        let families = buckets.values().chain(&pool.spares).chain(&pool.pending_drops);
         Selection {
             families: families.copied().collect(),
-            drops: changing.pending_drops.clone(),
+            drops: pool.pending_drops.clone(),
             covered_bytes: self.unflushed_bytes.swap(0, Ordering::Relaxed),
         }
     }
 
     fn flush_selected(&self, selection: &Selection) -> Result<(), StoreError> {
-        self.merge_where_there_is_room(&selection.families);
+        self.update_auto_compaction(&selection.families);
         let names = selection.families.iter().map(|family| family.name());
         let names = [LEDGER_FAMILY, META_FAMILY].map(str::to_owned).into_iter().chain(names);
         let handles: Vec<Handle<'_>> =
@@ -104,14 +104,14 @@ impl RocksStore {
 
     /// Begins or ends merging the tables of each bucket for which the disk has got or lost the room. Each is looked at
     /// by itself: a large one, full and with nothing to merge, says nothing about the one that grows.
-    fn merge_where_there_is_room(&self, buckets: &[FamilyNumber]) {
-        let lacks_room = |bucket: &FamilyNumber| !self.files.can_merge(self.room_to_merge(*bucket));
-        let lacking: BTreeSet<FamilyNumber> = buckets.iter().copied().filter(lacks_room).collect();
-        let mut unmerged = self.unmerged.lock();
-        if lacking.is_empty() != unmerged.is_empty() {
-            tracing::info!(dir = %self.dir().display(), unmerged = lacking.len(), "the room for merges has changed");
+    fn update_auto_compaction(&self, buckets: &[FamilyNumber]) {
+        let lacks_space = |bucket: &FamilyNumber| !self.files.can_compact(self.space_to_compact(*bucket));
+        let lacking: BTreeSet<FamilyNumber> = buckets.iter().copied().filter(lacks_space).collect();
+        let mut compaction_disabled = self.compaction_disabled.lock();
+        if lacking.is_empty() != compaction_disabled.is_empty() {
+            tracing::info!(dir = %self.dir().display(), compaction_disabled = lacking.len(), "the room for merges has changed");
         }
-        for bucket in lacking.symmetric_difference(&unmerged) {
+        for bucket in lacking.symmetric_difference(&compaction_disabled) {
             // One that was dropped has nothing to merge.
             let Some(family) = self.db.cf_handle(&bucket.name()) else { continue };
             let option = [("disable_auto_compactions", if lacking.contains(bucket) { "true" } else { "false" })];
@@ -119,15 +119,15 @@ impl RocksStore {
                 tracing::warn!(dir = %self.dir().display(), %error, "merging goes on as before");
             }
         }
-        *unmerged = lacking;
+        *compaction_disabled = lacking;
     }
 
     /// Bytes that the disk must have for a merge of `bucket`: see
-    /// [`merge_room_bytes`](crate::StoreOptions::merge_room_bytes).
-    fn room_to_merge(&self, bucket: FamilyNumber) -> u64 {
+    /// [`compaction_space_bytes`](crate::StoreOptions::merge_room_bytes).
+    fn space_to_compact(&self, bucket: FamilyNumber) -> u64 {
         let family = self.db.cf_handle(&bucket.name()).expect("families on record exist");
         let table_bytes = self.db.property_int_value_cf(&family, properties::LIVE_SST_FILES_SIZE).ok().flatten();
-        let most = self.merge_room_bytes;
+        let most = self.compaction_space_bytes;
         table_bytes.map_or(most, |bytes| most.min(bytes + bytes / 2 + most / 6))
     }
 
@@ -142,43 +142,43 @@ impl RocksStore {
             self.db.drop_cf(&name).map_err(|error| self.fail("drop bucket", error))?;
             drop(handle);
         }
-        let mut changing = self.changing.lock();
-        changing.pending_drops.retain(|family| !drops.contains(family));
+        let mut pool = self.pool.lock();
+        pool.pending_drops.retain(|family| !drops.contains(family));
         open::forget(&self.db, drops.iter().copied()).map_err(|error| self.fail("drop bucket", error))
     }
 
     /// Makes a family ahead of the next bucket, so that rolling a bucket costs no disk access on
     /// the apply path. A store without buckets needs none.
-    fn keep_a_spare(&self, flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
-        if self.buckets.read().is_empty() { Ok(()) } else { self.make_spares_while(1, flushing) }
+    fn ensure_spare(&self, flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
+        if self.buckets.read().is_empty() { Ok(()) } else { self.create_spares_locked(1, flushing) }
     }
 
     /// Sees to it that there are `wanted` spare families. Waits for a running flush.
-    pub(super) fn make_spares(&self, wanted: usize) -> Result<(), StoreError> {
-        self.make_spares_while(wanted, &self.flushing.lock())
+    pub(super) fn create_spares(&self, wanted: usize) -> Result<(), StoreError> {
+        self.create_spares_locked(wanted, &self.flushing.lock())
     }
 
-    fn make_spares_while(&self, wanted: usize, _flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
+    fn create_spares_locked(&self, wanted: usize, _flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
         loop {
             let family = {
-                let mut changing = self.changing.lock();
-                if changing.spares.len() >= wanted {
+                let mut pool = self.pool.lock();
+                if pool.spares.len() >= wanted {
                     return Ok(());
                 }
-                let family = changing.next_number;
-                changing.next_number = family.next();
+                let family = pool.next_number;
+                pool.next_number = family.next();
                 family
             };
             // It may merge: long before it has the tables for that, a flush looks whether there is room.
             self.db
                 .create_cf(family.name(), &self.bucket_options)
                 .map_err(|error| self.fail("create bucket", error))?;
-            self.changing.lock().spares.push(family);
+            self.pool.lock().spares.push(family);
         }
     }
 }
 
-fn not_copied(error: std::io::Error) -> StoreError {
+fn checkpoint_error(error: std::io::Error) -> StoreError {
     StoreError::Engine { operation: "checkpoint", reason: error.to_string() }
 }
 
@@ -197,9 +197,9 @@ mod tests {
         open_with(dir, 0)
     }
 
-    fn open_with(dir: &Path, merge_room_bytes: u64) -> RocksStore {
+    fn open_with(dir: &Path, compaction_space_bytes: u64) -> RocksStore {
         let shared = SharedResources::new(&SharedOptions::default()).expect("shared resources");
-        let options = StoreOptions { merge_room_bytes, ..StoreOptions::default() };
+        let options = StoreOptions { compaction_space_bytes, ..StoreOptions::default() };
         RocksStore::open(dir, &options, &shared).expect("opens")
     }
 
@@ -278,7 +278,7 @@ mod tests {
     }
 
     /// Whether tables are merged while a bucket gets more of them than it keeps.
-    fn merges(store: &RocksStore) -> bool {
+    fn compacts(store: &RocksStore) -> bool {
         let flushes = 2 * BUCKET_FILES_MAX.unsigned_abs();
         for index in 0..flushes {
             let mut batch = Batch::new();
@@ -295,23 +295,23 @@ mod tests {
         let temporary = tempfile::tempdir().expect("temporary directory");
         // Even what is kept for flushes is more than any disk has.
         let mut store = open_with(temporary.path(), u64::MAX);
-        assert!(!merges(&store), "{:?}", store.stats());
+        assert!(!compacts(&store), "{:?}", store.stats());
         // The disk has got room.
-        store.merge_room_bytes = 0;
-        assert!(merges(&store), "{:?}", store.stats());
+        store.compaction_space_bytes = 0;
+        assert!(compacts(&store), "{:?}", store.stats());
         // And has lost it.
-        store.merge_room_bytes = u64::MAX;
-        assert!(!merges(&store), "{:?}", store.stats());
+        store.compaction_space_bytes = u64::MAX;
+        assert!(!compacts(&store), "{:?}", store.stats());
     }
 
     #[test]
     fn small_tables_are_merged_on_a_small_disk() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         // The disk has a third of the room that the largest merge needs.
-        let merge_room_bytes = 3 * directory::available_bytes(temporary.path());
+        let compaction_space_bytes = 3 * directory::available_bytes(temporary.path());
         for opened in ["new", "again"] {
-            let store = open_with(temporary.path(), merge_room_bytes);
-            assert!(merges(&store), "{opened}: {:?}", store.stats());
+            let store = open_with(temporary.path(), compaction_space_bytes);
+            assert!(compacts(&store), "{opened}: {:?}", store.stats());
         }
     }
 
@@ -341,7 +341,7 @@ mod tests {
         drop(store);
 
         let store = open(temporary.path());
-        assert!(store.stats().damaged);
+        assert!(store.stats().corrupt);
         store.db.wait_for_compact(&WaitForCompactOptions::default()).expect("nothing is merged");
         flush_one(&store, 0).expect("the store goes on");
 
@@ -349,6 +349,6 @@ mod tests {
         batch.drop_bucket(1);
         store.write(batch).and_then(|()| store.flush()).expect("the bucket expires");
         drop(store);
-        assert!(!open(temporary.path()).stats().damaged);
+        assert!(!open(temporary.path()).stats().corrupt);
     }
 }

@@ -87,7 +87,7 @@ pub(super) enum LedgerError {
     #[error("{0}")]
     Engine(#[from] rocksdb::Error),
     #[error("record {0:02x?} does not parse")]
-    Damaged(Vec<u8>),
+    Corrupt(Vec<u8>),
 }
 
 /// The version on record; `None` in a store whose creation did not finish.
@@ -95,7 +95,7 @@ pub(super) fn version(db: &Db) -> Result<Option<u32>, LedgerError> {
     let Some(value) = db.get(FORMAT_KEY)? else { return Ok(None) };
     match <[u8; 4]>::try_from(value.as_slice()) {
         Ok(version) => Ok(Some(u32::from_be_bytes(version))),
-        Err(_) => Err(LedgerError::Damaged(FORMAT_KEY.to_vec())),
+        Err(_) => Err(LedgerError::Corrupt(FORMAT_KEY.to_vec())),
     }
 }
 
@@ -110,7 +110,7 @@ pub(super) fn records(db: &Db) -> Result<Vec<(FamilyNumber, Record)>, LedgerErro
         let number = key.strip_prefix(RECORD_PREFIX).and_then(|number| <[u8; 8]>::try_from(number).ok());
         match (number, Record::decode(&value)) {
             (Some(number), Some(record)) => records.push((FamilyNumber(u64::from_be_bytes(number)), record)),
-            _ => return Err(LedgerError::Damaged(key.into_vec())),
+            _ => return Err(LedgerError::Corrupt(key.into_vec())),
         }
     }
     Ok(records)

@@ -11,7 +11,7 @@ use rocksdb::{ColumnFamilyDescriptor, FlushOptions, Options, WriteBatch};
 use super::files::Files;
 use super::ledger::{self, FORMAT_KEY, FamilyNumber, LEDGER_FAMILY, LedgerError, META_FAMILY, Record};
 use super::options::{SharedResources, write_options};
-use super::{Buckets, Changing, Db, RocksStore};
+use super::{Buckets, Db, FamilyPool, RocksStore};
 use crate::{FORMAT_VERSION, OpenError, StoreOptions, directory};
 
 /// See [`RocksStore::open`].
@@ -21,23 +21,23 @@ pub(super) fn open(dir: &Path, options: &StoreOptions, shared: &SharedResources)
     let files = Files::in_dir(dir);
     // The merge that met damage or a full disk would be the first thing the engine does, and stop the store again.
     // How much room each bucket needs is known once the store is open: the first flush looks at that.
-    let merges = files.can_merge(options.merge_room_bytes);
+    let compacts = files.can_compact(options.compaction_space_bytes);
     let mut found_options = shared.bucket(options);
-    found_options.set_disable_auto_compactions(!merges);
+    found_options.set_disable_auto_compactions(!compacts);
     let descriptors = [LEDGER_FAMILY, META_FAMILY]
         .map(|name| ColumnFamilyDescriptor::new(name, shared.metadata(options)))
         .into_iter()
         .chain(families.iter().map(|family| ColumnFamilyDescriptor::new(family.name(), found_options.clone())));
     let db = Db::open_cf_descriptors(&database, dir, descriptors).map_err(|error| engine(dir, error))?;
-    let (buckets, changing) = reconcile(dir, &db, &families)?;
+    let (buckets, pool) = reconcile(dir, &db, &families)?;
     Ok(RocksStore {
         db,
         bucket_options: shared.bucket(options),
-        merge_room_bytes: options.merge_room_bytes,
-        unmerged: Mutex::new(if merges { BTreeSet::new() } else { families }),
+        compaction_space_bytes: options.compaction_space_bytes,
+        compaction_disabled: Mutex::new(if compacts { BTreeSet::new() } else { families }),
         write_options: write_options(),
         flushing: Mutex::new(()),
-        changing: Mutex::new(changing),
+        pool: Mutex::new(pool),
         buckets: RwLock::new(buckets),
         unflushed_bytes: AtomicU64::new(0),
         flushes: AtomicU64::new(0),
@@ -91,7 +91,7 @@ fn holds_tables(dir: &Path) -> Result<bool, OpenError> {
 
 /// Brings families and records together: finishes drops that were flushed, removes empty
 /// families that never became buckets, and refuses everything else that does not match.
-fn reconcile(dir: &Path, db: &Db, families: &BTreeSet<FamilyNumber>) -> Result<(Buckets, Changing), OpenError> {
+fn reconcile(dir: &Path, db: &Db, families: &BTreeSet<FamilyNumber>) -> Result<(Buckets, FamilyPool), OpenError> {
     let records = ledger::records(db).map_err(|error| unreadable(dir, error))?;
     let tables = db.live_files().map_err(|error| engine(dir, error))?;
     let holding: BTreeSet<&str> = tables.iter().map(|table| table.column_family_name.as_str()).collect();
@@ -119,7 +119,7 @@ fn reconcile(dir: &Path, db: &Db, families: &BTreeSet<FamilyNumber>) -> Result<(
     forget(db, dropped.iter().copied()).map_err(|error| engine(dir, error))?;
     let newest = families.last().copied().max(on_record.last().copied());
     let next_number = newest.map_or(FamilyNumber(1), FamilyNumber::next);
-    Ok((live, Changing { spares, pending_drops: Vec::new(), next_number }))
+    Ok((live, FamilyPool { spares, pending_drops: Vec::new(), next_number }))
 }
 
 /// The buckets on record, each with the family that must hold it.
@@ -136,7 +136,7 @@ fn live_buckets(
         }
         if let Some(other) = live.insert(bucket, *family) {
             let what = format!("bucket {bucket} is in both {} and {}", other.name(), family.name());
-            return Err(OpenError::DamagedRecord { dir: dir.to_path_buf(), what });
+            return Err(OpenError::CorruptRecord { dir: dir.to_path_buf(), what });
         }
     }
     Ok(live)
@@ -162,6 +162,6 @@ fn engine(dir: &Path, error: rocksdb::Error) -> OpenError {
 fn unreadable(dir: &Path, error: LedgerError) -> OpenError {
     match error {
         LedgerError::Engine(error) => engine(dir, error),
-        LedgerError::Damaged(_) => OpenError::DamagedRecord { dir: dir.to_path_buf(), what: error.to_string() },
+        LedgerError::Corrupt(_) => OpenError::CorruptRecord { dir: dir.to_path_buf(), what: error.to_string() },
     }
 }

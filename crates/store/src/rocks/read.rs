@@ -51,10 +51,10 @@ impl RocksStore {
     /// See [`Store::stats`](crate::Store::stats).
     pub(super) fn read_stats(&self) -> StoreStats {
         let (families, pending_drops) = {
-            let changing = self.changing.lock();
+            let pool = self.pool.lock();
             let families: Vec<FamilyNumber> =
-                self.buckets.read().values().chain(&changing.pending_drops).chain(&changing.spares).copied().collect();
-            (families, changing.pending_drops.len() as u64)
+                self.buckets.read().values().chain(&pool.pending_drops).chain(&pool.spares).copied().collect();
+            (families, pool.pending_drops.len() as u64)
         };
         let mut stats = StoreStats {
             buckets: self.buckets.read().len() as u64,
@@ -63,7 +63,7 @@ impl RocksStore {
             flushes: self.flushes.load(Ordering::Relaxed),
             background_errors: self.db.property_int_value(properties::BACKGROUND_ERRORS).ok().flatten().unwrap_or(0),
             failed: self.failure.get().is_some(),
-            damaged: self.files.is_damaged(),
+            corrupt: self.files.is_corrupt(),
             ..StoreStats::default()
         };
         let names = families.into_iter().map(FamilyNumber::name);

@@ -7,7 +7,7 @@ use parking_lot::RwLockUpgradableReadGuard;
 use rocksdb::WriteBatch;
 
 use super::ledger::{FamilyNumber, META_FAMILY, Record};
-use super::{Buckets, Changing, Handle, RocksStore};
+use super::{Buckets, FamilyPool, Handle, RocksStore};
 use crate::{Batch, Family, Operation, StoreError};
 
 /// What the engine writes before the operations of a batch. Source: RocksDB, write_batch.cc, kHeader.
@@ -16,28 +16,28 @@ const BATCH_HEADER_BYTES: usize = 12;
 impl RocksStore {
     /// See [`Store::write`](crate::Store::write).
     pub(super) fn write_batch(&self, batch: &Batch) -> Result<(), StoreError> {
-        self.refuse_after_failure()?;
+        self.check_not_failed()?;
         loop {
-            let mut changing = self.changing.lock();
-            let makes = {
+            let mut pool = self.pool.lock();
+            let creates = {
                 let buckets = self.buckets.read();
                 batch.check(|bucket| buckets.contains_key(&bucket))?
             };
-            if makes <= changing.spares.len() {
-                return self.apply(batch, &mut changing);
+            if creates <= pool.spares.len() {
+                return self.apply(batch, &mut pool);
             }
-            // Spares are made under `flushing`, which comes before `changing`.
-            drop(changing);
-            self.make_spares(makes)?;
+            // Spares are made under `flushing`, which comes before `pool`.
+            drop(pool);
+            self.create_spares(creates)?;
         }
     }
 
-    fn apply(&self, batch: &Batch, changing: &mut Changing) -> Result<(), StoreError> {
+    fn apply(&self, batch: &Batch, pool: &mut FamilyPool) -> Result<(), StoreError> {
         let buckets = self.buckets.upgradable_read();
         let (engine_batch, after, dropped) = {
             let mut plan = Plan::new(self, &buckets, batch.bytes());
             for operation in batch.operations() {
-                plan.add(operation, changing);
+                plan.add(operation, pool);
             }
             let after = match plan.buckets {
                 Cow::Borrowed(_) => None,
@@ -53,7 +53,7 @@ impl RocksStore {
         } else {
             self.db.write_opt(engine_batch, &self.write_options).map_err(|error| self.fail("write", error))?;
         }
-        changing.pending_drops.extend(dropped);
+        pool.pending_drops.extend(dropped);
         self.unflushed_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
         Ok(())
     }
@@ -82,7 +82,7 @@ impl<'store, 'lock> Plan<'store, 'lock> {
     }
 
     /// Adds an operation of a batch that has been checked and found enough spares.
-    fn add(&mut self, operation: Operation<'_>, changing: &mut Changing) {
+    fn add(&mut self, operation: Operation<'_>, pool: &mut FamilyPool) {
         match operation {
             Operation::Put { family, key, value } => {
                 let handle = self.handle(family);
@@ -96,16 +96,16 @@ impl<'store, 'lock> Plan<'store, 'lock> {
                 let handle = self.handle(family);
                 self.engine_batch.delete_range_cf(&handle, from, to);
             }
-            Operation::CreateBucket(bucket) => self.create_bucket(bucket, changing),
+            Operation::CreateBucket(bucket) => self.create_bucket(bucket, pool),
             Operation::DropBucket(bucket) => self.drop_bucket(bucket),
         }
     }
 
-    fn create_bucket(&mut self, bucket: u32, changing: &mut Changing) {
+    fn create_bucket(&mut self, bucket: u32, pool: &mut FamilyPool) {
         if self.buckets.contains_key(&bucket) {
             return;
         }
-        let family = changing.spares.pop().expect("spares were counted before");
+        let family = pool.spares.pop().expect("spares were counted before");
         self.engine_batch.put(family.key(), Record::Live(bucket).encode());
         self.buckets.to_mut().insert(bucket, family);
     }

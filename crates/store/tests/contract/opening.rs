@@ -42,9 +42,9 @@ fn a_newer_format_is_refused_with_both_versions_and_left_alone() {
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).put(b"format", 9_u32.to_be_bytes()).expect("put");
     let manifest = std::fs::read(temporary.path().join("CURRENT")).expect("readable");
-    let refusal = open(temporary.path()).err().expect("refused");
-    assert!(matches!(refusal, OpenError::NewerFormat { found: 9, supported: 1, .. }), "{refusal}");
-    assert!(refusal.to_string().contains("version 9") && refusal.to_string().contains("up to 1"), "{refusal}");
+    let error = open(temporary.path()).err().expect("refused");
+    assert!(matches!(error, OpenError::NewerFormat { found: 9, supported: 1, .. }), "{error}");
+    assert!(error.to_string().contains("version 9") && error.to_string().contains("up to 1"), "{error}");
     assert_eq!(std::fs::read(temporary.path().join("CURRENT")).expect("readable"), manifest);
 }
 
@@ -53,8 +53,8 @@ fn data_without_a_format_version_is_refused() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).delete(b"format").expect("delete");
-    let refusal = open(temporary.path()).err().expect("refused");
-    assert!(matches!(refusal, OpenError::MissingVersion { .. }), "{refusal}");
+    let error = open(temporary.path()).err().expect("refused");
+    assert!(matches!(error, OpenError::MissingVersion { .. }), "{error}");
 }
 
 #[test]
@@ -64,8 +64,8 @@ fn a_family_with_data_but_no_record_is_refused_and_kept() {
     let key = [b"family/".as_slice(), &1_u64.to_be_bytes()].concat();
     engine(temporary.path()).delete(&key).expect("delete");
     for _ in 0..2 {
-        let refusal = open(temporary.path()).err().expect("refused");
-        assert!(matches!(&refusal, OpenError::StrayFamily { family, .. } if family == FIRST_FAMILY), "{refusal}");
+        let error = open(temporary.path()).err().expect("refused");
+        assert!(matches!(&error, OpenError::StrayFamily { family, .. } if family == FIRST_FAMILY), "{error}");
     }
     engine(temporary.path()).put(&key, [1, 0, 0, 0, 1]).expect("put");
     let store = open(temporary.path()).expect("the record is back");
@@ -77,8 +77,8 @@ fn a_family_with_a_foreign_name_is_refused() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).create_cf("strange", &Options::default()).expect("create");
-    let refusal = open(temporary.path()).err().expect("refused");
-    assert!(matches!(&refusal, OpenError::StrayFamily { family, .. } if family == "strange"), "{refusal}");
+    let error = open(temporary.path()).err().expect("refused");
+    assert!(matches!(&error, OpenError::StrayFamily { family, .. } if family == "strange"), "{error}");
 }
 
 #[test]
@@ -105,8 +105,8 @@ fn a_bucket_on_record_whose_family_is_gone_is_refused() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).drop_cf(FIRST_FAMILY).expect("drop");
-    let refusal = open(temporary.path()).err().expect("refused");
-    assert!(matches!(refusal, OpenError::MissingFamily { bucket: 1, .. }), "{refusal}");
+    let error = open(temporary.path()).err().expect("refused");
+    assert!(matches!(error, OpenError::MissingFamily { bucket: 1, .. }), "{error}");
 }
 
 #[test]
@@ -118,8 +118,8 @@ fn a_bucket_in_two_families_is_refused() {
         engine.create_cf("f00000000000000ff", &Options::default()).expect("create");
         engine.put([b"family/".as_slice(), &255_u64.to_be_bytes()].concat(), [1, 0, 0, 0, 1]).expect("put");
     }
-    let refusal = open(temporary.path()).err().expect("refused");
-    assert!(matches!(refusal, OpenError::DamagedRecord { .. }), "{refusal}");
+    let error = open(temporary.path()).err().expect("refused");
+    assert!(matches!(error, OpenError::CorruptRecord { .. }), "{error}");
 }
 
 #[test]
@@ -127,8 +127,8 @@ fn a_record_that_does_not_parse_is_refused() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).put(b"unheard of", b"?").expect("put");
-    let refusal = open(temporary.path()).err().expect("refused");
-    assert!(matches!(refusal, OpenError::DamagedRecord { .. }), "{refusal}");
+    let error = open(temporary.path()).err().expect("refused");
+    assert!(matches!(error, OpenError::CorruptRecord { .. }), "{error}");
 }
 
 #[test]
@@ -141,8 +141,8 @@ fn table_files_without_a_manifest_are_refused_and_kept() {
         files.filter(|file| file.as_ref().expect("readable").path().extension().is_some_and(|e| e == "sst")).count()
     };
     let before = tables();
-    let refusal = open(temporary.path()).err().expect("refused");
-    assert!(matches!(refusal, OpenError::MissingManifest { .. }), "{refusal}");
+    let error = open(temporary.path()).err().expect("refused");
+    assert!(matches!(error, OpenError::MissingManifest { .. }), "{error}");
     assert_eq!(tables(), before);
 }
 
@@ -191,8 +191,8 @@ fn a_creation_cut_short_starts_over() {
 fn a_store_opens_once_at_a_time() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     let store = open(temporary.path()).expect("opens");
-    let refusal = open(temporary.path()).err().expect("refused");
-    assert!(matches!(refusal, OpenError::Engine { .. }), "{refusal}");
+    let error = open(temporary.path()).err().expect("refused");
+    assert!(matches!(error, OpenError::Engine { .. }), "{error}");
     drop(store);
     drop(open(temporary.path()).expect("opens"));
 }
@@ -269,13 +269,13 @@ fn a_flipped_bit_on_disk_is_an_error_and_never_a_record() {
     flip_a_bit(temporary.path());
     let store = open(temporary.path()).expect("opens");
     let found = store.get(Family::Bucket(1), b"k");
-    assert!(matches!(found, Err(StoreError::Damaged { operation: "get", .. })), "{found:?}");
+    assert!(matches!(found, Err(StoreError::Corrupt { operation: "get", .. })), "{found:?}");
     let mut visited = 0;
     let scan = store.scan(Family::Bucket(1), b"a", b"z", anabranch_store::Direction::Ascending, &mut |_, _| {
         visited += 1;
         std::ops::ControlFlow::Continue(())
     });
-    assert!(matches!(scan, Err(StoreError::Damaged { operation: "scan", .. })), "{scan:?}");
+    assert!(matches!(scan, Err(StoreError::Corrupt { operation: "scan", .. })), "{scan:?}");
     assert_eq!(visited, 0);
 }
 
@@ -302,7 +302,7 @@ fn a_flipped_bit_does_not_get_into_a_copy_though_readers_have_a_good_one_in_memo
         assert!(store.get(family, b"k").expect("whole").is_some());
         flip_a_bit(&dir);
         let copied = store.checkpoint(&copy, b"applied", &|| true);
-        assert!(matches!(copied, Err(StoreError::Damaged { operation: "checkpoint", .. })), "{family:?}: {copied:?}");
+        assert!(matches!(copied, Err(StoreError::Corrupt { operation: "checkpoint", .. })), "{family:?}: {copied:?}");
         put(&store, Family::Meta, "applied", "1");
         store.flush().expect("the store goes on");
     }
@@ -398,8 +398,8 @@ fn a_lost_table_file_is_refused() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     std::fs::remove_file(largest_table(temporary.path())).expect("removed");
-    let refusal = open(temporary.path()).err().expect("refused");
-    assert!(matches!(refusal, OpenError::Engine { .. }), "{refusal}");
+    let error = open(temporary.path()).err().expect("refused");
+    assert!(matches!(error, OpenError::Engine { .. }), "{error}");
 }
 
 #[test]
@@ -409,6 +409,6 @@ fn a_table_file_cut_short_is_refused() {
     let table = largest_table(temporary.path());
     let content = std::fs::read(&table).expect("readable");
     std::fs::write(&table, &content[..content.len() / 2]).expect("written");
-    let refusal = open(temporary.path()).err().expect("refused");
-    assert!(matches!(refusal, OpenError::Engine { .. }), "{refusal}");
+    let error = open(temporary.path()).err().expect("refused");
+    assert!(matches!(error, OpenError::Engine { .. }), "{error}");
 }

@@ -21,8 +21,8 @@ contract! {
         batch.create_bucket(5);
         batch.put(Family::Bucket(5), b"k", b"v");
         batch.put(Family::Bucket(6), b"k", b"v");
-        let refusal = subject.store().write(batch);
-        assert_eq!(refusal, Err(StoreError::UnknownBucket { bucket: 6 }));
+        let error = subject.store().write(batch);
+        assert_eq!(error, Err(StoreError::UnknownBucket { bucket: 6 }));
         assert_eq!(value(subject.store(), Family::Meta, "applied").as_deref(), Some("1"));
         assert!(subject.store().buckets().is_empty());
         put(subject.store(), Family::Meta, "applied", "2");

@@ -10,32 +10,32 @@ use anabranch_types::GroupId;
 use bytes::Bytes;
 
 use crate::entry::Quarantine;
-use crate::frame::{FrameHeader, FrameKind};
+use crate::format::frame::{FrameHeader, FrameKind};
+use crate::format::layout::Location;
+use crate::format::roster::{Roster, RosterRow};
 use crate::group::{Group, Slot};
-use crate::layout::Place;
-use crate::roster::{Roster, RosterRow};
 use crate::state::State;
 
 #[derive(Default)]
-struct Read {
+struct ReplayedGroup {
     group: Group,
-    doubt: Option<Quarantine>,
+    suspicion: Option<Quarantine>,
     /// Segments with frames of the group.
     segments: BTreeSet<u64>,
 }
 
 #[derive(Default)]
 pub(crate) struct Replay {
-    groups: BTreeMap<GroupId, Read>,
+    groups: BTreeMap<GroupId, ReplayedGroup>,
     unknown: Option<Quarantine>,
     /// A roster was read: groups that it does not name did not exist before it.
     rostered: bool,
     /// Groups whose first frames lie before what was read, as long as no roster was: the roster that
     /// said where they stand is damaged. Their frames are passed over until the next one says it.
-    headless: BTreeMap<GroupId, Headless>,
+    orphans: BTreeMap<GroupId, Orphan>,
 }
 
-struct Headless {
+struct Orphan {
     finding: Quarantine,
     segments: BTreeSet<u64>,
 }
@@ -48,20 +48,20 @@ pub(crate) struct Replayed {
     pub kept: BTreeSet<u64>,
 }
 
-fn finding(group: Option<GroupId>, place: Place, reason: impl Into<String>) -> Quarantine {
+fn finding(group: Option<GroupId>, place: Location, reason: impl Into<String>) -> Quarantine {
     Quarantine { group, file: State::file_name(place.segment), position: place.position, reason: reason.into() }
 }
 
-impl Read {
-    fn condemn(&mut self, id: GroupId, place: Place, reason: impl Into<String>) {
+impl ReplayedGroup {
+    fn quarantine(&mut self, id: GroupId, place: Location, reason: impl Into<String>) {
         self.group.quarantine(finding(Some(id), place, reason));
-        self.doubt = None;
+        self.suspicion = None;
     }
 }
 
 impl Replay {
     /// One frame that passed its checksums.
-    pub(crate) fn frame(&mut self, header: &FrameHeader, body: &[u8], place: Place) {
+    pub(crate) fn frame(&mut self, header: &FrameHeader, body: &[u8], place: Location) {
         match header.kind {
             FrameKind::Witness => {}
             FrameKind::Roster => match Roster::decode(body) {
@@ -69,8 +69,8 @@ impl Replay {
                 None => self.unattributed(place, "a roster does not decode"),
             },
             FrameKind::Remove => {
-                self.headless.remove(&header.group);
-                self.groups.insert(header.group, Read::default());
+                self.orphans.remove(&header.group);
+                self.groups.insert(header.group, ReplayedGroup::default());
             }
             FrameKind::Entry(_)
             | FrameKind::Truncate { .. }
@@ -80,12 +80,12 @@ impl Replay {
         }
     }
 
-    fn group_frame(&mut self, header: &FrameHeader, body: &[u8], place: Place) {
+    fn group_frame(&mut self, header: &FrameHeader, body: &[u8], place: Location) {
         let id = header.group;
         if !self.rostered && !self.groups.contains_key(&id) && header.ordinal != 1 {
             let reason = || format!("frame {} of the group is the first behind a damaged roster", header.ordinal);
-            let headless = || Headless { finding: finding(Some(id), place, reason()), segments: BTreeSet::new() };
-            self.headless.entry(id).or_insert_with(headless).segments.insert(place.segment);
+            let orphan = || Orphan { finding: finding(Some(id), place, reason()), segments: BTreeSet::new() };
+            self.orphans.entry(id).or_insert_with(orphan).segments.insert(place.segment);
             return;
         }
         let read = self.groups.entry(id).or_default();
@@ -95,93 +95,93 @@ impl Replay {
         }
         if header.ordinal != read.group.frames + 1 {
             let reason = format!("frame {} of the group follows frame {}", header.ordinal, read.group.frames);
-            return read.condemn(id, place, reason);
+            return read.quarantine(id, place, reason);
         }
         read.group.frames = header.ordinal;
-        read.doubt = None;
+        read.suspicion = None;
         if let Err(reason) = apply(&mut read.group, header, body, place) {
-            read.condemn(id, place, reason);
+            read.quarantine(id, place, reason);
         }
     }
 
-    fn roster(&mut self, roster: &Roster, place: Place) {
+    fn roster(&mut self, roster: &Roster, place: Location) {
         for (id, read) in &mut self.groups {
             let named = roster.rows.iter().any(|row| row.group == *id);
             if !named && read.group.frames > 0 && read.group.quarantine.is_none() {
-                read.condemn(*id, place, "the group was gone here, frames are missing");
+                read.quarantine(*id, place, "the group was gone here, frames are missing");
             }
         }
         for row in &roster.rows {
             self.roster_row(row, place);
         }
-        self.headless.retain(|id, _| roster.rows.iter().any(|row| row.group == *id));
+        self.orphans.retain(|id, _| roster.rows.iter().any(|row| row.group == *id));
         self.unknown = roster.unknown_suspect.then(|| finding(None, place, "damage was found earlier"));
         self.rostered = true;
     }
 
-    fn roster_row(&mut self, row: &RosterRow, place: Place) {
+    fn roster_row(&mut self, row: &RosterRow, place: Location) {
         let rostered = self.rostered;
         let known = self.groups.contains_key(&row.group);
         let read = self.groups.entry(row.group).or_default();
         if !known && !rostered {
             read.group = Group::from_row(row);
-            if let Some(headless) = self.headless.get(&row.group) {
-                read.segments.clone_from(&headless.segments);
+            if let Some(orphan) = self.orphans.get(&row.group) {
+                read.segments.clone_from(&orphan.segments);
             }
         }
         if read.group.quarantine.is_some() {
             return;
         }
         if row.quarantined {
-            return read.condemn(row.group, place, "the group was quarantined earlier");
+            return read.quarantine(row.group, place, "the group was quarantined earlier");
         }
         let now = read.group.row(row.group);
         if (now.frames, now.purged, now.last, &now.vote) != (row.frames, row.purged, row.last, &row.vote) {
             let reason = format!("{} frames of the group were read, {} were written", now.frames, row.frames);
-            return read.condemn(row.group, place, reason);
+            return read.quarantine(row.group, place, reason);
         }
         read.group.committed = read.group.committed.max(row.committed);
-        read.doubt = None;
+        read.suspicion = None;
     }
 
     /// A frame whose header is sound and whose body is not.
-    pub(crate) fn damaged_body(&mut self, header: &FrameHeader, place: Place) {
+    pub(crate) fn corrupt_body(&mut self, header: &FrameHeader, place: Location) {
         let reason = "the checksum of a frame does not match";
         match header.kind {
             FrameKind::Roster | FrameKind::Witness => self.unattributed(place, reason),
             _ => {
                 let read = self.groups.entry(header.group).or_default();
                 read.segments.insert(place.segment);
-                read.condemn(header.group, place, reason);
+                read.quarantine(header.group, place, reason);
             }
         }
     }
 
     /// Bytes that may have held frames of any group.
-    pub(crate) fn unattributed(&mut self, place: Place, reason: &str) {
+    pub(crate) fn unattributed(&mut self, place: Location, reason: &str) {
         for (id, read) in &mut self.groups {
-            read.doubt.get_or_insert_with(|| finding(Some(*id), place, reason));
+            read.suspicion.get_or_insert_with(|| finding(Some(*id), place, reason));
         }
         self.unknown.get_or_insert_with(|| finding(None, place, reason));
     }
 
     /// The verdict, once everything is read; `end` is where the log ends.
-    pub(crate) fn finish(mut self, end: Place) -> Replayed {
+    pub(crate) fn finish(mut self, end: Location) -> Replayed {
         let mut kept = BTreeSet::new();
-        for (id, headless) in &self.headless {
+        for (id, orphan) in &self.orphans {
             // If a roster told where the group stands, only entries before it can be missing.
             let read = self.groups.entry(*id).or_default();
             if !self.rostered || read.group.missing().is_some() {
-                read.group.quarantine(headless.finding.clone());
+                read.group.quarantine(orphan.finding.clone());
             }
-            read.segments.extend(&headless.segments);
+            read.segments.extend(&orphan.segments);
         }
         for (id, read) in &mut self.groups {
-            if let Some(doubt) = read.doubt.take() {
-                read.group.quarantine(doubt);
+            if let Some(suspicion) = read.suspicion.take() {
+                read.group.quarantine(suspicion);
             }
             if let (Some((first, last)), None) = (read.group.missing(), &read.group.quarantine) {
-                read.condemn(*id, end, format!("entries {first} to {last} are in no segment"));
+                read.quarantine(*id, end, format!("entries {first} to {last} are in no segment"));
             }
             if read.group.quarantine.is_some() {
                 kept.extend(&read.segments);
@@ -195,7 +195,7 @@ impl Replay {
     }
 }
 
-fn apply(group: &mut Group, header: &FrameHeader, body: &[u8], place: Place) -> Result<(), String> {
+fn apply(group: &mut Group, header: &FrameHeader, body: &[u8], place: Location) -> Result<(), String> {
     let id = header.id;
     match header.kind {
         FrameKind::Entry(kind) => {
@@ -206,8 +206,8 @@ fn apply(group: &mut Group, header: &FrameHeader, body: &[u8], place: Place) -> 
         }
         FrameKind::Truncate { keeps_some } => {
             let kept = keeps_some.then_some(id);
-            if let Some(refusal) = group.refuses_truncation(kept) {
-                return Err(refusal);
+            if let Some(error) = group.truncation_error(kept) {
+                return Err(error);
             }
             group.truncate_after(kept);
         }

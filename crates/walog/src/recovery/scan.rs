@@ -4,11 +4,11 @@
 //! proves that a batch was synced there: a later batch, or a later segment. A torn write is always
 //! at the very end, because nothing is written before the last batch is synced.
 
-use crate::batch::{BATCH_HEADER_BYTES, BatchHeader};
-use crate::frame::{FrameHeader, FrameKind};
-use crate::layout::{BLOCK_BYTES, FRAME_ALIGN, Place, SEGMENT_START, Seal, whole_blocks};
+use crate::format::batch::{BATCH_HEADER_BYTES, BatchHeader};
+use crate::format::frame::{FrameHeader, FrameKind};
+use crate::format::layout::{BLOCK_BYTES, Checksummer, FRAME_ALIGN, Location, SEGMENT_START, whole_blocks};
+use crate::format::roster::Roster;
 use crate::recovery::replay::Replay;
-use crate::roster::Roster;
 
 /// One segment as it was read.
 pub(crate) struct SegmentImage<'a> {
@@ -17,18 +17,18 @@ pub(crate) struct SegmentImage<'a> {
     /// Whether it is known to be shorter than it was made.
     pub is_cut: bool,
     pub number: u64,
-    pub seal: Seal,
+    pub checksummer: Checksummer,
     /// Its first batch, as its header says.
     pub first_batch: Option<u64>,
     /// The first batch of the next segment: this one holds all before it.
     pub end_ordinal: Option<u64>,
-    pub habits: ScanHabits,
+    pub planted_bugs: PlantedBugs,
 }
 
 /// Mistakes that a test may plant; all `false` in earnest.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct ScanHabits {
-    pub stops_at_damage: bool,
+pub(crate) struct PlantedBugs {
+    pub stops_at_corruption: bool,
     pub distrusts_torn_tail: bool,
     pub ignores_ordinals: bool,
 }
@@ -40,10 +40,10 @@ pub(crate) struct Scanned {
     pub end: u64,
     /// Where the batch begins that ends at `end`, if a sound one does.
     pub last_batch: Option<u64>,
-    pub damaged: bool,
+    pub corrupt: bool,
     /// There are batches, but the roster that the first of them began with is damaged.
     pub rosterless: bool,
-    /// Only with [`ScanHabits::stops_at_damage`].
+    /// Only with [`PlantedBugs::stops_at_corruption`].
     pub stopped: bool,
 }
 
@@ -66,12 +66,12 @@ impl SegmentImage<'_> {
                 "the newest segment is shorter than it was made, and may have lost batches",
             );
         }
-        let damaged = scanned.damaged || begins_wrong || is_lost || is_cut;
-        Scanned { damaged, rosterless: !is_empty && !self.has_roster(), ..scanned }
+        let corrupt = scanned.corrupt || begins_wrong || is_lost || is_cut;
+        Scanned { corrupt, rosterless: !is_empty && !self.has_roster(), ..scanned }
     }
 
-    fn front(&self) -> Place {
-        Place { segment: self.number, position: 0 }
+    fn front(&self) -> Location {
+        Location { segment: self.number, position: 0 }
     }
 
     /// Goes to the first batch, whichever is expected. False when it is the one after those before.
@@ -93,19 +93,19 @@ impl SegmentImage<'_> {
     fn has_roster(&self) -> bool {
         let position = SEGMENT_START + BATCH_HEADER_BYTES;
         let raw = self.from(position);
-        let frame = FrameHeader::read(raw, self.seal, position).filter(|frame| frame.kind == FrameKind::Roster);
-        let body = frame.and_then(|frame| frame.body(raw, self.seal, position));
+        let frame = FrameHeader::read(raw, self.checksummer, position).filter(|frame| frame.kind == FrameKind::Roster);
+        let body = frame.and_then(|frame| frame.body(raw, self.checksummer, position));
         body.is_some_and(|body| Roster::decode(body).is_some())
     }
 
     fn scan_batches(&self, expected: &mut Option<u64>, replay: &mut Replay) -> Scanned {
         let mut scanned =
-            Scanned { end: SEGMENT_START, last_batch: None, damaged: false, rosterless: false, stopped: false };
+            Scanned { end: SEGMENT_START, last_batch: None, corrupt: false, rosterless: false, stopped: false };
         loop {
             let at = scanned.end;
             if let Some(header) = self.sound_batch(at, *expected) {
                 // The next segment begins with this batch too: both are read, and rosters tell who is hit.
-                scanned.damaged |= self.end_ordinal.is_some_and(|end| header.ordinal >= end);
+                scanned.corrupt |= self.end_ordinal.is_some_and(|end| header.ordinal >= end);
                 self.replay_frames(at, &header, replay);
                 *expected = Some(header.ordinal + 1);
                 scanned.last_batch = Some(at);
@@ -118,18 +118,18 @@ impl SegmentImage<'_> {
             let wanted = expected.unwrap_or(0);
             let later = self.later_batch(at, wanted);
             let torn = self.from(at).first_chunk::<4>().is_some_and(|begin| *begin != [0; 4]);
-            let proven = match later {
-                None if torn && self.habits.distrusts_torn_tail => true,
+            let confirmed = match later {
+                None if torn && self.planted_bugs.distrusts_torn_tail => true,
                 Some((_, header)) if header.synced >= wanted => true,
                 Some(_) | None => self.end_ordinal.is_some_and(|end| wanted < end),
             };
-            if !proven {
+            if !confirmed {
                 return scanned;
             }
-            if self.habits.stops_at_damage {
+            if self.planted_bugs.stops_at_corruption {
                 return Scanned { stopped: true, ..scanned };
             }
-            scanned.damaged = true;
+            scanned.corrupt = true;
             // One batch at a time, as long as headers say where they end: the next may be damaged too.
             let this = self.header(at).filter(|header| Some(header.ordinal) == *expected);
             let (to, next) = match (this, later) {
@@ -144,7 +144,7 @@ impl SegmentImage<'_> {
 
     fn sound_batch(&self, at: u64, expected: Option<u64>) -> Option<BatchHeader> {
         let header = self.header(at)?;
-        if expected.is_some_and(|expected| header.ordinal != expected) && !self.habits.ignores_ordinals {
+        if expected.is_some_and(|expected| header.ordinal != expected) && !self.planted_bugs.ignores_ordinals {
             return None;
         }
         let mut position = at + BATCH_HEADER_BYTES;
@@ -152,8 +152,8 @@ impl SegmentImage<'_> {
         let mut frames = 0;
         while position < end {
             let raw = self.bytes.get(position as usize..end as usize)?;
-            let frame = FrameHeader::read(raw, self.seal, position)?;
-            frame.body(raw, self.seal, position)?;
+            let frame = FrameHeader::read(raw, self.checksummer, position)?;
+            frame.body(raw, self.checksummer, position)?;
             position += frame.frame_bytes();
             frames += 1;
         }
@@ -166,7 +166,7 @@ impl SegmentImage<'_> {
     }
 
     fn header(&self, at: u64) -> Option<BatchHeader> {
-        BatchHeader::read(self.bytes, at, self.seal)
+        BatchHeader::read(self.bytes, at, self.checksummer)
     }
 
     /// The next place, `at` or later, that holds the header of a batch after `expected`.
@@ -179,9 +179,9 @@ impl SegmentImage<'_> {
         let (mut position, end) = (at + BATCH_HEADER_BYTES, at + u64::from(header.bytes));
         while position < end {
             let raw = &self.bytes[position as usize..end as usize];
-            let Some(frame) = FrameHeader::read(raw, self.seal, position) else { return };
-            let Some(body) = frame.body(raw, self.seal, position) else { return };
-            replay.frame(&frame, body, Place { segment: self.number, position });
+            let Some(frame) = FrameHeader::read(raw, self.checksummer, position) else { return };
+            let Some(body) = frame.body(raw, self.checksummer, position) else { return };
+            replay.frame(&frame, body, Location { segment: self.number, position });
             position += frame.frame_bytes();
         }
     }
@@ -189,14 +189,14 @@ impl SegmentImage<'_> {
     /// Replays what can be read between `from`, where a batch is damaged, and `to`, where the next
     /// one begins. Bytes that cannot be read put every group in doubt.
     fn salvage(&self, from: u64, to: u64, replay: &mut Replay) {
-        let lost = Place { segment: self.number, position: from };
+        let lost = Location { segment: self.number, position: from };
         let header = self.header(from).filter(|header| from + u64::from(header.bytes) <= to);
         let end = header.map_or(to.min(self.bytes.len() as u64), |header| from + u64::from(header.bytes));
         let mut position = from + BATCH_HEADER_BYTES;
         let mut in_gap = false;
         while position < end {
             let raw = &self.bytes[position as usize..end as usize];
-            let Some(frame) = FrameHeader::read(raw, self.seal, position) else {
+            let Some(frame) = FrameHeader::read(raw, self.checksummer, position) else {
                 if header.is_some() && !in_gap {
                     replay.unattributed(lost, "frames in a batch are damaged");
                 }
@@ -205,10 +205,10 @@ impl SegmentImage<'_> {
                 continue;
             };
             in_gap = false;
-            let place = Place { segment: self.number, position };
-            match frame.body(raw, self.seal, position) {
+            let place = Location { segment: self.number, position };
+            match frame.body(raw, self.checksummer, position) {
                 Some(body) => replay.frame(&frame, body, place),
-                None => replay.damaged_body(&frame, place),
+                None => replay.corrupt_body(&frame, place),
             }
             position += frame.frame_bytes();
         }

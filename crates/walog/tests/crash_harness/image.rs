@@ -67,7 +67,7 @@ impl Hit {
 struct Segment {
     path: PathBuf,
     bytes: Vec<u8>,
-    seal: u32,
+    crc_base: u32,
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
@@ -92,14 +92,14 @@ impl Segment {
     fn read(path: &Path) -> Option<(Self, u64)> {
         let bytes = disk::read(path).ok()?;
         let sound = bytes.get(..8)? == b"ANABRLOG" && crc32c::crc32c(&bytes[12..48]) == u32_at(&bytes, 8);
-        let seal = crc32c::crc32c_append(crc32c::crc32c(&bytes[24..32]), &bytes[16..24]);
+        let crc_base = crc32c::crc32c_append(crc32c::crc32c(&bytes[24..32]), &bytes[16..24]);
         let first_batch = u64_at(&bytes, 40);
-        sound.then(|| (Self { path: path.to_owned(), bytes, seal }, first_batch))
+        sound.then(|| (Self { path: path.to_owned(), bytes, crc_base }, first_batch))
     }
 
     /// Checksum of `covered`, part of what begins at `at`.
     fn crc(&self, at: usize, covered: &[u8]) -> u32 {
-        crc32c::crc32c_append(crc32c::crc32c_append(self.seal, &(at as u64).to_le_bytes()), covered)
+        crc32c::crc32c_append(crc32c::crc32c_append(self.crc_base, &(at as u64).to_le_bytes()), covered)
     }
 
     /// Ordinal and length of the batch whose header is at `at`.
@@ -151,22 +151,22 @@ pub struct Image {
     /// Every piece of every sound batch, in order.
     pub pieces: Vec<Piece>,
     /// Batches up to this ordinal are shown to be synced by something later on the disk.
-    pub proven: u64,
+    pub confirmed: u64,
 }
 
 impl Image {
     pub fn read(dir: &str) -> Self {
-        let (mut pieces, mut next, mut proven, mut rostered) = (Vec::new(), 0, 0, false);
+        let (mut pieces, mut next, mut confirmed, mut rostered) = (Vec::new(), 0, 0, false);
         for path in segments(dir) {
             let Some((segment, first_batch)) = Segment::read(&path) else { continue };
             // A segment is begun when all batches before its first are synced.
-            proven = proven.max(first_batch.saturating_sub(1));
+            confirmed = confirmed.max(first_batch.saturating_sub(1));
             next = next.max(first_batch);
             let mut at = BLOCK;
             while at < segment.bytes.len() {
                 let found = segment.batch(at).filter(|(ordinal, _)| *ordinal >= next);
                 // A sound header proves the batches before it, whatever follows it.
-                proven = found.map_or(proven, |(ordinal, _)| proven.max(ordinal - 1));
+                confirmed = found.map_or(confirmed, |(ordinal, _)| confirmed.max(ordinal - 1));
                 let sound =
                     found.and_then(|(ordinal, bytes)| Some((ordinal, bytes, segment.pieces(at, ordinal, bytes)?)));
                 let Some((ordinal, bytes, mut found)) = sound else {
@@ -182,7 +182,7 @@ impl Image {
                 at += bytes.next_multiple_of(BLOCK);
             }
         }
-        Self { pieces: without_removed_groups(pieces), proven }
+        Self { pieces: without_removed_groups(pieces), confirmed }
     }
 }
 

@@ -34,9 +34,9 @@ const BALLAST: &str = "/ballast";
 const BALLAST_BYTES: u64 = 2 * SEGMENT_BYTES;
 const SEGMENT_BYTES: u64 = 32 << 10;
 /// Lives that end with a power cut, the death of the process, or a fault of the disk.
-const MORTAL_LIVES: u32 = 4;
+const FAULTY_LIVES: u32 = 4;
 /// Two more: one that works, ended by a power cut at rest, and one that reads back what it left.
-const LIVES: u32 = MORTAL_LIVES + 2;
+const LIVES: u32 = FAULTY_LIVES + 2;
 
 /// What was answered as durable.
 #[derive(Default)]
@@ -49,7 +49,7 @@ struct Tally {
 #[derive(Debug, Default)]
 struct Flips {
     /// In batches that something later proves.
-    proven: Vec<Piece>,
+    confirmed: Vec<Piece>,
     /// In the last batch: it now looks torn.
     last: Vec<Piece>,
 }
@@ -64,13 +64,13 @@ struct World {
     power_was_cut: bool,
     small_disk: bool,
     /// Room on the disk is kept for what must be written before a purge.
-    keeps_room: bool,
+    keeps_free_space: bool,
     /// Where bits were flipped since the log last opened.
     flips: Flips,
     /// Groups that were found quarantined, and the batch with which their removal was answered.
-    condemned: BTreeMap<GroupId, Arc<AtomicU64>>,
+    quarantined_groups: BTreeMap<GroupId, Arc<AtomicU64>>,
     /// Groups that the log does not know were found quarantined.
-    unknown_condemned: bool,
+    unknown_quarantined: bool,
     tally: Arc<Mutex<Tally>>,
     report: Report,
 }
@@ -106,7 +106,7 @@ pub fn run_seed(seed: u64, planted: Option<Bug>) -> Result<Report, Problem> {
             sim.crash("disk");
         }
         if world.life == LIVES {
-            return world.reported().judged().map_err(|problem| at(problem, LIVES));
+            return world.reported().check_coverage().map_err(|problem| at(problem, LIVES));
         }
         sim.bounce("disk");
     }
@@ -114,7 +114,7 @@ pub fn run_seed(seed: u64, planted: Option<Bug>) -> Result<Report, Problem> {
 
 impl Flips {
     fn is_empty(&self) -> bool {
-        self.proven.is_empty() && self.last.is_empty()
+        self.confirmed.is_empty() && self.last.is_empty()
     }
 
     /// The first batch that may be taken for torn.
@@ -124,7 +124,7 @@ impl Flips {
 
     /// Then the groups are named by what is left of them, and no other may be suspected.
     fn only_bodies_of_groups(&self) -> bool {
-        self.proven.iter().all(|piece| matches!(piece.hit, Hit::Body { group: Some(_), .. }))
+        self.confirmed.iter().all(|piece| matches!(piece.hit, Hit::Body { group: Some(_), .. }))
     }
 }
 
@@ -133,15 +133,15 @@ impl World {
         Self {
             fs: SimFs::new(seed),
             groups: (1..=rng.random_range(4..8)).map(|group| (GroupId(group), GroupModel::default())).collect(),
-            keeps_room: rng.random_bool(0.3),
+            keeps_free_space: rng.random_bool(0.3),
             rng,
             planted,
             life: 0,
             power_was_cut: true,
             small_disk,
             flips: Flips::default(),
-            condemned: BTreeMap::new(),
-            unknown_condemned: false,
+            quarantined_groups: BTreeMap::new(),
+            unknown_quarantined: false,
             tally: Arc::default(),
             report: Report::default(),
         }
@@ -171,26 +171,26 @@ impl World {
         if self.power_was_cut && !self.small_disk && self.flips.is_empty() && self.rng.random_bool(0.3) {
             self.flip_bits();
         }
-        Self::delete_files_set_aside();
+        Self::delete_quarantined_files();
         if self.small_disk {
             self.move_ballast().expect("turmoil does it");
         }
-        let mortal = self.life <= MORTAL_LIVES;
-        if mortal {
+        let with_faults = self.life <= FAULTY_LIVES;
+        if with_faults {
             self.draw_faults();
         }
-        let stopped = self.open_and_work(mortal)?;
+        let stopped = self.open_and_work(with_faults)?;
         let mut faults = self.fs.faults();
-        let process_died = stopped && (!faults.dark || faults.power_stays);
+        let process_died = stopped && (!faults.is_dead || faults.power_stays);
         faults.counts.process_deaths += u64::from(process_died);
         faults.counts.power_cuts += u64::from(stopped && !process_died);
-        let restarts = process_died && (faults.dark || self.rng.random_bool(0.7));
+        let restarts = process_died && (faults.is_dead || self.rng.random_bool(0.7));
         self.power_was_cut = !restarts;
         Ok(())
     }
 
     /// Whether the life was ended by a fault.
-    fn open_and_work(&mut self, mortal: bool) -> Result<bool, Problem> {
+    fn open_and_work(&mut self, with_faults: bool) -> Result<bool, Problem> {
         let newest_segment = image::segments(DIR).pop();
         let opened = Walog::open_driven(Arc::new(self.fs.clone()), Path::new(DIR), self.options());
         let (walog, mut driver) = match opened {
@@ -202,7 +202,7 @@ impl World {
         };
         let moved_on = image::segments(DIR).pop() > newest_segment;
         self.check(&walog, &mut driver, moved_on)?;
-        let stopped = self.work(&walog, &mut driver, mortal)?;
+        let stopped = self.work(&walog, &mut driver, with_faults)?;
         if stopped {
             Self::explained(walog.stats().poisoned.unwrap_or_default())?;
         }
@@ -218,7 +218,7 @@ impl World {
     }
 
     /// As the operator does once the new replicas have caught up; else the small disk stays full.
-    fn delete_files_set_aside() {
+    fn delete_quarantined_files() {
         let Ok(entries) = disk::read_dir(DIR) else { return };
         for path in entries.filter_map(|entry| Some(entry.ok()?.path())) {
             if path.to_string_lossy().contains("quarantined-") {
@@ -233,7 +233,7 @@ impl World {
         if self.life == 1 {
             disk::write(BALLAST, vec![1; BALLAST_BYTES as usize])?;
             disk::File::open(BALLAST)?.sync_all()?;
-        } else if self.life == MORTAL_LIVES + 1 {
+        } else if self.life == FAULTY_LIVES + 1 {
             disk::remove_file(BALLAST)?;
         }
         disk::sync_dir("/")
@@ -246,7 +246,7 @@ impl World {
             batch_bytes_max: 8 << 10,
             cache_bytes: 16 << 10,
             spare_bytes_max: 5 * SEGMENT_BYTES,
-            keep_free_bytes: if self.keeps_room { 2 * SEGMENT_BYTES } else { 0 },
+            keep_free_bytes: if self.keeps_free_space { 2 * SEGMENT_BYTES } else { 0 },
             quota_bytes: 12 * SEGMENT_BYTES,
             salt: 0xa5a5_5a5a,
             planted: self.planted,
@@ -269,11 +269,12 @@ impl World {
     fn flip_bits(&mut self) {
         let image = Image::read(DIR);
         let last = self.rng.random_bool(0.2);
-        let pieces: Vec<&Piece> = image.pieces.iter().filter(|piece| !last || piece.ordinal > image.proven).collect();
+        let pieces: Vec<&Piece> =
+            image.pieces.iter().filter(|piece| !last || piece.ordinal > image.confirmed).collect();
         let Some(piece) = pieces.choose(&mut self.rng) else { return };
         let near = |other: &&Piece| {
             let ordinals = (piece.ordinal.min(other.ordinal), piece.ordinal.max(other.ordinal));
-            other.from != piece.from && ordinals.1 - ordinals.0 <= 1 && ordinals.1 <= image.proven
+            other.from != piece.from && ordinals.1 - ordinals.0 <= 1 && ordinals.1 <= image.confirmed
         };
         let near: Vec<&Piece> = image.pieces.iter().filter(near).collect();
         let mut hit = vec![(*piece).clone()];
@@ -283,11 +284,12 @@ impl World {
         for piece in &hit {
             self.flip_a_bit_of(piece);
         }
-        let (proven, last): (Vec<Piece>, Vec<Piece>) = hit.into_iter().partition(|piece| piece.ordinal <= image.proven);
+        let (confirmed, last): (Vec<Piece>, Vec<Piece>) =
+            hit.into_iter().partition(|piece| piece.ordinal <= image.confirmed);
         let counts = &mut self.fs.faults().counts;
-        counts.flips_in_proven_batches += proven.len() as u64;
+        counts.flips_in_confirmed_batches += confirmed.len() as u64;
         counts.flips_in_last_batch += last.len() as u64;
-        self.flips = Flips { proven, last };
+        self.flips = Flips { confirmed, last };
     }
 
     fn flip_a_bit_of(&mut self, piece: &Piece) {
@@ -307,14 +309,15 @@ impl World {
         let (quarantined, known) = (walog.quarantined(), walog.groups());
         let hit =
             |id: &GroupId, quarantine: &Quarantine| quarantine.group.map_or(!known.contains(id), |group| group == *id);
-        let condemned = self.groups.keys().filter(|id| quarantined.iter().any(|quarantine| hit(id, quarantine)));
-        let condemned: Vec<GroupId> = condemned.copied().collect();
-        self.check_quarantine(&flips, &quarantined, &condemned)?;
+        let quarantined_groups =
+            self.groups.keys().filter(|id| quarantined.iter().any(|quarantine| hit(id, quarantine)));
+        let quarantined_groups: Vec<GroupId> = quarantined_groups.copied().collect();
+        self.check_quarantine(&flips, &quarantined, &quarantined_groups)?;
         let full = matches!(walog.stats().space, Space::Full { .. });
-        if !flips.proven.is_empty() && quarantined.is_empty() && !moved_on && !full {
+        if !flips.confirmed.is_empty() && quarantined.is_empty() && !moved_on && !full {
             return Err(Problem::new(Kind::Unnoticed, format!("{flips:?}")));
         }
-        for (id, model) in self.groups.iter_mut().filter(|(id, _)| !condemned.contains(id)) {
+        for (id, model) in self.groups.iter_mut().filter(|(id, _)| !quarantined_groups.contains(id)) {
             let log = walog.group(*id);
             let found = Held::of(&log)?;
             for entry in found.entries.values() {
@@ -336,9 +339,9 @@ impl World {
             };
             survived.map_err(|problem| problem.at(format!("group {id}")))?;
         }
-        self.report.quarantined += condemned.len() as u64;
-        self.unknown_condemned = quarantined.iter().any(|quarantine| quarantine.group.is_none());
-        self.replace(walog, driver, &condemned);
+        self.report.quarantined += quarantined_groups.len() as u64;
+        self.unknown_quarantined = quarantined.iter().any(|quarantine| quarantine.group.is_none());
+        self.replace(walog, driver, &quarantined_groups);
         Ok(())
     }
 
@@ -347,15 +350,17 @@ impl World {
         &self,
         flips: &Flips,
         quarantined: &[Quarantine],
-        condemned: &[GroupId],
+        quarantined_groups: &[GroupId],
     ) -> Result<(), Problem> {
         // A removal that was not answered, or is in a batch that damage may cost, need not be there.
         let is_lifted = |batch: u64| (WAITING + 1..flips.first_lost().unwrap_or(FAILED)).contains(&batch);
-        let expected =
-            |id: &GroupId| self.condemned.get(id).is_some_and(|lifted| !is_lifted(lifted.load(Ordering::Relaxed)));
-        let fresh: Vec<&GroupId> = condemned.iter().filter(|id| !expected(id)).collect();
-        let fresh_unknown = !self.unknown_condemned && quarantined.iter().any(|quarantine| quarantine.group.is_none());
-        let hit: Vec<GroupId> = flips.proven.iter().filter_map(|piece| piece.hit.group()).collect();
+        let expected = |id: &GroupId| {
+            self.quarantined_groups.get(id).is_some_and(|lifted| !is_lifted(lifted.load(Ordering::Relaxed)))
+        };
+        let fresh: Vec<&GroupId> = quarantined_groups.iter().filter(|id| !expected(id)).collect();
+        let fresh_unknown =
+            !self.unknown_quarantined && quarantined.iter().any(|quarantine| quarantine.group.is_none());
+        let hit: Vec<GroupId> = flips.confirmed.iter().filter_map(|piece| piece.hit.group()).collect();
         let explained = if flips.only_bodies_of_groups() {
             !fresh_unknown && fresh.iter().all(|id| hit.contains(id))
         } else {
@@ -365,9 +370,9 @@ impl World {
             return Err(Problem::new(Kind::FalseAlarm, format!("{fresh:?} after {flips:?}: {}", quarantined[0])));
         }
         // Behind a damaged roster nothing is told from what is missing, nor need it be.
-        let missed = hit.iter().find(|id| !condemned.contains(id));
+        let missed = hit.iter().find(|id| !quarantined_groups.contains(id));
         match missed {
-            Some(id) if !flips.proven.iter().any(|piece| piece.hit.of_roster()) => {
+            Some(id) if !flips.confirmed.iter().any(|piece| piece.hit.of_roster()) => {
                 Err(Problem::new(Kind::Unnoticed, format!("group {id} is served after {flips:?}")))
             }
             Some(_) | None => Ok(()),
@@ -375,11 +380,11 @@ impl World {
     }
 
     /// Removes quarantined groups, as when other replicas have taken over.
-    fn replace(&mut self, walog: &Walog, driver: &mut Driver, condemned: &[GroupId]) {
-        self.condemned.clear();
-        for id in condemned {
+    fn replace(&mut self, walog: &Walog, driver: &mut Driver, quarantined_groups: &[GroupId]) {
+        self.quarantined_groups.clear();
+        for id in quarantined_groups {
             let lifted = Arc::new(AtomicU64::new(WAITING));
-            self.condemned.insert(*id, Arc::clone(&lifted));
+            self.quarantined_groups.insert(*id, Arc::clone(&lifted));
             let last_batch = Arc::clone(&self.fs.last_batch);
             walog.group(*id).remove(Box::new(move |result| {
                 let batch = if result.is_ok() { last_batch.load(Ordering::Relaxed) } else { FAILED };
@@ -393,17 +398,17 @@ impl World {
     }
 
     /// Whether a fault ended it.
-    fn work(&mut self, walog: &Walog, driver: &mut Driver, mortal: bool) -> Result<bool, Problem> {
-        let full_from = if mortal && self.rng.random_bool(0.4) { self.rng.random_range(0..120) } else { u64::MAX };
+    fn work(&mut self, walog: &Walog, driver: &mut Driver, with_faults: bool) -> Result<bool, Problem> {
+        let full_from = if with_faults && self.rng.random_bool(0.4) { self.rng.random_range(0..120) } else { u64::MAX };
         for round in 1..5000 {
             self.fs.faults().full = (full_from..full_from.saturating_add(60)).contains(&round);
-            let refused = self.report.refused_full;
+            let rejected = self.report.rejected_full;
             self.request(walog)?;
-            if self.report.refused_full > refused && self.rng.random_bool(0.3) {
+            if self.report.rejected_full > rejected && self.rng.random_bool(0.3) {
                 self.purge_everything(walog);
             }
             if self.rng.random_bool(0.02) {
-                walog.set_short_of_room(true);
+                walog.set_low_on_space(true);
             }
             let step = match self.rng.random_range(0..20) {
                 0 => driver.idle(),
@@ -413,7 +418,7 @@ impl World {
             if step == Step::Stopped {
                 return Ok(true);
             }
-            if !mortal && round > 200 && self.did_enough() {
+            if !with_faults && round > 200 && self.did_enough() {
                 break;
             }
         }
@@ -433,7 +438,7 @@ impl World {
             0..72 => self.append(&log),
             72..78 => {
                 let vote = Bytes::from(format!("vote {}", self.rng.random::<u32>()));
-                self.ask(&log, Op::Vote(vote));
+                self.submit(&log, Op::Vote(vote));
             }
             78..83 => self.truncate(&log),
             83..95 => self.purge(&log),
@@ -454,14 +459,14 @@ impl World {
             Entry { id: LogId { term, index }, kind: rng.random(), body: Bytes::from(body) }
         });
         let entries = entries.collect();
-        self.ask(log, Op::Append(entries));
+        self.submit(log, Op::Append(entries));
     }
 
     fn truncate(&mut self, log: &GroupLog) {
         let held = &self.groups[&log.id()].held;
         let some: Vec<LogId> = held.entries.values().rev().take(6).map(|entry| entry.id).collect();
         if let Some(kept) = some.get(self.rng.random_range(0..6)) {
-            self.ask(log, Op::Truncate(Some(*kept)));
+            self.submit(log, Op::Truncate(Some(*kept)));
         }
     }
 
@@ -472,14 +477,14 @@ impl World {
         let beyond = LogId { index: last.index + 5, ..last };
         let upto =
             *some.get(self.rng.random_range(0..12)).unwrap_or(if self.rng.random_bool(0.1) { &beyond } else { &last });
-        self.ask(log, Op::Purge(upto));
+        self.submit(log, Op::Purge(upto));
     }
 
     /// What a full disk asks for: every group gives up what it can.
     fn purge_everything(&mut self, walog: &Walog) {
         let lasts = self.groups.iter().filter_map(|(id, model)| Some((*id, model.held.last()?)));
         for (id, last) in lasts.collect::<Vec<_>>() {
-            self.ask(&walog.group(id), Op::Purge(last));
+            self.submit(&walog.group(id), Op::Purge(last));
         }
     }
 
@@ -496,7 +501,7 @@ impl World {
         match log.read(0..0, 0) {
             Ok(_) => {}
             // Its removal found no room.
-            Err(LogError::Quarantined(_)) if self.condemned.contains_key(&log.id()) => return Ok(()),
+            Err(LogError::Quarantined(_)) if self.quarantined_groups.contains_key(&log.id()) => return Ok(()),
             Err(LogError::Poisoned(reason)) => return Self::explained(reason),
             Err(error) => return Err(Problem::new(Kind::Misread, error.to_string())),
         }
@@ -505,20 +510,20 @@ impl World {
         if right { Ok(()) } else { Err(Problem::new(Kind::Misread, format!("group {} reads wrong", log.id()))) }
     }
 
-    fn ask(&mut self, log: &GroupLog, op: Op) {
+    fn submit(&mut self, log: &GroupLog, op: Op) {
         let id = log.id();
         let Some(model) = self.groups.get_mut(&id) else { return };
         let held_before = model.held.entries.len();
-        let answer = model.ask(op.clone());
+        let result_batch = model.submit(op.clone());
         let purges = u64::from(matches!(op, Op::Purge(_)) && model.held.entries.len() < held_before);
         let appends = if let Op::Append(entries) = &op { entries.len() as u64 } else { 0 };
-        let refused = Arc::new(AtomicBool::new(false));
-        let (told, full) = (Arc::clone(&answer), Arc::clone(&refused));
+        let rejected = Arc::new(AtomicBool::new(false));
+        let (notify, full) = (Arc::clone(&result_batch), Arc::clone(&rejected));
         let (last_batch, tally) = (Arc::clone(&self.fs.last_batch), Arc::clone(&self.tally));
         let done: Done = Box::new(move |result| {
             full.store(matches!(result, Err(LogError::Full(_))), Ordering::Relaxed);
             let batch = if result.is_ok() { last_batch.load(Ordering::Relaxed).max(WAITING + 1) } else { FAILED };
-            told.store(batch, Ordering::Relaxed);
+            notify.store(batch, Ordering::Relaxed);
             if result.is_ok() {
                 let mut tally = tally.lock().expect("no test thread panicked with it");
                 tally.appends += appends;
@@ -533,9 +538,9 @@ impl World {
             Op::Purge(upto) => log.purge(upto, done),
             Op::Vote(vote) => log.save_vote(vote, done),
         }
-        if refused.load(Ordering::Relaxed) {
-            model.refused();
-            self.report.refused_full += 1;
+        if rejected.load(Ordering::Relaxed) {
+            model.rejected();
+            self.report.rejected_full += 1;
         }
     }
 }

@@ -70,17 +70,17 @@ impl Held {
 }
 
 /// A request and the batch with which it was answered.
-struct Asked {
+struct Request {
     op: Op,
-    answer: Arc<AtomicU64>,
+    result_batch: Arc<AtomicU64>,
 }
 
 /// One group: what it held for certain, and what was asked since.
 #[derive(Default)]
 pub struct GroupModel {
     pub held: Held,
-    proven: Held,
-    asked: Vec<Asked>,
+    confirmed: Held,
+    requests: Vec<Request>,
     pub committed: Option<LogId>,
     pub term: u64,
 }
@@ -88,19 +88,19 @@ pub struct GroupModel {
 impl GroupModel {
     /// Notes a request; the caller stores the ordinal of the batch that was written last when it was
     /// answered, or [`FAILED`], in what it gets.
-    pub fn ask(&mut self, op: Op) -> Arc<AtomicU64> {
+    pub fn submit(&mut self, op: Op) -> Arc<AtomicU64> {
         self.held.apply(&op);
-        let answer = Arc::new(AtomicU64::new(WAITING));
-        self.asked.push(Asked { op, answer: Arc::clone(&answer) });
-        answer
+        let result_batch = Arc::new(AtomicU64::new(WAITING));
+        self.requests.push(Request { op, result_batch: Arc::clone(&result_batch) });
+        result_batch
     }
 
     /// The last request was refused and changed nothing.
-    pub fn refused(&mut self) {
-        self.asked.pop();
-        self.held = self.proven.clone();
-        for asked in &self.asked {
-            self.held.apply(&asked.op);
+    pub fn rejected(&mut self) {
+        self.requests.pop();
+        self.held = self.confirmed.clone();
+        for requests in &self.requests {
+            self.held.apply(&requests.op);
         }
     }
 
@@ -110,28 +110,29 @@ impl GroupModel {
 
     /// How many requests must have survived: all that were answered with a batch up to `upto`.
     fn owed(&self, upto: u64) -> usize {
-        let answered = |asked: &Asked| (WAITING + 1..=upto).contains(&asked.answer.load(Ordering::Relaxed));
-        self.asked.iter().rposition(answered).map_or(0, |last| last + 1)
+        let acknowledged =
+            |requests: &Request| (WAITING + 1..=upto).contains(&requests.result_batch.load(Ordering::Relaxed));
+        self.requests.iter().rposition(acknowledged).map_or(0, |last| last + 1)
     }
 
     /// Checks what was read back after a crash and goes on from there. Requests answered with a
     /// batch up to `upto` are owed; those after it, and unanswered ones, may be there: in order.
     pub fn survived(&mut self, found: Held, upto: u64) -> Result<(), Problem> {
         let owed = self.owed(upto);
-        let mut candidate = self.proven.clone();
-        for asked in &self.asked[..owed] {
-            candidate.apply(&asked.op);
+        let mut candidate = self.confirmed.clone();
+        for requests in &self.requests[..owed] {
+            candidate.apply(&requests.op);
         }
         // An append may survive in part: its entries may lie in several batches.
-        let rest = self.asked[owed..].iter().flat_map(|asked| match &asked.op {
+        let rest = self.requests[owed..].iter().flat_map(|requests| match &requests.op {
             Op::Append(entries) => entries.iter().map(|entry| Op::Append(vec![entry.clone()])).collect(),
             op @ (Op::Truncate(_) | Op::Purge(_) | Op::Vote(_)) => vec![op.clone()],
         });
         let mut rest = rest.collect::<Vec<_>>().into_iter();
         loop {
             if candidate == found {
-                (self.held, self.proven) = (found.clone(), found);
-                self.asked.clear();
+                (self.held, self.confirmed) = (found.clone(), found);
+                self.requests.clear();
                 return Ok(());
             }
             match rest.next() {
@@ -139,8 +140,8 @@ impl GroupModel {
                 None => break,
             }
         }
-        let (asked, last) = (self.asked.len(), candidate.last());
+        let (requests, last) = (self.requests.len(), candidate.last());
         let found = format!("found {:?} .. {:?}", found.purged, found.last());
-        Err(Problem::new(Kind::Lost, format!("{asked} requests, {owed} owed, up to {last:?}; {found}")))
+        Err(Problem::new(Kind::Lost, format!("{requests} requests, {owed} owed, up to {last:?}; {found}")))
     }
 }

@@ -16,7 +16,7 @@ pub enum Kind {
     /// An assertion failed.
     Panicked,
     /// Nothing is wrong but that too little happened.
-    ProvesLittle,
+    TooLittleCoverage,
 }
 
 #[derive(Debug, Clone)]

@@ -18,7 +18,7 @@ pub struct Report {
     pub purges: u64,
     pub segments_begun: u64,
     pub segments_recycled: u64,
-    pub refused_full: u64,
+    pub rejected_full: u64,
     pub quarantined: u64,
     pub flips_lost_last_batch: u64,
     /// A digest of everything that was read back, to compare two runs of a seed.
@@ -36,7 +36,7 @@ impl FaultCounts {
             ("forgotten pages read", self.forgotten_pages_read),
             ("failed writes", self.failed_writes),
             ("full disk", self.full_disk),
-            ("flips in proven batches", self.flips_in_proven_batches),
+            ("flips in proven batches", self.flips_in_confirmed_batches),
             ("flips in the last batch", self.flips_in_last_batch),
         ]
     }
@@ -49,7 +49,7 @@ impl FaultCounts {
         self.forgotten_pages_read += other.forgotten_pages_read;
         self.failed_writes += other.failed_writes;
         self.full_disk += other.full_disk;
-        self.flips_in_proven_batches += other.flips_in_proven_batches;
+        self.flips_in_confirmed_batches += other.flips_in_confirmed_batches;
         self.flips_in_last_batch += other.flips_in_last_batch;
     }
 }
@@ -63,21 +63,21 @@ impl Report {
         self.purges += other.purges;
         self.segments_begun += other.segments_begun;
         self.segments_recycled += other.segments_recycled;
-        self.refused_full += other.refused_full;
+        self.rejected_full += other.rejected_full;
         self.quarantined += other.quarantined;
         self.flips_lost_last_batch += other.flips_lost_last_batch;
         self.digest = self.digest.rotate_left(1) ^ other.digest;
     }
 
     /// Whether enough happened for the seed to count.
-    pub fn judged(self) -> Result<Self, Problem> {
+    pub fn check_coverage(self) -> Result<Self, Problem> {
         let groups = self.groups >= 4 && self.groups_appended == self.groups;
         let requests = self.appends >= APPENDS_MIN && self.purges > 0 && self.segments_begun > 1;
         let crashes = self.faults.power_cuts + self.faults.process_deaths >= 2;
         if groups && requests && crashes {
             Ok(self)
         } else {
-            Err(Problem::new(Kind::ProvesLittle, format!("{self:?}")))
+            Err(Problem::new(Kind::TooLittleCoverage, format!("{self:?}")))
         }
     }
 }

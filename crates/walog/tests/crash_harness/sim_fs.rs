@@ -38,7 +38,7 @@ pub struct FaultCounts {
     /// Lives in which a write found no room.
     pub full_disk: u64,
     /// Bits flipped in a live batch that a later one, or a later segment, proves.
-    pub flips_in_proven_batches: u64,
+    pub flips_in_confirmed_batches: u64,
     /// Bits flipped in the last batch.
     pub flips_in_last_batch: u64,
 }
@@ -77,7 +77,7 @@ pub struct Faults {
     /// A write of this life found no room.
     was_full: bool,
     /// Every call fails from now on.
-    pub dark: bool,
+    pub is_dead: bool,
     cache: BTreeMap<PathBuf, CachedFile>,
     cut_write: Option<CutWrite>,
     pub counts: FaultCounts,
@@ -101,7 +101,7 @@ impl SimFs {
             write_fails_in: None,
             full: false,
             was_full: false,
-            dark: false,
+            is_dead: false,
             cache: BTreeMap::new(),
             cut_write: None,
             counts: FaultCounts::default(),
@@ -117,7 +117,7 @@ impl SimFs {
     pub fn begin_life(&self, after_power_cut: bool) {
         let mut faults = self.faults();
         (faults.alive_for, faults.sync_fails_in, faults.write_fails_in) = (None, None, None);
-        (faults.full, faults.was_full, faults.dark) = (false, false, false);
+        (faults.full, faults.was_full, faults.is_dead) = (false, false, false);
         if after_power_cut {
             faults.cache.clear();
             faults.count_torn_write();
@@ -158,17 +158,17 @@ fn is_segment(path: &Path) -> bool {
 
 impl Faults {
     /// Whether the power goes, or the process dies, during this call.
-    fn goes_dark(&mut self) -> io::Result<bool> {
-        if self.dark {
+    fn dies_now(&mut self) -> io::Result<bool> {
+        if self.is_dead {
             return Err(simulated("the end"));
         }
-        self.dark = strikes(&mut self.alive_for);
-        Ok(self.dark)
+        self.is_dead = strikes(&mut self.alive_for);
+        Ok(self.is_dead)
     }
 
     /// A call that either happens or does not when it is the last one; says whether it did.
     fn all_or_nothing(&mut self, call: impl FnOnce() -> io::Result<()>) -> (bool, io::Result<()>) {
-        match self.goes_dark() {
+        match self.dies_now() {
             Err(error) => (false, Err(error)),
             Ok(false) => {
                 let called = call().map_err(with_kind);
@@ -220,7 +220,7 @@ impl Fs for SimFs {
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>> {
-        if self.faults().dark {
+        if self.faults().is_dead {
             return Err(simulated("the end"));
         }
         let inner = disk::OpenOptions::new().read(true).write(true).open(path)?;
@@ -317,7 +317,7 @@ impl SimFile {
 impl File for SimFile {
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<()> {
         let faults = self.fs.faults();
-        if faults.dark {
+        if faults.is_dead {
             return Err(simulated("the end"));
         }
         self.inner.read_exact_at(buffer, position)?;
@@ -335,7 +335,7 @@ impl File for SimFile {
         let whole = (position as usize).is_multiple_of(PAGE_BYTES) && bytes.len().is_multiple_of(PAGE_BYTES);
         assert!(whole, "{} bytes at {position} of {} are no whole pages", bytes.len(), self.path.display());
         let mut faults = self.fs.faults();
-        let dark = faults.goes_dark()?;
+        let is_dead = faults.dies_now()?;
         if faults.full && position + bytes.len() as u64 > self.inner.metadata()?.len() {
             faults.note_full();
             return Err(io::Error::from(io::ErrorKind::StorageFull));
@@ -344,7 +344,7 @@ impl File for SimFile {
         faults.counts.failed_writes += u64::from(fails);
         let before = self.now(position, bytes.len())?;
         // A power cut tears later, what turmoil holds back; here ends what the process gets done.
-        let ends_early = fails || dark && faults.power_stays;
+        let ends_early = fails || is_dead && faults.power_stays;
         let pages = if ends_early { faults.rng.random_range(0..=bytes.len() / PAGE_BYTES) } else { usize::MAX };
         let mut rest = &bytes[..pages.saturating_mul(PAGE_BYTES).min(bytes.len())];
         let cached = faults.cache.entry(self.path.clone()).or_default();
@@ -368,7 +368,7 @@ impl File for SimFile {
             rest = later;
         }
         self.note_batch(bytes);
-        if dark {
+        if is_dead {
             let (path, meant) = (self.path.clone(), bytes.to_vec());
             faults.cut_write = Some(CutWrite { path, position, before, meant });
             return Err(simulated("the end"));
@@ -378,17 +378,17 @@ impl File for SimFile {
 
     fn sync_data(&self) -> io::Result<()> {
         let mut faults = self.fs.faults();
-        let dark = faults.goes_dark()?;
+        let is_dead = faults.dies_now()?;
         if strikes(&mut faults.sync_fails_in) {
             faults.counts.failed_syncs += 1;
             self.forget_dirty_pages(&mut faults)?;
             return Err(simulated("a sync failed"));
         }
-        if !dark || faults.rng.random_bool(0.5) {
+        if !is_dead || faults.rng.random_bool(0.5) {
             self.inner.sync_data()?;
             faults.cache.entry(self.path.clone()).or_default().dirty.clear();
         }
-        if dark { Err(simulated("the end")) } else { Ok(()) }
+        if is_dead { Err(simulated("the end")) } else { Ok(()) }
     }
 
     fn allocate(&self, bytes: u64) -> io::Result<()> {

@@ -37,7 +37,7 @@ const JOIN_PATIENCE: Duration = Duration::from_secs(10);
 const READY_PATIENCE: Duration = Duration::from_secs(60);
 /// The master keys of encrypted streams, in the directory of the run.
 pub const KEY_FILE: &str = "keys";
-const SUBSCRIPTION_LASTS: Duration = Duration::from_secs(2);
+const SUBSCRIPTION_DURATION: Duration = Duration::from_secs(2);
 /// How long records are kept at least.
 const RETENTION: Duration = Duration::from_secs(24 * 3600);
 /// A wall clock that jumps is noticed within this.
@@ -385,7 +385,7 @@ impl SimulatedNode {
 /// The nodes of a run read one key file. Subscriptions end soon, so that consumers go on at other nodes.
 fn gateway_options(env: &Env) -> GatewayOptions {
     let kms = Arc::new(KeyFile::new(PathBuf::from(KEY_FILE), Arc::clone(&env.random)));
-    GatewayOptions { kms, subscription_duration: SUBSCRIPTION_LASTS, ..GatewayOptions::default() }
+    GatewayOptions { kms, subscription_duration: SUBSCRIPTION_DURATION, ..GatewayOptions::default() }
 }
 
 fn planted_in_log() -> Option<anabranch_walog::Bug> {

@@ -9,7 +9,7 @@ use anabranch_consensus::AppliedState;
 use anabranch_runtime::planted::{Bug, is_planted};
 use anabranch_shard::{GroupState, ROWS_FROM, ROWS_TO, Shard};
 use anabranch_storage::{FilesError, HostParts, ReplicaFiles, initial_members};
-use anabranch_store::{Direction, Family, HomeError, MemoryStore, Store, StoreHome};
+use anabranch_store::{Direction, Family, ProviderError, MemoryStore, Store, StoreProvider};
 use anabranch_types::{ClusterId, GroupId, Incarnation, NodeId, ReplicaId};
 use anabranch_walog::Walog;
 use bytes::Bytes;
@@ -133,7 +133,7 @@ impl Directory {
     }
 
     /// The store of a group, a new one for a group that has none.
-    pub fn store(&self, group: GroupId) -> (Arc<dyn Store>, Arc<dyn StoreHome>) {
+    pub fn store(&self, group: GroupId) -> (Arc<dyn Store>, Arc<dyn StoreProvider>) {
         let store = Arc::clone(self.state.lock().stores.entry(group).or_default());
         (store, Arc::new(Home { directory: self.clone(), group, taken_in: Mutex::default() }))
     }
@@ -146,14 +146,14 @@ struct Home {
     taken_in: Mutex<Option<Arc<MemoryStore>>>,
 }
 
-impl StoreHome for Home {
-    fn take_in(&self, dir: &Path) -> Result<Arc<dyn Store>, HomeError> {
+impl StoreProvider for Home {
+    fn import(&self, dir: &Path) -> Result<Arc<dyn Store>, ProviderError> {
         let store = Arc::new(MemoryStore::from_checkpoint(dir)?);
         *self.taken_in.lock() = Some(Arc::clone(&store));
         Ok(store)
     }
 
-    fn commit(&self) -> Result<(), HomeError> {
+    fn commit(&self) -> Result<(), ProviderError> {
         if let Some(store) = self.taken_in.lock().take() {
             self.directory.state.lock().stores.insert(self.group, store);
         }

@@ -7,7 +7,7 @@ use crate::wire::charged::{Charged, MessageCharge};
 use crate::wire::network::PeerStream;
 use crate::wire::rejection::{RejectedField, Rejection};
 use crate::wire::secret::Nonce;
-use anabranch_runtime::answer_cost;
+use anabranch_runtime::response_cost;
 use anabranch_types::{Incarnation, NodeId};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -211,7 +211,7 @@ impl Service<Request<Body>> for Connection {
             let checked = common.identification.check_responder(response.headers(), greeted.node, incarnation);
             checked.map_err(ConnectionError::WrongResponder)?;
             Ok(response.map(|body| match charge {
-                Some(charge) => Checked(Either::Right(Charged::arriving(body, charge, answer_cost))),
+                Some(charge) => Checked(Either::Right(Charged::arriving(body, charge, response_cost))),
                 None => Checked(Either::Left(body)),
             }))
         }

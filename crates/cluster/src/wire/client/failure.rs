@@ -4,7 +4,7 @@ use super::connection::ConnectionError;
 use super::lane::NoLink;
 use crate::error::NodeError;
 use crate::wire::rejection::{RejectedField, Rejection};
-use anabranch_consensus::{Peer, Unreached};
+use anabranch_consensus::{Peer, TransportError};
 use anabranch_types::GroupId;
 use std::error::Error;
 use std::time::Duration;
@@ -82,12 +82,12 @@ impl CallFailure {
     }
 
     /// For consensus.
-    pub fn into_unreached(self, peer: Peer) -> Unreached {
+    pub fn into_unreached(self, peer: Peer) -> TransportError {
         match self {
-            CallFailure::Late(within) => Unreached::Late { peer, within },
-            CallFailure::Rejected(rejection) => Unreached::Refused { peer, reason: rejection.to_string() },
+            CallFailure::Late(within) => TransportError::Timeout { peer, within },
+            CallFailure::Rejected(rejection) => TransportError::Rejected { peer, reason: rejection.to_string() },
             CallFailure::NotSent(reason) | CallFailure::NotServed(reason) | CallFailure::Broke(reason) => {
-                Unreached::NoLink { peer, reason }
+                TransportError::NotConnected { peer, reason }
             }
         }
     }

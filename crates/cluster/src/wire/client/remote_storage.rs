@@ -20,7 +20,7 @@ use anabranch_proto::peer::v1::{
     PutRequest as PutMessage, ReadReply as ReadReplyMessage, ReadRequest as ReadMessage, SealRequest,
     SetRetentionRequest, StateHashRequest, TransferLeaderRequest,
 };
-use anabranch_runtime::BudgetSpent;
+use anabranch_runtime::BudgetExhausted;
 use anabranch_types::{Counter, GroupId, NodeId, ReplicaId, ShardId, StreamUid};
 use bytes::Bytes;
 use futures::FutureExt;
@@ -121,8 +121,8 @@ impl StorageNode for RemoteStorage {
                 None
             } else {
                 let wanted = usize::try_from(request.bytes_max).unwrap_or(usize::MAX);
-                let spent = |spent: BudgetSpent| NodeError::Unavailable { reason: spent.to_string() };
-                Some(memory.expect_answer(wanted, READ_BYTES_LEAST).map_err(spent)?)
+                let spent = |spent: BudgetExhausted| NodeError::Unavailable { reason: spent.to_string() };
+                Some(memory.expect_response(wanted, READ_BYTES_LEAST).map_err(spent)?)
             };
             let bytes_max = expected.as_ref().map_or(request.bytes_max, |answer| answer.bytes() as u64);
             // Charged as it comes: a group that does not answer is to take nothing from others.

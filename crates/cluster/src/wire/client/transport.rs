@@ -3,7 +3,9 @@
 use super::PeerLinks;
 use super::append_codec::{AppendCodec, AppendPart};
 use super::failure::CallFailure;
-use anabranch_consensus::{Answers, AppendMessage, FETCH_ANSWER_BYTES_MAX, MessageKind, Peer, Transport, Unreached};
+use anabranch_consensus::{
+    AppendMessage, AppendResponses, FETCH_RESPONSE_BYTES_MAX, MessageKind, Peer, Transport, TransportError,
+};
 use anabranch_proto::peer::v1::replica_messages_client::ReplicaMessagesClient;
 use anabranch_proto::peer::v1::replica_snapshots_client::ReplicaSnapshotsClient;
 use anabranch_proto::peer::v1::{
@@ -22,13 +24,13 @@ use tonic::{Request, Streaming};
 const APPEND: &str = "/anabranch.peer.v1.ReplicaAppends/Append";
 
 impl Transport for PeerLinks {
-    fn ask(
+    fn request(
         &self,
         to: Peer,
         kind: MessageKind,
         body: Bytes,
         within: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, Unreached>> {
+    ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let link = self.link(to.node);
         let reply_max = self.common.options.message_bytes_max;
         async move {
@@ -42,7 +44,7 @@ impl Transport for PeerLinks {
             let reply = call.await.map_err(|failure| failure.into_unreached(to))?;
             match reply.outcome {
                 Some(ask_reply::Outcome::Answer(body)) => Ok(body),
-                Some(ask_reply::Outcome::Refused(reason)) => Err(Unreached::Refused { peer: to, reason }),
+                Some(ask_reply::Outcome::Refused(reason)) => Err(TransportError::Rejected { peer: to, reason }),
                 None => Err(no_outcome(to)),
             }
         }
@@ -54,7 +56,7 @@ impl Transport for PeerLinks {
         to: Peer,
         messages: BoxStream<'static, AppendMessage>,
         within: Duration,
-    ) -> BoxFuture<'static, Result<Answers, Unreached>> {
+    ) -> BoxFuture<'static, Result<AppendResponses, TransportError>> {
         let link = self.link(to.node);
         let (append_max, reply_max) = (self.common.options.append_bytes_max, self.common.options.message_bytes_max);
         let (replies_live, replies_dropped) = oneshot::channel::<()>();
@@ -75,19 +77,19 @@ impl Transport for PeerLinks {
         .boxed()
     }
 
-    fn fetch(&self, from: Peer, request: Bytes, within: Duration) -> BoxFuture<'static, Result<Bytes, Unreached>> {
+    fn fetch(&self, from: Peer, request: Bytes, within: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let link = self.link(from.node);
         async move {
             let request = FetchRequest { group: from.group.0, from_replica: from.replica.0, body: request };
             let fetched = link.snapshots.call(within, request, |connection, request| async move {
                 let origin = connection.origin();
                 let client = ReplicaSnapshotsClient::with_origin(connection, origin);
-                client.max_decoding_message_size(FETCH_ANSWER_BYTES_MAX + FRAME_BYTES_MAX).fetch(request).await
+                client.max_decoding_message_size(FETCH_RESPONSE_BYTES_MAX + FRAME_BYTES_MAX).fetch(request).await
             });
             let reply = fetched.await.map_err(|failure| failure.into_unreached(from))?;
             match reply.outcome {
                 Some(fetch_reply::Outcome::Piece(piece)) => Ok(piece),
-                Some(fetch_reply::Outcome::Refused(reason)) => Err(Unreached::Refused { peer: from, reason }),
+                Some(fetch_reply::Outcome::Refused(reason)) => Err(TransportError::Rejected { peer: from, reason }),
                 None => Err(no_outcome(from)),
             }
         }
@@ -103,7 +105,7 @@ fn reply_stream(
     replies: Streaming<AppendReply>,
     peer: Peer,
     live: oneshot::Sender<()>,
-) -> impl futures::Stream<Item = Result<Bytes, Unreached>> + Send + 'static {
+) -> impl futures::Stream<Item = Result<Bytes, TransportError>> + Send + 'static {
     futures::stream::unfold(Some((replies, live)), move |replies| async move {
         let (mut replies, live) = replies?;
         let error = match replies.message().await {
@@ -111,7 +113,7 @@ fn reply_stream(
                 return Some((Ok(body), Some((replies, live))));
             }
             Ok(Some(AppendReply { outcome: Some(append_reply::Outcome::Refused(reason)) })) => {
-                Unreached::Refused { peer, reason }
+                TransportError::Rejected { peer, reason }
             }
             Ok(Some(AppendReply { outcome: None })) => no_outcome(peer),
             Ok(None) => return None,
@@ -121,6 +123,6 @@ fn reply_stream(
     })
 }
 
-fn no_outcome(peer: Peer) -> Unreached {
-    Unreached::NoLink { peer, reason: "the reply says nothing that this build understands".to_owned() }
+fn no_outcome(peer: Peer) -> TransportError {
+    TransportError::NotConnected { peer, reason: "the reply says nothing that this build understands".to_owned() }
 }

@@ -8,7 +8,7 @@ use super::{
 use crate::error::NodeError;
 use crate::roles::storage::{Attempt, PutItem, PutRecordIn, PutReply, PutRequest, RecordResult};
 use anabranch_proto::peer::v1 as proto;
-use anabranch_types::{GroupId, HashKey, PartitionKey, RequestId, SEAL_BYTES, Timestamp};
+use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, GroupId, HashKey, PartitionKey, RequestId, Timestamp};
 use proto::put_reply::Outcome;
 use proto::record_fate::Fate;
 
@@ -53,7 +53,7 @@ fn item_in(item: proto::PutItem) -> Result<PutItem, CodecError> {
 fn record_in(record: proto::PutRecord) -> Result<PutRecordIn, CodecError> {
     let partition_key = record.partition_key.map(PartitionKey::new).transpose();
     let partition_key = partition_key.map_err(|error| CodecError::invalid("partition key", error))?;
-    if partition_key.is_none() && record.data.len() < SEAL_BYTES {
+    if partition_key.is_none() && record.data.len() < ENCRYPTION_OVERHEAD_BYTES {
         return Err(CodecError::Missing { field: "partition key" });
     }
     let hash_key = HashKey(uint128_in(record.hash_key, "hash key")?);

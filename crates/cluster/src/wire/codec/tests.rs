@@ -11,8 +11,8 @@ use crate::roles::storage::{
 use anabranch_catalog::{Closed, Ending, Parents, Shard};
 use anabranch_limiter::{Bucket, Cut, HeaviestKey, LoadRate, ShardLoad};
 use anabranch_types::{
-    AccountId, GroupId, HashKey, HashKeyRange, MapVersion, NodeId, PartitionKey, RequestId, SEAL_BYTES, SequenceNumber,
-    ShardEpoch, StreamName, Timestamp,
+    AccountId, ENCRYPTION_OVERHEAD_BYTES, GroupId, HashKey, HashKeyRange, MapVersion, NodeId, PartitionKey, RequestId,
+    SequenceNumber, ShardEpoch, StreamName, Timestamp,
 };
 use bytes::Bytes;
 use proptest::collection::vec;
@@ -80,7 +80,8 @@ fn record_result() -> impl Strategy<Value = RecordResult> {
 
 fn put_request() -> impl Strategy<Value = PutRequest> {
     let plain = (".{1,256}", bytes()).prop_map(|(key, data)| (Some(PartitionKey::new(key).unwrap()), data));
-    let sealed = vec(any::<u8>(), SEAL_BYTES..SEAL_BYTES + 20).prop_map(|record| (None, Bytes::from(record)));
+    let sealed = vec(any::<u8>(), ENCRYPTION_OVERHEAD_BYTES..ENCRYPTION_OVERHEAD_BYTES + 20)
+        .prop_map(|record| (None, Bytes::from(record)));
     let record = (any::<u128>(), prop_oneof![plain, sealed])
         .prop_map(|(hash_key, (partition_key, data))| PutRecordIn { hash_key: HashKey(hash_key), partition_key, data });
     let item = (shard_key(), vec(record, 1..4)).prop_map(|(shard, records)| PutItem { shard, records });

@@ -20,7 +20,7 @@ impl Messages {
             Ok(replica) => replica,
             Err(reason) => return Outcome::Refused(reason),
         };
-        match replica.answer(kind, request.body).await {
+        match replica.handle(kind, request.body).await {
             Ok(answer) => Outcome::Answer(answer),
             Err(rejection) => Outcome::Refused(rejection.to_string()),
         }

@@ -24,7 +24,7 @@ prop_compose! {
 }
 
 /// `bytes` with the checksum that belongs to them.
-fn sealed(mut bytes: Vec<u8>) -> Bytes {
+fn with_crc(mut bytes: Vec<u8>) -> Bytes {
     let crc = crc32c::crc32c(&bytes);
     bytes.extend_from_slice(&crc.to_le_bytes());
     bytes.into()
@@ -52,7 +52,7 @@ proptest! {
     fn any_bytes_are_read_or_refused_without_panic(mut bytes: Vec<u8>) {
         bytes.insert(0, VERSION);
         let _ = Manifest::decode(&bytes.clone().into());
-        let _ = Manifest::decode(&sealed(bytes));
+        let _ = Manifest::decode(&with_crc(bytes));
     }
 
     #[test]
@@ -68,8 +68,8 @@ proptest! {
 
 #[test]
 fn a_manifest_of_a_newer_build_is_refused_by_name() {
-    let refusal = Manifest::decode(&Bytes::from_static(&[9])).expect_err("version 9");
-    assert_eq!(refusal.to_string(), "snapshot manifest has version 9, this build reads version 1");
+    let error = Manifest::decode(&Bytes::from_static(&[9])).expect_err("version 9");
+    assert_eq!(error.to_string(), "snapshot manifest has version 9, this build reads version 1");
 }
 
 #[test]
@@ -82,6 +82,6 @@ fn a_name_that_leads_out_of_its_directory_is_refused() {
     let applied = AppliedState { last: Some(last), membership: None };
     let file = ManifestFile { name: "../x".to_owned(), bytes: 0, piece_crcs: vec![] };
     let manifest = Manifest { group: GroupId(1), origin: ReplicaId(1), applied, files: vec![file] };
-    let refusal = Manifest::decode(&manifest.encode()).expect_err("leads out");
-    assert_eq!(refusal, ManifestError::Malformed("a file name that could lead elsewhere"));
+    let error = Manifest::decode(&manifest.encode()).expect_err("leads out");
+    assert_eq!(error, ManifestError::Malformed("a file name that could lead elsewhere"));
 }

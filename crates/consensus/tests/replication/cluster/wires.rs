@@ -1,6 +1,8 @@
 //! A transport within one process, with switches: each direction between two replicas can be cut.
 
-use anabranch_consensus::{Answers, AppendMessage, MessageKind, Peer, Refused, Replica, Transport, Unreached};
+use anabranch_consensus::{
+    AppendMessage, AppendResponses, MessageKind, Peer, Replica, ReplicaError, Transport, TransportError,
+};
 use anabranch_types::ReplicaId;
 use bytes::Bytes;
 use futures::future::{BoxFuture, pending};
@@ -16,10 +18,10 @@ use std::time::Duration;
 #[derive(Default)]
 pub struct Wires {
     replicas: Mutex<HashMap<ReplicaId, Arc<dyn Replica>>>,
-    ways: Mutex<HashMap<(ReplicaId, ReplicaId), Way>>,
+    links: Mutex<HashMap<(ReplicaId, ReplicaId), Link>>,
     /// What is meant for the first arrives at the second.
     misdirected: Mutex<HashMap<ReplicaId, ReplicaId>>,
-    refusals: Mutex<Vec<String>>,
+    rejections: Mutex<Vec<String>>,
     /// Who asked how often whether it would be elected, heard or not.
     pre_votes: Mutex<HashMap<ReplicaId, u64>>,
     pieces: Mutex<Pieces>,
@@ -33,24 +35,24 @@ struct Pieces {
     /// How many more are carried before the next one waits.
     passing: u64,
     /// The next one of at least so many bytes is damaged on its way.
-    damage_from_bytes: Option<usize>,
+    corrupt_from_bytes: Option<usize>,
 }
 
 impl Default for Pieces {
     fn default() -> Self {
-        Pieces { carried: 0, passing: u64::MAX, damage_from_bytes: None }
+        Pieces { carried: 0, passing: u64::MAX, corrupt_from_bytes: None }
     }
 }
 
 #[derive(Default, Clone, Copy)]
-struct Way {
+struct Link {
     is_cut: bool,
     /// What was under way at a cut is lost: streams opened before it are dead.
     cuts: u64,
     /// How often each message lets others go first.
     yields: u32,
     /// Answers to append streams wait here.
-    holds_answers: bool,
+    holds_responses: bool,
     /// Messages of append streams that set out, arrived or not.
     appended: u64,
     /// How many more of them arrive before the next one waits; all, when none.
@@ -64,18 +66,18 @@ impl Wires {
 
     pub fn disconnect(&self, replica: ReplicaId) {
         self.replicas.lock().remove(&replica);
-        self.ways
+        self.links
             .lock()
             .iter_mut()
             .filter(|((from, to), _)| *from == replica || *to == replica)
-            .for_each(|(_, way)| way.cuts += 1);
+            .for_each(|(_, link)| link.cuts += 1);
     }
 
     pub fn cut_one_way(&self, from: ReplicaId, to: ReplicaId) {
-        let mut ways = self.ways.lock();
-        let way = ways.entry((from, to)).or_default();
-        way.is_cut = true;
-        way.cuts += 1;
+        let mut links = self.links.lock();
+        let link = links.entry((from, to)).or_default();
+        link.is_cut = true;
+        link.cuts += 1;
     }
 
     pub fn cut(&self, one: ReplicaId, other: ReplicaId) {
@@ -84,30 +86,30 @@ impl Wires {
     }
 
     pub fn heal_all(&self) {
-        self.ways.lock().values_mut().for_each(|way| way.is_cut = false);
+        self.links.lock().values_mut().for_each(|link| link.is_cut = false);
     }
 
     pub fn slow_down(&self, from: ReplicaId, to: ReplicaId, yields: u32) {
-        self.ways.lock().entry((from, to)).or_default().yields = yields;
+        self.links.lock().entry((from, to)).or_default().yields = yields;
     }
 
     /// Answers of `from` to append streams of `to` wait until they are let go.
-    pub fn hold_answers(&self, from: ReplicaId, to: ReplicaId) {
-        self.ways.lock().entry((from, to)).or_default().holds_answers = true;
+    pub fn hold_responses(&self, from: ReplicaId, to: ReplicaId) {
+        self.links.lock().entry((from, to)).or_default().holds_responses = true;
     }
 
-    pub fn let_answers_go(&self, from: ReplicaId, to: ReplicaId) {
-        self.ways.lock().entry((from, to)).or_default().holds_answers = false;
+    pub fn release_responses(&self, from: ReplicaId, to: ReplicaId) {
+        self.links.lock().entry((from, to)).or_default().holds_responses = false;
     }
 
     /// Carries `count` more messages of append streams from one to the other; the next one waits.
     pub fn pass_messages(&self, from: ReplicaId, to: ReplicaId, count: u64) {
-        self.ways.lock().entry((from, to)).or_default().passing = Some(count);
+        self.links.lock().entry((from, to)).or_default().passing = Some(count);
     }
 
     /// Whether one more message of an append stream passes.
-    fn lets_a_message_pass(&self, from: ReplicaId, to: ReplicaId) -> bool {
-        match &mut self.ways.lock().entry((from, to)).or_default().passing {
+    fn admit_message(&self, from: ReplicaId, to: ReplicaId) -> bool {
+        match &mut self.links.lock().entry((from, to)).or_default().passing {
             None => true,
             Some(0) => false,
             Some(passing) => {
@@ -119,18 +121,18 @@ impl Wires {
 
     /// Messages of append streams that set out from one to the other.
     pub fn appended(&self, from: ReplicaId, to: ReplicaId) -> u64 {
-        self.way(from, to).appended
+        self.link(from, to).appended
     }
 
     /// From now on what is for `meant` arrives at `actual`.
     pub fn misdirect(&self, meant: ReplicaId, actual: ReplicaId) {
         self.misdirected.lock().insert(meant, actual);
-        self.ways.lock().values_mut().for_each(|way| way.cuts += 1);
+        self.links.lock().values_mut().for_each(|link| link.cuts += 1);
     }
 
     /// Every refusal so far.
-    pub fn refusals(&self) -> Vec<String> {
-        self.refusals.lock().clone()
+    pub fn rejections(&self) -> Vec<String> {
+        self.rejections.lock().clone()
     }
 
     pub fn pre_votes_of(&self, candidate: ReplicaId) -> u64 {
@@ -147,23 +149,23 @@ impl Wires {
         self.pieces.lock().passing = count;
     }
 
-    pub fn damage_a_piece_of(&self, bytes: usize) {
-        self.pieces.lock().damage_from_bytes = Some(bytes);
+    pub fn corrupt_next_piece(&self, bytes: usize) {
+        self.pieces.lock().corrupt_from_bytes = Some(bytes);
     }
 
-    pub fn damage_is_done(&self) -> bool {
-        self.pieces.lock().damage_from_bytes.is_none()
+    pub fn was_piece_corrupted(&self) -> bool {
+        self.pieces.lock().corrupt_from_bytes.is_none()
     }
 
     /// Says again what `to` was last offered, whatever has become of it since.
-    pub async fn offer_again(&self, to: ReplicaId) -> Result<Bytes, Refused> {
+    pub async fn repeat_offer(&self, to: ReplicaId) -> Result<Bytes, ReplicaError> {
         let (peer, offer) = self.offers.lock().get(&to).cloned().expect("it was offered something");
         let replica = self.replica(peer).expect("it runs");
-        replica.answer(MessageKind::Offer, offer).await
+        replica.handle(MessageKind::Offer, offer).await
     }
 
     /// Whether one more piece passes.
-    fn lets_a_piece_pass(&self) -> bool {
+    fn admit_piece(&self) -> bool {
         let mut pieces = self.pieces.lock();
         let passes = pieces.passing > 0;
         if passes {
@@ -173,40 +175,40 @@ impl Wires {
         passes
     }
 
-    fn damaged(&self, piece: Bytes) -> Bytes {
+    fn corrupted(&self, piece: Bytes) -> Bytes {
         let mut pieces = self.pieces.lock();
-        if pieces.damage_from_bytes.is_none_or(|bytes| piece.len() < bytes) {
+        if pieces.corrupt_from_bytes.is_none_or(|bytes| piece.len() < bytes) {
             return piece;
         }
-        pieces.damage_from_bytes = None;
-        let mut damaged = piece.to_vec();
-        *damaged.last_mut().expect("not empty") ^= 1;
-        damaged.into()
+        pieces.corrupt_from_bytes = None;
+        let mut corrupted = piece.to_vec();
+        *corrupted.last_mut().expect("not empty") ^= 1;
+        corrupted.into()
     }
 
-    fn refused(&self, peer: Peer, refused: &Refused) -> Unreached {
-        let reason = refused.to_string();
-        self.refusals.lock().push(reason.clone());
-        Unreached::Refused { peer, reason }
+    fn rejected(&self, peer: Peer, rejected: &ReplicaError) -> TransportError {
+        let reason = rejected.to_string();
+        self.rejections.lock().push(reason.clone());
+        TransportError::Rejected { peer, reason }
     }
 
-    fn way(&self, from: ReplicaId, to: ReplicaId) -> Way {
-        *self.ways.lock().entry((from, to)).or_default()
+    fn link(&self, from: ReplicaId, to: ReplicaId) -> Link {
+        *self.links.lock().entry((from, to)).or_default()
     }
 
-    fn replica(&self, peer: Peer) -> Result<Arc<dyn Replica>, Unreached> {
-        let no_link = Unreached::NoLink { peer, reason: "it is not running".to_owned() };
+    fn replica(&self, peer: Peer) -> Result<Arc<dyn Replica>, TransportError> {
+        let not_connected = TransportError::NotConnected { peer, reason: "it is not running".to_owned() };
         let actual = self.misdirected.lock().get(&peer.replica).copied().unwrap_or(peer.replica);
-        self.replicas.lock().get(&actual).cloned().ok_or(no_link)
+        self.replicas.lock().get(&actual).cloned().ok_or(not_connected)
     }
 
     /// Ends when a message got through; never, when the way is cut or was since `cuts`.
     async fn pass(&self, from: ReplicaId, to: ReplicaId, cuts: u64) {
-        for _ in 0..self.way(from, to).yields {
+        for _ in 0..self.link(from, to).yields {
             tokio::task::yield_now().await;
         }
-        let way = self.way(from, to);
-        if way.is_cut || way.cuts != cuts {
+        let link = self.link(from, to);
+        if link.is_cut || link.cuts != cuts {
             pending::<()>().await;
         }
     }
@@ -226,13 +228,13 @@ impl fmt::Debug for Wire {
 }
 
 impl Transport for Wire {
-    fn ask(
+    fn request(
         &self,
         to: Peer,
         kind: MessageKind,
         body: Bytes,
         _: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, Unreached>> {
+    ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let Wire { from, wires } = self.clone();
         if kind == MessageKind::PreVote {
             *wires.pre_votes.lock().entry(from).or_default() += 1;
@@ -241,11 +243,11 @@ impl Transport for Wire {
             wires.offers.lock().insert(to.replica, (to, body.clone()));
         }
         async move {
-            let (there, back) = (wires.way(from, to.replica).cuts, wires.way(to.replica, from).cuts);
+            let (there, back) = (wires.link(from, to.replica).cuts, wires.link(to.replica, from).cuts);
             wires.pass(from, to.replica, there).await;
-            let answer = wires.replica(to)?.answer(kind, body).await.map_err(|error| wires.refused(to, &error));
+            let response = wires.replica(to)?.handle(kind, body).await.map_err(|error| wires.rejected(to, &error));
             wires.pass(to.replica, from, back).await;
-            answer
+            response
         }
         .boxed()
     }
@@ -255,50 +257,50 @@ impl Transport for Wire {
         to: Peer,
         messages: BoxStream<'static, AppendMessage>,
         _: Duration,
-    ) -> BoxFuture<'static, Result<Answers, Unreached>> {
+    ) -> BoxFuture<'static, Result<AppendResponses, TransportError>> {
         let Wire { from, wires } = self.clone();
         async move {
-            let (there, back) = (wires.way(from, to.replica).cuts, wires.way(to.replica, from).cuts);
+            let (there, back) = (wires.link(from, to.replica).cuts, wires.link(to.replica, from).cuts);
             wires.pass(from, to.replica, there).await;
             let replica = wires.replica(to)?;
             let outward = Arc::clone(&wires);
             let messages = messages.then(move |message| {
                 let wires = Arc::clone(&outward);
-                wires.ways.lock().entry((from, to.replica)).or_default().appended += 1;
+                wires.links.lock().entry((from, to.replica)).or_default().appended += 1;
                 async move {
-                    while !wires.lets_a_message_pass(from, to.replica) {
+                    while !wires.admit_message(from, to.replica) {
                         tokio::task::yield_now().await;
                     }
                     wires.pass(from, to.replica, there).await;
                     message.into_bytes()
                 }
             });
-            let answers = replica.append(messages.boxed()).then(move |answer| {
+            let responses = replica.append(messages.boxed()).then(move |response| {
                 let wires = Arc::clone(&wires);
                 async move {
-                    while wires.way(to.replica, from).holds_answers {
+                    while wires.link(to.replica, from).holds_responses {
                         tokio::task::yield_now().await;
                     }
                     wires.pass(to.replica, from, back).await;
-                    answer.map_err(|error| wires.refused(to, &error))
+                    response.map_err(|error| wires.rejected(to, &error))
                 }
             });
-            Ok(answers.boxed())
+            Ok(responses.boxed())
         }
         .boxed()
     }
 
-    fn fetch(&self, peer: Peer, request: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, Unreached>> {
+    fn fetch(&self, peer: Peer, request: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let Wire { from, wires } = self.clone();
         async move {
-            let (there, back) = (wires.way(from, peer.replica).cuts, wires.way(peer.replica, from).cuts);
+            let (there, back) = (wires.link(from, peer.replica).cuts, wires.link(peer.replica, from).cuts);
             wires.pass(from, peer.replica, there).await;
-            if !wires.lets_a_piece_pass() {
+            if !wires.admit_piece() {
                 pending::<()>().await;
             }
-            let answer = wires.replica(peer)?.fetch(request).await.map_err(|error| wires.refused(peer, &error));
+            let response = wires.replica(peer)?.fetch(request).await.map_err(|error| wires.rejected(peer, &error));
             wires.pass(peer.replica, from, back).await;
-            answer.map(|piece| wires.damaged(piece))
+            response.map(|piece| wires.corrupted(piece))
         }
         .boxed()
     }

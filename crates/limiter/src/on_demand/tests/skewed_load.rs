@@ -11,7 +11,7 @@ const RECORDS_PER_SECOND: f64 = 6_000.0;
 const TICK: Duration = Duration::from_millis(100);
 /// Nobody is refused for so long: throttling has ended.
 const CALM: Duration = Duration::from_secs(20);
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 struct Shard {
     id: ShardId,
@@ -36,9 +36,9 @@ struct Growth {
     rounds: u32,
     /// Open when it was over.
     shards: usize,
-    refused: u64,
+    throttled: u64,
     /// Records that were refused in each second until then.
-    refused_by_second: Vec<u64>,
+    throttled_by_second: Vec<u64>,
 }
 
 fn hash_of(key: usize) -> HashKey {
@@ -54,23 +54,23 @@ fn grow(choose: fn(HashKeyRange, HashKey) -> HashKey) -> Growth {
     let mut due = vec![0.0f64; KEYS];
     let tiles = HashKeyRange::tiles(NonZeroU32::new(4).expect("4 > 0"));
     let mut shards: Vec<Shard> = (0..).zip(tiles).map(|(id, range)| Shard::open(id, range, Duration::ZERO)).collect();
-    let (mut next, mut now, mut last_refused) = (4, Duration::ZERO, Duration::ZERO);
-    let mut growth = Growth { seconds: 0, rounds: 0, shards: 4, refused: 0, refused_by_second: Vec::new() };
-    while now - last_refused < CALM {
-        assert!(now < PATIENCE, "writers are refused for ever: {growth:?}");
+    let (mut next, mut now, mut last_throttled) = (4, Duration::ZERO, Duration::ZERO);
+    let mut growth = Growth { seconds: 0, rounds: 0, shards: 4, throttled: 0, throttled_by_second: Vec::new() };
+    while now - last_throttled < CALM {
+        assert!(now < TIMEOUT, "writers are refused for ever: {growth:?}");
         for (nth, due) in due.iter_mut().enumerate() {
             *due += RECORDS_PER_SECOND / all / (nth + 1) as f64 * TICK.as_secs_f64();
             let key = hash_of(nth);
             let place = shards.partition_point(|shard| shard.range.end() < key);
             for _ in 0..due.trunc() as u64 {
-                let refused = shards[place].budget.admit_write(200, 1, now).is_err();
-                shards[place].meter.note(key, 200, refused, now);
-                if refused {
-                    growth.refused += 1;
-                    last_refused = now;
+                let throttled = shards[place].budget.admit_write(200, 1, now).is_err();
+                shards[place].meter.note(key, 200, throttled, now);
+                if throttled {
+                    growth.throttled += 1;
+                    last_throttled = now;
                     growth.seconds = now.as_secs();
-                    growth.refused_by_second.resize(growth.seconds as usize + 1, 0);
-                    growth.refused_by_second[growth.seconds as usize] += 1;
+                    growth.throttled_by_second.resize(growth.seconds as usize + 1, 0);
+                    growth.throttled_by_second[growth.seconds as usize] += 1;
                 }
             }
             *due = due.fract();
@@ -78,10 +78,10 @@ fn grow(choose: fn(HashKeyRange, HashKey) -> HashKey) -> Growth {
         now += TICK;
         if now.subsec_millis() == 0 {
             let open: Vec<OpenShard> = shards.iter_mut().map(|shard| seen(shard, now)).collect();
-            let reshapes = plan(&open, BOUNDS).reshapes;
-            growth.rounds += u32::from(!reshapes.is_empty());
-            for step in reshapes {
-                let Reshape::Split { shard, at } = step else { panic!("{step:?} within minutes") };
+            let steps = plan(&open, BOUNDS).steps;
+            growth.rounds += u32::from(!steps.is_empty());
+            for step in steps {
+                let ShardChange::Split { shard, at } = step else { panic!("{step:?} within minutes") };
                 let place = shards.iter().position(|open| open.id == shard).expect("open");
                 let range = shards[place].range;
                 let at = choose(range, at);
@@ -92,7 +92,7 @@ fn grow(choose: fn(HashKeyRange, HashKey) -> HashKey) -> Growth {
                 next += 2;
             }
             // What is opened later is for calm times.
-            if now - last_refused <= Duration::from_secs(1) {
+            if now - last_throttled <= Duration::from_secs(1) {
                 growth.shards = shards.len();
             }
         }
@@ -112,6 +112,6 @@ fn throttling_ends_sooner_when_shards_are_split_at_the_median_of_their_load() {
     println!("at the median of the load: {median:?}");
     println!("at the middle of the range: {midpoint:?}");
     assert!(median.seconds <= midpoint.seconds && median.shards <= midpoint.shards, "{median:?}, {midpoint:?}");
-    assert!(median.refused <= midpoint.refused, "{median:?}, {midpoint:?}");
+    assert!(median.throttled <= midpoint.throttled, "{median:?}, {midpoint:?}");
     assert!(median.seconds <= 60 && median.shards <= 24, "{median:?}");
 }

@@ -34,7 +34,7 @@ pub const STREAM: StreamUid = StreamUid(1);
 struct Keeper;
 
 impl Kms for Keeper {
-    fn make_data_key<'a>(&'a self, key: &'a KmsKeyId, _: StreamUid) -> BoxFuture<'a, Result<WrappedKey, KmsError>> {
+    fn generate_data_key<'a>(&'a self, key: &'a KmsKeyId, _: StreamUid) -> BoxFuture<'a, Result<WrappedKey, KmsError>> {
         ready(Ok(WrappedKey { master: key.clone(), bytes: Vec::new() })).boxed()
     }
 

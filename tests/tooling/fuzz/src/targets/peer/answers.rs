@@ -171,7 +171,7 @@ async fn read(storage: &RemoteStorage, shard: ShardKey) -> bool {
 async fn carry(call: u8, links: &PeerLinks) -> bool {
     let to = Peer { group: GroupId(1), replica: ReplicaId(2), node: CALLEE };
     match call {
-        11 => links.ask(to, MessageKind::Vote, Bytes::new(), PATIENCE).await.is_ok(),
+        11 => links.request(to, MessageKind::Vote, Bytes::new(), PATIENCE).await.is_ok(),
         12 => links.fetch(to, Bytes::new(), PATIENCE).await.is_ok(),
         _ => {
             let messages = futures::stream::iter([AppendMessage::new(Bytes::new(), Vec::new())]).boxed();
@@ -199,7 +199,7 @@ mod tests {
             let env = Env::simulated(Timestamp::EPOCH, 1);
             let links = PeerLinks::new(identity(CALLER), Arc::new(Book), options, env.clone());
             let to = Peer { group: GroupId(1), replica: ReplicaId(2), node: CALLEE };
-            let answer = links.ask(to, MessageKind::Vote, Bytes::new(), PATIENCE).await;
+            let answer = links.request(to, MessageKind::Vote, Bytes::new(), PATIENCE).await;
             env.tasks.shutdown(PATIENCE).await.expect("all tasks end");
             answer
         });

@@ -9,7 +9,7 @@ use anabranch_cluster::{
     JoinNode, MetadataNode, NodeError, NodeIdentity, PeerLinks, PeerOptions, PeerServer, Role, PeerServices, SharedSecret,
     StorageNode, join,
 };
-use anabranch_consensus::{MessageKind, Refused, Replica, ReplicaAnswers};
+use anabranch_consensus::{MessageKind, ReplicaError, Replica, ReplicaResponses};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{GroupId, Incarnation, NodeId, ReplicaId, Timestamp};
 use bytes::Bytes;
@@ -61,15 +61,15 @@ impl Replica for Echo {
         ReplicaId(2)
     }
 
-    fn answer(&self, _: MessageKind, body: Bytes) -> BoxFuture<'static, Result<Bytes, Refused>> {
+    fn handle(&self, _: MessageKind, body: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>> {
         ready(Ok(body)).boxed()
     }
 
-    fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaAnswers {
+    fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaResponses {
         messages.map(Ok).boxed()
     }
 
-    fn fetch(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, Refused>> {
+    fn fetch(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>> {
         ready(Ok(request)).boxed()
     }
 }

@@ -1,0 +1,321 @@
+//! Shows a group's part of the shared log to openraft.
+
+use crate::log::codec::{decode_entry, decode_vote, encode_entry, encode_vote, from_raft_log_id, to_raft_log_id};
+use crate::log::in_flight::Admission;
+use crate::raft_types::{RaftEntry, RaftLogId, RaftTypes, RaftVote};
+use anabranch_walog::{Done, Entry, GroupLog, LogError};
+use futures::Stream;
+use openraft::alias::LogIdOf;
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+use openraft::{EntryPayload, OptionalSend, RaftLogReader};
+use parking_lot::Mutex;
+use std::fmt::Debug;
+use std::io;
+use std::ops::{Bound, RangeBounds};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{oneshot, watch};
+
+/// Bytes of one read of the log: what replication and apply hold in memory at a time.
+const READ_BYTES_MAX: u64 = 4 << 20;
+
+/// How often a full log is asked again.
+pub(crate) const FULL_RETRY: Duration = Duration::from_millis(100);
+
+/// One group's log. Clones read the same log.
+#[derive(Clone)]
+pub(crate) struct LogStorage {
+    log: GroupLog,
+    /// True once the group is told to stop: nothing waits for room any more.
+    stopping: watch::Receiver<bool>,
+}
+
+impl LogStorage {
+    pub(crate) fn new(log: GroupLog, stopping: watch::Receiver<bool>) -> Self {
+        LogStorage { log, stopping }
+    }
+
+    /// Waits before a full log is asked again. True when the group is to stop instead.
+    ///
+    /// openraft takes every error for the end of the group. A full disk is none: the group stands
+    /// still until there is room, which those who propose are warned of early (D3).
+    async fn wait_for_space_or_stop(&mut self, reason: &str) -> bool {
+        tracing::warn!(group = %self.log.id(), reason, "the group waits for room in the log");
+        // A sender that is gone means that nobody needs the group any more.
+        let stopped = tokio::time::timeout(FULL_RETRY, self.stopping.wait_for(|stopping| *stopping)).await;
+        stopped.is_ok()
+    }
+
+    /// Makes `request` until it is not refused for lack of room.
+    ///
+    /// Always on a thread that may block: such requests are rare, and one that meets a used-up
+    /// reserve makes a segment.
+    async fn retry_while_full(&mut self, request: impl Fn(&GroupLog, Done) + Clone + Send + 'static) -> io::Result<()> {
+        loop {
+            let (done, outcome) = oneshot::channel();
+            let (log, request) = (self.log.clone(), request.clone());
+            let submit = move || request(&log, Box::new(move |result| drop(done.send(result))));
+            anabranch_runtime::blocking(submit).await.map_err(io::Error::other)?;
+            match outcome.await.map_err(io::Error::other)? {
+                Err(LogError::Full(reason)) if !self.wait_for_space_or_stop(&reason).await => {}
+                response => return response.map_err(log_failed),
+            }
+        }
+    }
+
+    /// Appends here, or on a thread that may block when the append would wait for the disk: a tokio
+    /// worker has others to serve.
+    async fn submit(&self, entries: Vec<Entry>, done: Done) -> io::Result<()> {
+        if !self.log.would_wait(entries.iter().map(|entry| entry.body.len() as u64)) {
+            self.log.append_reserved(entries, done);
+            return Ok(());
+        }
+        let log = self.log.clone();
+        let submitted = anabranch_runtime::blocking(move || log.append_reserved(entries, done));
+        submitted.await.map_err(io::Error::other)
+    }
+
+    /// Reads at least the first entry of `start..end`, if there is one, and on to a size limit. What is not in
+    /// memory is read on a thread that may block: followers that lag want many such pages.
+    async fn read(&self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
+        if start >= end {
+            return Ok(Vec::new());
+        }
+        let entries = match self.log.read_cached(start..end, READ_BYTES_MAX).map_err(log_failed)? {
+            Some(entries) => entries,
+            None => {
+                let log = self.log.clone();
+                let read = anabranch_runtime::blocking(move || log.read(start..end, READ_BYTES_MAX));
+                read.await.map_err(io::Error::other)?.map_err(log_failed)?
+            }
+        };
+        entries.into_iter().map(decode_entry).collect()
+    }
+}
+
+/// The half-open bounds of `range`; an open end is the end of the log.
+fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
+    let start = match range.start_bound() {
+        Bound::Included(n) => *n,
+        Bound::Excluded(n) => n + 1,
+        Bound::Unbounded => 0,
+    };
+    let end = match range.end_bound() {
+        Bound::Included(n) => n + 1,
+        Bound::Excluded(n) => *n,
+        Bound::Unbounded => u64::MAX,
+    };
+    (start, end)
+}
+
+impl RaftLogReader<RaftTypes> for LogStorage {
+    async fn entries_stream<R>(&mut self, range: R) -> impl Stream<Item = Result<RaftEntry, io::Error>> + OptionalSend
+    where
+        R: RangeBounds<u64> + Clone + Debug + OptionalSend,
+    {
+        let (start, end) = bounds(&range);
+        let pages = futures::stream::unfold((self.clone(), start), move |(log, next)| async move {
+            match log.read(next, end).await {
+                Ok(page) if page.is_empty() => None,
+                Ok(page) => {
+                    let following = page.last().map_or(end, |entry| entry.log_id.index + 1);
+                    Some((page.into_iter().map(Ok).collect::<Vec<_>>(), (log, following)))
+                }
+                Err(error) => Some((vec![Err(error)], (log, end))),
+            }
+        });
+        Box::pin(futures::StreamExt::flat_map(pages, futures::stream::iter))
+    }
+
+    async fn try_get_log_entries<R>(&mut self, range: R) -> Result<Vec<RaftEntry>, io::Error>
+    where
+        R: RangeBounds<u64> + Clone + Debug + OptionalSend,
+    {
+        let (mut next, end) = bounds(&range);
+        let mut all = Vec::new();
+        loop {
+            let page = self.read(next, end).await?;
+            let Some(last) = page.last() else { return Ok(all) };
+            next = last.log_id.index + 1;
+            all.extend(page);
+        }
+    }
+
+    /// What streams to other replicas are made of. openraft purges nothing that members are sent; but the stream to a
+    /// replica that was just taken out, or one that broke off, may read on for a moment. An error would end the group.
+    /// For nothing it sends a heartbeat and looks again after 10 ms, until it has ended the stream
+    /// (`read_log_entries` in `replication/stream_state.rs` of 0.10.0-alpha.37).
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<RaftEntry>, io::Error> {
+        match self.read(start, end).await {
+            Err(error) if is_purged(&error) => Ok(Vec::new()),
+            page => page,
+        }
+    }
+
+    async fn read_vote(&mut self) -> Result<Option<RaftVote>, io::Error> {
+        self.log.state().vote.map(decode_vote).transpose()
+    }
+}
+
+impl RaftLogStorage<RaftTypes> for LogStorage {
+    type LogReader = LogStorage;
+
+    async fn get_log_state(&mut self) -> Result<LogState<RaftTypes>, io::Error> {
+        let state = self.log.state();
+        let last_purged_log_id = state.purged.map(to_raft_log_id);
+        Ok(LogState { last_purged_log_id, last_log_id: state.last.map(to_raft_log_id).or(last_purged_log_id) })
+    }
+
+    async fn get_log_reader(&mut self) -> LogStorage {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), io::Error> {
+        let vote = encode_vote(vote);
+        self.retry_while_full(move |log, done| log.save_vote(vote.clone(), done)).await
+    }
+
+    async fn save_committed(&mut self, committed: Option<RaftLogId>) -> Result<(), io::Error> {
+        if let Some(id) = committed {
+            self.log.save_committed(from_raft_log_id(&id));
+        }
+        Ok(())
+    }
+
+    async fn read_committed(&mut self) -> Result<Option<RaftLogId>, io::Error> {
+        Ok(self.log.state().committed.map(to_raft_log_id))
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<RaftTypes>) -> Result<(), io::Error>
+    where
+        I: IntoIterator<Item = RaftEntry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let entries: Vec<RaftEntry> = entries.into_iter().collect();
+        #[cfg(feature = "planted-bugs")]
+        if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::AcknowledgesBeforeDurable) {
+            callback.io_completed(Ok(()));
+            return self.submit(entries.into_iter().map(encode_entry).collect(), Box::new(|_| {})).await;
+        }
+        // Their room among the commands in flight is given back once they are durable.
+        let admissions = entries.iter().filter_map(admission).collect();
+        let entries: Vec<Entry> = entries.into_iter().map(encode_entry).collect();
+        let waiting = Arc::new(Mutex::new(Some((callback, admissions))));
+        loop {
+            let (full_reason, done) = completion_for(&waiting);
+            self.submit(entries.clone(), done).await?;
+            let Some(reason) = full_reason.lock().take() else { return Ok(()) };
+            if self.wait_for_space_or_stop(&reason).await {
+                if let Some((callback, _)) = waiting.lock().take() {
+                    callback.io_completed(Err(log_failed(LogError::Full(reason))));
+                }
+                return Ok(());
+            }
+        }
+    }
+
+    async fn truncate_after(&mut self, last_kept: Option<LogIdOf<RaftTypes>>) -> Result<(), io::Error> {
+        let last_kept = last_kept.as_ref().map(from_raft_log_id);
+        self.retry_while_full(move |log, done| log.truncate_after(last_kept, done)).await
+    }
+
+    async fn purge(&mut self, upto: LogIdOf<RaftTypes>) -> Result<(), io::Error> {
+        let upto = from_raft_log_id(&upto);
+        self.retry_while_full(move |log, done| log.purge(upto, done)).await
+    }
+}
+
+fn admission(entry: &RaftEntry) -> Option<Admission> {
+    match &entry.payload {
+        EntryPayload::Normal(command) => command.admission.clone(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => None,
+    }
+}
+
+/// Who waits for an append, and what it holds until then.
+type PendingAppend = Arc<Mutex<Option<(IOFlushed<RaftTypes>, Vec<Admission>)>>>;
+
+/// Why an append was refused for lack of room, when it was.
+type FullReason = Arc<Mutex<Option<String>>>;
+
+/// A `Done` that answers `waiting`, but for [`LogError::Full`]: that is kept in the [`FullReason`],
+/// which is filled before the append returns, and `waiting` waits on.
+fn completion_for(waiting: &PendingAppend) -> (FullReason, Done) {
+    let (full_reason, waiting) = (FullReason::default(), Arc::clone(waiting));
+    let of_done = Arc::clone(&full_reason);
+    let done: Done = Box::new(move |result| match result {
+        Err(LogError::Full(reason)) => *of_done.lock() = Some(reason),
+        result => {
+            let (callback, _admissions) = waiting.lock().take().expect("an append is answered once");
+            callback.io_completed(result.map_err(log_failed));
+        }
+    });
+    (full_reason, done)
+}
+
+fn log_failed(error: LogError) -> io::Error {
+    io::Error::other(error)
+}
+
+/// Whether the log failed because it has given up what was asked for.
+fn is_purged(error: &io::Error) -> bool {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<LogError>());
+    matches!(cause, Some(LogError::Purged { .. }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::codec::KIND_COMMAND;
+    use anabranch_runtime::BlockingInPlace;
+    use anabranch_runtime::fs::StdFs;
+    use anabranch_types::GroupId;
+    use anabranch_walog::{LogId, Options, Walog};
+    use futures::FutureExt;
+    use std::path::Path;
+
+    fn id(index: u64) -> LogId {
+        LogId { term: 1, index }
+    }
+
+    /// A log of group 1 with the entries 0 and 1, of which the newest is in memory.
+    async fn log_of_two(dir: &Path) -> Walog {
+        let options =
+            Options { segment_bytes: 256 << 10, entry_bytes_max: 16 << 10, cache_bytes: 1000, ..Options::default() };
+        let walog = Walog::open(Arc::new(StdFs), dir, options).expect("the log opens");
+        let entry = |index| Entry { id: id(index), kind: KIND_COMMAND, body: vec![0; 1000].into() };
+        let (done, written) = oneshot::channel();
+        walog.group(GroupId(1)).append(vec![entry(0), entry(1)], Box::new(move |result| drop(done.send(result))));
+        written.await.expect("an answer").expect("written");
+        walog
+    }
+
+    #[tokio::test]
+    async fn what_is_purged_beneath_a_stream_does_not_end_the_group_and_what_is_to_be_applied_does() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let walog = log_of_two(dir.path()).await;
+        let (_stopping, stopped) = watch::channel(false);
+        let mut storage = LogStorage::new(walog.group(GroupId(1)), stopped);
+        storage.purge(to_raft_log_id(id(0))).await.expect("purge");
+        assert_eq!(storage.limited_get_log_entries(0, 2).await.expect("no error").len(), 0);
+        assert_eq!(storage.limited_get_log_entries(1, 2).await.expect("read").len(), 1);
+        assert!(storage.try_get_log_entries(0..2).await.is_err());
+        walog.close();
+    }
+
+    #[tokio::test]
+    async fn entries_that_are_not_in_memory_are_read_where_it_may_block() {
+        // Such work then lets others go first, on every machine.
+        let _in_place = BlockingInPlace::on_this_thread();
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let walog = log_of_two(dir.path()).await;
+        let (_stopping, stopped) = watch::channel(false);
+        let mut storage = LogStorage::new(walog.group(GroupId(1)), stopped);
+        let newest = storage.limited_get_log_entries(1, 2).now_or_never().expect("it is in memory");
+        assert_eq!(newest.expect("read").len(), 1);
+        let mut both = Box::pin(storage.limited_get_log_entries(0, 2));
+        assert!(both.as_mut().now_or_never().is_none(), "the first is on disk only");
+        assert_eq!(both.await.expect("read").len(), 2);
+        walog.close();
+    }
+}

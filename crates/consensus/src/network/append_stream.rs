@@ -1,0 +1,155 @@
+//! The sending side of an append stream: matches answers with messages.
+//!
+//! openraft waits on the stream for ever and takes its quiet end for success. So this tells apart a
+//! stream that has nothing to say, one that is stuck, and one that broke off.
+
+use crate::group::confirmations::{Confirmations, Sent};
+use crate::log::pending_purge::PendingPurge;
+use crate::message::KIND_APPEND;
+use crate::message::response::decode_append_response;
+use crate::network::{RpcError, rpc_error, unreachable};
+use crate::raft_types::RaftTypes;
+use crate::transport::{AppendResponses, Peer, TransportError};
+use anabranch_types::ReplicaId;
+use futures::{Stream, StreamExt};
+use openraft::RPCTypes;
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use parking_lot::Mutex;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+use std::time::Duration;
+
+/// What went into an append stream so far.
+#[derive(Debug)]
+pub(crate) struct StreamState {
+    confirmations: Confirmations,
+    pending_purge: PendingPurge,
+    /// What has no answer yet, oldest first.
+    outstanding: Mutex<VecDeque<Outstanding>>,
+    /// Nothing more will be sent.
+    ended: AtomicBool,
+}
+
+#[derive(Debug)]
+struct Outstanding {
+    sent: Sent,
+    has_entries: bool,
+}
+
+impl StreamState {
+    pub(crate) fn new(confirmations: Confirmations, pending_purge: PendingPurge) -> Arc<Self> {
+        Arc::new(StreamState {
+            confirmations,
+            pending_purge,
+            outstanding: Mutex::default(),
+            ended: AtomicBool::new(false),
+        })
+    }
+
+    /// `input`, noted as it is taken.
+    pub(crate) fn track<S>(self: &Arc<Self>, mut input: S) -> impl Stream<Item = S::Item> + use<S>
+    where
+        S: Stream<Item = AppendEntriesRequest<RaftTypes>> + Unpin,
+    {
+        let state = Arc::clone(self);
+        futures::stream::poll_fn(move |context| {
+            let next = input.poll_next_unpin(context);
+            if let Poll::Ready(item) = &next {
+                match item {
+                    Some(request) => {
+                        let sent = state.confirmations.send(request.vote.leader_id.term);
+                        let has_entries = !request.entries.is_empty();
+                        state.outstanding.lock().push_back(Outstanding { sent, has_entries });
+                    }
+                    None => state.ended.store(true, Ordering::Relaxed),
+                }
+            }
+            next
+        })
+    }
+
+    /// The answer to the oldest message without one has come.
+    fn pop_oldest(&self) -> Option<Outstanding> {
+        self.outstanding.lock().pop_front()
+    }
+
+    fn has_outstanding(&self) -> bool {
+        !self.outstanding.lock().is_empty()
+    }
+
+    fn is_complete(&self) -> bool {
+        self.ended.load(Ordering::Relaxed) && !self.has_outstanding()
+    }
+}
+
+/// The stream ended before its time.
+#[derive(Debug, thiserror::Error)]
+#[error("the append stream to {0} broke off")]
+struct StreamBroken(Peer);
+
+/// The stream is ended, so that the log can be purged.
+#[derive(Debug, thiserror::Error)]
+#[error("{0} is too slow for a log that is crowded, and gets a snapshot")]
+struct TooSlow(Peer);
+
+struct ResponseReader {
+    responses: AppendResponses,
+    state: Arc<StreamState>,
+    replica: ReplicaId,
+    peer: Peer,
+    timeout: Duration,
+}
+
+/// Reads `responses`. The stream ends with the first that is an error, and after the last message's.
+///
+/// A message may stay unanswered for `timeout`, and up to twice that while others are answered.
+/// openraft's own limit, three quarters of a heartbeat, is too short: an answer waits for the
+/// follower's disk, whose syncs alone take as long on a busy machine.
+pub(crate) fn read_responses(
+    responses: AppendResponses,
+    state: Arc<StreamState>,
+    replica: ReplicaId,
+    peer: Peer,
+    timeout: Duration,
+) -> impl Stream<Item = Result<StreamAppendResult<RaftTypes>, RpcError>> {
+    let reader = ResponseReader { responses, state, replica, peer, timeout };
+    futures::stream::unfold(Some(reader), |reader| async {
+        let mut reader = reader?;
+        let response = reader.next().await?;
+        let continues = matches!(response, Ok(Ok(_)));
+        Some((response, continues.then_some(reader)))
+    })
+}
+
+impl ResponseReader {
+    async fn next(&mut self) -> Option<Result<StreamAppendResult<RaftTypes>, RpcError>> {
+        loop {
+            let had_outstanding = self.state.has_outstanding();
+            match tokio::time::timeout(self.timeout, self.responses.next()).await {
+                Ok(Some(Ok(bytes))) => {
+                    let message = self.state.pop_oldest();
+                    let response = decode_append_response(bytes, KIND_APPEND).map_err(unreachable);
+                    if let (Some(Outstanding { sent, has_entries }), Ok(Ok(matched))) = (message, &response) {
+                        self.state.confirmations.followed(self.peer.replica.0, sent);
+                        if has_entries && self.state.pending_purge.abandons(matched.as_ref().map(|id| id.index)) {
+                            return Some(Err(unreachable(TooSlow(self.peer))));
+                        }
+                    }
+                    return Some(response);
+                }
+                Ok(Some(Err(transport_error))) => {
+                    return Some(Err(rpc_error(self.replica, RPCTypes::AppendEntries, transport_error)));
+                }
+                Ok(None) if self.state.is_complete() => return None,
+                Ok(None) => return Some(Err(unreachable(StreamBroken(self.peer)))),
+                Err(_) if had_outstanding => {
+                    let error = TransportError::Timeout { peer: self.peer, within: self.timeout };
+                    return Some(Err(rpc_error(self.replica, RPCTypes::AppendEntries, error)));
+                }
+                Err(_) => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! Messages about snapshots, read and written again, for `fuzzing.rs`.
+
+use super::message::{decode_fetch, decode_offer, decode_offer_response, fetch, offer, offer_response};
+use crate::message::MessageError;
+use bytes::Bytes;
+
+pub(crate) fn reencode_offer(bytes: &Bytes) -> Result<Bytes, MessageError> {
+    decode_offer(bytes.clone()).map(|(envelope, made)| offer(envelope, &made))
+}
+
+pub(crate) fn reencode_offer_response(bytes: &Bytes) -> Result<Bytes, MessageError> {
+    decode_offer_response(bytes.clone()).map(|response| offer_response(&response))
+}
+
+pub(crate) fn reencode_fetch(bytes: &Bytes) -> Result<Bytes, MessageError> {
+    decode_fetch(bytes.clone()).map(|(envelope, made)| fetch(envelope, &made))
+}
