@@ -101,7 +101,7 @@ def a_directory_that_lost_all_but_its_identity_is_not_begun_anew(start_node):
     done = _run("dev", "--listen", "127.0.0.1:0", "--tls-listen", "127.0.0.1:0", "--data-dir", str(node.data_dir))
     assert done.returncode == 1
     assert "has lost the catalog of a cluster that exists" in done.stderr
-    assert "a node that is the whole cluster needs its data directory from a backup" in done.stderr
+    assert "restore the data directory from a backup if this is a single-node cluster" in done.stderr
 
 
 def an_ephemeral_node_leaves_nothing_behind(tmp_path):

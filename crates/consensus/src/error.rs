@@ -12,7 +12,7 @@ pub struct MachineError(pub String);
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// Timeouts or sizes do not fit together.
-    #[error("group options do not fit together: {0}")]
+    #[error("invalid group options: {0}")]
     Options(String),
     /// Its log or state could not be read.
     #[error("group {group} could not be started: {reason}")]
@@ -36,7 +36,7 @@ pub enum StartError {
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ProposeError {
     /// Certainly not appended: another replica leads, or none does.
-    #[error("this replica does not lead; leader: {leader:?}")]
+    #[error("this replica is not the leader (leader: {leader:?})")]
     NotLeader {
         /// Who leads, as far as known.
         leader: Option<ReplicaId>,
@@ -64,7 +64,7 @@ pub struct LogFull {
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum BarrierError {
     /// Another replica leads, or none does.
-    #[error("this replica does not lead; leader: {leader:?}")]
+    #[error("this replica is not the leader (leader: {leader:?})")]
     NotLeader {
         /// Who leads, as far as known.
         leader: Option<ReplicaId>,
@@ -81,19 +81,19 @@ pub enum BarrierError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
     /// Another replica leads, or none does.
-    #[error("this replica does not lead; leader: {leader:?}")]
+    #[error("this replica is not the leader (leader: {leader:?})")]
     NotLeader {
         /// Who leads, as far as known.
         leader: Option<ReplicaId>,
     },
     /// Only a voter can lead.
-    #[error("replica {replica} has no vote")]
+    #[error("replica {replica} is not a voter")]
     NotVoter {
         /// Who was to lead.
         replica: ReplicaId,
     },
     /// It would keep proposals waiting while it catches up.
-    #[error("replica {replica} lacks {lag_entries} entries")]
+    #[error("replica {replica} is {lag_entries} entries behind")]
     Behind {
         /// Who was to lead.
         replica: ReplicaId,
@@ -101,7 +101,7 @@ pub enum TransferError {
         lag_entries: u64,
     },
     /// It was begun; somebody else leads now, or nobody yet.
-    #[error("replica {replica} did not take over; leader: {leader:?}")]
+    #[error("replica {replica} did not become the leader (leader: {leader:?})")]
     Failed {
         /// Who was to lead.
         replica: ReplicaId,
@@ -114,13 +114,13 @@ pub enum TransferError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MembersError {
     /// Certainly not changed: another replica leads, or none does.
-    #[error("this replica does not lead; leader: {leader:?}")]
+    #[error("this replica is not the leader (leader: {leader:?})")]
     NotLeader {
         /// Who leads, as far as known.
         leader: Option<ReplicaId>,
     },
     /// Certainly not changed: a new voter has not caught up.
-    #[error("replica {replica} lacks {lag_entries} entries")]
+    #[error("replica {replica} is {lag_entries} entries behind")]
     Behind {
         /// Who was to vote.
         replica: ReplicaId,
@@ -128,7 +128,7 @@ pub enum MembersError {
         lag_entries: u64,
     },
     /// Certainly not changed: another change is under way, or no such replica was added.
-    #[error("members stay as they are: {reason}")]
+    #[error("membership change rejected: {reason}")]
     Rejected {
         /// Why.
         reason: String,

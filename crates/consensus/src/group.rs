@@ -259,7 +259,7 @@ impl<M: Machine> Group<M> {
     /// not when done: [`GroupStatus::flushed_index`] tells.
     pub async fn request_flush(&self) {
         if let Err(error) = self.raft.trigger().snapshot().await {
-            tracing::warn!(group = %self.id, %error, "flush request found the group stopped");
+            tracing::warn!(group = %self.id, %error, "cannot request a flush: the group has stopped");
         }
     }
 
@@ -276,7 +276,7 @@ impl<M: Machine> Group<M> {
         let wanted = flushed.filter(|_| purged < flushed && self.log.is_long());
         let Some(upto) = self.pending_purge.request(purged, wanted, self.log.is_under_pressure()) else { return };
         if let Err(error) = self.raft.trigger().purge_log(upto).await {
-            tracing::warn!(group = %self.id, %error, "purge request found the group stopped");
+            tracing::warn!(group = %self.id, %error, "cannot request a purge: the group has stopped");
         }
     }
 
@@ -297,7 +297,7 @@ impl<M: Machine> Group<M> {
                 Err(LogError::Full(_)) if self.in_flight.admit_into_full_log(bytes) => return Ok(admission),
                 Err(LogError::Full(reason)) => {
                     drop(admission);
-                    tracing::warn!(group = %self.id, reason, "the leader's entries wait for room in the log");
+                    tracing::warn!(group = %self.id, reason, "replication is waiting for space in the log");
                 }
                 Err(error) => return Err(error.to_string()),
             }

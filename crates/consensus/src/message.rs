@@ -38,7 +38,7 @@ pub enum MessageError {
         found: u8,
     },
     /// It came as something that it is not.
-    #[error("message is of kind {found} but came as kind {expected}")]
+    #[error("message has kind {found}, expected kind {expected}")]
     Kind {
         /// What it says that it is.
         found: u8,
@@ -46,7 +46,7 @@ pub enum MessageError {
         expected: u8,
     },
     /// One of its entries does not parse.
-    #[error("message holds an entry that this build does not read: {0}")]
+    #[error("message contains an invalid entry: {0}")]
     Entry(String),
     /// Bytes are missing, left over, or make no sense.
     #[error("message is malformed: {0}")]
@@ -106,13 +106,13 @@ pub(crate) fn append_request(envelope: Envelope, kind: u8, request: AppendEntrie
     put_vote(&mut out, &request.vote);
     put_optional(&mut out, request.prev_log_id.as_ref());
     put_optional(&mut out, request.leader_commit.as_ref());
-    out.put_u32_le(u32::try_from(request.entries.len()).expect("a message holds at most some thousand entries"));
+    out.put_u32_le(u32::try_from(request.entries.len()).expect("a message has at most a few thousand entries"));
     let mut bodies = Vec::with_capacity(request.entries.len());
     for entry in request.entries {
         let Entry { id, kind, body } = encode_entry(entry);
         out.put_u8(kind);
         put_log_id(&mut out, id);
-        out.put_u32_le(u32::try_from(body.len()).expect("an entry fits half a segment of the log"));
+        out.put_u32_le(u32::try_from(body.len()).expect("an entry is at most half a log segment"));
         if !body.is_empty() {
             bodies.push(body);
         }
@@ -165,7 +165,7 @@ fn take_entries(bytes: &mut Bytes, before: Option<&RaftLogId>) -> Result<Vec<Raf
     Ok(entries)
 }
 
-pub(crate) const TRUNCATED: MessageError = MessageError::Malformed("bytes are missing");
+pub(crate) const TRUNCATED: MessageError = MessageError::Malformed("truncated");
 
 pub(crate) fn head(envelope: Envelope, kind: u8) -> BytesMut {
     let mut out = BytesMut::with_capacity(128);
@@ -215,7 +215,11 @@ pub(crate) fn take_vote(bytes: &mut Bytes) -> Result<RaftVote, MessageError> {
 /// The vote of a leader, which is committed, or of a candidate, which is not.
 pub(crate) fn take_vote_of(bytes: &mut Bytes, leader: bool) -> Result<RaftVote, MessageError> {
     let vote = take_vote(bytes)?;
-    if vote.committed == leader { Ok(vote) } else { Err(MessageError::Malformed("a vote of the wrong stage")) }
+    if vote.committed == leader {
+        Ok(vote)
+    } else {
+        Err(MessageError::Malformed("the vote's committed flag does not match the message kind"))
+    }
 }
 
 fn put_log_id(out: &mut BytesMut, id: LogId) {
@@ -248,7 +252,7 @@ pub(crate) fn take_flag(bytes: &mut Bytes) -> Result<bool, MessageError> {
 }
 
 pub(crate) fn at_end(bytes: &Bytes) -> Result<(), MessageError> {
-    if bytes.has_remaining() { Err(MessageError::Malformed("bytes are left over")) } else { Ok(()) }
+    if bytes.has_remaining() { Err(MessageError::Malformed("trailing bytes")) } else { Ok(()) }
 }
 
 #[cfg(test)]

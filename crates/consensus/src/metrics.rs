@@ -11,12 +11,16 @@ const PIECES_REJECTED: &str = "anabranch_consensus_snapshot_pieces_refused_total
 
 /// Names and units, once at start.
 pub fn describe() {
-    describe_counter!(CREATED, Unit::Count, "copies of a group's state that were made for lagging replicas");
-    describe_counter!(INSTALLED, Unit::Count, "snapshots of other replicas that were installed");
-    describe_gauge!(INCOMING, Unit::Count, "snapshots being pulled");
-    describe_counter!(SENT, Unit::Bytes, "snapshot bytes that other nodes pulled");
-    describe_counter!(RECEIVED, Unit::Bytes, "snapshot bytes that were pulled and found good");
-    describe_counter!(PIECES_REJECTED, Unit::Count, "snapshot pieces that were damaged and pulled again");
+    describe_counter!(CREATED, Unit::Count, "Snapshots created for lagging replicas");
+    describe_counter!(INSTALLED, Unit::Count, "Snapshots installed from other replicas");
+    describe_gauge!(INCOMING, Unit::Count, "Snapshots being pulled from other nodes");
+    describe_counter!(SENT, Unit::Bytes, "Snapshot bytes sent to other nodes");
+    describe_counter!(RECEIVED, Unit::Bytes, "Snapshot bytes received and verified");
+    describe_counter!(
+        PIECES_REJECTED,
+        Unit::Count,
+        "Snapshot pieces that failed verification and were requested again"
+    );
 }
 
 pub(crate) fn snapshot_created() {

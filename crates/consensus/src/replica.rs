@@ -24,7 +24,7 @@ pub enum ReplicaError {
     #[error(transparent)]
     Message(#[from] MessageError),
     /// It is for another replica: ids are never used again (D14).
-    #[error("replica {target} of group {group} was asked, this is replica {this} of group {this_group}")]
+    #[error("message for replica {target} of group {group} reached replica {this} of group {this_group}")]
     NotThisReplica {
         /// The group it is for.
         group: GroupId,
@@ -36,16 +36,16 @@ pub enum ReplicaError {
         this: ReplicaId,
     },
     /// Votes are not granted so soon after a restart (D1).
-    #[error("this replica restarted and keeps out of elections for another {left:?}")]
+    #[error("this replica just restarted and will not vote for another {left:?}")]
     JustStarted {
         /// For how much longer.
         left: Duration,
     },
     /// The node is not set up to move snapshots.
-    #[error("this node moves no snapshots")]
+    #[error("snapshot transfer is not enabled on this node")]
     NoSnapshots,
     /// The snapshot, or that part of it, is not here.
-    #[error("no such piece of a snapshot: {reason}")]
+    #[error("snapshot piece not found: {reason}")]
     NoSuchPiece {
         /// Why.
         reason: String,

@@ -122,7 +122,7 @@ pub enum TransportError {
         reason: String,
     },
     /// No answer in time.
-    #[error("{peer} has not answered within {within:?}")]
+    #[error("{peer} did not respond within {within:?}")]
     Timeout {
         /// Whom it was for.
         peer: Peer,
@@ -130,7 +130,7 @@ pub enum TransportError {
         within: Duration,
     },
     /// [`crate::ReplicaError`], as the other side said it, or its node knows no such replica.
-    #[error("{peer} refused: {reason}")]
+    #[error("{peer} rejected the request: {reason}")]
     Rejected {
         /// Whom it was for.
         peer: Peer,

@@ -114,7 +114,7 @@ impl KeyFile {
         let unavailable = |reason: String| Err(KmsError::Unavailable { reason });
         match tokio::time::timeout(READ_WITHIN, call).await {
             Ok(result) => result.unwrap_or_else(|error| unavailable(error.to_string())),
-            Err(_) => unavailable(format!("{} was not read within {READ_WITHIN:?}", self.path.display())),
+            Err(_) => unavailable(format!("reading {} timed out after {READ_WITHIN:?}", self.path.display())),
         }
     }
 }
@@ -181,7 +181,7 @@ mod tests {
         assert_eq!(fs::metadata(first.path()).expect("there").permissions().mode() & 0o777, 0o600);
         second.create_if_missing().expect("found");
         assert_eq!(fs::read_to_string(second.path()).expect("there"), text);
-        assert_eq!(fs::read_dir(scratch.path()).expect("listed").count(), 1, "nothing is left beside it");
+        assert_eq!(fs::read_dir(scratch.path()).expect("listed").count(), 1, "no temporary file is left");
         let wrapped = first.generate_data_key(&service_key(), STREAM).await.expect("a key of this name");
         assert_eq!(
             first.unwrap_data_key(&wrapped, STREAM).await.expect("its own"),
@@ -228,7 +228,7 @@ mod tests {
             };
             let outcome = tokio::select! {
                 outcome = call => outcome,
-                () = deadline => panic!("it is waited for"),
+                () = deadline => panic!("the read did not time out"),
             };
             assert!(matches!(outcome, Err(KmsError::Unavailable { .. })), "{outcome:?}");
         }

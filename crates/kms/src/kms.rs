@@ -37,7 +37,7 @@ pub trait Kms: Send + Sync + Debug + 'static {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KmsError {
     /// No master key is called so.
-    #[error("there is no master key {key}: {reason}")]
+    #[error("master key {key} not found: {reason}")]
     NotFound {
         /// What was asked for.
         key: KmsKeyId,
@@ -51,7 +51,7 @@ pub enum KmsError {
         key: KmsKeyId,
     },
     /// The data key was wrapped by a master key that is not here, or not by this one.
-    #[error("the data key cannot be unwrapped by master key {key}: {reason}")]
+    #[error("cannot unwrap the data key with master key {key}: {reason}")]
     AccessDenied {
         /// The master key that is named.
         key: KmsKeyId,
@@ -59,7 +59,7 @@ pub enum KmsError {
         reason: String,
     },
     /// The keeper cannot be asked now.
-    #[error("the keeper of master keys does not answer: {reason}")]
+    #[error("master keys are unavailable: {reason}")]
     Unavailable {
         /// Why.
         reason: String,

@@ -61,7 +61,7 @@ impl MasterKeys {
             }
             if !has_head {
                 if line != HEAD {
-                    return Err(broken("the first line is `anabranch-keys 1`"));
+                    return Err(broken("the first line must be `anabranch-keys 1`"));
                 }
                 has_head = true;
                 continue;
@@ -70,7 +70,7 @@ impl MasterKeys {
             let own = [key.id.as_str().to_owned()].into_iter().chain(key.aliases.iter().cloned());
             for name in own {
                 if !names.insert(name) {
-                    return Err(broken("an id or an alias is there twice"));
+                    return Err(broken("duplicate key id or alias"));
                 }
             }
             keys.push(key);
@@ -106,7 +106,7 @@ impl MasterKeys {
         let called = local_name(name.as_str());
         let named = self.0.iter().find(|key| key.id.as_str() == called || key.aliases.iter().any(|own| own == called));
         let Some(key) = named else {
-            return Err(KmsError::NotFound { key: name.clone(), reason: "the key file has none such".to_owned() });
+            return Err(KmsError::NotFound { key: name.clone(), reason: "it is not in the key file".to_owned() });
         };
         if !key.is_enabled {
             return Err(KmsError::Disabled { key: name.clone() });
@@ -118,12 +118,17 @@ impl MasterKeys {
     pub(crate) fn unwrap_data_key(&self, wrapped: &WrappedKey, stream: StreamUid) -> Result<DataKey, KmsError> {
         let master = &wrapped.master;
         let denied = |reason: &str| KmsError::AccessDenied { key: master.clone(), reason: reason.to_owned() };
-        let key = self.0.iter().find(|key| key.id == *master).ok_or_else(|| denied("the key file has none such"))?;
+        let key = self.0.iter().find(|key| key.id == *master).ok_or_else(|| denied("it is not in the key file"))?;
         if !key.is_enabled {
             return Err(KmsError::Disabled { key: master.clone() });
         }
         let opened = key.open(&wrapped.bytes, stream);
-        opened.ok_or_else(|| denied("it was wrapped by another key of this id, for another stream, or is damaged"))
+        opened.ok_or_else(|| {
+            denied(
+                "the wrapped key is corrupt, belongs to another stream, or was wrapped by a different secret with \
+         this id",
+            )
+        })
     }
 }
 
@@ -131,19 +136,19 @@ impl MasterKey {
     fn parse(line: &str) -> Result<Self, &'static str> {
         let mut words = line.split_whitespace();
         if words.next() != Some("key") {
-            return Err("a line is `key ID enabled|disabled SECRET ALIAS ...`");
+            return Err("a line must be `key ID enabled|disabled SECRET ALIAS ...`");
         }
-        let id = words.next().filter(|id| is_id(id)).ok_or("an id has 1 to 64 of [A-Za-z0-9-]")?;
+        let id = words.next().filter(|id| is_id(id)).ok_or("an id must have 1 to 64 characters of [A-Za-z0-9-]")?;
         let is_enabled = match words.next() {
             Some("enabled") => true,
             Some("disabled") => false,
-            Some(_) | None => return Err("a key is `enabled` or `disabled`"),
+            Some(_) | None => return Err("the state must be `enabled` or `disabled`"),
         };
         let secret = words.next().and_then(|text| base64_simd::STANDARD.decode_to_vec(text).ok());
-        let secret = secret.and_then(|bytes| bytes.try_into().ok()).ok_or("a secret has 32 bytes, in base64")?;
+        let secret = secret.and_then(|bytes| bytes.try_into().ok()).ok_or("a secret must be 32 bytes in base64")?;
         let aliases: Vec<String> = words.map(str::to_owned).collect();
         if !aliases.iter().all(|alias| alias.len() > "alias/".len() && alias.starts_with("alias/")) {
-            return Err("an alias begins with `alias/`");
+            return Err("an alias must start with `alias/`");
         }
         Ok(MasterKey { id: KmsKeyId::new(id).expect("1 to 64 characters"), is_enabled, secret, aliases })
     }

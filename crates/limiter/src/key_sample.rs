@@ -84,7 +84,7 @@ impl KeySample {
 }
 
 fn per_mille(part: usize, whole: usize) -> u32 {
-    u32::try_from(part * 1_000 / whole).expect("a part of the whole")
+    u32::try_from(part * 1_000 / whole).expect("the part does not exceed the whole")
 }
 
 /// Between two different keys, in the middle of what lies between them: the sample knows of nothing

@@ -206,7 +206,7 @@ mod tests {
         // Ten seconds' sums take a while to fade.
         assert!((3_570..=3_600).contains(&load.quiet_for.as_secs()), "{load:?}");
         let trickle = write(&mut meter, rested, 60, 50, 100, 0);
-        assert!(meter.load(trickle).quiet_for > load.quiet_for, "50 records a second are next to nothing");
+        assert!(meter.load(trickle).quiet_for > load.quiet_for, "50 records a second count as quiet");
         let busy = write(&mut meter, trickle, 10, 500, 100, 0);
         assert!(meter.load(busy).quiet_for < Duration::from_secs(1));
     }

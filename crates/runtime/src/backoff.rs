@@ -76,7 +76,7 @@ mod tests {
         let mut backoff = Backoff::new(LIMITS);
         for span_ms in [10, 20, 40, 80, 160, 320, 640, 1000, 1000] {
             let span = Duration::from_millis(span_ms);
-            let wait = backoff.next_wait(&random).expect("no end");
+            let wait = backoff.next_wait(&random).expect("waits are unlimited");
             assert!(wait >= span / 2 && wait <= span, "{wait:?} of {span:?}");
         }
     }

@@ -300,7 +300,7 @@ mod tests {
         file.read_at(0, &mut read).expect("read");
         assert_eq!(&read, b"water\0");
         file.fill(1).expect("fill");
-        assert_eq!(file.byte_len().expect("length"), (2 << 20) + 3, "it is never cut");
+        assert_eq!(file.byte_len().expect("length"), (2 << 20) + 3, "filling never truncates");
     }
 
     #[test]
@@ -315,11 +315,11 @@ mod tests {
     #[test]
     fn a_directory_is_for_its_user_only_whoever_may_read_its_parent() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        std::fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).expect("it is ours");
+        std::fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).expect("the test owns it");
         let log = dir.path().join("log");
         StdFs.create_dir_all(&log).expect("made");
-        StdFs.create_dir_all(&log).expect("it is there");
-        let mode = std::fs::metadata(&log).expect("it is there").permissions().mode();
+        StdFs.create_dir_all(&log).expect("it exists");
+        let mode = std::fs::metadata(&log).expect("it exists").permissions().mode();
         assert_eq!(mode & 0o777, 0o700);
     }
 

@@ -3,7 +3,7 @@
 //! Code above this floor never asks the operating system for any of them; lints forbid it.
 #![allow(
     clippy::disallowed_methods,
-    reason = "the real clock, randomness and tasks live here, for all others to be handed in"
+    reason = "this crate wraps the real clock, randomness and tasks for all other crates"
 )]
 
 mod backoff;

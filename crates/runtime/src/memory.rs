@@ -81,7 +81,7 @@ pub struct MemoryUse {
 
 /// The budget is used up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the node's memory for requests is used up")]
+#[error("the node's memory budget for requests is exhausted")]
 pub struct BudgetExhausted;
 
 impl MemoryBudget {
@@ -109,7 +109,7 @@ impl MemoryBudget {
     /// An empty charge, to grow.
     pub fn open(&self) -> Charge {
         let permit = Arc::clone(&self.shared.free).try_acquire_many_owned(0);
-        Charge { permit: permit.expect("none is always free"), shared: Arc::clone(&self.shared) }
+        Charge { permit: permit.expect("zero permits are always available"), shared: Arc::clone(&self.shared) }
     }
 
     /// A charge of so many bytes.

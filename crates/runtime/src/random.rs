@@ -37,7 +37,7 @@ impl Random for OsRandom {
     /// a crash does not.
     fn fill(&self, bytes: &mut [u8]) {
         if let Err(error) = OsRng.try_fill_bytes(bytes) {
-            panic!("the operating system gives no random bytes: {error}");
+            panic!("cannot get random bytes from the operating system: {error}");
         }
     }
 }

@@ -109,7 +109,7 @@ impl TaskGroup {
             group.ended(entry, on_failure, result.map(TaskOutcome::into_result));
         };
         if let Err(error) = std::thread::Builder::new().name(name.to_owned()).spawn(thread) {
-            self.inner.failed(name, on_failure, FailureCause::Error(format!("no thread: {error}")));
+            self.inner.failed(name, on_failure, FailureCause::Error(format!("cannot start a thread: {error}")));
         }
     }
 
@@ -176,7 +176,7 @@ impl Inner {
         let failure = TaskFailure { task, group: self.name, cause };
         match on_failure {
             OnFailure::ShutDown => {
-                tracing::error!(task, group = self.name, cause = %failure.cause, "task failed, the node shuts down");
+                tracing::error!(task, group = self.name, cause = %failure.cause, "task failed; shutting down the node");
                 self.first_failure.report(failure);
             }
             OnFailure::Log => {

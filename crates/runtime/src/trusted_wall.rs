@@ -58,6 +58,6 @@ mod tests {
             tokio::time::advance(Duration::from_secs(5)).await;
             wall.now(&clock);
         }
-        assert_eq!(wall.now(&clock), clock.wall(), "a clock that stays where it was set is right");
+        assert_eq!(wall.now(&clock), clock.wall(), "a steady clock is trusted again");
     }
 }

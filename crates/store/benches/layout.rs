@@ -32,9 +32,9 @@ fn main() {
         "amplification" => amplification(&flags, &dir),
         "families" => families(&flags, &dir),
         "retention" => retention(&flags, &dir),
-        _ => println!("say what to measure: amplification, families or retention"),
+        _ => println!("specify a benchmark: amplification, families or retention"),
     }
-    std::fs::remove_dir_all(&dir).expect("the directory is ours");
+    std::fs::remove_dir_all(&dir).expect("the directory can be removed");
 }
 
 struct Flags(BTreeMap<String, String>);
@@ -151,7 +151,7 @@ fn amplification(flags: &Flags, dir: &Path) {
         "buckets" => load.fill_buckets(dir),
         "levelled" => load.fill_one_family(dir, false),
         "bucket-first" => load.fill_one_family(dir, true),
-        other => println!("no layout is called {other}"),
+        other => println!("unknown layout {other}"),
     }
     let seconds = started.elapsed().as_secs_f64();
     let written = written_bytes() - before;

@@ -48,18 +48,18 @@ mod tests {
         let dir = temporary.path().join("a/b/c");
         create(&dir).expect("made");
         fs::write(dir.join("file"), "kept").expect("written");
-        create(&dir).expect("nothing to make");
+        create(&dir).expect("it already exists");
         assert_eq!(fs::read_to_string(dir.join("file")).expect("readable"), "kept");
     }
 
     #[test]
     fn directories_are_for_their_user_only_whoever_may_read_their_parent() {
         let temporary = tempfile::tempdir().expect("temporary directory");
-        fs::set_permissions(temporary.path(), Permissions::from_mode(0o755)).expect("it is ours");
+        fs::set_permissions(temporary.path(), Permissions::from_mode(0o755)).expect("the test owns it");
         let groups = temporary.path().join("groups");
         create(&groups.join("00001")).expect("made");
         for dir in [groups.clone(), groups.join("00001")] {
-            assert_eq!(fs::metadata(&dir).expect("it is there").permissions().mode() & 0o777, 0o700, "{dir:?}");
+            assert_eq!(fs::metadata(&dir).expect("it exists").permissions().mode() & 0o777, 0o700, "{dir:?}");
         }
     }
 

@@ -20,7 +20,7 @@ pub enum StoreError {
         reason: String,
     },
     /// Data on disk is not what was written.
-    #[error("damaged data found during {operation}: {reason}")]
+    #[error("corrupt data found during {operation}: {reason}")]
     Corrupt {
         /// What the store was doing.
         operation: &'static str,
@@ -36,7 +36,7 @@ pub enum StoreError {
         reason: String,
     },
     /// An earlier write or flush failed; the store must be reopened and the log replayed.
-    #[error("store refuses writes since an earlier failure: {first}")]
+    #[error("the store rejects writes after an earlier failure: {first}")]
     Failed {
         /// The failure that came first.
         first: String,
@@ -63,13 +63,13 @@ pub enum OpenError {
         dir: PathBuf,
     },
     /// There are table files but no list of which of them are live.
-    #[error("{dir} holds table files but no CURRENT file that names the manifest")]
+    #[error("{dir} holds SST files but no CURRENT file that names the manifest")]
     MissingManifest {
         /// The store's directory.
         dir: PathBuf,
     },
     /// A family with data that the store's own records do not know.
-    #[error("store in {dir} holds data in family {family}, which its records do not know")]
+    #[error("store in {dir} has an unknown column family {family}")]
     StrayFamily {
         /// The store's directory.
         dir: PathBuf,
@@ -77,7 +77,7 @@ pub enum OpenError {
         family: String,
     },
     /// A bucket on record whose family is gone.
-    #[error("store in {dir} has lost family {family} of bucket {bucket}")]
+    #[error("store in {dir} is missing column family {family} of bucket {bucket}")]
     MissingFamily {
         /// The store's directory.
         dir: PathBuf,
@@ -87,7 +87,7 @@ pub enum OpenError {
         family: String,
     },
     /// A record of the store's own, or a memory checkpoint, that does not parse.
-    #[error("store in {dir} has a damaged record: {what}")]
+    #[error("store in {dir} has a corrupt record: {what}")]
     CorruptRecord {
         /// The store's directory.
         dir: PathBuf,
@@ -103,7 +103,7 @@ pub enum OpenError {
         reason: String,
     },
     /// The engine refused what all stores of the node are to share.
-    #[error("cannot set up what stores share: {reason}")]
+    #[error("cannot create the shared RocksDB resources: {reason}")]
     SharedResources {
         /// What the engine said.
         reason: String,

@@ -34,15 +34,16 @@ pub enum StateDirsError {
         source: io::Error,
     },
     /// The file that names the directory is damaged or of a newer format (D15).
-    #[error("{path} does not name a state directory in a way that this build reads ({HEADING:?})")]
+    #[error("{path} is corrupt or from a newer build (this build reads {HEADING:?})")]
     Unreadable {
         /// The file.
         path: PathBuf,
     },
     /// The directory that counts is gone, while others are there.
     #[error(
-        "{current} holds the state but is not there, and {other} is: a node that is the whole cluster needs its data \
-         directory from a backup, any other one is to join as a new node, with an empty directory"
+        "state directory {current} is missing, although {other} exists. To recover, restore the data \
+         directory from a backup if this is a single-node cluster; otherwise join the cluster as a new node \
+         with an empty directory"
     )]
     Lost {
         /// The directory that counts.
@@ -85,7 +86,7 @@ impl StateDirs {
         }
         for other in &others {
             fs::remove_dir_all(other).map_err(|source| failed("remove", other, source))?;
-            tracing::info!(dir = %other.display(), "removed a state directory that does not count");
+            tracing::info!(dir = %other.display(), "removed a stale state directory");
         }
         Ok(current)
     }
@@ -216,7 +217,7 @@ mod tests {
     }
 
     fn shown(dirs: &StateDirs) -> String {
-        fs::read_to_string(dirs.open().expect("opens").join("state")).expect("a whole state")
+        fs::read_to_string(dirs.open().expect("opens").join("state")).expect("a complete state")
     }
 
     /// A received copy beside the state.
@@ -229,11 +230,11 @@ mod tests {
     #[test]
     fn a_copy_that_was_taken_in_counts_once_it_is_committed() {
         let (temporary, dirs) = dirs();
-        let dir = dirs.import(&received(temporary.path())).expect("taken in");
+        let dir = dirs.import(&received(temporary.path())).expect("imported");
         dirs.commit(&dir).expect("committed");
         assert_eq!(shown(&dirs), "new");
         assert!(!temporary.path().join("00001").exists(), "the old state is removed");
-        let next = dirs.import(&received(temporary.path())).expect("taken in");
+        let next = dirs.import(&received(temporary.path())).expect("imported");
         assert_ne!(next, dir);
         dirs.commit(&next).expect("committed");
         assert_eq!((shown(&dirs).as_str(), dirs.open().expect("opens")), ("new", next));
@@ -246,7 +247,7 @@ mod tests {
             let (temporary, dirs) = dirs();
             let copy = received(temporary.path());
             if steps >= 1 {
-                let dir = dirs.import(&copy).expect("taken in");
+                let dir = dirs.import(&copy).expect("imported");
                 let name = content(dir.file_name().expect("named").to_str().expect("text"));
                 let written = match steps {
                     1 => None,
@@ -258,10 +259,10 @@ mod tests {
                 }
             }
             assert_eq!(shown(&dirs), "old", "after {steps} steps");
-            assert!(!temporary.path().join("00001.1").exists(), "what does not count is removed");
+            assert!(!temporary.path().join("00001.1").exists(), "the stale directory is removed");
             // And the next copy finds its way.
             let copy = if copy.exists() { copy } else { received(temporary.path()) };
-            let dir = dirs.import(&copy).expect("taken in");
+            let dir = dirs.import(&copy).expect("imported");
             dirs.commit(&dir).expect("committed");
             assert_eq!(shown(&dirs), "new");
         }
@@ -270,9 +271,10 @@ mod tests {
     #[test]
     fn a_replaced_state_is_not_removed_before_its_replacement_is_known_to_be_durable() {
         let (temporary, dirs) = dirs();
-        let dir = dirs.import(&received(temporary.path())).expect("taken in");
+        let dir = dirs.import(&received(temporary.path())).expect("imported");
         dirs.commit(&dir).expect("committed");
-        let error = dirs.open_with(|_| Err(io::Error::other("the disk is away"))).expect_err("nothing is known");
+        let error =
+            dirs.open_with(|_| Err(io::Error::other("injected sync failure"))).expect_err("durability is unknown");
         assert!(matches!(error, StateDirsError::Io { .. }), "{error}");
         assert!(temporary.path().join("00001").exists());
         assert_eq!(shown(&dirs), "new");
@@ -311,7 +313,7 @@ mod tests {
         for other in ["00001.incoming", "00001.outgoing", "00002", "00002.1", "000011"] {
             state(&temporary.path().join(other), "other");
         }
-        let dir = dirs.import(&received(temporary.path())).expect("taken in");
+        let dir = dirs.import(&received(temporary.path())).expect("imported");
         dirs.commit(&dir).expect("committed");
         assert_eq!(shown(&dirs), "new");
         for other in ["00001.incoming", "00001.outgoing", "00002", "00002.1", "000011"] {

@@ -1,6 +1,6 @@
 //! A process that is killed keeps every flush it was told of, and a prefix of the rest (I1).
 
-#![allow(clippy::print_stdout, reason = "the victim tells its parent what it flushed")]
+#![allow(clippy::print_stdout, reason = "the child process reports its flushes on stdout")]
 
 use std::io::{BufRead, BufReader};
 use std::ops::ControlFlow;
@@ -85,7 +85,7 @@ fn a_killed_process_keeps_every_flush() {
         let flushed = kill_after_flushes(temporary.path(), flushes);
         let store = open(temporary.path());
         let applied = applied(&store);
-        assert!(applied >= flushed, "told that {flushed} was flushed, found {applied}");
+        assert!(applied >= flushed, "{flushed} was reported as flushed, but found {applied}");
         if applied == 0 {
             continue;
         }

@@ -1,6 +1,6 @@
 //! A copy of another replica's store takes the place of this one's.
 
-#![allow(clippy::unwrap_used, reason = "tests say what they expect bluntly")]
+#![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ fn get(store: &dyn Store, key: &str) -> Option<String> {
     let text =
         |family| store.get(family, key.as_bytes()).unwrap().map(|value| String::from_utf8(value.to_vec()).unwrap());
     let (meta, bucket) = (text(Family::Meta), text(Family::Bucket(1)));
-    assert_eq!(meta, bucket, "both families are of one moment");
+    assert_eq!(meta, bucket, "both column families are from the same point in time");
     meta
 }
 
@@ -35,7 +35,7 @@ fn copy(dir: &Path) -> std::path::PathBuf {
     let other = provider(dir, "other").open().unwrap();
     put(&*other, "who", "new");
     let copy = dir.join("copy");
-    assert_eq!(other.checkpoint(&copy, b"who", &|| true).unwrap().unwrap(), "new", "it says what the copy holds");
+    assert_eq!(other.checkpoint(&copy, b"who", &|| true).unwrap().unwrap(), "new", "it returns the row of the copy");
     copy
 }
 
@@ -79,7 +79,7 @@ fn what_is_taken_in_and_not_committed_leaves_the_old_store() {
     drop((imported, old, provider_before));
     let after = provider(temporary.path(), "00001").open().unwrap();
     assert_eq!(get(&*after, "who").as_deref(), Some("old"));
-    assert!(!temporary.path().join("00001.1").exists(), "what was not committed is removed");
+    assert!(!temporary.path().join("00001.1").exists(), "the uncommitted import is removed");
 }
 
 #[test]

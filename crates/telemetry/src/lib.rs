@@ -37,7 +37,7 @@ pub enum TelemetryError {
     LogFilter(#[from] InvalidLogFilter),
     /// There is no exporter to the collector, for example because this machine trusts no
     /// certificates.
-    #[error("no traces can be sent to {endpoint}: {reason}")]
+    #[error("cannot export traces to {endpoint}: {reason}")]
     Exporter {
         /// The collector.
         endpoint: OtlpEndpoint,

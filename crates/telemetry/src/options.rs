@@ -34,7 +34,7 @@ pub enum LogFormat {
 
 /// The text names no log format.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a log format is text or json, not {0:?}")]
+#[error("the log format must be text or json, not {0:?}")]
 pub struct UnknownLogFormat(pub String);
 
 impl FromStr for LogFormat {

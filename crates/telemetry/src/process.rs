@@ -11,17 +11,17 @@ use std::fs;
 pub(crate) fn render() -> String {
     let mut text = String::new();
     if let Ok(status) = fs::read_to_string("/proc/self/status") {
-        gauge(&mut text, "process_resident_memory_bytes", "Memory in use, in bytes.", resident_bytes(&status));
+        gauge(&mut text, "process_resident_memory_bytes", "Resident memory, in bytes.", resident_bytes(&status));
         gauge(&mut text, "process_threads", "Threads of the process.", number_after(&status, "Threads:"));
     }
     if let Ok(stat) = fs::read_to_string("/proc/self/stat") {
         let ticks_per_second = rustix::param::clock_ticks_per_second();
         let seconds = cpu_ticks(&stat).map(|ticks| ticks as f64 / ticks_per_second.max(1) as f64);
-        sample(&mut text, "process_cpu_seconds_total", "Processor time used, in seconds.", "counter", seconds);
+        sample(&mut text, "process_cpu_seconds_total", "CPU time used, in seconds.", "counter", seconds);
     }
     if let Ok(limits) = fs::read_to_string("/proc/self/limits") {
         let limit = number_after(&limits, "Max open files");
-        gauge(&mut text, "process_max_fds", "The most file descriptors that may be open.", limit);
+        gauge(&mut text, "process_max_fds", "Limit on open file descriptors.", limit);
     }
     if let Ok(descriptors) = fs::read_dir("/proc/self/fd") {
         // The listing itself holds one open.

@@ -1,6 +1,6 @@
 //! Telemetry is started once per process, so all that needs the process's own is one story.
 
-#![allow(clippy::disallowed_methods, reason = "the promise is about real time")]
+#![allow(clippy::disallowed_methods, reason = "the test checks a real-time deadline")]
 
 use anabranch_telemetry::{LogFormat, TelemetryError, TelemetryOptions};
 

@@ -62,7 +62,7 @@ pub struct StreamArn {
 
 /// The text is not a stream's ARN.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("not the arn of a stream")]
+#[error("not a valid stream ARN")]
 pub struct InvalidArn;
 
 impl StreamArn {
@@ -106,7 +106,7 @@ pub struct ConsumerArn {
 
 /// The text is not a consumer's ARN.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("not the arn of a stream's consumer")]
+#[error("not a valid consumer ARN")]
 pub struct InvalidConsumerArn;
 
 impl ConsumerArn {

@@ -64,8 +64,8 @@ pub struct Incarnation(pub u128);
 
 /// What to do when a data directory has lost something; part of each message that says so. The others of a
 /// cluster count on all that a node has acknowledged and voted for, of which a backup lacks the newest (I1).
-pub const DATA_LOSS_REMEDY: &str = "a node that is the whole cluster needs its data directory from a backup, \
-    any other one is to join as a new node, with an empty directory";
+pub const DATA_LOSS_REMEDY: &str = "restore the data directory from a backup if this is a single-node cluster; otherwise join the cluster as a \
+ new node with an empty directory";
 
 macro_rules! hex128 {
     ($($name:ident),*) => {$(

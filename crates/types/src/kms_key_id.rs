@@ -10,7 +10,7 @@ pub struct KmsKeyId(Arc<str>);
 
 /// The text names no key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the id of a key has 1 to {} characters, not {characters}", KmsKeyId::CHARACTERS_MAX)]
+#[error("a key id must have 1 to {} characters, not {characters}", KmsKeyId::CHARACTERS_MAX)]
 pub struct InvalidKmsKeyId {
     /// How many characters the refused text has.
     pub characters: usize,

@@ -9,7 +9,7 @@ pub struct StreamName(Arc<str>);
 
 /// The text is not a stream name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a stream name has 1 to 128 characters of [a-zA-Z0-9_.-], not {0:?}")]
+#[error("a stream name must have 1 to 128 characters of [a-zA-Z0-9_.-], not {0:?}")]
 pub struct InvalidStreamName(pub String);
 
 impl StreamName {
@@ -37,7 +37,7 @@ pub struct ConsumerName(Arc<str>);
 
 /// The text is not a consumer's name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a consumer's name has 1 to 128 characters of [a-zA-Z0-9_.-], not {0:?}")]
+#[error("a consumer name must have 1 to 128 characters of [a-zA-Z0-9_.-], not {0:?}")]
 pub struct InvalidConsumerName(pub String);
 
 impl ConsumerName {

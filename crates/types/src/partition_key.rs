@@ -10,7 +10,7 @@ pub struct PartitionKey(String);
 
 /// The text is empty or longer than 256 characters.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a partition key has 1 to 256 characters, not {characters}")]
+#[error("a partition key must have 1 to 256 characters, not {characters}")]
 pub struct InvalidPartitionKey {
     /// How many characters the refused key has.
     pub characters: usize,

@@ -11,7 +11,7 @@ pub struct ShardId(pub u32);
 
 /// The text names no shard that could exist.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a shard id is shardId- and twelve digits")]
+#[error("a shard id must be `shardId-` followed by twelve digits")]
 pub struct InvalidShardId;
 
 impl ShardId {

@@ -18,7 +18,7 @@ pub type Tags = BTreeMap<TagKey, TagValue>;
 
 /// The text is no key of a tag.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the key of a tag has 1 to {} characters, not {characters}", TagKey::CHARACTERS_MAX)]
+#[error("a tag key must have 1 to {} characters, not {characters}", TagKey::CHARACTERS_MAX)]
 pub struct InvalidTagKey {
     /// How many characters the refused text has.
     pub characters: usize,
@@ -26,7 +26,7 @@ pub struct InvalidTagKey {
 
 /// The text is no value of a tag.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the value of a tag has at most {} characters, not {characters}", TagValue::CHARACTERS_MAX)]
+#[error("a tag value must have at most {} characters, not {characters}", TagValue::CHARACTERS_MAX)]
 pub struct InvalidTagValue {
     /// How many characters the refused text has.
     pub characters: usize,

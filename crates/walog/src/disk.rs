@@ -138,7 +138,7 @@ impl Disk {
 
     /// Turns a spare into segment `number`, whose first batch will be `first_batch`.
     fn roll(&mut self, number: u64, first_batch: u64) -> Result<Arc<dyn File>, DiskError> {
-        let spare = self.spares.pop_first().expect("a segment is begun only when a spare is ready");
+        let spare = self.spares.pop_first().expect("a segment is started only when a spare is ready");
         let (from, to) = (FileName::Spare(spare), FileName::Segment(number));
         let file = self.at("open", from, self.fs.open(&self.path(from)))?;
         let segment_bytes = self.options.segment_bytes;
@@ -179,7 +179,7 @@ impl Disk {
 
     /// Gives the room of a spare back to the disk. The caller has taken it off the account.
     pub(crate) fn remove_spare(&mut self) -> Result<(), DiskError> {
-        let spare = self.spares.pop_last().expect("a spare is removed only when one is left over");
+        let spare = self.spares.pop_last().expect("only a surplus spare is removed");
         let name = FileName::Spare(spare);
         self.at("remove", name, self.fs.remove_file(&self.path(name)))?;
         self.sync_dir()
@@ -189,7 +189,7 @@ impl Disk {
     pub(crate) fn prepare(&mut self, used_bytes: u64, bounds: Bounds) -> Result<Prepared, DiskError> {
         let (total, quota) = (self.options.segment_bytes, bounds.quota_bytes);
         if used_bytes + total > quota {
-            return Ok(Prepared::Full(format!("{used_bytes} bytes of the quota of {quota} are in use")));
+            return Ok(Prepared::Full(format!("{used_bytes} bytes are in use and the quota is {quota} bytes")));
         }
         if let Some(reason) = self.shortage(total, bounds.keep_free_bytes) {
             return Ok(Prepared::Full(reason));
@@ -218,7 +218,12 @@ impl Disk {
         }
         let available = self.fs.available_bytes(&self.dir).ok()?;
         let short = available < total + keep_free;
-        short.then(|| format!("{available} bytes of the disk are available, {total} and {keep_free} more are needed"))
+        short.then(|| {
+            format!(
+                "the disk has {available} bytes available, but a segment needs {total} and {keep_free} must stay \
+         free"
+            )
+        })
     }
 
     /// Makes a new file a spare of `total` bytes. Its room is reserved and not filled: that would write a fresh log

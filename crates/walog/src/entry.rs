@@ -73,6 +73,10 @@ impl fmt::Display for Quarantine {
             Some(group) => write!(f, "group {group} is quarantined: ")?,
             None => write!(f, "groups unknown to this log are quarantined: ")?,
         }
-        write!(f, "{} at byte {} of {}; the file is kept: {DATA_LOSS_REMEDY}", self.reason, self.position, self.file)
+        write!(
+            f,
+            "{} at byte {} of {}. The file is kept. To recover, {DATA_LOSS_REMEDY}",
+            self.reason, self.position, self.file
+        )
     }
 }

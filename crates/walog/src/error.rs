@@ -19,7 +19,7 @@ pub enum LogError {
     #[error("the log is full: {0}")]
     Full(String),
     /// The bytes on disk are not what was written. Nothing of them is served.
-    #[error("{file} is damaged at byte {position}: {reason}")]
+    #[error("{file} is corrupt at byte {position}: {reason}")]
     Corrupt {
         /// Name of the file in the log's directory.
         file: String,
@@ -32,7 +32,7 @@ pub enum LogError {
     #[error("{0}")]
     Quarantined(Box<Quarantine>),
     /// The entries were purged.
-    #[error("index {index} is purged, the first one left is {first}")]
+    #[error("index {index} is purged; the first available index is {first}")]
     Purged {
         /// The index that was asked for.
         index: u64,
@@ -40,7 +40,7 @@ pub enum LogError {
         first: u64,
     },
     /// An entry, vote or request larger than the options allow.
-    #[error("{bytes} bytes, at most {bytes_max} are allowed")]
+    #[error("{bytes} bytes exceed the limit of {bytes_max}")]
     TooLarge {
         /// What was asked for.
         bytes: u64,
@@ -77,7 +77,7 @@ pub enum OpenError {
         source: io::Error,
     },
     /// Written by a newer program (D15).
-    #[error("{path} has log format {found}, this program knows up to {known}; run the newer program")]
+    #[error("{path} has log format {found}, but this build supports up to {known}; run a newer build")]
     NewerFormat {
         /// The segment.
         path: PathBuf,
@@ -88,7 +88,8 @@ pub enum OpenError {
     },
     /// Nothing can be verified: both copies of the only segment's header are damaged.
     #[error(
-        "{path} has no readable header and no other segment vouches for it; its bytes are kept: {DATA_LOSS_REMEDY}"
+        "{path} has no readable header, nor has any other segment. The file is kept. To recover, \
+         {DATA_LOSS_REMEDY}"
     )]
     NoHeader {
         /// The segment.

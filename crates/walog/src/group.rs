@@ -114,7 +114,9 @@ impl Group {
         }
         let kept = kept?;
         match self.slot(kept.index) {
-            Some(slot) if slot.id != kept => Some(format!("truncation keeps {kept}, the entry there is {}", slot.id)),
+            Some(slot) if slot.id != kept => {
+                Some(format!("truncation keeps {kept}, but the entry at that index is {}", slot.id))
+            }
             Some(_) | None => None,
         }
     }
@@ -200,7 +202,7 @@ mod tests {
     fn a_large_purge_gives_back_the_memory_of_the_index() {
         let mut group = group_of(1..10_001);
         assert_eq!(group.purge(LogId { term: 1, index: 9_990 }).len(), 9_990);
-        assert!(group.slots.capacity() < 100, "room for {} entries", group.slots.capacity());
+        assert!(group.slots.capacity() < 100, "capacity is {} entries", group.slots.capacity());
     }
 
     #[test]
@@ -209,7 +211,7 @@ mod tests {
         group.purge(LogId { term: 1, index: 3 });
         assert!(group.truncation_error(Some(LogId { term: 1, index: 2 })).is_some());
         assert!(group.truncation_error(None).is_some());
-        assert!(group.truncation_error(Some(LogId { term: 9, index: 2 })).is_some(), "a later term is no excuse");
+        assert!(group.truncation_error(Some(LogId { term: 9, index: 2 })).is_some(), "even with a later term");
         assert!(group.truncation_error(Some(LogId { term: 7, index: 4 })).is_some());
         assert_eq!(group.truncation_error(Some(LogId { term: 1, index: 3 })), None);
         assert_eq!(group.truncate_after(Some(LogId { term: 1, index: 3 })).len(), 2);

@@ -272,7 +272,7 @@ impl GroupLog {
     fn read_slot(&self, slot: &Slot, file: Option<Arc<dyn File>>) -> Result<Entry, LogError> {
         let (position, name) = (slot.place.position, State::file_name(slot.place.segment));
         let corrupt = |reason: &str| LogError::Corrupt { file: name.clone(), position, reason: reason.to_owned() };
-        let file = file.ok_or_else(|| corrupt("the segment is not there"))?;
+        let file = file.ok_or_else(|| corrupt("the segment is missing"))?;
         let mut raw = vec![0u8; FRAME_HEADER_BYTES as usize + slot.body_bytes as usize];
         if let Err(error) = file.read_at(position, &mut raw) {
             return Err(LogError::Unreadable { file: name, position, reason: error.to_string() });
@@ -292,7 +292,7 @@ impl GroupLog {
                 Ok(Entry { id: slot.id, kind: slot.kind, body })
             }
             Some(false) => Err(self.purged_or(slot, corrupt("the checksum of the entry does not match"))),
-            None => Err(self.purged_or(slot, corrupt("there is no frame of this entry"))),
+            None => Err(self.purged_or(slot, corrupt("the entry's frame header is invalid"))),
         }
     }
 

@@ -179,7 +179,7 @@ impl Recovery<'_> {
             if end.segment > 0 && *number != end.segment + 1 {
                 any_corruption = true;
                 let place = Location { segment: end.segment + 1, position: 0 };
-                replay.unattributed(place, "the segment is not there");
+                replay.unattributed(place, "the segment is missing");
             }
             let next = found.get(&(number + 1));
             let end_ordinal = next.and_then(|next| next.header.map(|header| header.first_batch));

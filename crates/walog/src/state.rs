@@ -146,7 +146,7 @@ impl State {
         let ordinal = match kind {
             FrameKind::Roster | FrameKind::Witness => 0,
             _ => {
-                let group = self.groups.get_mut(&group).expect("frames are written of groups that exist");
+                let group = self.groups.get_mut(&group).expect("the frame's group exists");
                 group.frames += 1;
                 group.frames
             }
@@ -154,7 +154,7 @@ impl State {
         let header = FrameHeader { group, kind, ordinal, id, body_bytes: body.len() as u32 };
         let place = self.append_frame(&header, body);
         let encoded = self.pending.back().map_or(0, |batch| batch.buffer.len() as u64);
-        assert_eq!(encoded, self.cursor.batch_bytes, "what is encoded is what was placed");
+        assert_eq!(encoded, self.cursor.batch_bytes, "the encoded size matches the cursor");
         place
     }
 
@@ -204,7 +204,7 @@ impl State {
         for entry in entries {
             let (id, kind, body_bytes) = (entry.id, entry.kind, entry.body.len() as u32);
             let place = self.put(group, FrameKind::Entry(kind), id, &entry.body);
-            self.segments.get_mut(&place.segment).expect("frames lie in known segments").live += 1;
+            self.segments.get_mut(&place.segment).expect("the frame's segment exists").live += 1;
             let tick = self.cache.insert(group, id.index, u64::from(body_bytes));
             let slot = Slot { id, kind, place, body_bytes, body: Some(entry.body), tick };
             self.groups.get_mut(&group).expect("admitted").push(slot);
@@ -240,7 +240,7 @@ impl State {
     pub(crate) fn remove(&mut self, group: GroupId, done: Done) {
         self.groups.entry(group).or_default();
         self.put(group, FrameKind::Remove, LogId { term: 0, index: 0 }, &[]);
-        let removed = self.groups.insert(group, Group::default()).expect("it was there a moment ago");
+        let removed = self.groups.insert(group, Group::default()).expect("the group was inserted above");
         let slots: Vec<Slot> = removed.slots().cloned().collect();
         self.complete_with(Some(done), &slots);
         if self.unknown.is_none() {

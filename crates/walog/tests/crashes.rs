@@ -3,7 +3,7 @@
 //!
 //! `ANABRANCH_LOG_SEEDS` sets how many seeds run (500 unless set), `ANABRANCH_LOG_FIRST_SEED` where
 //! to begin: a failure names its seed.
-#![allow(clippy::print_stdout, reason = "the fault counts are what the run is read for")]
+#![allow(clippy::print_stdout, reason = "the test prints its fault counts")]
 
 mod crash_harness;
 
@@ -33,7 +33,7 @@ fn no_answered_request_is_lost_and_no_damage_is_served() {
     println!("seeds {:?}: {sum:?}", seeds());
     let least = (seeds().end - seeds().start) / SEEDS_FOR_A_FAULT;
     for (fault, count) in sum.faults.named() {
-        assert!(count >= least, "{fault}: {count}, at least {least} are needed to prove anything");
+        assert!(count >= least, "{fault} occurred {count} times, expected at least {least}");
     }
 }
 
@@ -50,9 +50,9 @@ fn is_found(bug: Bug, kinds: &[Kind]) {
         let problem = match run {
             Ok(Ok(_)) => continue,
             Ok(Err(problem)) => problem,
-            Err(_) => Problem::new(Kind::Panicked, "an invariant was asserted").at(format!("seed {seed}")),
+            Err(_) => Problem::new(Kind::Panicked, "an assertion failed").at(format!("seed {seed}")),
         };
-        assert!(kinds.contains(&problem.kind), "{bug:?} shows as something else: {problem}");
+        assert!(kinds.contains(&problem.kind), "{bug:?} caused an unexpected kind of failure: {problem}");
         return println!("{bug:?} found: {problem}");
     }
     panic!("{bug:?} was not found in {SEEDS_FOR_A_BUG} seeds");

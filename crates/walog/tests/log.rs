@@ -48,19 +48,19 @@ fn done() -> (Done, mpsc::Receiver<Result<(), LogError>>) {
 fn append(log: &GroupLog, index: u64) -> Result<(), LogError> {
     let (done, result_rx) = done();
     log.append(vec![entry(index)], done);
-    result_rx.recv().expect("an answer")
+    result_rx.recv().expect("the replica responds")
 }
 
 fn append_reserved(log: &GroupLog, index: u64) -> Result<(), LogError> {
     let (done, result_rx) = done();
     log.append_reserved(vec![entry(index)], done);
-    result_rx.recv().expect("an answer")
+    result_rx.recv().expect("the replica responds")
 }
 
 fn purge(log: &GroupLog, index: u64) -> Result<(), LogError> {
     let (done, result_rx) = done();
     log.purge(id(index), done);
-    result_rx.recv().expect("an answer")
+    result_rx.recv().expect("the replica responds")
 }
 
 #[test]
@@ -74,12 +74,12 @@ fn everything_answered_is_there_after_reopening() {
     }
     let (voted, result_rx) = done();
     one.save_vote(Bytes::from_static(b"vote"), voted);
-    result_rx.recv().expect("an answer").expect("vote");
+    result_rx.recv().expect("the replica responds").expect("vote");
     one.save_committed(id(40));
     purge(&one, 9).expect("purge");
     let (cut, result_rx) = done();
     two.truncate_after(Some(id(20)), cut);
-    result_rx.recv().expect("an answer").expect("truncate");
+    result_rx.recv().expect("the replica responds").expect("truncate");
     let (before_one, before_two) = (one.state(), two.state());
     walog.close();
 
@@ -94,7 +94,7 @@ fn everything_answered_is_there_after_reopening() {
     assert_eq!(two.read(5..6, u64::MAX).expect("read"), vec![entry(5)]);
     assert_eq!(two.read(21..30, u64::MAX).expect("read"), vec![]);
     assert_eq!(one.read(3..12, 10), Err(LogError::Purged { index: 3, first: 10 }));
-    assert_eq!(one.read(10..50, 1).expect("read").len(), 1, "at least one entry, however little is asked for");
+    assert_eq!(one.read(10..50, 1).expect("read").len(), 1, "a read returns at least one entry");
     walog.close();
 }
 
@@ -105,7 +105,7 @@ fn what_is_committed_beyond_the_log_is_not_noted() {
     let (one, two) = (walog.group(GroupId(1)), walog.group(GroupId(2)));
     append(&one, 0).expect("append");
     one.save_committed(id(5));
-    append(&two, 0).expect("append, and with it the marks of all groups");
+    append(&two, 0).expect("the append also writes the commit marks of all groups");
     walog.close();
     let walog = open(dir.path());
     assert_eq!(walog.group(GroupId(1)).state().committed, None);
@@ -119,7 +119,7 @@ fn purged_segments_are_recycled_and_votes_outlive_them() {
     let (busy, quiet) = (walog.group(GroupId(1)), walog.group(GroupId(2)));
     let (voted, result_rx) = done();
     quiet.save_vote(Bytes::from_static(b"old vote"), voted);
-    result_rx.recv().expect("an answer").expect("vote");
+    result_rx.recv().expect("the replica responds").expect("vote");
     for index in 0..400 {
         append(&busy, index).expect("append");
         if index % 10 == 9 {
@@ -141,13 +141,13 @@ fn purged_segments_are_recycled_and_votes_outlive_them() {
 fn purge_to(log: &GroupLog, upto: LogId) {
     let (done, result_rx) = done();
     log.purge(upto, done);
-    result_rx.recv().expect("an answer").expect("purge");
+    result_rx.recv().expect("the replica responds").expect("purge");
 }
 
 fn append_at(log: &GroupLog, id: LogId) {
     let (done, result_rx) = done();
     log.append(vec![Entry { id, ..entry(id.index) }], done);
-    result_rx.recv().expect("an answer").expect("append");
+    result_rx.recv().expect("the replica responds").expect("append");
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn a_log_that_is_purged_beyond_its_end_goes_on_there() {
     assert_eq!(behind.read(5_000..9_999, u64::MAX), Err(LogError::Purged { index: 5_000, first: 5_001 }));
     assert_eq!(behind.read(5_001..9_999, u64::MAX).expect("read").len(), 1);
 
-    tracing::info!("and once the segments from before the gap are gone");
+    tracing::info!("they also open after the earlier segments are recycled");
     let other = walog.group(other.id());
     for index in 0..400 {
         append(&other, index).expect("append");
@@ -226,7 +226,7 @@ fn a_log_is_crowded_once_entries_that_are_kept_take_half_of_its_quota() {
         append(&log, index).expect("append");
         index += 1;
     }
-    assert!(log.check_space().is_ok(), "there is still room");
+    assert!(log.check_space().is_ok(), "there is still space");
     assert!(walog.stats().segments >= 8, "half of a mebibyte in segments of 64 KiB: {:?}", walog.stats());
     purge(&log, index - 1).expect("purge");
     for more in 0..2 {
@@ -244,8 +244,8 @@ fn a_log_is_crowded_once_the_index_of_its_entries_takes_the_memory_for_it() {
     let log = walog.group(GroupId(1));
     let (notify, result_rx) = done();
     log.append((0..100).map(|index| Entry { id: id(index), kind: 3, body: Bytes::new() }).collect(), notify);
-    result_rx.recv().expect("an answer").expect("append");
-    assert!(log.is_under_pressure(), "by a hundred entries that take two blocks of the disk");
+    result_rx.recv().expect("the replica responds").expect("append");
+    assert!(log.is_under_pressure(), "a hundred empty entries exceed the index limit");
     purge(&log, 90).expect("purge");
     assert!(!log.is_under_pressure());
     walog.close();
@@ -287,9 +287,9 @@ fn a_segment_is_not_begun_in_the_room_that_others_need() {
     let walog = Walog::open(Arc::new(StdFs), dir.path(), short).expect("an old log opens");
     let log = walog.group(GroupId(1));
     let rejected = (0..1000).find_map(|index| append(&log, index).err()).expect("the log gets full");
-    assert!(matches!(&rejected, LogError::Full(reason) if reason.contains("more are needed")), "{rejected}");
-    let last = log.state().last.expect("some entries were taken");
-    purge(&log, last.index).expect("the reserve takes what frees room");
+    assert!(matches!(&rejected, LogError::Full(reason) if reason.contains("must stay free")), "{rejected}");
+    let last = log.state().last.expect("some entries were accepted");
+    purge(&log, last.index).expect("a purge uses the reserve");
     walog.close();
 }
 
@@ -325,12 +325,12 @@ fn purges_and_votes_go_on_in_the_room_kept_free_when_the_reserve_is_used_up() {
     for nth in 0..100u32 {
         let (voted, result_rx) = done();
         log.save_vote(Bytes::from(nth.to_le_bytes().to_vec()), voted);
-        result_rx.recv().expect("an answer").unwrap_or_else(|error| panic!("vote {nth}: {error}"));
+        result_rx.recv().expect("the replica responds").unwrap_or_else(|error| panic!("vote {nth}: {error}"));
     }
-    assert!(matches!(append(&log, index), Err(LogError::Full(_))), "entries do not use that room");
-    assert!(matches!(append_reserved(&log, index), Err(LogError::Full(_))), "nor do those let in before");
+    assert!(matches!(append(&log, index), Err(LogError::Full(_))), "entries do not use that space");
+    assert!(matches!(append_reserved(&log, index), Err(LogError::Full(_))), "admitted entries do not use it either");
     assert!(walog.stats().segments > 4, "{:?}", walog.stats());
-    purge(&log, index - 1).expect("a purge finds room");
+    purge(&log, index - 1).expect("a purge finds space");
     while append(&log, index).is_err() {
         purge(&log, index - 1).expect("purge");
     }
@@ -353,8 +353,8 @@ fn a_full_log_refuses_entries_takes_purges_and_serves_again() {
     assert!(matches!(error, LogError::Full(_)), "{error}");
     assert!(matches!(walog.stats().space, Space::Full { .. }));
     assert_eq!(walog.stats().pinning, vec![GroupId(1)]);
-    assert_eq!(log.state().last, Some(id(index - 1)), "a refused append changes nothing");
-    purge(&log, index - 1).expect("purges go on in the reserve");
+    assert_eq!(log.state().last, Some(id(index - 1)), "a rejected append changes nothing");
+    purge(&log, index - 1).expect("purges use the reserve");
     while append(&log, index).is_err() {
         purge(&log, index - 1).expect("purge");
     }
@@ -372,7 +372,7 @@ fn entries_that_were_let_in_use_the_reserve_but_leave_its_last_segment_to_purges
     while append(&log, index).is_ok() {
         index += 1;
     }
-    assert!(matches!(log.check_space(), Err(LogError::Full(_))), "whoever asks is told");
+    assert!(matches!(log.check_space(), Err(LogError::Full(_))), "the check reports a full log");
     let first = index;
     let error = loop {
         match append_reserved(&log, index) {
@@ -381,9 +381,9 @@ fn entries_that_were_let_in_use_the_reserve_but_leave_its_last_segment_to_purges
         }
     };
     assert!(matches!(error, LogError::Full(_)), "{error}");
-    assert!(index > first, "the reserve takes entries");
+    assert!(index > first, "the reserve accepts entries");
     assert_eq!(walog.stats().spares, 1, "one is left");
-    purge(&log, index - 1).expect("a purge finds room");
+    purge(&log, index - 1).expect("a purge finds space");
     while log.check_space().is_err() {
         purge(&log, index - 1).expect("purge");
     }
@@ -404,10 +404,10 @@ fn purges_and_votes_go_beyond_the_quota_when_the_reserve_is_used_up_and_it_holds
     for nth in 0..100u32 {
         let (voted, result_rx) = done();
         log.save_vote(Bytes::from(nth.to_le_bytes().to_vec()), voted);
-        result_rx.recv().expect("an answer").unwrap_or_else(|error| panic!("vote {nth}: {error}"));
+        result_rx.recv().expect("the replica responds").unwrap_or_else(|error| panic!("vote {nth}: {error}"));
     }
     assert!(walog.stats().disk_bytes > quota_bytes);
-    assert!(matches!(append_reserved(&log, index), Err(LogError::Full(_))), "entries do not follow");
+    assert!(matches!(append_reserved(&log, index), Err(LogError::Full(_))), "entries do not exceed the quota");
     while append(&log, index).is_err() {
         purge(&log, index - 1).expect("purge");
     }
@@ -438,7 +438,7 @@ fn a_removed_group_is_gone_and_may_begin_anew() {
     append(&log, 0).expect("append");
     let (removed, result_rx) = done();
     log.remove(removed);
-    result_rx.recv().expect("an answer").expect("remove");
+    result_rx.recv().expect("the replica responds").expect("remove");
     assert_eq!(walog.groups(), vec![]);
     walog.close();
     let walog = open(dir.path());
@@ -463,7 +463,7 @@ fn requests_that_wait_together_share_a_sync() {
         .collect();
     driver.step();
     for result_rx in result_rx {
-        result_rx.try_recv().expect("answered by the step").expect("append");
+        result_rx.try_recv().expect("the step completed it").expect("append");
     }
     assert_eq!(walog.stats().counters.syncs - before, 1);
 }
@@ -475,10 +475,10 @@ fn a_disk_hangs_that_finishes_nothing_for_two_seconds_and_a_slow_one_does_not() 
     let log = walog.group(GroupId(1));
     let begin = |index| log.append(vec![entry(index)], Box::new(|written| written.expect("the disk works")));
     let hangs_at = |now_s| log.hangs(Duration::from_secs(now_s));
-    assert!(!hangs_at(0) && !hangs_at(60), "nothing waits for it");
+    assert!(!hangs_at(0) && !hangs_at(60), "nothing is pending");
     for index in 0..10 {
         begin(index);
-        assert!(!hangs_at(100 + index), "each batch takes it a second");
+        assert!(!hangs_at(100 + index), "each batch takes one second");
         assert_eq!(driver.step(), Step::Wrote);
     }
 
@@ -507,7 +507,7 @@ fn an_entry_beyond_the_bound_is_refused_and_leaves_no_trace() {
     let log = walog.group(GroupId(1));
     let (notify, result_rx) = done();
     log.append(vec![entry(0), Entry { id: id(1), kind: 0, body: Bytes::from(vec![0; 20 << 10]) }], notify);
-    let error = result_rx.recv().expect("an answer");
+    let error = result_rx.recv().expect("the replica responds");
     assert_eq!(error, Err(LogError::TooLarge { bytes: 20 << 10, bytes_max: 16 << 10 }));
     assert_eq!(log.state().last, None);
     walog.close();
@@ -544,7 +544,7 @@ fn files_that_the_log_did_not_name_are_left_alone() {
     append(&walog.group(GroupId(1)), 1).expect("append");
     walog.close();
     for stray in strays {
-        assert_eq!(std::fs::read(dir.path().join(stray)).expect("it is there"), b"kept", "{stray}");
+        assert_eq!(std::fs::read(dir.path().join(stray)).expect("it exists"), b"kept", "{stray}");
     }
 }
 
@@ -584,8 +584,8 @@ fn damage_costs_the_group_it_hit_and_no_other() {
     assert!(dir.path().join("quarantined-0000000000000001.log").exists());
     let (removed, result_rx) = done();
     walog.group(GroupId(1)).remove(removed);
-    result_rx.recv().expect("an answer").expect("remove");
-    append(&walog.group(GroupId(1)), 0).expect("the group begins anew");
+    result_rx.recv().expect("the replica responds").expect("remove");
+    append(&walog.group(GroupId(1)), 0).expect("the group id can be reused");
     walog.close();
     assert_eq!(open(dir.path()).quarantined(), vec![]);
 }
@@ -607,7 +607,7 @@ fn a_newest_segment_that_was_cut_short_is_damage_for_good() {
         std::fs::write(&path, &whole[..length]).expect("write");
         if length < 48 {
             let opened = Walog::open(Arc::new(StdFs), cut.path(), options());
-            assert!(matches!(opened, Err(OpenError::NoHeader { .. })), "{length}: nothing is there to be verified");
+            assert!(matches!(opened, Err(OpenError::NoHeader { .. })), "{length}: no header is left");
             continue;
         }
         for time in 1..4 {
@@ -660,7 +660,7 @@ fn log_of(options: Options, sizes: &[usize]) -> tempfile::TempDir {
         let (done, result_rx) = done();
         let body = Bytes::from(vec![index as u8; *bytes]);
         walog.group(GroupId(1)).append(vec![Entry { id: id(index as u64), kind: 3, body }], done);
-        result_rx.recv().expect("an answer").expect("append");
+        result_rx.recv().expect("the replica responds").expect("append");
     }
     walog.close();
     dir
@@ -675,7 +675,7 @@ fn assert_stays_quarantined(dir: &Path, number: u64) {
         let quarantined: Vec<_> = walog.quarantined().iter().map(|q| q.group).collect();
         assert!(quarantined.contains(&Some(GroupId(1))), "open {time}: {quarantined:?}");
         walog.close();
-        assert!(std::fs::read(&path).expect("it is there") == bytes, "open {time} changed the segment");
+        assert!(std::fs::read(&path).expect("it exists") == bytes, "open {time} changed the segment");
     }
 }
 
@@ -738,7 +738,7 @@ fn a_witness_does_not_get_into_the_batch_that_it_is_to_prove() {
     }
     drop((walog, driver));
     corrupt_first_entry(dir.path());
-    assert_eq!(quarantined_groups(&open(dir.path())), vec![GroupId(1)], "it passes for a torn write");
+    assert_eq!(quarantined_groups(&open(dir.path())), vec![GroupId(1)], "the corruption was mistaken for a torn write");
 }
 
 #[test]
@@ -826,8 +826,8 @@ fn a_damaged_roster_costs_nobody_though_the_segments_before_it_are_no_longer_nee
     corrupt_roster(&dir.path().join("segment-0000000000000002.log"));
 
     let walog = open(dir.path());
-    assert_eq!(quarantined_groups(&walog), vec![], "later frames show that nothing of them is missing");
-    assert_eq!(walog.stats().segments, 3, "the log goes on in a new segment");
+    assert_eq!(quarantined_groups(&walog), vec![], "later frames show that nothing is missing");
+    assert_eq!(walog.stats().segments, 3, "the log continues in a new segment");
     // Nothing in the first segment is needed any more.
     for group in [one, two] {
         purge(&walog.group(group), 8).expect("purge");
@@ -874,7 +874,7 @@ fn a_damaged_roster_without_the_segment_before_it_costs_only_groups_with_entries
     assert_eq!(quarantined_groups(&walog), vec![one]);
     assert_eq!(walog.quarantined()[0].file, "segment-0000000000000002.log");
     assert_eq!(walog.group(two).state().purged, Some(id(0)));
-    append(&walog.group(two), 1).expect("the other group goes on");
+    append(&walog.group(two), 1).expect("the other group still works");
     walog.close();
 }
 
@@ -906,7 +906,7 @@ fn an_append_that_needs_a_segment_or_a_drained_queue_says_that_it_would_wait() {
     let log = walog.group(GroupId(1));
     let bodies = |count: usize| std::iter::repeat_n(16_u64 << 10, count);
     assert_eq!(walog.stats().spares, 1, "the last one is for purges");
-    assert!(!log.would_wait(bodies(1)), "it fits what is there");
+    assert!(!log.would_wait(bodies(1)), "it fits the head segment");
     assert!(log.would_wait(bodies(4)), "a segment would have to be prepared");
     while walog.stats().spares < 3 {
         assert_ne!(driver.idle(), Step::Stopped);
@@ -923,7 +923,7 @@ fn an_append_that_needs_a_segment_or_a_drained_queue_says_that_it_would_wait() {
         vec![entry(0)],
         Box::new(move |_| {
             reached.send(()).expect("the test waits");
-            held.recv().expect("the test lets go");
+            held.recv().expect("the test releases the writer");
         }),
     );
     holds.recv().expect("the writer is in the callback");
@@ -936,11 +936,11 @@ fn an_append_that_needs_a_segment_or_a_drained_queue_says_that_it_would_wait() {
     assert!(log.would_wait(std::iter::once(1)), "the queue is full");
     hold.send(()).expect("the writer waits");
     for result_rx in receivers {
-        result_rx.recv().expect("an answer").expect("append");
+        result_rx.recv().expect("the replica responds").expect("append");
     }
     assert!(!log.would_wait(std::iter::once(1)));
     walog.close();
-    assert!(!log.would_wait(bodies(40)), "a closed log answers at once");
+    assert!(!log.would_wait(bodies(40)), "a closed log fails immediately");
 }
 
 #[test]
@@ -958,9 +958,9 @@ fn a_callback_that_panics_leaves_nobody_without_an_answer() {
         })
         .collect();
     let step = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| driver.step()));
-    step.expect_err("the panic goes on");
+    step.expect_err("the panic propagates");
     for result_rx in result_rx {
-        assert!(matches!(result_rx.try_recv().expect("an answer"), Err(LogError::Poisoned(_))));
+        assert!(matches!(result_rx.try_recv().expect("the replica responds"), Err(LogError::Poisoned(_))));
     }
     assert!(matches!(append(&log, 40), Err(LogError::Poisoned(_))));
 }
@@ -1027,7 +1027,7 @@ impl File for FailingFile {
     fn sync_data(&self) -> io::Result<()> {
         // It fails once, and then says yes.
         let left = self.disk.fails_in.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
-        if left == Ok(1) { Err(io::Error::other("lost it")) } else { self.inner.sync_data() }
+        if left == Ok(1) { Err(io::Error::other("injected sync failure")) } else { self.inner.sync_data() }
     }
     fn allocate(&self, bytes: u64) -> io::Result<()> {
         if self.disk.full.load(Ordering::SeqCst) {
@@ -1057,9 +1057,12 @@ fn the_first_failed_sync_poisons_the_log_for_ever_and_says_so() {
     let (first, first_rx) = done();
     log.append(vec![entry(0)], first);
     assert_eq!(driver.step(), Step::Stopped);
-    assert!(matches!(first_rx.recv().expect("an answer"), Err(LogError::Poisoned(_))));
-    assert!(notify.recv().expect("the hook is called").contains("lost it"));
-    assert!(matches!(append(&log, 1), Err(LogError::Poisoned(_))), "the disk says yes again, the log does not");
+    assert!(matches!(first_rx.recv().expect("the replica responds"), Err(LogError::Poisoned(_))));
+    assert!(notify.recv().expect("the hook is called").contains("injected sync failure"));
+    assert!(
+        matches!(append(&log, 1), Err(LogError::Poisoned(_))),
+        "the log stays poisoned although the disk works again"
+    );
     assert!(matches!(log.read(0..1, 1), Err(LogError::Poisoned(_))));
     assert_eq!(driver.step(), Step::Stopped);
     assert!(notify.try_recv().is_err(), "the hook is called once");
@@ -1104,7 +1107,7 @@ fn a_disk_without_room_for_another_name_is_full_and_serves_again() {
         let (done, result_rx) = done();
         log.append(vec![entry(index)], done);
         assert_ne!(driver.step(), Step::Stopped);
-        result_rx.recv().expect("an answer").err().map(|error| (index, error))
+        result_rx.recv().expect("the replica responds").err().map(|error| (index, error))
     });
     let Some((index, LogError::Full(_))) = rejected else { panic!("{rejected:?}") };
     fs.names_full.store(false, Ordering::SeqCst);
@@ -1128,8 +1131,11 @@ fn a_log_with_a_segment_ready_for_entries_does_not_pass_for_full() {
     let many = (0..12).map(|index| Entry { id: id(index), kind: 3, body: Bytes::from(vec![0; 16 << 10]) });
     let (notify, result_rx) = done();
     log.append_reserved(many.collect(), notify);
-    assert!(matches!(result_rx.recv().expect("an answer"), Err(LogError::Full(_))), "more than the spares hold");
-    assert_eq!(log.check_space(), Ok(()), "others need less");
+    assert!(
+        matches!(result_rx.recv().expect("the replica responds"), Err(LogError::Full(_))),
+        "more than the spares hold"
+    );
+    assert_eq!(log.check_space(), Ok(()), "smaller appends still fit");
 }
 
 /// A log on a full disk whose last block is taken by the purge that gives up everything, and the
@@ -1145,7 +1151,7 @@ fn purged_in_the_last_block(dir: &Path, fs: &FailingDisk) -> (Walog, Driver, u64
         let (done, result_rx) = done();
         log.append(vec![entry(*index)], done);
         driver.step();
-        result_rx.recv().expect("an answer").is_err()
+        result_rx.recv().expect("the replica responds").is_err()
     });
     let index = index.expect("the log gets full");
     // The blocks that are left: of two reserved segments 15 each, and this one has none.
@@ -1157,7 +1163,7 @@ fn purged_in_the_last_block(dir: &Path, fs: &FailingDisk) -> (Walog, Driver, u64
     driver.step();
     let (voted, result_rx) = done();
     log.save_vote(Bytes::from_static(b"one too many"), voted);
-    assert!(matches!(result_rx.recv().expect("an answer"), Err(LogError::Full(_))), "{:?}", walog.stats());
+    assert!(matches!(result_rx.recv().expect("the replica responds"), Err(LogError::Full(_))), "{:?}", walog.stats());
     (walog, driver, index)
 }
 

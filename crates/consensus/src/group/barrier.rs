@@ -32,6 +32,6 @@ impl<M: Machine> Group<M> {
         let timeout = self.lease();
         tokio::time::timeout(timeout, confirmed)
             .await
-            .map_err(|_| BarrierError::Unavailable { reason: format!("no majority has answered within {timeout:?}") })
+            .map_err(|_| BarrierError::Unavailable { reason: format!("no majority responded within {timeout:?}") })
     }
 }

@@ -116,10 +116,10 @@ mod tests {
         let early = confirmations.begin_read();
         let sent = confirmations.send(3);
         let late = confirmations.begin_read();
-        assert!(!is_confirmed(&confirmations, early, &three), "nobody has answered");
+        assert!(!is_confirmed(&confirmations, early, &three), "no follower has responded");
         confirmations.followed(2, sent);
         assert!(is_confirmed(&confirmations, early, &three));
-        assert!(!is_confirmed(&confirmations, late, &three), "it had not begun");
+        assert!(!is_confirmed(&confirmations, late, &three), "the read began after the request");
     }
 
     #[test]

@@ -78,7 +78,7 @@ impl<M: Machine> Group<M> {
         successors.retain(|other| status.voters.contains(&other.replica));
         successors.sort_by_key(|other| (!other.is_responsive(), other.lag_entries));
         if tokio::time::timeout(timeout, self.hand_over_to_first_of(&successors, timeout)).await.is_err() {
-            tracing::warn!(group = %self.id(), ?timeout, "leadership not handed over in time");
+            tracing::warn!(group = %self.id(), ?timeout, "leadership transfer timed out");
         }
     }
 
@@ -91,8 +91,8 @@ impl<M: Machine> Group<M> {
             };
             drop(tokio::time::timeout(CATCH_UP_TIMEOUT, self.wait_status(is_heard)).await);
             match self.transfer_leader(successor.replica, timeout).await {
-                Ok(()) => tracing::info!(group = %self.id(), to = %successor.replica, "leadership handed over"),
-                Err(error) => tracing::warn!(group = %self.id(), %error, "leadership not handed over"),
+                Ok(()) => tracing::info!(group = %self.id(), to = %successor.replica, "leadership transferred"),
+                Err(error) => tracing::warn!(group = %self.id(), %error, "leadership transfer failed"),
             }
             if self.status().role != Role::Leader {
                 return;

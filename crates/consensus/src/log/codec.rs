@@ -132,7 +132,7 @@ pub(crate) fn decode_membership(mut bytes: Bytes) -> io::Result<RaftMembership> 
 
 /// Memberships hold a handful of replicas.
 fn count(n: usize) -> u16 {
-    u16::try_from(n).expect("a group has at most a handful of replicas")
+    u16::try_from(n).expect("a group has few replicas")
 }
 
 fn malformed(what: &str) -> io::Error {
@@ -155,7 +155,7 @@ mod tests {
         #[test]
         fn a_vote_reads_back_as_written(term: u64, replica: u64, committed: bool) {
             let vote = if committed { RaftVote::new_committed(term, replica) } else { RaftVote::new(term, replica) };
-            prop_assert_eq!(decode_vote(encode_vote(&vote)).expect("own bytes"), vote);
+            prop_assert_eq!(decode_vote(encode_vote(&vote)).expect("the encoding is valid"), vote);
         }
 
         #[test]
@@ -167,7 +167,7 @@ mod tests {
             for cut in 0..bytes.len() {
                 prop_assert!(decode_membership(bytes.slice(..cut)).is_err());
             }
-            prop_assert_eq!(decode_membership(bytes).expect("own bytes"), membership);
+            prop_assert_eq!(decode_membership(bytes).expect("the encoding is valid"), membership);
         }
 
         #[test]

@@ -91,8 +91,8 @@ mod tests {
     fn commands_wait_for_each_other_and_an_oversized_one_for_all() {
         let in_flight = InFlight::new(10_000);
         let small = in_flight.admit(1).now_or_never().expect("fits");
-        let also = in_flight.admit(3_000).now_or_never().expect("fits beside the block of the first");
-        assert!(in_flight.admit(1).now_or_never().is_none(), "a block is not left");
+        let also = in_flight.admit(3_000).now_or_never().expect("it fits in addition to the first block");
+        assert!(in_flight.admit(1).now_or_never().is_none(), "no whole block is left");
         let mut oversized = Box::pin(in_flight.admit(1 << 20));
         assert!(oversized.as_mut().now_or_never().is_none());
         drop((small, also));
@@ -106,7 +106,7 @@ mod tests {
         assert!(in_flight.admit(1).now_or_never().is_none());
         let _narrow = wide.shrunk_to(1);
         let _beside = in_flight.admit(1).now_or_never().expect("a block is left");
-        assert!(in_flight.admit(1).now_or_never().is_none(), "each has one");
+        assert!(in_flight.admit(1).now_or_never().is_none(), "each admission holds one block");
     }
 
     #[test]

@@ -65,15 +65,18 @@ mod tests {
     async fn one_purge_is_asked_for_until_it_is_done_and_only_a_crowded_log_gives_followers_up() {
         let purge = PendingPurge::new(Duration::from_secs(10), 100);
         assert_eq!(purge.request(None, Some(5), true), Some(5));
-        assert_eq!(purge.request(Some(2), Some(9), true), Some(5), "a later one would put it off");
+        assert_eq!(purge.request(Some(2), Some(9), true), Some(5), "a later index would postpone the purge");
         tokio::time::advance(Duration::from_secs(10)).await;
         assert_eq!(purge.request(Some(2), Some(9), false), Some(5));
-        assert!(!purge.abandons(Some(1)), "there is room");
+        assert!(!purge.abandons(Some(1)), "the log is not under pressure");
         assert_eq!(purge.request(Some(2), Some(9), true), Some(5));
-        assert!(purge.abandons(Some(4)) && !purge.abandons(Some(5)), "more than is purged is not to be had");
+        assert!(
+            purge.abandons(Some(4)) && !purge.abandons(Some(5)),
+            "only followers below the purge index are abandoned"
+        );
         assert_eq!(purge.request(Some(5), Some(9), true), Some(9));
         assert!(!purge.abandons(Some(1)), "the log has been purged");
-        assert_eq!(purge.request(Some(5), None, false), None, "there is room for all");
+        assert_eq!(purge.request(Some(5), None, false), None, "no purge is needed");
     }
 
     #[tokio::test(start_paused = true)]
@@ -81,12 +84,12 @@ mod tests {
         let purge = PendingPurge::new(Duration::from_secs(10), 100);
         assert_eq!(purge.request(None, Some(50), true), Some(50));
         tokio::time::advance(Duration::from_secs(5)).await;
-        assert_eq!(purge.request(None, Some(200), true), Some(100), "a flush has moved openraft's own purge there");
-        assert!(!purge.abandons(Some(60)), "it has some time left");
+        assert_eq!(purge.request(None, Some(200), true), Some(100), "a flush has advanced the automatic target");
+        assert!(!purge.abandons(Some(60)), "the wait is not over");
         tokio::time::advance(Duration::from_secs(5)).await;
         assert_eq!(purge.request(None, Some(300), true), Some(200));
         assert!(purge.abandons(Some(60)) && !purge.abandons(Some(200)));
         assert_eq!(purge.request(Some(200), Some(300), true), Some(300));
-        assert!(!purge.abandons(Some(60)), "the next purge has its own time");
+        assert!(!purge.abandons(Some(60)), "the next purge restarts the wait");
     }
 }

@@ -40,7 +40,7 @@ impl LogStorage {
     /// openraft takes every error for the end of the group. A full disk is none: the group stands
     /// still until there is room, which those who propose are warned of early (D3).
     async fn wait_for_space_or_stop(&mut self, reason: &str) -> bool {
-        tracing::warn!(group = %self.log.id(), reason, "the group waits for room in the log");
+        tracing::warn!(group = %self.log.id(), reason, "the group is waiting for space in the log");
         // A sender that is gone means that nobody needs the group any more.
         let stopped = tokio::time::timeout(FULL_RETRY, self.stopping.wait_for(|stopping| *stopping)).await;
         stopped.is_ok()
@@ -246,7 +246,7 @@ fn completion_for(waiting: &PendingAppend) -> (FullReason, Done) {
     let done: Done = Box::new(move |result| match result {
         Err(LogError::Full(reason)) => *of_done.lock() = Some(reason),
         result => {
-            let (callback, _admissions) = waiting.lock().take().expect("an append is answered once");
+            let (callback, _admissions) = waiting.lock().take().expect("an append completes once");
             callback.io_completed(result.map_err(log_failed));
         }
     });
@@ -286,7 +286,7 @@ mod tests {
         let entry = |index| Entry { id: id(index), kind: KIND_COMMAND, body: vec![0; 1000].into() };
         let (done, written) = oneshot::channel();
         walog.group(GroupId(1)).append(vec![entry(0), entry(1)], Box::new(move |result| drop(done.send(result))));
-        written.await.expect("an answer").expect("written");
+        written.await.expect("the request completes").expect("written");
         walog
     }
 

@@ -80,7 +80,7 @@ impl<M: Machine> MachineAdapter<M> {
             anabranch_runtime::blocking(move || machine.lock().apply(entries)).await.map_err(io::Error::other)?
         };
         let outcomes = outcomes.map_err(machine_failed)?;
-        assert_eq!(outcomes.len(), responders.len(), "a machine answers one outcome per entry");
+        assert_eq!(outcomes.len(), responders.len(), "a machine returns one outcome per entry");
         for (responder, outcome) in responders.into_iter().zip(outcomes) {
             if let Some(responder) = responder {
                 responder.send(outcome);
@@ -154,7 +154,7 @@ impl<M: Machine> RaftStateMachine<RaftTypes> for MachineAdapter<M> {
         data: SnapshotData,
     ) -> Result<(), io::Error> {
         let SnapshotData::Received(dir) = data else {
-            return Err(io::Error::other("a flush of this replica was to be installed on itself"));
+            return Err(io::Error::other("cannot install this replica's own flush as a snapshot"));
         };
         let machine = Arc::clone(&self.machine);
         let installed = anabranch_runtime::blocking(move || {
@@ -165,7 +165,7 @@ impl<M: Machine> RaftStateMachine<RaftTypes> for MachineAdapter<M> {
         if applied.last.map(to_raft_log_id) != meta.last_log_id {
             let (last, expected) = (applied.last, meta.last_log_id);
             return Err(io::Error::other(format!(
-                "the installed state covers {last:?}, its manifest says {expected:?}"
+                "the installed state covers {last:?}, but its manifest covers {expected:?}"
             )));
         }
         *self.durable.lock() = applied;

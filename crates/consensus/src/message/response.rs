@@ -22,7 +22,7 @@ use openraft::raft::{
     StreamAppendError, StreamAppendResult, TransferLeaderError, TransferLeaderResponse, VoteResponse,
 };
 
-const UNKNOWN_OUTCOME: MessageError = MessageError::Malformed("an outcome of unknown number");
+const UNKNOWN_OUTCOME: MessageError = MessageError::Malformed("unknown outcome code");
 
 pub(crate) fn vote_response(kind: MessageKind, response: &VoteResponse<RaftTypes>) -> Bytes {
     let mut out = head(kind.code());
@@ -72,7 +72,7 @@ pub(crate) fn decode_append_response(
         0 => Ok(take_optional(&mut bytes)?),
         1 => match take_optional(&mut bytes)? {
             Some(at) => Err(StreamAppendError::Conflict(at)),
-            None => return Err(MessageError::Malformed("a conflict without a place")),
+            None => return Err(MessageError::Malformed("conflict without a log id")),
         },
         2 => Err(StreamAppendError::HigherVote(take_vote(&mut bytes)?)),
         _ => return Err(UNKNOWN_OUTCOME),

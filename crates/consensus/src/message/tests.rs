@@ -106,7 +106,7 @@ proptest! {
     fn an_append_request_reads_back_as_written(envelope in envelopes(), request in append_requests()) {
         let bytes = append_request(envelope, KIND_APPEND, request.clone()).into_bytes();
         assert_handles_corruption(&bytes, |bytes| decode_append_request(bytes, KIND_APPEND));
-        let (envelope_in, request_in) = decode_append_request(bytes, KIND_APPEND).expect("own bytes");
+        let (envelope_in, request_in) = decode_append_request(bytes, KIND_APPEND).expect("the encoding is valid");
         prop_assert_eq!(envelope_in, envelope);
         prop_assert_eq!(request_in.vote, request.vote);
         prop_assert_eq!(request_in.prev_log_id, request.prev_log_id);
@@ -172,7 +172,7 @@ fn a_message_of_a_newer_build_is_refused_by_both_versions() {
 fn a_message_that_came_as_another_kind_is_refused() {
     let bytes = append_request(ENVELOPE, KIND_APPEND, with_entries(Vec::new())).into_bytes();
     let heartbeat = MessageKind::Heartbeat.code();
-    let error = decode_append_request(bytes, heartbeat).expect_err("it is of an append stream");
+    let error = decode_append_request(bytes, heartbeat).expect_err("it is an append request");
     assert_eq!(error, MessageError::Kind { found: 5, expected: 3 });
 }
 
@@ -181,7 +181,7 @@ fn entries_with_a_gap_or_a_falling_term_are_refused() {
     for (second_term, second_index) in [(5, 2), (5, 0), (4, 1)] {
         let request = with_entries(vec![command(5, 0, b"a"), command(second_term, second_index, b"b")]);
         let bytes = append_request(ENVELOPE, KIND_APPEND, request).into_bytes();
-        let error = decode_append_request(bytes, KIND_APPEND).expect_err("entries do not follow each other");
+        let error = decode_append_request(bytes, KIND_APPEND).expect_err("the entries are not contiguous");
         assert_eq!(error, MessageError::Malformed("entries with a gap"));
     }
 }
@@ -213,9 +213,9 @@ fn bodies_are_neither_copied_into_a_message_nor_out_of_one() {
         EntryPayload::Normal(Command { bytes: body.clone(), admission: None }),
     );
     let message = append_request(ENVELOPE, KIND_APPEND, with_entries(vec![entry]));
-    assert!(message.parts().any(|part| part.as_ptr() == body.as_ptr()), "the body is a part of its own");
+    assert!(message.parts().any(|part| part.as_ptr() == body.as_ptr()), "the body is a separate part");
     let whole = message.into_bytes();
-    let (_, request) = decode_append_request(whole.clone(), KIND_APPEND).expect("own bytes");
+    let (_, request) = decode_append_request(whole.clone(), KIND_APPEND).expect("the encoding is valid");
     let EntryPayload::Normal(command) = &request.entries[0].payload else { panic!("a command") };
     assert!(whole.as_ptr_range().contains(&command.bytes.as_ptr()), "a slice of the message");
 }

@@ -86,12 +86,12 @@ impl StreamState {
 
 /// The stream ended before its time.
 #[derive(Debug, thiserror::Error)]
-#[error("the append stream to {0} broke off")]
+#[error("the append stream to {0} ended unexpectedly")]
 struct StreamBroken(Peer);
 
 /// The stream is ended, so that the log can be purged.
 #[derive(Debug, thiserror::Error)]
-#[error("{0} is too slow for a log that is crowded, and gets a snapshot")]
+#[error("{0} lags too far behind while the log is under pressure and will get a snapshot")]
 struct TooSlow(Peer);
 
 struct ResponseReader {

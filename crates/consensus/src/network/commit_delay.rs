@@ -98,13 +98,13 @@ mod tests {
         let (requests, input) = mpsc::unbounded();
         let mut sent = Box::pin(delay_commits(input));
         requests.unbounded_send(request(None, 1)).expect("open");
-        assert_eq!(shape(sent.next().await), Some((0, 1)), "the first request asks how far the follower is");
+        assert_eq!(shape(sent.next().await), Some((0, 1)), "the first request probes the follower");
         requests.unbounded_send(request(None, 2)).expect("open");
-        assert_eq!(sent.next().now_or_never().map(shape), None, "the news wait");
+        assert_eq!(sent.next().now_or_never().map(shape), None, "the notification is delayed");
         requests.unbounded_send(request(None, 3)).expect("open");
         requests.unbounded_send(request(Some(5), 3)).expect("open");
         assert_eq!(shape(sent.next().await), Some((1, 3)));
-        assert_eq!(sent.next().now_or_never().map(shape), None, "nothing is left of them");
+        assert_eq!(sent.next().now_or_never().map(shape), None, "the notifications were superseded");
     }
 
     #[tokio::test(start_paused = true)]
@@ -116,7 +116,7 @@ mod tests {
         let since = Instant::now();
         requests.unbounded_send(request(None, 5)).expect("open");
         assert_eq!(shape(sent.next().await), Some((0, 5)));
-        assert_eq!(since.elapsed().as_millis(), WAIT_MAX.as_millis(), "and no later");
+        assert_eq!(since.elapsed().as_millis(), WAIT_MAX.as_millis(), "it is delayed no longer");
     }
 
     #[tokio::test(start_paused = true)]

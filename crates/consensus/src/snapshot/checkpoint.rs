@@ -36,7 +36,7 @@ impl Drop for CopyDir {
         if let Err(error) = fs::remove_dir_all(&self.0)
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(dir = %self.0.display(), %error, "a snapshot's files stay until the next start");
+            tracing::warn!(dir = %self.0.display(), %error, "cannot remove snapshot files; they remain until the next start");
         }
     }
 }
@@ -73,9 +73,9 @@ impl Checkpoint {
         for entry in fs::read_dir(&dir.0)? {
             let entry = entry?;
             let name = entry.file_name().into_string().ok().filter(|name| is_plain_name(name));
-            let name = name.ok_or(CheckpointError::Unusable("a file's name is not plain"))?;
+            let name = name.ok_or(CheckpointError::Unusable("a file name contains unsupported characters"))?;
             if !entry.file_type()?.is_file() {
-                return Err(CheckpointError::Unusable("there is more in it than files"));
+                return Err(CheckpointError::Unusable("it contains an entry that is not a regular file"));
             }
             files.push(checksummed(&entry.path(), name, is_wanted)?);
         }
@@ -93,7 +93,7 @@ impl Checkpoint {
     /// `InvalidInput` for what lies outside; else what the disk says.
     pub(crate) fn read(&self, part: Part, offset: u64, bytes: u32) -> io::Result<Bytes> {
         *self.used.lock() = Instant::now();
-        let outside = || io::Error::new(io::ErrorKind::InvalidInput, "the snapshot has no such bytes");
+        let outside = || io::Error::new(io::ErrorKind::InvalidInput, "the range is outside the snapshot");
         let end = offset.checked_add(u64::from(bytes)).ok_or_else(outside)?;
         match part {
             Part::Manifest if end <= self.manifest_bytes.len() as u64 => {
@@ -115,7 +115,7 @@ fn checksummed(path: &Path, name: String, is_wanted: &dyn Fn() -> bool) -> io::R
     let (mut bytes, mut piece_crcs, mut piece) = (0, Vec::new(), Vec::with_capacity(PIECE_BYTES as usize));
     loop {
         if !is_wanted() {
-            return Err(io::Error::other("nobody waits for it any more"));
+            return Err(io::Error::other("the checkpoint was cancelled"));
         }
         piece.clear();
         let read = Read::by_ref(&mut file).take(PIECE_BYTES).read_to_end(&mut piece)?;

@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum PullError {
     /// Another one is offered, or the replica stops.
-    #[error("the snapshot is not wanted any more")]
+    #[error("the snapshot is no longer needed")]
     NotWanted,
     /// The leader does not answer, or has it no more.
     #[error(transparent)]
@@ -44,13 +44,13 @@ pub(crate) enum PullError {
     #[error(transparent)]
     Manifest(#[from] ManifestError),
     /// What came is not what was offered.
-    #[error("the manifest is another snapshot's")]
+    #[error("the manifest does not match the offered snapshot")]
     WrongSnapshot,
     /// A piece kept coming damaged.
-    #[error("a piece came damaged again and again")]
+    #[error("a snapshot piece failed verification repeatedly")]
     Corrupt,
     /// It does not fit the disk.
-    #[error("the disk has no room for {bytes} bytes")]
+    #[error("not enough disk space for the remaining {bytes} bytes")]
     DiskFull {
         /// What is missing of the snapshot.
         bytes: u64,
@@ -176,7 +176,7 @@ impl Incoming {
         let staging = self.staging();
         let removed = anabranch_runtime::blocking(move || staging.remove()).await;
         if let Err(error) = removed.map_err(io::Error::other).flatten() {
-            tracing::warn!(group = %self.group, %error, "what was pulled of a snapshot stays until the next start");
+            tracing::warn!(group = %self.group, %error, "cannot remove a partly pulled snapshot; it remains until the next start");
         }
         *staged = None;
     }

@@ -141,14 +141,14 @@ impl Manifest {
         let last = applied.last.ok_or(ManifestError::Malformed("it covers no entry"))?;
         let files = take_files(&mut body)?;
         if body.has_remaining() {
-            return Err(ManifestError::Malformed("bytes are left over"));
+            return Err(ManifestError::Malformed("trailing bytes"));
         }
         let id = SnapshotId { origin, last, manifest_crc };
         Ok((Manifest { group, origin, applied, files }, id))
     }
 }
 
-const TRUNCATED: ManifestError = ManifestError::Malformed("bytes are missing");
+const TRUNCATED: ManifestError = ManifestError::Malformed("truncated");
 
 fn take_applied(body: &mut Bytes) -> Result<AppliedState, ManifestError> {
     let row_bytes = body.try_get_u32_le().map_err(|_| TRUNCATED)? as usize;
@@ -169,9 +169,10 @@ fn take_files(body: &mut Bytes) -> Result<Vec<ManifestFile>, ManifestError> {
     let mut total_bytes = 0_u64;
     for _ in 0..count {
         let file = take_file(body)?;
-        total_bytes = total_bytes.checked_add(file.bytes).ok_or(ManifestError::Malformed("the files are too long"))?;
+        total_bytes =
+            total_bytes.checked_add(file.bytes).ok_or(ManifestError::Malformed("the total file size overflows"))?;
         if !names.insert(file.name.clone()) {
-            return Err(ManifestError::Malformed("two files have one name"));
+            return Err(ManifestError::Malformed("duplicate file name"));
         }
         files.push(file);
     }
@@ -184,7 +185,7 @@ fn take_file(body: &mut Bytes) -> Result<ManifestFile, ManifestError> {
         return Err(TRUNCATED);
     }
     let name = String::from_utf8(body.split_to(name_bytes).to_vec()).ok().filter(|name| is_plain_name(name));
-    let name = name.ok_or(ManifestError::Malformed("a file name that could lead elsewhere"))?;
+    let name = name.ok_or(ManifestError::Malformed("unsafe file name"))?;
     let bytes = body.try_get_u64_le().map_err(|_| TRUNCATED)?;
     let whole = body.try_get_u32_le().map_err(|_| TRUNCATED)?;
     let pieces = usize::try_from(bytes.div_ceil(PIECE_BYTES)).map_err(|_| TRUNCATED)?;
@@ -194,7 +195,7 @@ fn take_file(body: &mut Bytes) -> Result<ManifestFile, ManifestError> {
     let piece_crcs = (0..pieces).map(|_| body.get_u32_le()).collect();
     let file = ManifestFile { name, bytes, piece_crcs };
     if file.crc() != whole {
-        return Err(ManifestError::Malformed("the checksums of a file contradict each other"));
+        return Err(ManifestError::Malformed("a file's checksum does not match its piece checksums"));
     }
     Ok(file)
 }
@@ -204,7 +205,11 @@ fn take_file(body: &mut Bytes) -> Result<ManifestFile, ManifestError> {
 pub(crate) fn reencode(bytes: &Bytes) -> Option<Bytes> {
     let (manifest, id) = Manifest::decode(bytes).ok()?;
     let pieces = manifest.files.iter().flat_map(|file| (0..file.piece_crcs.len()).map(|number| file.piece(number)));
-    assert_eq!(pieces.map(|(_, bytes)| bytes).sum::<u64>(), manifest.total_bytes(), "pieces make up {id}");
+    assert_eq!(
+        pieces.map(|(_, bytes)| bytes).sum::<u64>(),
+        manifest.total_bytes(),
+        "the pieces add up to snapshot {id}"
+    );
     Some(manifest.encode())
 }
 

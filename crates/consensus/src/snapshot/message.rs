@@ -94,14 +94,14 @@ pub(crate) fn decode_offer(mut bytes: Bytes) -> Result<(Envelope, Offer), Messag
     let total_bytes = bytes.try_get_u64_le().map_err(|_| TRUNCATED)?;
     at_end(&bytes)?;
     if u64::from(manifest_bytes) > MANIFEST_BYTES_MAX {
-        return Err(MessageError::Malformed("a manifest larger than any"));
+        return Err(MessageError::Malformed("the manifest is too large"));
     }
     // openraft takes no snapshot that is newer than its leader.
     if id.last.term > vote.leader_id.term {
-        return Err(MessageError::Malformed("a snapshot of a later term than its leader's"));
+        return Err(MessageError::Malformed("the snapshot's term is later than the leader's"));
     }
     if id.origin != envelope.from {
-        return Err(MessageError::Malformed("a snapshot of another replica than the one that offers it"));
+        return Err(MessageError::Malformed("the snapshot does not originate from the sender"));
     }
     Ok((envelope, Offer { vote, id, node, manifest_bytes, total_bytes }))
 }
@@ -139,9 +139,11 @@ pub(crate) fn decode_offer_response(mut bytes: Bytes) -> Result<OfferResponse, M
         3 => OfferResponse::HigherVote { vote: take_vote(&mut bytes)? },
         4 => {
             let reason = String::from_utf8(bytes.split_to(bytes.len()).to_vec());
-            OfferResponse::Failed { reason: reason.map_err(|_| MessageError::Malformed("a reason that is no text"))? }
+            OfferResponse::Failed {
+                reason: reason.map_err(|_| MessageError::Malformed("the failure reason is not UTF-8"))?,
+            }
         }
-        _ => return Err(MessageError::Malformed("an outcome of unknown number")),
+        _ => return Err(MessageError::Malformed("unknown outcome code")),
     };
     at_end(&bytes)?;
     Ok(response)
@@ -170,7 +172,7 @@ pub(crate) fn decode_fetch(mut bytes: Bytes) -> Result<(Envelope, Fetch), Messag
     let wanted = bytes.try_get_u32_le().map_err(|_| TRUNCATED)?;
     at_end(&bytes)?;
     if u64::from(wanted) > PIECE_BYTES {
-        return Err(MessageError::Malformed("more than a piece is wanted"));
+        return Err(MessageError::Malformed("the requested range is larger than a piece"));
     }
     Ok((envelope, Fetch { id, part, offset, bytes: wanted }))
 }
@@ -295,11 +297,11 @@ mod tests {
         let made = Offer { vote, id, node: NodeId(1), manifest_bytes: 9, total_bytes: 9 };
         assert!(decode_offer(offer(envelope, &made)).is_err(), "an entry of term 8 under a leader of term 7");
         let candidate = Offer { vote: RaftVote::new(9, 1), ..made };
-        assert!(decode_offer(offer(envelope, &candidate)).is_err(), "a candidate offers nothing");
+        assert!(decode_offer(offer(envelope, &candidate)).is_err(), "a candidate cannot offer a snapshot");
         let of_another = Offer { vote: RaftVote::new_committed(9, 1), ..made };
         assert!(decode_offer(offer(envelope, &of_another)).is_ok());
         let envelope = Envelope { from: ReplicaId(3), ..envelope };
-        assert!(decode_offer(offer(envelope, &of_another)).is_err(), "nobody offers what another one keeps");
+        assert!(decode_offer(offer(envelope, &of_another)).is_err(), "a replica offers only its own snapshot");
     }
 
     #[test]

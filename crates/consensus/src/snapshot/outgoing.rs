@@ -115,7 +115,7 @@ impl Outgoing {
     pub(crate) async fn checkpoint(self: &Arc<Self>, at_least: LogId) -> Result<Arc<KeptCopy>, CheckpointError> {
         let _making = self.creating.lock().await;
         if self.stopped.is_cancelled() {
-            return Err(CheckpointError::Unusable("this replica stops"));
+            return Err(CheckpointError::Unusable("this replica is stopping"));
         }
         let kept = self.kept.lock().clone();
         if let Some(kept) = kept.filter(|kept| kept.copy.id.last.index >= at_least.index) {
@@ -135,7 +135,7 @@ impl Outgoing {
             snapshot = %kept.copy.id,
             files = kept.copy.manifest.files.len(),
             bytes = kept.copy.manifest.total_bytes(),
-            "made a snapshot for replicas that lack purged entries"
+            "created a snapshot for replicas that need purged entries"
         );
         let keeping = keep(Arc::clone(self), Arc::clone(&kept));
         self.snapshots.0.env.tasks.spawn("snapshot-copy", OnFailure::Log, keeping);
@@ -150,7 +150,7 @@ impl Outgoing {
         let hold = Hold { holds: Arc::clone(&self.holds), number };
         let (moment, unflushed_bytes, job) = (self.begin)(dir.clone());
         if !self.snapshots.0.env.disk_space.fits_flush(unflushed_bytes) {
-            return Err(CheckpointError::Unusable("the disk has no room for a flush"));
+            return Err(CheckpointError::Unusable("not enough disk space for a flush"));
         }
         // From now on: entries after the copy are to be there when the first receiver wants them.
         hold.set(moment);
@@ -168,7 +168,7 @@ impl Outgoing {
     /// The bytes that a receiver wants, or why not. Blocks.
     pub(crate) fn read(&self, fetch: &Fetch) -> Result<Bytes, String> {
         let kept = self.kept.lock().clone().filter(|kept| kept.copy.id == fetch.id);
-        let kept = kept.ok_or_else(|| format!("snapshot {} is not kept here", fetch.id))?;
+        let kept = kept.ok_or_else(|| format!("snapshot {} is not available on this replica", fetch.id))?;
         let piece = kept.copy.read(fetch.part, fetch.offset, fetch.bytes).map_err(|error| error.to_string())?;
         metrics::snapshot_sent(piece.len());
         Ok(piece)
@@ -205,7 +205,7 @@ async fn keep(outgoing: Arc<Outgoing>, kept: Arc<KeptCopy>) {
 async fn remove(kept: Option<Arc<KeptCopy>>) {
     let Some(kept) = kept else { return };
     if let Err(error) = anabranch_runtime::blocking(move || drop(kept)).await {
-        tracing::warn!(%error, "a snapshot's files stay until the next start");
+        tracing::warn!(%error, "cannot remove snapshot files; they remain until the next start");
     }
 }
 
@@ -275,10 +275,10 @@ mod tests {
         // One that cannot be looked at has no room.
         env.disk_space.watch(&env.fs, &disk);
         let (outgoing, walog) = start(temporary.path(), &env, |_| {});
-        let error = outgoing.checkpoint(LAST).await.err().expect("no room");
+        let error = outgoing.checkpoint(LAST).await.err().expect("the disk is full");
         assert!(matches!(error, CheckpointError::Unusable(_)), "{error}");
         std::fs::create_dir(&disk).expect("new");
-        drop(outgoing.checkpoint(LAST).await.expect("there is room"));
+        drop(outgoing.checkpoint(LAST).await.expect("the disk has space"));
         stop(&outgoing, &env, walog).await;
     }
 
@@ -291,13 +291,13 @@ mod tests {
             while is_wanted() {
                 std::thread::yield_now();
             }
-            events.blocking_send("given up").expect("the test listens");
+            events.blocking_send("cancelled").expect("the test listens");
         });
         tokio::select! {
-            _ = outgoing.checkpoint(LAST) => panic!("it takes as long as it is wanted"),
+            _ = outgoing.checkpoint(LAST) => panic!("the job runs until it is cancelled"),
             begun = received.recv() => assert_eq!(begun, Some("begun")),
         }
-        assert_eq!(received.recv().await, Some("given up"));
+        assert_eq!(received.recv().await, Some("cancelled"));
         stop(&outgoing, &env, walog).await;
     }
 
@@ -346,7 +346,7 @@ mod tests {
             if kind == MessageKind::Heartbeat {
                 return ready(Ok(Bytes::new())).boxed();
             }
-            let response = self.0.lock().pop().expect("an answer to each offer");
+            let response = self.0.lock().pop().expect("there is a response for each offer");
             ready(Ok(offer_response(&response))).boxed()
         }
 
@@ -378,7 +378,7 @@ mod tests {
         for (response, is_use) in [(OfferResponse::Waiting, false), (OfferResponse::Pulling { bytes: 0 }, true)] {
             let used = *kept.copy.used.lock();
             let receiver = Receiver(Mutex::new(vec![OfferResponse::Installed { vote }, response]));
-            send(&outgoing, receiver).await.expect("it has it");
+            send(&outgoing, receiver).await.expect("the receiver installed it");
             assert_eq!(*kept.copy.used.lock() > used, is_use);
         }
         stop(&outgoing, &env, walog).await;

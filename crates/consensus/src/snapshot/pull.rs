@@ -60,7 +60,7 @@ impl Puller {
         let good = self.good_pieces(manifest).await?;
         let present_bytes: u64 = manifest.files.iter().zip(&good).map(|(file, good)| good_bytes(file, *good)).sum();
         if present_bytes > 0 {
-            tracing::info!(snapshot = %self.offer.id, from = %self.peer, bytes = present_bytes, "an earlier pull is gone on with");
+            tracing::info!(snapshot = %self.offer.id, from = %self.peer, bytes = present_bytes, "resuming an earlier snapshot pull");
         }
         self.bytes.store(present_bytes, Ordering::Relaxed);
         let mut logged_at = Instant::now();
@@ -170,7 +170,7 @@ impl Puller {
     async fn piece(&self, part: Part, offset: u64, bytes: u64, crc: Option<u32>) -> Result<Bytes, PullError> {
         let wait = self.snapshots.0.rate_limit.take(bytes, Instant::now());
         self.unless_cancelled(self.snapshots.0.env.sleep(wait)).await?;
-        let wanted = u32::try_from(bytes).expect("a piece is a MiB at the most");
+        let wanted = u32::try_from(bytes).expect("a piece is at most 1 MiB");
         let wanted = Fetch { id: self.offer.id, part, offset, bytes: wanted };
         let mut attempts = 0;
         loop {
@@ -183,7 +183,7 @@ impl Puller {
                 }
                 Ok(_) => {
                     metrics::snapshot_piece_rejected();
-                    tracing::warn!(snapshot = %self.offer.id, from = %self.peer, ?part, offset, "a piece came damaged");
+                    tracing::warn!(snapshot = %self.offer.id, from = %self.peer, ?part, offset, "a snapshot piece failed verification");
                     PullError::Corrupt
                 }
                 Err(rejected @ TransportError::Rejected { .. }) => return Err(PullError::Transport(rejected)),

@@ -24,7 +24,7 @@ use tokio::time::Instant;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SendError {
     /// The node is not set up for it.
-    #[error("{0} needs entries that are purged here, and this node moves no snapshots")]
+    #[error("{0} needs purged entries, but snapshot transfer is not enabled on this node")]
     NoSnapshots(Peer),
     /// Nothing is flushed here that could be sent.
     #[error("there is no state to send to {0}")]
@@ -33,7 +33,7 @@ pub(crate) enum SendError {
     #[error("the snapshot for {0} is no longer kept")]
     GivenUp(Peer),
     /// The receiver gave up.
-    #[error("{peer} could not take the snapshot: {reason}")]
+    #[error("{peer} failed to install the snapshot: {reason}")]
     Failed {
         /// Whom it was for.
         peer: Peer,
@@ -75,7 +75,7 @@ impl Client {
             })?;
             match decode_offer_response(response).map_err(unreachable)? {
                 OfferResponse::Installed { vote } | OfferResponse::HigherVote { vote } => {
-                    tracing::info!(%peer, snapshot = %made.id, "snapshot is settled");
+                    tracing::info!(%peer, snapshot = %made.id, "snapshot transfer finished");
                     return Ok(SnapshotResponse::new(vote));
                 }
                 OfferResponse::Failed { reason } => return Err(unreachable(SendError::Failed { peer, reason }).into()),

@@ -102,7 +102,7 @@ mod tests {
     fn disk_of(dir: &Path) -> (DiskSpace, u64) {
         let (disk, fs): (_, Arc<dyn Fs>) = (DiskSpace::new(), Arc::new(StdFs));
         disk.watch(&fs, dir);
-        (disk, fs.available_bytes(dir).expect("it tells"))
+        (disk, fs.available_bytes(dir).expect("statvfs works"))
     }
 
     #[test]
@@ -113,7 +113,7 @@ mod tests {
         let mut first = space.reserve(most).expect("alone it fits");
         assert!(space.reserve(most).is_none());
         first.fill(most);
-        drop(space.reserve(most).expect("the first lacks nothing any more"));
+        drop(space.reserve(most).expect("the first reservation is used up"));
         drop(first);
         assert_eq!(space.reserved.load(Ordering::Relaxed), 0);
     }

@@ -162,12 +162,12 @@ mod tests {
         write(&good);
         assert_eq!(staging.good_pieces(file).expect("readable"), 3);
         write(&good[..good.len() - 1]);
-        assert_eq!(staging.good_pieces(file).expect("readable"), 2, "the last piece is cut");
+        assert_eq!(staging.good_pieces(file).expect("readable"), 2, "the last piece is truncated");
         assert_eq!(staging.bytes_on_disk(&manifest).expect("readable"), good.len() as u64 - 1);
         let mut torn = good.clone();
         torn[PIECE_BYTES as usize + 7] ^= 1;
         write(&torn);
-        assert_eq!(staging.good_pieces(file).expect("readable"), 1, "what a crash left of the second piece");
+        assert_eq!(staging.good_pieces(file).expect("readable"), 1, "the second piece is torn");
         drop(staging.open(file, 1).expect("opens"));
         assert_eq!(fs::read(staging.path(file)).expect("there"), good[..PIECE_BYTES as usize]);
         staging.remove().expect("removed");
@@ -182,10 +182,11 @@ mod tests {
         staging.begin(&manifest.encode()).expect("begun");
         let file = &manifest.files[0];
         fs::write(staging.path(file), content()).expect("written");
-        let there = File::options().write(true).open(staging.path(file)).expect("it is there");
-        there.set_modified(SystemTime::UNIX_EPOCH).expect("it is ours");
+        let there = File::options().write(true).open(staging.path(file)).expect("the file exists");
+        there.set_modified(SystemTime::UNIX_EPOCH).expect("the test owns the file");
         assert_eq!(staging.good_pieces(file).expect("readable"), 3);
-        let written = there.metadata().and_then(|metadata| metadata.modified()).expect("the file system tells");
+        let written =
+            there.metadata().and_then(|metadata| metadata.modified()).expect("the file has a modification time");
         assert_ne!(written, SystemTime::UNIX_EPOCH);
         assert_eq!(fs::read(staging.path(file)).expect("there"), content());
     }

@@ -21,7 +21,7 @@ pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const GROUP: GroupId = GroupId(7);
 
 pub async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(TIMEOUT, future).await.unwrap_or_else(|_| panic!("waited in vain: {what}"))
+    tokio::time::timeout(TIMEOUT, future).await.unwrap_or_else(|_| panic!("timed out waiting for {what}"))
 }
 
 /// No election comes between the steps of a test, and no answer that it holds back is given up, on a machine with
@@ -115,7 +115,7 @@ impl Cluster {
 
     /// Ends a replica; what its machine had not flushed is gone.
     pub async fn kill(&mut self, at: usize) {
-        let node = self.nodes[at].take().expect("it runs");
+        let node = self.nodes[at].take().expect("the replica is running");
         self.wires.disconnect(node.group.replica_id());
         node.group.shutdown().await;
         node.env.tasks.shutdown(TIMEOUT).await.expect("tasks end");
@@ -139,7 +139,7 @@ impl Cluster {
     /// Holds up what a replica writes to its log from now on, as a disk that hangs does, until the answer is dropped.
     pub fn hang_disk(&self, at: usize) -> mpsc::Sender<()> {
         let (held, dropped) = mpsc::channel::<()>();
-        let log = &self.nodes[at].as_ref().expect("it runs").log;
+        let log = &self.nodes[at].as_ref().expect("the replica is running").log;
         // The log answers on the thread that writes.
         log.group(GROUP).append(
             Vec::new(),
@@ -157,7 +157,7 @@ impl Cluster {
 
     /// Flushes `at` until its log is purged up to what it shows now.
     pub async fn purge(&self, at: usize) {
-        let node = self.nodes[at].as_ref().expect("it runs");
+        let node = self.nodes[at].as_ref().expect("the replica is running");
         let target = node.group.status().applied_index;
         let purged = async {
             while node.log.group(GROUP).state().purged.map(|id| id.index) < target {
@@ -177,7 +177,7 @@ impl Cluster {
     }
 
     pub fn group(&self, at: usize) -> &Group<Memory> {
-        &self.nodes[at].as_ref().expect("it runs").group
+        &self.nodes[at].as_ref().expect("the replica is running").group
     }
 
     pub fn running(&self) -> impl Iterator<Item = &Group<Memory>> {
@@ -217,7 +217,7 @@ impl Cluster {
                 tokio::task::yield_now().await;
             }
         };
-        soon("an answer to a proposal", acknowledged).await
+        soon("a proposal to succeed", acknowledged).await
     }
 
     /// Adds a learner through whoever of `among` leads; it catches up afterwards.
@@ -249,7 +249,7 @@ impl Cluster {
             for at in among {
                 match action(self.group(*at)).await {
                     Ok(()) => return,
-                    Err(error) => tracing::info!(at, %error, "not done there"),
+                    Err(error) => tracing::info!(at, %error, "the action failed on this replica"),
                 }
             }
             tokio::task::yield_now().await;
@@ -259,7 +259,7 @@ impl Cluster {
     /// Waits until `at` shows everything up to `index`.
     pub async fn applied(&self, at: usize, index: u64) -> GroupStatus {
         let applied = self.group(at).wait_status(|status| status.applied_index >= Some(index));
-        soon(&format!("replica {} at {index}", replica(at)), applied).await.expect("it runs")
+        soon(&format!("replica {} at {index}", replica(at)), applied).await.expect("the replica is running")
     }
 
     /// Whether `at` shows the command, and how often.

@@ -35,7 +35,7 @@ async fn propose_many(group: &Group<Memory>, from: usize, count: usize, bytes: u
         command.resize(bytes.max(command.len()), b' ');
         let command = Bytes::from(command);
         let proposed = group.propose_freeing(command.clone()).await.expect("is applied");
-        assert_eq!(proposed.outcome, command, "an answer belongs to its own command");
+        assert_eq!(proposed.outcome, command, "each command gets its own outcome");
         (proposed.index, command)
     });
     let mut acknowledged = join_all(proposals).await;
@@ -70,8 +70,8 @@ async fn sixteen_groups_share_syncs_and_keep_their_entries_apart() {
     let syncs = log.stats().counters.syncs - syncs_before;
     for (group, (disk, acknowledged)) in groups.iter().zip(disks.iter().zip(&acknowledged)) {
         assert_eq!(acknowledged.len(), 50);
-        assert!(acknowledged.windows(2).all(|pair| pair[0].0 + 1 == pair[1].0), "no index twice, none left out");
-        assert_eq!(&disk.commands(), acknowledged, "group {} shows what it acknowledged", group.id());
+        assert!(acknowledged.windows(2).all(|pair| pair[0].0 + 1 == pair[1].0), "indexes are contiguous");
+        assert_eq!(&disk.commands(), acknowledged, "group {} has applied what it acknowledged", group.id());
     }
     assert!(syncs < 16 * 50 / 4, "800 proposals took {syncs} syncs");
     stop_all(log, &groups).await;
@@ -89,20 +89,20 @@ async fn a_restart_applies_what_was_not_flushed_exactly_once_in_order() {
     acknowledged.iter_mut().zip(later).for_each(|(all, later)| all.extend(later));
     stop_all(log, &groups).await;
 
-    tracing::info!("the process dies with its machines' memory");
+    tracing::info!("the process crashes and loses unflushed state");
     let disks: Vec<Disk> = disks.iter().map(Disk::after_crash).collect();
     let flushed: Vec<u64> = disks.iter().map(flushed_index).collect();
     let log = open_log(dir.path(), log_options());
     let groups = start_all(&log, &disks).await;
     for ((disk, acknowledged), flushed) in disks.iter().zip(&acknowledged).zip(flushed) {
-        assert_eq!(&disk.commands(), acknowledged, "all that was acknowledged, each once");
+        assert_eq!(&disk.commands(), acknowledged, "every acknowledged command is applied once");
         let applied = disk.applied_here.lock().clone();
         let first = if flushed == 0 { applied[0] } else { flushed + 1 };
         assert!(applied.iter().copied().eq(first..first + applied.len() as u64), "from {first}: {applied:?}");
         assert_eq!(flushed == 0, applied.contains(&acknowledged[0].0), "what was flushed is not applied again");
     }
     let more = propose_many(&groups[3], 40, 1, 100).await;
-    assert!(more[0].0 > acknowledged[3].last().unwrap().0, "the log goes on after what it held");
+    assert!(more[0].0 > acknowledged[3].last().unwrap().0, "the log continues after its last entry");
     stop_all(log, &groups).await;
 }
 
@@ -125,7 +125,7 @@ async fn flushed_entries_are_purged_and_their_segments_used_again() {
     assert!(stats.segments <= 6, "{} segments hold what two groups have flushed", stats.segments);
     stop_all(log, &groups).await;
 
-    tracing::info!("a log that was purged opens, and goes on above the purge");
+    tracing::info!("a purged log reopens and continues after the purge");
     let before: Vec<usize> = disks.iter().map(|disk| disk.commands().len()).collect();
     let disks: Vec<Disk> = disks.iter().map(Disk::after_crash).collect();
     let log = open_log(dir.path(), log_options());
@@ -142,7 +142,7 @@ async fn a_machine_that_fails_stops_its_own_group_only() {
     let disks: Vec<Disk> = (0..2).map(|_| Disk::default()).collect();
     let groups = start_all(&log, &disks).await;
     let error = groups[0].propose(Bytes::from_static(POISON)).await.expect_err("the machine fails");
-    assert!(matches!(error, ProposeError::Unknown { .. }), "it stands in the log: {error}");
+    assert!(matches!(error, ProposeError::Unknown { .. }), "the command is in the log: {error}");
     let reason = tokio::time::timeout(TIMEOUT, groups[0].stopped()).await.expect("the group stops");
     assert!(reason.contains("poisoned command"), "{reason}");
     assert_eq!(propose_many(&groups[1], 0, 10, 100).await.len(), 10);
@@ -194,12 +194,12 @@ async fn a_full_log_warns_stalls_and_goes_on_after_a_purge() {
     }
 
     let error = filler.propose(Bytes::from_static(b"more")).await.expect_err("the log is full");
-    assert!(matches!(error, ProposeError::LogFull(_)), "certainly not appended: {error}");
+    assert!(matches!(error, ProposeError::LogFull(_)), "the command was not appended: {error}");
 
     tracing::info!("commands that free space still pass");
     propose_many(staller, 0, 1, 100).await;
 
-    tracing::info!("more than the reserve holds waits, and nothing stops");
+    tracing::info!("commands beyond the reserve wait, and no group stops");
     let proposals = (1..129).map(|number| propose_many(staller, number, 1, 8 << 10));
     let mut waiting = std::pin::pin!(futures::stream::iter(proposals).buffer_unordered(4));
     let to_the_last_spare = async {
@@ -213,17 +213,17 @@ async fn a_full_log_warns_stalls_and_goes_on_after_a_purge() {
     tokio::time::timeout(TIMEOUT, to_the_last_spare).await.expect("the reserve is used");
     assert_eq!((staller.status().failure, filler.status().failure), (None, None));
 
-    tracing::info!("a purge makes room");
+    tracing::info!("a purge frees space");
     flush(filler).await;
     let rest = async { while waiting.next().await.is_some() {} };
-    tokio::time::timeout(TIMEOUT, rest).await.expect("what waited is written");
+    tokio::time::timeout(TIMEOUT, rest).await.expect("the waiting commands are written");
     assert_eq!(disks[1].commands().len(), 129);
     let space = async {
         while staller.check_space().is_err() {
             propose_many(staller, 0, 1, 100).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, space).await.expect("there is room again");
+    tokio::time::timeout(TIMEOUT, space).await.expect("there is space again");
     stop_all(log, &groups).await;
 }
 
@@ -242,7 +242,7 @@ async fn entries_kept_for_followers_are_given_up_once_the_log_is_crowded() {
     flush(&group).await;
     group.reclaim_log_space().await;
     flush(&group).await;
-    assert_eq!(log.group(id).state().purged, None, "flushed entries stay while there is room");
+    assert_eq!(log.group(id).state().purged, None, "flushed entries stay while there is space");
 
     let mut number = 50;
     while !log.group(id).is_under_pressure() {
@@ -256,7 +256,7 @@ async fn entries_kept_for_followers_are_given_up_once_the_log_is_crowded() {
             propose_many(&group, number, 1, 100).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, relieved).await.expect("kept entries are given up");
+    tokio::time::timeout(TIMEOUT, relieved).await.expect("the kept entries are purged");
     assert!(log.group(id).check_space().is_ok());
     stop_all(log, &[group]).await;
 }

@@ -1,6 +1,6 @@
 //! Groups of one and of three replicas over real logs.
 
-#![allow(clippy::unwrap_used, reason = "tests say what they expect bluntly")]
+#![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod cluster;
 mod groups;

@@ -146,7 +146,8 @@ impl State {
     }
 
     fn read(dir: &Path) -> std::io::Result<State> {
-        let applied = AppliedState::from_row(std::fs::read(dir.join("applied"))?.into()).expect("checked on its way");
+        let applied =
+            AppliedState::from_row(std::fs::read(dir.join("applied"))?.into()).expect("the snapshot was verified");
         let (mut commands, mut bytes) = (Vec::new(), Bytes::from(std::fs::read(dir.join("commands"))?));
         while bytes.has_remaining() {
             let (index, length) = (bytes.get_u64(), bytes.get_u32() as usize);

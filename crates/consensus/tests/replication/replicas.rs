@@ -20,7 +20,7 @@ async fn until_others_lack(cluster: &Cluster, leader: usize, entries: u64) {
     let lacking = cluster.group(leader).wait_status(|status| {
         status.progress.len() == 2 && status.progress.iter().all(|other| other.lag_entries == entries)
     });
-    soon(&format!("both followers to lack {entries} entries"), lacking).await.expect("it runs");
+    soon(&format!("both followers to lack {entries} entries"), lacking).await.expect("the replica is running");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -37,7 +37,7 @@ async fn three_replicas_show_what_one_of_them_acknowledged() {
     }
     let caught_up = group
         .wait_status(|status| status.progress.len() == 2 && status.progress.iter().all(|other| other.lag_entries == 0));
-    let status = soon("the leader to hear of it", caught_up).await.unwrap();
+    let status = soon("the leader to see both followers caught up", caught_up).await.unwrap();
     assert!(status.progress.iter().all(|other| other.matched_index == status.last_index), "{status:?}");
     assert_eq!(status.voters.len(), 3);
     cluster.stop().await;
@@ -57,20 +57,20 @@ async fn nothing_is_acknowledged_without_a_majority() {
     let next = cluster.leader_above(cluster.group(leader).term(), &others(leader)).await;
     // The old leader may have given up by now.
     let early = proposal.as_mut().now_or_never();
-    assert!(early.as_ref().is_none_or(Result::is_err), "acknowledged alone");
+    assert!(early.as_ref().is_none_or(Result::is_err), "acknowledged without a majority");
     assert_eq!(cluster.shown(leader, "alone"), 0);
     cluster.propose(&[next], "with a majority").await;
 
     cluster.wires.heal_all();
     let response = match early {
         Some(response) => response,
-        None => soon("the old leader's answer", proposal).await,
+        None => soon("the old leader's response", proposal).await,
     };
     assert!(response.is_err(), "it never had a majority");
     let last = cluster.propose(&[0, 1, 2], "together").await;
     for at in 0..3 {
         cluster.applied(at, last).await;
-        assert_eq!(cluster.shown(at, "alone"), 0, "the tail that nobody acknowledged is cut off");
+        assert_eq!(cluster.shown(at, "alone"), 0, "the unacknowledged tail is truncated");
         assert_eq!((cluster.shown(at, "before"), cluster.shown(at, "with a majority")), (1, 1));
         assert!(before < last);
     }
@@ -244,12 +244,12 @@ async fn a_leader_that_is_to_stop_hands_over_to_the_next_replica_when_the_first_
         cluster.wires.hold_responses(replica(follower), replica(leader));
     }
     let mut proposal = Box::pin(group.propose(Bytes::from_static(b"entry")));
-    assert!(proposal.as_mut().now_or_never().is_none(), "nobody has answered");
+    assert!(proposal.as_mut().now_or_never().is_none(), "no follower has responded");
     until_others_lack(&cluster, leader, 1).await;
 
-    tracing::info!("both lack as much, so the first is asked, whose answer never comes");
+    tracing::info!("both lag equally, so the first is tried, and its response never arrives");
     let mut handover = Box::pin(group.hand_over(TIMEOUT));
-    assert!(handover.as_mut().now_or_never().is_none(), "it waits for the first to follow");
+    assert!(handover.as_mut().now_or_never().is_none(), "it waits for the first to catch up");
     cluster.wires.release_responses(replica(other), replica(leader));
     soon("the commit", proposal).await.expect("a majority has it");
     soon("the end of the handover", handover).await;
@@ -300,7 +300,7 @@ async fn a_replica_is_replaced_by_one_that_caught_up() {
     soon("the learner to catch up", caught_up).await.unwrap();
     group.change_voters(&voters).await.unwrap();
     assert_eq!(group.status().voters.len(), 3);
-    assert!(!group.status().members.iter().any(|(member, _)| *member == replica(gone)), "it is no member any more");
+    assert!(!group.status().members.iter().any(|(member, _)| *member == replica(gone)), "it is no longer a member");
 
     // The new one counts: with the third replica down, it makes the majority.
     let third = if replica(leader) == voters[0] { stays } else { (3 - gone) - stays };
@@ -321,11 +321,11 @@ async fn a_message_for_another_replica_is_refused() {
     let index = cluster.propose(&[leader], "for the other").await;
     cluster.applied(follower, index).await;
     let rejected = async {
-        while !cluster.wires.rejections().iter().any(|reason| reason.contains("was asked, this is replica")) {
+        while !cluster.wires.rejections().iter().any(|reason| reason.contains("reached replica")) {
             tokio::task::yield_now().await;
         }
     };
-    soon("a refusal", rejected).await;
+    soon("a rejection", rejected).await;
     assert_eq!(cluster.shown(other, "for the other"), 0);
     cluster.stop().await;
 }
@@ -367,23 +367,23 @@ async fn i5_an_answer_to_an_older_message_does_not_confirm_a_read() {
     // Until a follower's first answer has arrived it is sent nothing more.
     until_others_lack(&cluster, leader, 0).await;
 
-    tracing::info!("both followers write an entry, then nothing reaches them any more; their answers are late");
+    tracing::info!("both followers write an entry and are then cut off; their responses are delayed");
     for follower in [slow, other] {
         cluster.wires.hold_responses(replica(follower), replica(leader));
     }
     let index = group.status().last_index.map(|last| last + 1);
     let mut proposal = Box::pin(group.propose(Bytes::from_static(b"entry")));
-    assert!(proposal.as_mut().now_or_never().is_none(), "nobody has answered");
+    assert!(proposal.as_mut().now_or_never().is_none(), "no follower has responded");
     for follower in [slow, other] {
         let written = cluster.group(follower).wait_status(|status| status.last_index >= index);
-        soon("a follower to write the entry", written).await.expect("it runs");
+        soon("a follower to write the entry", written).await.expect("the replica is running");
         cluster.wires.cut_one_way(replica(leader), replica(follower));
     }
     let mut read = Box::pin(group.read_barrier());
-    assert!(read.as_mut().now_or_never().is_none(), "nobody was asked yet");
-    assert!(!group.is_alone().await, "the read was noted before this was asked");
+    assert!(read.as_mut().now_or_never().is_none(), "no heartbeat was sent yet");
+    assert!(!group.is_alone().await, "this round trip ensures that openraft has seen the read");
 
-    tracing::info!("one answer commits the entry: news of it set out to the follower whose answer is still to come");
+    tracing::info!("one response commits the entry, and the other follower is sent the commit index");
     let before = cluster.wires.appended(replica(leader), replica(slow));
     cluster.wires.release_responses(replica(other), replica(leader));
     soon("the commit", proposal).await.expect("a majority has it");
@@ -392,10 +392,10 @@ async fn i5_an_answer_to_an_older_message_does_not_confirm_a_read() {
             tokio::task::yield_now().await;
         }
     };
-    soon("news of the commit", news).await;
+    soon("the commit notification", news).await;
     cluster.wires.release_responses(replica(slow), replica(leader));
     let confirmed = soon("the end of the read", read).await;
-    assert!(confirmed.is_err(), "nobody has followed since the read began: others may have elected a leader");
+    assert!(confirmed.is_err(), "no follower confirmed after the read began, so another leader may exist");
     cluster.stop().await;
 }
 
@@ -445,7 +445,7 @@ async fn a_follower_with_a_full_log_still_flushes_and_then_goes_on() {
     let leader = cluster.leader().await;
     let [small, large] = others(leader);
     cluster.kill(small).await;
-    tracing::info!("the follower comes back with less room than the leader has");
+    tracing::info!("the follower restarts with a smaller quota than the leader");
     cluster.log_options.quota_bytes = 12 * (256 << 10);
     cluster.in_flight_bytes = 64 << 10;
     cluster.boot(small).await;
@@ -464,14 +464,14 @@ async fn a_follower_with_a_full_log_still_flushes_and_then_goes_on() {
     for number in 0..200 {
         last = cluster.propose(&[leader, large], &format!("more {number} {}", "x".repeat(8 << 10))).await;
     }
-    assert!(cluster.group(small).status().applied_index < Some(last), "there was room for all");
+    assert!(cluster.group(small).status().applied_index < Some(last), "the small log accepted every entry");
     let space = async {
         while cluster.group(small).status().applied_index < Some(last) {
             cluster.group(small).request_flush().await;
             tokio::task::yield_now().await;
         }
     };
-    soon("the follower to flush, purge and go on", space).await;
+    soon("the follower to flush, purge and resume", space).await;
     assert_eq!(cluster.group(small).status().failure, None);
     cluster.stop().await;
 }

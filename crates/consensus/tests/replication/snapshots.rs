@@ -85,7 +85,7 @@ async fn a_replica_that_is_behind_the_log_catches_up_by_snapshot() {
     assert_converged(&cluster, &[0, 1, 2]).await;
     assert_eq!(installs(&cluster, behind), 1);
 
-    tracing::info!("a restart finds the installed state and the log that begins behind it");
+    tracing::info!("a restart finds the installed state and the log that follows it");
     cluster.kill(behind).await;
     cluster.boot(behind).await;
     assert_converged(&cluster, &[0, 1, 2]).await;
@@ -139,7 +139,7 @@ async fn a_replica_catches_up_by_one_snapshot_while_others_write_and_purge() {
         () = load => {}
     }
     assert_converged(&cluster, &[0, 1, 2]).await;
-    assert_eq!(installs(&cluster, behind), 1, "the log behind the copy was kept for it");
+    assert_eq!(installs(&cluster, behind), 1, "the entries after the copy were retained");
     cluster.stop().await;
 }
 
@@ -161,24 +161,24 @@ async fn a_follower_that_answers_but_is_too_slow_for_a_crowded_log_gets_a_snapsh
         last = cluster.propose(&[leader], &"x".repeat(8 << 10)).await;
     }
 
-    tracing::info!("a purge is asked for and waits for the follower, and a flush comes before the next look");
+    tracing::info!("a purge waits for the follower, and a flush happens before the next check");
     let wanted = last;
     for _ in 0..2 {
         group.request_flush().await;
         let flushed = group.wait_status(|status| status.flushed_index >= Some(last));
-        soon("a flush", flushed).await.expect("it runs");
+        soon("a flush", flushed).await.expect("the replica is running");
         group.reclaim_log_space().await;
         last = cluster.propose(&[leader], "more").await;
     }
 
-    tracing::info!("the follower goes on and answers");
+    tracing::info!("the follower resumes and responds");
     cluster.wires.pass_messages(replica(leader), replica(slow), 8);
     until("the purge", || log.state().purged.is_some_and(|purged| purged.index >= wanted)).await;
     cluster.wires.pass_messages(replica(leader), replica(slow), u64::MAX);
     let last = cluster.propose(&[leader], "after it").await;
     cluster.applied(slow, last).await;
     assert_eq!(cluster.disks[slow].commands(), cluster.disks[leader].commands());
-    assert!(installs(&cluster, slow) > 0, "it caught up by entries that the log should have given up");
+    assert!(installs(&cluster, slow) > 0, "it caught up from entries that should have been purged");
     cluster.stop().await;
 }
 
@@ -198,7 +198,7 @@ async fn a_receiver_that_is_killed_goes_on_with_what_it_had() {
     assert_eq!(installs(&cluster, behind), 1);
     let again = cluster.wires.pieces_carried() - 7;
     assert!(again <= PIECES - 4, "{again} pieces of {PIECES} were pulled after seven");
-    until("nothing to be left of the pull", || !staged.exists()).await;
+    until("the staged files to be removed", || !staged.exists()).await;
     cluster.stop().await;
 }
 
@@ -218,13 +218,13 @@ async fn a_pull_gives_back_what_it_took_once_the_disk_is_short_of_what_the_node_
     let staged = cluster.snapshots_dir(&behind.to_string()).join("00007.incoming/files/ballast");
     assert!(staged.exists());
 
-    tracing::info!("others fill the disk");
+    tracing::info!("other writers fill the disk");
     needed.store(u64::MAX / 2, Ordering::Relaxed);
     cluster.wires.pass_pieces(u64::MAX);
-    until("what was pulled to be gone", || !staged.exists()).await;
+    until("the pulled files to be removed", || !staged.exists()).await;
     assert_eq!(installs(&cluster, behind), 0);
 
-    tracing::info!("there is room again");
+    tracing::info!("there is space again");
     needed.store(0, Ordering::Relaxed);
     assert_converged(&cluster, &[0, 1, 2]).await;
     assert_eq!(installs(&cluster, behind), 1);
@@ -260,7 +260,7 @@ async fn what_was_pulled_is_removed_once_the_log_has_brought_as_much() {
             tokio::task::yield_now().await;
         }
     };
-    soon("nothing to be left of the pull", removed).await;
+    soon("the staged files to be removed", removed).await;
     cluster.stop().await;
 }
 
@@ -299,8 +299,8 @@ async fn a_snapshot_older_than_what_the_replica_has_changes_nothing() {
     cluster.boot(behind).await;
     assert_converged(&cluster, &[0, 1, 2]).await;
     let (before, pieces) = (cluster.disks[behind].commands(), cluster.wires.pieces_carried());
-    let response = cluster.wires.repeat_offer(replica(behind)).await.expect("an answer");
-    assert_eq!(response[..3], [1, 6, 2], "it has it");
+    let response = cluster.wires.repeat_offer(replica(behind)).await.expect("the replica responds");
+    assert_eq!(response[..3], [1, 6, 2], "the response is Installed");
     assert_eq!((cluster.disks[behind].commands(), cluster.wires.pieces_carried()), (before, pieces));
     assert_eq!(installs(&cluster, behind), 1);
     cluster.stop().await;
@@ -357,9 +357,9 @@ async fn a_crash_between_the_swap_and_the_purge_is_mended_at_start() {
     *cluster.disks[behind].flushed.lock() = swapped_in;
     cluster.boot(behind).await;
     let log = cluster.nodes[behind].as_ref().unwrap().log.group(GROUP).state();
-    assert!(log.purged >= Some(covered), "the log begins behind the state: {log:?}");
+    assert!(log.purged >= Some(covered), "the log begins after the state: {log:?}");
     // What is proposed before would be in the copy that the leader offers, and not in this replica's state.
-    until("a leader that knows what the replica has", || {
+    until("the leader to learn the replica's progress", || {
         let status = cluster.group(leader).status();
         status
             .progress

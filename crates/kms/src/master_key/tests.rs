@@ -82,15 +82,15 @@ fn a_bad_line_is_told_by_its_number_and_not_repeated() {
     let good = format!("key k enabled {SECRET}");
     for (text, line, rule) in [
         (String::new(), 1, "the file is empty"),
-        (good.clone(), 1, "the first line is"),
-        (format!("{HEAD}\n\n# note\nkex {SECRET}"), 4, "a line is"),
-        (format!("{HEAD}\nkey k/1 enabled {SECRET}"), 2, "an id has"),
-        (format!("{HEAD}\nkey k on {SECRET}"), 2, "a key is"),
-        (format!("{HEAD}\nkey k enabled"), 2, "a secret has"),
-        (format!("{HEAD}\nkey k enabled AAEC"), 2, "a secret has"),
-        (format!("{HEAD}\n{good} orders"), 2, "an alias begins"),
-        (format!("{HEAD}\n{good}\n{good}"), 3, "an id or an alias is there twice"),
-        (format!("{HEAD}\n{good} alias/a alias/a"), 2, "an id or an alias is there twice"),
+        (good.clone(), 1, "the first line must be"),
+        (format!("{HEAD}\n\n# note\nkex {SECRET}"), 4, "a line must be"),
+        (format!("{HEAD}\nkey k/1 enabled {SECRET}"), 2, "an id must have"),
+        (format!("{HEAD}\nkey k on {SECRET}"), 2, "the state must be"),
+        (format!("{HEAD}\nkey k enabled"), 2, "a secret must be"),
+        (format!("{HEAD}\nkey k enabled AAEC"), 2, "a secret must be"),
+        (format!("{HEAD}\n{good} orders"), 2, "an alias must start"),
+        (format!("{HEAD}\n{good}\n{good}"), 3, "duplicate key id or alias"),
+        (format!("{HEAD}\n{good} alias/a alias/a"), 2, "duplicate key id or alias"),
     ] {
         let error = MasterKeys::parse(&text).expect_err(rule);
         let outcome = error.to_string();

@@ -37,7 +37,7 @@ fn a_full_shard_is_split_at_the_median_of_its_load_after_some_seconds() {
         let full = cut_at(load(per_mille, Duration::from_secs(seconds)), (1 << 126) + 77, 480);
         plan(&stream(&[load(10, DAY), full, load(10, DAY), load(10, DAY)], DAY), BOUNDS).steps
     };
-    assert_eq!(second(1_400, 4), [], "a burst of moments");
+    assert_eq!(second(1_400, 4), [], "a short burst");
     assert_eq!(second(1_400, 5), [split_at(1, (1 << 126) + 77)]);
     assert_eq!(second(700, 59), [], "half full, but not for long");
     assert_eq!(second(700, 60), [split_at(1, (1 << 126) + 77)]);
@@ -87,13 +87,17 @@ fn idle_neighbours_are_merged_after_a_day_down_to_the_least() {
     assert_eq!(plan(&stream(&idle[..4], DAY), BOUNDS).steps, []);
     let almost = DAY - Duration::from_secs(1);
     assert_eq!(plan(&stream(&idle, almost), BOUNDS).steps, [], "just opened");
-    assert_eq!(plan(&stream(&[ShardLoad::idle(almost); 7], DAY), BOUNDS).steps, [], "a new leader does not know");
+    assert_eq!(
+        plan(&stream(&[ShardLoad::idle(almost); 7], DAY), BOUNDS).steps,
+        [],
+        "a new leader has not measured for long enough"
+    );
     let mut one_is_busy = idle;
     one_is_busy[1].quiet_for = almost;
     assert_eq!(plan(&stream(&one_is_busy, DAY), BOUNDS).steps, [merge(2, 3), merge(4, 5)]);
     let mut shards = stream(&idle, DAY);
     shards.iter_mut().for_each(|shard| shard.load = None);
-    assert_eq!(plan(&shards, BOUNDS), Plan::default(), "of a group that does not answer nothing is known");
+    assert_eq!(plan(&shards, BOUNDS), Plan::default(), "shards with unknown load are not merged");
 }
 
 #[test]

@@ -28,7 +28,7 @@ async fn a_charge_that_can_wait_comes_with_the_bytes_that_others_give_back() {
     drop(others);
     assert_eq!(large.await.map(|charge| charge.bytes()), Ok(100));
     assert_eq!(budget.free_bytes(), 100);
-    assert_eq!(budget.charge_when_free(101).await.err(), Some(BudgetExhausted), "it would wait for ever");
+    assert_eq!(budget.charge_when_free(101).await.err(), Some(BudgetExhausted), "it would wait forever");
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn bytes_are_charged_until_the_last_part_of_them_is_dropped() {
     let mut charge = budget.charge(5).expect("it fits");
     charge.grow_to(6).expect("it fits");
     drop(charge.hold(Bytes::new()));
-    assert_eq!(budget.free_bytes(), 14, "nothing is held for no bytes");
+    assert_eq!(budget.free_bytes(), 14, "empty bytes hold no charge");
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn many_answers_at_once_are_shorter_and_none_is_refused() {
     while responses.iter_mut().map(grow).filter(|has_grown| *has_grown).count() > 0 {}
     let (minimum, most) = (responses.iter().map(Vec::len).min(), responses.iter().map(Vec::len).max());
     assert!(minimum >= Some(30) && most <= Some(50), "{minimum:?} {most:?}");
-    assert!(grow(&mut Vec::new()), "and another one begins");
+    assert!(grow(&mut Vec::new()), "another response can still start");
 }
 
 #[test]
@@ -75,13 +75,13 @@ fn an_answer_of_others_may_have_a_part_of_what_is_left_and_takes_nothing() {
     let small = budget.expect_response(1_000, 10).expect("it fits");
     let large = expect().expect("a part of it fits");
     assert_eq!((small.bytes(), large.bytes()), (1_000, 1_666));
-    let silent: Vec<_> = (0..100).map(|_| expect().expect("none of them is there")).collect();
-    assert_eq!(silent.last().map(ExpectedResponse::bytes), Some(46), "a little, whoever does not answer");
+    let silent: Vec<_> = (0..100).map(|_| expect().expect("none of them is charged")).collect();
+    assert_eq!(silent.last().map(ExpectedResponse::bytes), Some(46), "a small share remains however many are expected");
     assert_eq!(budget.free_bytes(), 9_000);
     drop((small, large, silent));
     assert_eq!(expect().map(|response| response.bytes()), Ok(2_000));
     let _others = budget.charge(9_000 - 20).expect("it fits");
-    assert_eq!(expect().map(|response| response.bytes()), Ok(10), "the least");
+    assert_eq!(expect().map(|response| response.bytes()), Ok(10), "the minimum");
     let _all = budget.charge(20).expect("it fits");
     assert_eq!(expect().err(), Some(BudgetExhausted));
 }
@@ -98,7 +98,7 @@ async fn the_slowest_clients_lose_as_much_as_is_missing() {
     }
     let mut quick = budget.open();
     let mut growing = Box::pin(quick.grow_to_reclaiming(50));
-    assert!(growing.as_mut().now_or_never().is_none(), "20 bytes are there, 30 are claimed back");
+    assert!(growing.as_mut().now_or_never().is_none(), "20 bytes are free and 30 are reclaimed");
     let gave_up: Vec<bool> = tokens.iter().map(CancellationToken::is_cancelled).collect();
     assert_eq!(gave_up, [true, true, false, false]);
     held.drain(..2);
@@ -125,7 +125,7 @@ async fn nothing_is_claimed_back_from_those_that_do_not_wait_or_not_for_long() {
     drop((working, wait));
     tokio::time::advance(SLOW_AFTER).await;
     assert!(budget.charge(91).is_err());
-    assert!(!token.is_cancelled(), "it had come to its end");
+    assert!(!token.is_cancelled(), "the wait had ended");
 }
 
 #[tokio::test(start_paused = true)]

@@ -53,6 +53,6 @@ impl FirstFailure {
     /// Waits for a failure. Cancel-safe.
     pub(super) async fn wait(&self) -> TaskFailure {
         self.reported.cancelled().await;
-        self.failure.lock().clone().expect("reported is cancelled after the failure is kept")
+        self.failure.lock().clone().expect("the failure is stored before the token is cancelled")
     }
 }

@@ -41,5 +41,5 @@ pub(super) fn panic_message(panic: &(dyn Any + Send)) -> String {
     if let Some(text) = panic.downcast_ref::<&'static str>() {
         return (*text).to_owned();
     }
-    panic.downcast_ref::<String>().cloned().unwrap_or_else(|| "a value that is no text".to_owned())
+    panic.downcast_ref::<String>().cloned().unwrap_or_else(|| "non-string panic payload".to_owned())
 }

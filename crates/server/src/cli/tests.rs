@@ -116,7 +116,7 @@ fn a_usage_error_exits_with_2_and_states_the_rule() {
         (["--stream", "orders"], "a stream must have the form NAME:SHARDS (got \"orders\")"),
         (["--stream", "orders:0"], "the shard count must be from 1 to 20000 (got \"0\")"),
         (["--account", "12"], "an account ID must be 12 digits"),
-        (["--log-format", "xml"], "a log format is text or json, not \"xml\""),
+        (["--log-format", "xml"], "the log format must be text or json, not \"xml\""),
         (["--listen", "localhost"], "invalid socket address syntax"),
         (["--log-filter", "anabranch=loud"], "log filter \"anabranch=loud\" is not valid"),
         (["--otlp-endpoint", "localhost:4317"], "is not of the form http://HOST:PORT or https://HOST:PORT"),

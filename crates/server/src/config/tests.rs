@@ -125,7 +125,7 @@ fn a_value_of_the_wrong_type_is_reported_with_its_line_and_key() {
     assert!(rejection("limits", "limits = \"on\"").starts_with("HERE limits: unknown variant `on`"));
     assert_eq!(
         rejection("log_format", "log_format = \"xml\""),
-        "HERE log_format: a log format is text or json, not \"xml\""
+        "HERE log_format: the log format must be text or json, not \"xml\""
     );
     assert!(rejection("groups", "groups = ").starts_with("HERE groups: "));
 }

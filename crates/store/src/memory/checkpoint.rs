@@ -73,9 +73,9 @@ pub(super) fn read(dir: &Path) -> Result<State, OpenError> {
         return Err(OpenError::NewerFormat { dir: dir.to_path_buf(), found, supported: FORMAT_VERSION });
     }
     if crc32c::crc32c(&body) != content.slice(content.len() - 4..).get_u32() {
-        return Err(corrupt("memory checkpoint with a wrong checksum"));
+        return Err(corrupt("memory checkpoint fails its checksum"));
     }
-    parse(rest).ok_or_else(|| corrupt("memory checkpoint that does not parse"))
+    parse(rest).ok_or_else(|| corrupt("memory checkpoint cannot be decoded"))
 }
 
 fn parse(mut rest: Bytes) -> Option<State> {
@@ -120,7 +120,7 @@ mod tests {
         batch.put(Family::Meta, b"applied", b"9");
         batch.create_bucket(3);
         batch.put(Family::Bucket(3), b"k", b"v");
-        store.write(batch).expect("memory takes it");
+        store.write(batch).expect("the write succeeds");
         store.checkpoint(dir, b"applied", &|| true).expect("the directory is new");
     }
 
@@ -135,7 +135,7 @@ mod tests {
             let mut bad = good.clone();
             bad[position] ^= 0x40;
             fs::write(&path, &bad).expect("writable");
-            assert!(MemoryStore::from_checkpoint(&dir).is_err(), "flip at byte {position} went unseen");
+            assert!(MemoryStore::from_checkpoint(&dir).is_err(), "flip at byte {position} was not detected");
         }
     }
 
@@ -148,7 +148,7 @@ mod tests {
         let good = fs::read(&path).expect("the checkpoint is there");
         for length in 0..good.len() {
             fs::write(&path, &good[..length]).expect("writable");
-            assert!(MemoryStore::from_checkpoint(&dir).is_err(), "cut at byte {length} went unseen");
+            assert!(MemoryStore::from_checkpoint(&dir).is_err(), "truncation at byte {length} was not detected");
         }
     }
 

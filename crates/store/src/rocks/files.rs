@@ -44,7 +44,7 @@ impl Files {
         if let Err(error) =
             std::fs::write(self.dir.join(CORRUPTION_MARKER), format!("{reason}\n{}\n", tables.join("\n")))
         {
-            tracing::warn!(dir = %self.dir.display(), %error, "the next start does not know of this store's damage");
+            tracing::warn!(dir = %self.dir.display(), %error, "cannot write the corruption marker; the next start will not know that this store is corrupt");
         }
     }
 
@@ -63,7 +63,7 @@ impl Drop for Files {
             return;
         }
         if let Err(error) = std::fs::remove_dir_all(&self.dir) {
-            tracing::warn!(dir = %self.dir.display(), %error, "a replaced state stays on disk until the next start");
+            tracing::warn!(dir = %self.dir.display(), %error, "cannot remove a replaced state directory; it remains until the next start");
         }
     }
 }

@@ -92,7 +92,7 @@ impl RocksStore {
         let names = selection.families.iter().map(|family| family.name());
         let names = [LEDGER_FAMILY, META_FAMILY].map(str::to_owned).into_iter().chain(names);
         let handles: Vec<Handle<'_>> =
-            names.map(|name| self.db.cf_handle(&name).expect("families on record exist")).collect();
+            names.map(|name| self.db.cf_handle(&name).expect("recorded column families exist")).collect();
         let handles: Vec<&Handle<'_>> = handles.iter().collect();
         self.db.flush_cfs_opt(&handles, &FlushOptions::default()).map_err(|error| {
             self.unflushed_bytes.fetch_add(selection.covered_bytes, Ordering::Relaxed);
@@ -109,14 +109,14 @@ impl RocksStore {
         let lacking: BTreeSet<FamilyNumber> = buckets.iter().copied().filter(lacks_space).collect();
         let mut compaction_disabled = self.compaction_disabled.lock();
         if lacking.is_empty() != compaction_disabled.is_empty() {
-            tracing::info!(dir = %self.dir().display(), compaction_disabled = lacking.len(), "the room for merges has changed");
+            tracing::info!(dir = %self.dir().display(), compaction_disabled = lacking.len(), "free disk space changed which buckets are compacted");
         }
         for bucket in lacking.symmetric_difference(&compaction_disabled) {
             // One that was dropped has nothing to merge.
             let Some(family) = self.db.cf_handle(&bucket.name()) else { continue };
             let option = [("disable_auto_compactions", if lacking.contains(bucket) { "true" } else { "false" })];
             if let Err(error) = self.db.set_options_cf(&family, &option) {
-                tracing::warn!(dir = %self.dir().display(), %error, "merging goes on as before");
+                tracing::warn!(dir = %self.dir().display(), %error, "cannot change the compaction setting of a bucket");
             }
         }
         *compaction_disabled = lacking;
@@ -125,7 +125,7 @@ impl RocksStore {
     /// Bytes that the disk must have for a merge of `bucket`: see
     /// [`compaction_space_bytes`](crate::StoreOptions::merge_room_bytes).
     fn space_to_compact(&self, bucket: FamilyNumber) -> u64 {
-        let family = self.db.cf_handle(&bucket.name()).expect("families on record exist");
+        let family = self.db.cf_handle(&bucket.name()).expect("recorded column families exist");
         let table_bytes = self.db.property_int_value_cf(&family, properties::LIVE_SST_FILES_SIZE).ok().flatten();
         let most = self.compaction_space_bytes;
         table_bytes.map_or(most, |bytes| most.min(bytes + bytes / 2 + most / 6))
@@ -222,7 +222,7 @@ mod tests {
         let selection = store.select();
         apply(&store, 2);
         store.flush_selected(&selection).expect("flush");
-        assert!(store.unflushed_bytes() > 0, "what came after the beginning counts as unflushed");
+        assert!(store.unflushed_bytes() > 0, "later writes count as unflushed");
         drop(store);
         let store = open(temporary.path());
         let applied = store.get(Family::Meta, b"applied").expect("get").expect("flushed");
@@ -239,7 +239,7 @@ mod tests {
             apply(&store, 2);
             verify::read_all(first, &|| true)
         };
-        let applied = store.checkpoint_after(read_all, &copy, b"applied").expect("all is whole");
+        let applied = store.checkpoint_after(read_all, &copy, b"applied").expect("nothing is corrupt");
         assert_eq!(applied.expect("written"), 2_u32.to_be_bytes().as_slice());
         assert_eq!(open(&copy).buckets(), [1, 2]);
     }
@@ -284,9 +284,9 @@ mod tests {
             let mut batch = Batch::new();
             batch.create_bucket(1);
             batch.put(Family::Bucket(1), &index.to_be_bytes(), b"record");
-            store.write(batch).and_then(|()| store.flush()).expect("the disk takes it");
+            store.write(batch).and_then(|()| store.flush()).expect("the disk works");
         }
-        store.db.wait_for_compact(&WaitForCompactOptions::default()).expect("the disk takes it");
+        store.db.wait_for_compact(&WaitForCompactOptions::default()).expect("the disk works");
         store.stats().table_files < u64::from(flushes)
     }
 
@@ -336,14 +336,14 @@ mod tests {
 
         // The merge runs beside: whoever comes after it hears of it.
         let _ = (1..=BUCKET_FILES_MAX).try_for_each(|index| flush_one(&store, index));
-        store.db.wait_for_compact(&WaitForCompactOptions::default()).expect_err("it meets the damage");
+        store.db.wait_for_compact(&WaitForCompactOptions::default()).expect_err("compaction finds the corruption");
         flush_one(&store, 0).expect_err("the store has stopped");
         drop(store);
 
         let store = open(temporary.path());
         assert!(store.stats().corrupt);
-        store.db.wait_for_compact(&WaitForCompactOptions::default()).expect("nothing is merged");
-        flush_one(&store, 0).expect("the store goes on");
+        store.db.wait_for_compact(&WaitForCompactOptions::default()).expect("compaction is disabled");
+        flush_one(&store, 0).expect("the store still works");
 
         let mut batch = Batch::new();
         batch.drop_bucket(1);

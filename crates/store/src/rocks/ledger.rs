@@ -46,7 +46,7 @@ impl FamilyNumber {
 
     /// The number after this one.
     pub(super) fn next(self) -> Self {
-        Self(self.0.checked_add(1).expect("2^64 families are never made"))
+        Self(self.0.checked_add(1).expect("fewer than 2^64 column families are ever created"))
     }
 }
 
@@ -86,7 +86,7 @@ impl Record {
 pub(super) enum LedgerError {
     #[error("{0}")]
     Engine(#[from] rocksdb::Error),
-    #[error("record {0:02x?} does not parse")]
+    #[error("record {0:02x?} cannot be decoded")]
     Corrupt(Vec<u8>),
 }
 

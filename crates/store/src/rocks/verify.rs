@@ -30,7 +30,7 @@ pub(super) fn read_all(dir: &Path, is_wanted: &dyn Fn() -> bool) -> Result<(), S
         entries.seek_to_first();
         while entries.valid() {
             if !is_wanted() {
-                let reason = "nobody waits for it any more".to_owned();
+                let reason = "the checkpoint was cancelled".to_owned();
                 return Err(StoreError::Engine { operation: "checkpoint", reason });
             }
             entries.next();

@@ -114,7 +114,7 @@ impl<'store, 'lock> Plan<'store, 'lock> {
         if !self.buckets.contains_key(&bucket) {
             return;
         }
-        let family = self.buckets.to_mut().remove(&bucket).expect("found a line above");
+        let family = self.buckets.to_mut().remove(&bucket).expect("checked above");
         self.engine_batch.put(family.key(), Record::Dropped(bucket).encode());
         self.dropped.push(family);
     }
@@ -128,7 +128,7 @@ impl<'store, 'lock> Plan<'store, 'lock> {
             return handle.clone();
         }
         let name = number.map_or_else(|| META_FAMILY.to_owned(), FamilyNumber::name);
-        let handle = self.store.db.cf_handle(&name).expect("families of buckets on record exist");
+        let handle = self.store.db.cf_handle(&name).expect("recorded column families exist");
         self.handles.push((number, handle.clone()));
         handle
     }

@@ -177,7 +177,7 @@ contract! {
                 assert_eq!(value, [7; 1000]);
                 visited += 1;
                 std::ops::ControlFlow::Continue(())
-            }).expect("the scan ends well");
+            }).expect("the scan succeeds");
         });
         assert_eq!(visited, 100);
         assert!(store.buckets().is_empty());

@@ -297,14 +297,14 @@ fn a_flipped_bit_does_not_get_into_a_copy_though_readers_have_a_good_one_in_memo
             batch.create_bucket(1);
             batch.put(family, b"k", &incompressible(48 << 10));
         });
-        store.checkpoint(&copy, b"applied", &|| true).expect("all is whole");
+        store.checkpoint(&copy, b"applied", &|| true).expect("nothing is corrupt");
         std::fs::remove_dir_all(&copy).expect("removed");
         assert!(store.get(family, b"k").expect("whole").is_some());
         flip_a_bit(&dir);
         let copied = store.checkpoint(&copy, b"applied", &|| true);
         assert!(matches!(copied, Err(StoreError::Corrupt { operation: "checkpoint", .. })), "{family:?}: {copied:?}");
         put(&store, Family::Meta, "applied", "1");
-        store.flush().expect("the store goes on");
+        store.flush().expect("the store still works");
     }
 }
 

@@ -87,7 +87,7 @@ impl FrameHeader {
 
     /// Appends the frame to `buffer`; it will lie at `position`.
     pub(crate) fn append_to(&self, buffer: &mut Vec<u8>, body: &[u8], checksummer: Checksummer, position: u64) {
-        assert_eq!(body.len() as u64, u64::from(self.body_bytes), "a frame says how long its body is");
+        assert_eq!(body.len() as u64, u64::from(self.body_bytes), "the header states the length of the body");
         assert!(self.is_valid(), "frame {} of entry {} has no successor", self.ordinal, self.id);
         let mut raw = [0u8; FRAME_HEADER_BYTES as usize];
         let (kind, flag) = self.kind.code();

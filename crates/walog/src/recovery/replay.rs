@@ -66,7 +66,7 @@ impl Replay {
             FrameKind::Witness => {}
             FrameKind::Roster => match Roster::decode(body) {
                 Some(roster) => self.roster(&roster, place),
-                None => self.unattributed(place, "a roster does not decode"),
+                None => self.unattributed(place, "a roster cannot be decoded"),
             },
             FrameKind::Remove => {
                 self.orphans.remove(&header.group);
@@ -83,7 +83,7 @@ impl Replay {
     fn group_frame(&mut self, header: &FrameHeader, body: &[u8], place: Location) {
         let id = header.group;
         if !self.rostered && !self.groups.contains_key(&id) && header.ordinal != 1 {
-            let reason = || format!("frame {} of the group is the first behind a damaged roster", header.ordinal);
+            let reason = || format!("frame {} of the group is the first after a corrupt roster", header.ordinal);
             let orphan = || Orphan { finding: finding(Some(id), place, reason()), segments: BTreeSet::new() };
             self.orphans.entry(id).or_insert_with(orphan).segments.insert(place.segment);
             return;
@@ -108,14 +108,14 @@ impl Replay {
         for (id, read) in &mut self.groups {
             let named = roster.rows.iter().any(|row| row.group == *id);
             if !named && read.group.frames > 0 && read.group.quarantine.is_none() {
-                read.quarantine(*id, place, "the group was gone here, frames are missing");
+                read.quarantine(*id, place, "the roster omits the group, so frames are missing");
             }
         }
         for row in &roster.rows {
             self.roster_row(row, place);
         }
         self.orphans.retain(|id, _| roster.rows.iter().any(|row| row.group == *id));
-        self.unknown = roster.unknown_suspect.then(|| finding(None, place, "damage was found earlier"));
+        self.unknown = roster.unknown_suspect.then(|| finding(None, place, "corruption was found earlier"));
         self.rostered = true;
     }
 
@@ -137,7 +137,7 @@ impl Replay {
         }
         let now = read.group.row(row.group);
         if (now.frames, now.purged, now.last, &now.vote) != (row.frames, row.purged, row.last, &row.vote) {
-            let reason = format!("{} frames of the group were read, {} were written", now.frames, row.frames);
+            let reason = format!("{} frames of the group were read, but {} were written", now.frames, row.frames);
             return read.quarantine(row.group, place, reason);
         }
         read.group.committed = read.group.committed.max(row.committed);
@@ -181,7 +181,7 @@ impl Replay {
                 read.group.quarantine(suspicion);
             }
             if let (Some((first, last)), None) = (read.group.missing(), &read.group.quarantine) {
-                read.quarantine(*id, end, format!("entries {first} to {last} are in no segment"));
+                read.quarantine(*id, end, format!("entries {first} to {last} are missing"));
             }
             if read.group.quarantine.is_some() {
                 kept.extend(&read.segments);

@@ -61,10 +61,7 @@ impl SegmentImage<'_> {
         let is_cut = self.end_ordinal.is_none() && (self.is_cut || scanned.end > self.bytes.len() as u64);
         if is_cut {
             // A file has its length before it is a segment. Where another follows, that one says whether a batch is missing.
-            replay.unattributed(
-                self.front(),
-                "the newest segment is shorter than it was made, and may have lost batches",
-            );
+            replay.unattributed(self.front(), "the newest segment is truncated and may have lost batches");
         }
         let corrupt = scanned.corrupt || begins_wrong || is_lost || is_cut;
         Scanned { corrupt, rosterless: !is_empty && !self.has_roster(), ..scanned }
@@ -83,7 +80,7 @@ impl SegmentImage<'_> {
         let first = self.first_batch.or_else(|| self.header(SEGMENT_START).map(|header| header.ordinal));
         let (Some(first), Some(wanted)) = (first, *expected) else { return false };
         if first < wanted {
-            replay.unattributed(self.front(), "the segment begins before the one before it ends");
+            replay.unattributed(self.front(), "the segment overlaps the previous one");
         }
         // A later beginning was found to be damage where the batches before it are missing.
         *expected = Some(if self.first_batch.is_some() { first } else { first.min(wanted) });
@@ -198,7 +195,7 @@ impl SegmentImage<'_> {
             let raw = &self.bytes[position as usize..end as usize];
             let Some(frame) = FrameHeader::read(raw, self.checksummer, position) else {
                 if header.is_some() && !in_gap {
-                    replay.unattributed(lost, "frames in a batch are damaged");
+                    replay.unattributed(lost, "frames in a batch are corrupt");
                 }
                 in_gap = true;
                 position += FRAME_ALIGN;
@@ -213,7 +210,7 @@ impl SegmentImage<'_> {
             position += frame.frame_bytes();
         }
         if header.is_none() {
-            replay.unattributed(lost, "a batch is damaged");
+            replay.unattributed(lost, "a batch is corrupt");
         }
     }
 }

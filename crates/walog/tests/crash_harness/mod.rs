@@ -148,7 +148,7 @@ impl World {
     }
 
     fn tally(&self) -> std::sync::MutexGuard<'_, Tally> {
-        self.tally.lock().expect("no test thread panicked with it")
+        self.tally.lock().expect("the mutex is not poisoned")
     }
 
     fn reported(&self) -> Report {
@@ -173,7 +173,7 @@ impl World {
         }
         Self::delete_quarantined_files();
         if self.small_disk {
-            self.move_ballast().expect("turmoil does it");
+            self.move_ballast().expect("the simulated disk works");
         }
         let with_faults = self.life <= FAULTY_LIVES;
         if with_faults {
@@ -507,7 +507,11 @@ impl World {
         }
         let found = Held::of(log)?;
         let right = found == self.groups[&log.id()].held;
-        if right { Ok(()) } else { Err(Problem::new(Kind::Misread, format!("group {} reads wrong", log.id()))) }
+        if right {
+            Ok(())
+        } else {
+            Err(Problem::new(Kind::Misread, format!("group {} differs from the model", log.id())))
+        }
     }
 
     fn submit(&mut self, log: &GroupLog, op: Op) {
@@ -525,7 +529,7 @@ impl World {
             let batch = if result.is_ok() { last_batch.load(Ordering::Relaxed).max(WAITING + 1) } else { FAILED };
             notify.store(batch, Ordering::Relaxed);
             if result.is_ok() {
-                let mut tally = tally.lock().expect("no test thread panicked with it");
+                let mut tally = tally.lock().expect("the mutex is not poisoned");
                 tally.appends += appends;
                 tally.purges += purges;
                 tally.groups.extend((appends > 0).then_some(id));

@@ -142,6 +142,6 @@ impl GroupModel {
         }
         let (requests, last) = (self.requests.len(), candidate.last());
         let found = format!("found {:?} .. {:?}", found.purged, found.last());
-        Err(Problem::new(Kind::Lost, format!("{requests} requests, {owed} owed, up to {last:?}; {found}")))
+        Err(Problem::new(Kind::Lost, format!("{requests} requests, {owed} acknowledged, up to {last:?}; {found}")))
     }
 }

@@ -36,7 +36,7 @@ impl FaultCounts {
             ("forgotten pages read", self.forgotten_pages_read),
             ("failed writes", self.failed_writes),
             ("full disk", self.full_disk),
-            ("flips in proven batches", self.flips_in_confirmed_batches),
+            ("flips in confirmed batches", self.flips_in_confirmed_batches),
             ("flips in the last batch", self.flips_in_last_batch),
         ]
     }

@@ -110,7 +110,7 @@ impl SimFs {
     }
 
     pub fn faults(&self) -> MutexGuard<'_, Faults> {
-        self.faults.lock().expect("no test thread panicked with it")
+        self.faults.lock().expect("the mutex is not poisoned")
     }
 
     /// A process begins, with a sound disk.
@@ -160,7 +160,7 @@ impl Faults {
     /// Whether the power goes, or the process dies, during this call.
     fn dies_now(&mut self) -> io::Result<bool> {
         if self.is_dead {
-            return Err(simulated("the end"));
+            return Err(simulated("the process is dead"));
         }
         self.is_dead = strikes(&mut self.alive_for);
         Ok(self.is_dead)
@@ -176,7 +176,7 @@ impl Faults {
             }
             Ok(true) => {
                 let happens = self.rng.random_bool(0.5) && call().is_ok();
-                (happens, Err(simulated("the end")))
+                (happens, Err(simulated("the process is dead")))
             }
         }
     }
@@ -221,7 +221,7 @@ impl Fs for SimFs {
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>> {
         if self.faults().is_dead {
-            return Err(simulated("the end"));
+            return Err(simulated("the process is dead"));
         }
         let inner = disk::OpenOptions::new().read(true).write(true).open(path)?;
         Ok(Arc::new(SimFile { inner, path: path.to_owned(), fs: self.clone() }))
@@ -318,7 +318,7 @@ impl File for SimFile {
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<()> {
         let faults = self.fs.faults();
         if faults.is_dead {
-            return Err(simulated("the end"));
+            return Err(simulated("the process is dead"));
         }
         self.inner.read_exact_at(buffer, position)?;
         let Some(cached) = faults.cache.get(&self.path) else { return Ok(()) };
@@ -333,7 +333,7 @@ impl File for SimFile {
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
         let whole = (position as usize).is_multiple_of(PAGE_BYTES) && bytes.len().is_multiple_of(PAGE_BYTES);
-        assert!(whole, "{} bytes at {position} of {} are no whole pages", bytes.len(), self.path.display());
+        assert!(whole, "{} bytes at {position} of {} are not whole pages", bytes.len(), self.path.display());
         let mut faults = self.fs.faults();
         let is_dead = faults.dies_now()?;
         if faults.full && position + bytes.len() as u64 > self.inner.metadata()?.len() {
@@ -371,7 +371,7 @@ impl File for SimFile {
         if is_dead {
             let (path, meant) = (self.path.clone(), bytes.to_vec());
             faults.cut_write = Some(CutWrite { path, position, before, meant });
-            return Err(simulated("the end"));
+            return Err(simulated("the process is dead"));
         }
         if fails { Err(simulated("a write failed")) } else { Ok(()) }
     }
@@ -388,7 +388,7 @@ impl File for SimFile {
             self.inner.sync_data()?;
             faults.cache.entry(self.path.clone()).or_default().dirty.clear();
         }
-        if is_dead { Err(simulated("the end")) } else { Ok(()) }
+        if is_dead { Err(simulated("the process is dead")) } else { Ok(()) }
     }
 
     fn allocate(&self, bytes: u64) -> io::Result<()> {

@@ -325,7 +325,7 @@ fn a_bad_put_is_refused_with_its_field() {
     // Only a sealed record has none, and this one is too short to be sealed.
     assert_eq!(rejection(|put| put.items[0].records[0].partition_key = None), "partition key is missing");
     let long = rejection(|put| put.items[0].records[0].partition_key = Some("x".repeat(257)));
-    assert_eq!(long, "partition key is invalid: a partition key has 1 to 256 characters, not 257");
+    assert_eq!(long, "partition key is invalid: a partition key must have 1 to 256 characters, not 257");
 }
 
 #[test]

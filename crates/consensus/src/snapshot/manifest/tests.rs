@@ -33,7 +33,7 @@ fn with_crc(mut bytes: Vec<u8>) -> Bytes {
 proptest! {
     #[test]
     fn a_manifest_reads_back_as_written(manifest in manifests()) {
-        let (read, id) = Manifest::decode(&manifest.encode()).expect("own bytes");
+        let (read, id) = Manifest::decode(&manifest.encode()).expect("the encoding is valid");
         prop_assert_eq!((id.origin, Some(id.last)), (manifest.origin, manifest.applied.last));
         prop_assert_eq!(read, manifest);
     }
@@ -82,6 +82,6 @@ fn a_name_that_leads_out_of_its_directory_is_refused() {
     let applied = AppliedState { last: Some(last), membership: None };
     let file = ManifestFile { name: "../x".to_owned(), bytes: 0, piece_crcs: vec![] };
     let manifest = Manifest { group: GroupId(1), origin: ReplicaId(1), applied, files: vec![file] };
-    let error = Manifest::decode(&manifest.encode()).expect_err("leads out");
-    assert_eq!(error, ManifestError::Malformed("a file name that could lead elsewhere"));
+    let error = Manifest::decode(&manifest.encode()).expect_err("the name escapes");
+    assert_eq!(error, ManifestError::Malformed("unsafe file name"));
 }

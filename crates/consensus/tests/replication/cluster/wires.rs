@@ -160,7 +160,7 @@ impl Wires {
     /// Says again what `to` was last offered, whatever has become of it since.
     pub async fn repeat_offer(&self, to: ReplicaId) -> Result<Bytes, ReplicaError> {
         let (peer, offer) = self.offers.lock().get(&to).cloned().expect("it was offered something");
-        let replica = self.replica(peer).expect("it runs");
+        let replica = self.replica(peer).expect("the replica is running");
         replica.handle(MessageKind::Offer, offer).await
     }
 

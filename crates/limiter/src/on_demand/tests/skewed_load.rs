@@ -57,7 +57,7 @@ fn grow(choose: fn(HashKeyRange, HashKey) -> HashKey) -> Growth {
     let (mut next, mut now, mut last_throttled) = (4, Duration::ZERO, Duration::ZERO);
     let mut growth = Growth { seconds: 0, rounds: 0, shards: 4, throttled: 0, throttled_by_second: Vec::new() };
     while now - last_throttled < CALM {
-        assert!(now < TIMEOUT, "writers are refused for ever: {growth:?}");
+        assert!(now < TIMEOUT, "throttling never ends: {growth:?}");
         for (nth, due) in due.iter_mut().enumerate() {
             *due += RECORDS_PER_SECOND / all / (nth + 1) as f64 * TICK.as_secs_f64();
             let key = hash_of(nth);
