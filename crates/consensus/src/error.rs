@@ -1,9 +1,9 @@
-//! What can fail, one enum per operation.
+//! Errors, with one enum per operation.
 
 use anabranch_types::{GroupId, ReplicaId};
 
-/// The machine could not store or read its state. The group stops; what was acknowledged stands
-/// in the log and is applied again after a restart.
+/// The machine failed to read or write its state. The group stops. Acknowledged commands are in the log and are applied
+/// again after a restart.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{0}")]
 pub struct MachineError(pub String);
@@ -11,23 +11,23 @@ pub struct MachineError(pub String);
 /// A group could not be started.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// Timeouts or sizes do not fit together.
+    /// The timeouts or sizes are inconsistent.
     #[error("invalid group options: {0}")]
     Options(String),
     /// Its log or state could not be read.
     #[error("group {group} could not be started: {reason}")]
     Unreadable {
-        /// Which group.
+        /// The group.
         group: GroupId,
-        /// What openraft or the machine said.
+        /// The cause.
         reason: String,
     },
-    /// It could not be given its first members.
+    /// Its initial membership could not be set.
     #[error("group {group} could not be bootstrapped: {reason}")]
     Bootstrap {
-        /// Which group.
+        /// The group.
         group: GroupId,
-        /// What openraft said.
+        /// The cause.
         reason: String,
     },
 }
@@ -35,108 +35,108 @@ pub enum StartError {
 /// A proposal was not applied, or it is unknown whether it was.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ProposeError {
-    /// Certainly not appended: another replica leads, or none does.
+    /// Not appended: this replica is not the leader.
     #[error("this replica is not the leader (leader: {leader:?})")]
     NotLeader {
-        /// Who leads, as far as known.
+        /// The current leader, if known.
         leader: Option<ReplicaId>,
     },
-    /// Certainly not appended: the log got full while the command waited for its turn.
+    /// Not appended: the log became full while the command waited for admission.
     #[error(transparent)]
     LogFull(#[from] LogFull),
-    /// It may or may not be applied later: ask again with the same request id (I12).
+    /// The command may still be applied. Retry with the same request id (I12).
     #[error("outcome unknown: {reason}")]
     Unknown {
-        /// What happened.
+        /// The cause.
         reason: String,
     },
 }
 
-/// The log takes no new commands now: its disk or its quota is full.
+/// The log accepts no new commands because its disk is full or its quota is reached.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{reason}")]
 pub struct LogFull {
-    /// What is missing.
+    /// Which limit was reached.
     pub reason: String,
 }
 
-/// A read could not be proved to be recent.
+/// A read barrier failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum BarrierError {
-    /// Another replica leads, or none does.
+    /// This replica is not the leader.
     #[error("this replica is not the leader (leader: {leader:?})")]
     NotLeader {
-        /// Who leads, as far as known.
+        /// The current leader, if known.
         leader: Option<ReplicaId>,
     },
-    /// The group stopped or no majority answered.
+    /// The group stopped, or no majority responded.
     #[error("read barrier failed: {reason}")]
     Unavailable {
-        /// What happened.
+        /// The cause.
         reason: String,
     },
 }
 
-/// Leadership was not handed over.
+/// A leadership transfer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
-    /// Another replica leads, or none does.
+    /// This replica is not the leader.
     #[error("this replica is not the leader (leader: {leader:?})")]
     NotLeader {
-        /// Who leads, as far as known.
+        /// The current leader, if known.
         leader: Option<ReplicaId>,
     },
     /// Only a voter can lead.
     #[error("replica {replica} is not a voter")]
     NotVoter {
-        /// Who was to lead.
+        /// The target of the transfer.
         replica: ReplicaId,
     },
-    /// It would keep proposals waiting while it catches up.
+    /// The target lags, and proposals would block while it catches up.
     #[error("replica {replica} is {lag_entries} entries behind")]
     Behind {
-        /// Who was to lead.
+        /// The target of the transfer.
         replica: ReplicaId,
-        /// What it lacks; all of them when nothing is known of it.
+        /// How many entries it lacks. `u64::MAX` if its progress is unknown.
         lag_entries: u64,
     },
-    /// It was begun; somebody else leads now, or nobody yet.
+    /// The transfer began, but the target did not become the leader.
     #[error("replica {replica} did not become the leader (leader: {leader:?})")]
     Failed {
-        /// Who was to lead.
+        /// The target of the transfer.
         replica: ReplicaId,
-        /// Who leads, as far as known.
+        /// The current leader, if known.
         leader: Option<ReplicaId>,
     },
 }
 
-/// The members were not changed, or it is unknown whether they were.
+/// A membership change failed, or its outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MembersError {
-    /// Certainly not changed: another replica leads, or none does.
+    /// Not changed: this replica is not the leader.
     #[error("this replica is not the leader (leader: {leader:?})")]
     NotLeader {
-        /// Who leads, as far as known.
+        /// The current leader, if known.
         leader: Option<ReplicaId>,
     },
-    /// Certainly not changed: a new voter has not caught up.
+    /// Not changed: a new voter has not caught up.
     #[error("replica {replica} is {lag_entries} entries behind")]
     Behind {
-        /// Who was to vote.
+        /// The new voter.
         replica: ReplicaId,
-        /// What it lacks; all of them when nothing is known of it.
+        /// How many entries it lacks. `u64::MAX` if its progress is unknown.
         lag_entries: u64,
     },
-    /// Certainly not changed: another change is under way, or no such replica was added.
+    /// Not changed: another change is in progress, or the change is invalid.
     #[error("membership change rejected: {reason}")]
     Rejected {
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// It may or may not happen yet; ask again.
+    /// The change may still take effect. Retry it.
     #[error("outcome unknown: {reason}")]
     Unknown {
-        /// What happened.
+        /// The cause.
         reason: String,
     },
 }

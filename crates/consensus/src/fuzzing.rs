@@ -1,4 +1,4 @@
-//! What reads bytes of disks and peers, for fuzzing: each takes bytes and gives what was read written again.
+//! Entry points for fuzzing the decoders. Each function decodes its input and returns it encoded again.
 
 use crate::log::codec::{decode_entry, decode_membership, decode_vote, encode_entry, encode_membership, encode_vote};
 use crate::message::response::{
@@ -20,25 +20,25 @@ pub fn vote(bytes: Bytes) -> Option<Bytes> {
     decode_vote(bytes).ok().map(|vote| encode_vote(&vote))
 }
 
-/// Who votes and who learns.
+/// A membership.
 #[must_use]
 pub fn membership(bytes: Bytes) -> Option<Bytes> {
     decode_membership(bytes).ok().map(|membership| encode_membership(&membership))
 }
 
-/// An entry of the log.
+/// A log entry.
 #[must_use]
 pub fn entry(entry: Entry) -> Option<Entry> {
     decode_entry(entry).ok().map(encode_entry)
 }
 
-/// The list of a snapshot's files.
+/// A snapshot manifest.
 #[must_use]
 pub fn manifest(bytes: &Bytes) -> Option<Bytes> {
     reencode_manifest(bytes)
 }
 
-/// Whatever of the messages of replicas, and of their answers, is read in `bytes`. Answers to fetches are any bytes.
+/// Every request and response that `bytes` decodes as. Fetch responses are left out because any bytes are valid.
 #[must_use]
 pub fn messages(bytes: &Bytes) -> Vec<Bytes> {
     let votes = [MessageKind::Vote, MessageKind::PreVote].into_iter().flat_map(|kind| {

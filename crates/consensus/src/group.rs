@@ -31,12 +31,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// A command was committed and applied.
+/// The result of a command that was committed and applied.
 #[derive(Debug, Clone)]
 pub struct Proposed {
-    /// Where it stands in the log.
+    /// Its log index.
     pub index: u64,
-    /// What the machine answered.
+    /// What the machine returned for it.
     pub outcome: Bytes,
 }
 
@@ -50,10 +50,10 @@ pub struct Group<M: Machine> {
     guard: StartGuard,
     confirmations: Confirmations,
     pending_purge: PendingPurge,
-    /// How long a read waits for a majority that follows this replica.
+    /// How long a read barrier waits for confirmation by a majority.
     lease: Duration,
     stopping: Arc<watch::Sender<bool>>,
-    /// Both are none on a node that moves no snapshots.
+    /// Both are `None` if the node does not transfer snapshots.
     outgoing: Option<Arc<Outgoing>>,
     incoming: Option<Arc<Incoming>>,
 }
@@ -78,12 +78,11 @@ impl<M: Machine> Clone for Group<M> {
 }
 
 impl<M: Machine> Group<M> {
-    /// Starts the replica: applies again what the machine lost since its last flush, then takes
-    /// part in elections. `replica` must be the one its log and machine were written by.
+    /// Starts the replica. It reapplies the entries since the machine's last flush and then joins elections. `replica`
+    /// must be the id that wrote the log and the machine.
     ///
     /// # Errors
-    /// [`StartError`] when the options do not fit together, log or state cannot be read, or the
-    /// log is quarantined: what is left of it is not to be trusted (D3).
+    /// [`StartError`] if the options are invalid, the log or state is unreadable, or the log is quarantined (D3).
     pub async fn start(
         id: GroupId,
         replica: ReplicaId,
@@ -150,11 +149,11 @@ impl<M: Machine> Group<M> {
         })
     }
 
-    /// Gives a new group its first members. Once for a group's life, on any of them or on all with
-    /// the same members; a replica that has a log already keeps it and this does nothing.
+    /// Sets the initial members of a new group. Call it on one member, or on all with the same `members`. Does nothing
+    /// if the replica already has a log.
     ///
     /// # Errors
-    /// [`StartError::Bootstrap`] when openraft refuses the members.
+    /// [`StartError::Bootstrap`] if openraft rejects the members.
     pub async fn bootstrap(&self, members: &[(ReplicaId, NodeId)]) -> Result<(), StartError> {
         let failed = |reason: String| StartError::Bootstrap { group: self.id, reason };
         if self.raft.is_initialized().await.map_err(|error| failed(error.to_string()))? {
@@ -163,17 +162,17 @@ impl<M: Machine> Group<M> {
         let members: BTreeMap<u64, Member> =
             members.iter().map(|(replica, node)| (replica.0, Member { node: *node })).collect();
         match self.raft.initialize(members).await {
-            // Another member was faster and this replica has heard of it.
+            // `NotAllowed` means that another member initialized the group first.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(error) => Err(failed(error.to_string())),
         }
     }
 
-    /// Waits until somebody leads and this replica has applied everything it had before its
-    /// start. A replica without peers elects itself at once instead of waiting for its timeout.
+    /// Waits until the group has a leader and this replica has reapplied everything from before its start. A replica
+    /// without peers elects itself immediately.
     ///
     /// # Errors
-    /// [`StartError::Unreadable`] when that takes longer than `timeout`.
+    /// [`StartError::Unreadable`] if that takes longer than `timeout`.
     pub async fn wait_ready(&self, timeout: Duration) -> Result<(), StartError> {
         let failed = |reason: String| StartError::Unreadable { group: self.id, reason };
         if self.is_alone().await && !self.raft.is_leader() {
@@ -183,46 +182,44 @@ impl<M: Machine> Group<M> {
         Ok(())
     }
 
-    /// Appends `command`, once it fits what may be in flight and the log has room, and answers once
-    /// a majority has it on disk (D2) and it is applied here.
+    /// Appends `command` and returns once it is durable on a majority (D2) and applied locally. Waits for admission
+    /// first. Dropping the future leaves the outcome unknown.
     ///
     /// # Errors
-    /// [`ProposeError::NotLeader`] and [`ProposeError::LogFull`] when it was certainly not appended,
-    /// [`ProposeError::Unknown`] when it may have been. Dropping the future leaves the outcome
-    /// unknown, too.
+    /// [`ProposeError::NotLeader`] or [`ProposeError::LogFull`] if it was not appended. [`ProposeError::Unknown`] if it
+    /// may have been.
     #[tracing::instrument(name = "group.propose", skip_all, fields(group = %self.id, bytes = command.len()))]
     pub async fn propose(&self, command: Bytes) -> Result<Proposed, ProposeError> {
         let admission = self.admit(command.len()).await?;
         self.write(command, admission).await
     }
 
-    /// Room for a command of at most `bytes_max`, once it fits what may be in flight, if the log has room then. For
-    /// those who make the command only when its turn has come. Cancel-safe.
+    /// Waits for in-flight capacity for a command of up to `bytes_max`. For callers that build the command only after
+    /// admission. Cancel-safe.
     ///
     /// # Errors
-    /// [`LogFull`] while the log is full.
+    /// [`LogFull`] if the log is full.
     pub async fn admit(&self, bytes_max: usize) -> Result<Admission, LogFull> {
         let admission = self.in_flight.admit(bytes_max).await;
-        // After the wait: what is let in now is let in whatever becomes of the log.
+        // Checked after the wait, because an admitted command is appended even if the log fills up later.
         self.check_space()?;
         Ok(admission)
     }
 
-    /// As [`Group::propose`], in room that [`Group::admit`] gave for at least so many bytes: it waits for none.
+    /// Like [`Group::propose`], but uses an `admission` from [`Group::admit`], which must cover the command.
     ///
     /// # Errors
-    /// As [`Group::propose`], but for [`ProposeError::LogFull`].
+    /// Those of [`Group::propose`], except [`ProposeError::LogFull`].
     #[tracing::instrument(name = "group.propose", skip_all, fields(group = %self.id, bytes = command.len()))]
     pub async fn propose_admitted(&self, command: Bytes, admission: Admission) -> Result<Proposed, ProposeError> {
         let admission = admission.shrunk_to(command.len());
         self.write(command, admission).await
     }
 
-    /// As [`Group::propose`], for the few commands that free space: they use the room that is kept
-    /// for them while the log is full.
+    /// Like [`Group::propose`], for the few commands that free space. They use the reserve of a full log.
     ///
     /// # Errors
-    /// As [`Group::propose`], but for [`ProposeError::LogFull`].
+    /// Those of [`Group::propose`], except [`ProposeError::LogFull`].
     pub async fn propose_freeing(&self, command: Bytes) -> Result<Proposed, ProposeError> {
         let admission = self.in_flight.admit(command.len()).await;
         self.write(command, admission).await
@@ -239,34 +236,36 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Whether the log takes new commands. Ask before [`Group::propose`], save for the few commands
-    /// that free space: those use the room that is kept for them. A proposal that meets a full log
-    /// all the same waits until there is room.
+    /// Checks that the log accepts new commands. Commands that free space skip this check and use the reserve. An
+    /// admitted proposal that still finds the log full waits for space.
     ///
     /// # Errors
-    /// [`LogFull`] while the log is full.
+    /// [`LogFull`] if the log is full.
     pub fn check_space(&self) -> Result<(), LogFull> {
         self.log.check_space().map_err(|error| LogFull { reason: error.to_string() })
     }
 
-    /// Whether the disk of the log hangs, as [`GroupLog::hangs`] says. A leader goes on to lead then, since heartbeats
-    /// need no disk, and takes commands until as many wait for it as may be in flight. It can hand over all the same.
+    /// Whether the log's disk hangs (see [`GroupLog::hangs`]).
+    ///
+    /// A leader keeps its role in that case, because heartbeats need no disk. It accepts commands up to the in-flight
+    /// limit and can still transfer leadership.
     pub fn log_hangs(&self, now: Duration) -> bool {
         self.log.hangs(now)
     }
 
-    /// Asks for a flush of the machine and a purge of the log it covers. Returns when asked for,
-    /// not when done: [`GroupStatus::flushed_index`] tells.
+    /// Requests a flush of the machine and a purge of the flushed entries, without waiting for either. Watch
+    /// [`GroupStatus::flushed_index`] for completion.
     pub async fn request_flush(&self) {
         if let Err(error) = self.raft.trigger().snapshot().await {
             tracing::warn!(group = %self.id, %error, "cannot request a flush: the group has stopped");
         }
     }
 
-    /// Gives up the entries that are kept for followers only while the log is long. While it is crowded
-    /// that does not wait for long for one that lags: it gets a snapshot (D3). To be asked now and then,
-    /// also of a group that is idle; does nothing most of the time. What was pulled of a snapshot goes, too, once
-    /// the log has brought all that it covers.
+    /// Purges the entries kept for followers if the log is long. If the log is under pressure, a lagging follower
+    /// delays the purge only briefly and then gets a snapshot (D3). Also removes a partly pulled snapshot that
+    /// replication has overtaken.
+    ///
+    /// Call it periodically, even on idle groups. Most calls do nothing.
     pub async fn reclaim_log_space(&self) {
         let status = self.status();
         if let Some(incoming) = &self.incoming {
@@ -280,11 +279,11 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Room for entries of `bytes` that another replica leads with: as a proposal finds it on its
-    /// leader, but that nobody could be told that the log is full, so that this waits.
+    /// Admits `bytes` of entries from the leader. Unlike [`Group::admit`], it waits while the log is full, because
+    /// there is no client to report that to.
     ///
     /// # Errors
-    /// Why there will be none.
+    /// The reason, if the log has failed or the replica is stopping.
     pub(crate) async fn admit_replicated(&self, bytes: usize) -> Result<Admission, String> {
         let mut stopping = self.stopping.subscribe();
         loop {
@@ -331,18 +330,17 @@ impl<M: Machine> Group<M> {
         self.lease
     }
 
-    /// This replica.
+    /// The id of this replica.
     pub fn replica_id(&self) -> ReplicaId {
         self.replica
     }
 
-    /// The group.
+    /// The id of the group.
     pub fn id(&self) -> GroupId {
         self.id
     }
 
-    /// Whether the group has this one voter: it needs nobody else to serve. What status tells may be
-    /// older than the members that were just given; this is not.
+    /// Whether this replica is the only voter. Unlike [`Group::status`], this reflects a membership that was just set.
     pub async fn is_alone(&self) -> bool {
         let this = self.replica.0;
         let is_only_voter =
@@ -350,26 +348,25 @@ impl<M: Machine> Group<M> {
         is_only_voter.await.unwrap_or(false)
     }
 
-    /// Whether this replica leads, as far as it knows.
+    /// Whether this replica believes that it is the leader.
     pub fn is_leader(&self) -> bool {
         self.raft.is_leader()
     }
 
-    /// The newest term it knows: a leader's budgets and caches hold for one term.
+    /// The current term. A leader's budgets and caches are valid for one term.
     pub fn term(&self) -> u64 {
         self.raft.metrics().borrow_watched().current_term
     }
 
-    /// The replica as it is now.
+    /// The current status of the replica.
     pub fn status(&self) -> GroupStatus {
         GroupStatus::of(self.id, self.replica, &self.raft.metrics().borrow_watched())
     }
 
-    /// Waits until the status is as `wanted`; the last status when the replica stopped before.
-    /// Cancel-safe.
+    /// Waits until the status satisfies `wanted`. Cancel-safe.
     ///
     /// # Errors
-    /// The status in which the replica stopped.
+    /// The final status, if the replica stops first.
     pub async fn wait_status(&self, wanted: impl Fn(&GroupStatus) -> bool) -> Result<GroupStatus, Box<GroupStatus>> {
         let mut receiver = self.raft.metrics();
         loop {
@@ -383,9 +380,10 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Resolves with the reason when the group has stopped by itself.
+    /// Waits until the group stops, and returns the reason.
     pub async fn stopped(&self) -> String {
-        // These tell of elections and members only, the others of each entry; both end with the group's task.
+        // Server metrics change only with elections and membership, not with every entry. Both channels close when the
+        // group's task ends.
         let mut server_metrics = self.raft.server_metrics();
         while server_metrics.changed().await.is_ok() {}
         match &self.raft.metrics().borrow_watched().running_state {
@@ -394,7 +392,7 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Stops the replica. What was acknowledged stands in the log.
+    /// Stops the replica. Acknowledged commands remain in the log.
     pub async fn shutdown(&self) {
         self.stopping.send_replace(true);
         if let Some(incoming) = &self.incoming {

@@ -1,8 +1,11 @@
-//! Consensus behind our own words: groups, proposals, read barriers.
+//! Raft replication: groups, proposals, read barriers and snapshots.
 //!
-//! A [`Group`] replicates commands through the shared log and applies them to a [`Machine`].
-//! openraft does the protocol (D1); no other crate names its types. This crate does not know
-//! what a command means.
+//! A [`Group`] replicates commands through the shared log and applies them to a [`Machine`]. openraft implements the
+//! protocol (D1), and no other crate names its types. This crate does not interpret commands or open connections; a
+//! [`Transport`] carries its messages.
+//!
+//! Start with [`Group`] and [`Machine`]. The modules `log`, `machine` and `network` implement openraft's storage, state
+//! machine and network traits. `replica` handles incoming messages.
 
 mod error;
 #[cfg(feature = "fuzzing")]

@@ -1,4 +1,4 @@
-//! What a group's entries are applied to.
+//! The state machine to which a group applies its entries.
 
 pub(crate) mod adapter;
 pub(crate) mod applied_row;
@@ -11,76 +11,76 @@ use std::path::{Path, PathBuf};
 /// A committed entry of the log.
 #[derive(Debug, Clone)]
 pub struct Committed {
-    /// Where it stands. Indexes have no gaps.
+    /// Its log id. Indexes have no gaps.
     pub id: LogId,
-    /// What it holds.
+    /// Its content.
     pub payload: Payload,
 }
 
-/// What an entry holds.
+/// The content of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload {
-    /// Nothing: a new leader's first entry.
+    /// A new leader's first entry, which is empty.
     Blank,
     /// A command of the machine, as it was proposed.
     Command(Bytes),
-    /// The group's members, opaque; the newest belongs to the state.
+    /// The group's encoded membership. The machine must store the newest one with its state.
     Membership(Bytes),
 }
 
-/// Up to where the state stands.
+/// How much of the log a state covers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AppliedState {
-    /// The newest entry the state covers.
+    /// The last applied entry.
     pub last: Option<LogId>,
-    /// The newest membership entry the state covers, and where it stood.
+    /// The last applied membership and its log id.
     pub membership: Option<(LogId, Bytes)>,
 }
 
-/// Makes a moment of the state durable; made by [`Machine::begin_flush`], run beside later applies.
+/// Makes the state durable. Returned by [`Machine::begin_flush`] and run concurrently with later applies.
 pub type FlushJob = Box<dyn FnOnce() -> Result<AppliedState, MachineError> + Send>;
 
-/// Makes a copy of the state; made by [`Machine::begin_checkpoint`], run beside later applies. Asks as it
-/// goes whether the copy is still wanted, and fails at the first no.
+/// Copies the state. Returned by [`Machine::begin_checkpoint`] and run concurrently with later applies. It polls its
+/// argument and fails as soon as that returns false.
 pub type CheckpointJob = Box<dyn FnOnce(&dyn Fn() -> bool) -> Result<AppliedState, MachineError> + Send>;
 
-/// Applied state: a pure function of the log (D5), stored so that it may lose what was applied
-/// after the last flush but nothing else (D4).
+/// A replicated state machine. Its state is a pure function of the log (D5). A crash may lose what was applied after
+/// the last flush, and nothing else (D4).
 ///
-/// All methods may block; the group calls them one at a time.
+/// All methods may block. The group calls them one at a time.
 pub trait Machine: Send + 'static {
-    /// Where the state stands that this machine shows now; after opening, where it was flushed.
+    /// What the current state covers. After opening, that is the last flush.
     fn applied(&self) -> AppliedState;
 
-    /// Applies `entries` in order, all of them as one step that readers see at once. Answers one
-    /// outcome per entry; those of blank and membership entries are empty.
+    /// Applies `entries` in order, atomically for readers. Returns one outcome per entry, which is empty for blank and
+    /// membership entries.
     ///
     /// # Errors
-    /// [`MachineError`] stops the group; nothing after the failed step is applied.
+    /// A [`MachineError`] stops the group. No later entries are applied.
     fn apply(&mut self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError>;
 
-    /// The work that makes everything applied so far survive a crash. The job answers up to where
-    /// the state is durable: at least up to here. The log may be purged up to its answer.
+    /// Returns a job that makes everything applied so far durable. The job returns what is durable, which may include
+    /// later entries. The log may be purged up to that point.
     fn begin_flush(&mut self) -> FlushJob;
 
-    /// What a flush that begins now would write, in bytes.
+    /// The bytes that a flush would write now.
     fn unflushed_bytes(&self) -> u64;
 
-    /// The work that copies the state into `dir`, for other replicas: files only, no directories,
-    /// all of them durable. `dir` does not exist yet, its parent does. The job answers exactly what
-    /// the copy covers: everything applied so far, and maybe some of what is applied meanwhile.
-    /// It fails when any of what is flushed is damaged, since receivers give up what they have for the
-    /// copy; to find that out may take long, and comes before the copy. What it leaves in `dir` when it
-    /// fails is the caller's to remove.
+    /// Returns a job that copies the state into `dir` for other replicas. `dir` does not exist yet, but its parent
+    /// does. The copy must be durable and contain no subdirectories.
+    ///
+    /// The job returns exactly what the copy covers: everything applied so far, and possibly later entries. It must
+    /// fail if any flushed data is corrupt, because receivers discard their own state for the copy. That check may be
+    /// slow and runs before the copy is taken. After a failure, the caller removes `dir`.
     fn begin_checkpoint(&mut self, dir: PathBuf) -> CheckpointJob;
 
-    /// Replaces the state by the copy in `dir`, which another replica's [`Machine::begin_checkpoint`]
-    /// made and whose files are durable, though the name of `dir` need not be. The machine may move
-    /// `dir`. Afterwards [`Machine::applied`] is what the copy covers, readers see nothing of the old
-    /// state, and a restart finds the new one; a crash at any moment leaves one of the two whole.
+    /// Replaces the state with the copy in `dir`, which another replica's [`Machine::begin_checkpoint`] created. The
+    /// files are durable, but the directory entry of `dir` may not be. The machine may move `dir`.
+    ///
+    /// Afterwards [`Machine::applied`] returns what the copy covers, and both readers and a restart see only the new
+    /// state. A crash at any point leaves either the old or the new state intact.
     ///
     /// # Errors
-    /// [`MachineError`] stops the group. The old state is then what a restart finds, unless the copy
-    /// was in place already.
+    /// A [`MachineError`] stops the group. A restart finds the old state unless the copy was already committed.
     fn install(&mut self, dir: &Path) -> Result<(), MachineError>;
 }

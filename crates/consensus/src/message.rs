@@ -1,7 +1,7 @@
-//! What replicas say to each other, in bytes. docs/internals/formats/consensus.md describes the same.
+//! Wire format of the requests between replicas (docs/internals/formats/consensus.md).
 //!
-//! All integers are little-endian. `log id` is term u64, index u64; `optional` is a byte, 0 or 1,
-//! and the value when it is 1; `vote` is term u64, voted for u64, committed u8.
+//! Integers are little-endian. `log id` is term u64, index u64. `optional` is a byte, 0 or 1, followed by the value if
+//! it is 1. `vote` is term u64, voted for u64, committed u8.
 //!
 //! ```text
 //! head             version u8 = 1 | kind u8 | group u32 | from replica u64 | to replica u64
@@ -10,8 +10,9 @@
 //! append,          head | vote | optional log id: the entry before | optional log id: committed
 //! heartbeat        | entries u32 | per entry: kind u8, log id, body bytes u32 | the bodies
 //! ```
-//! The kinds are those of [`MessageKind`], and 5 for a message of an append stream. A heartbeat
-//! has no entries. Answers are in `response.rs`.
+//!
+//! The kinds are those of [`MessageKind`], plus 5 for a message on an append stream. A heartbeat has no entries.
+//! Responses are in `message/response.rs`.
 
 pub(crate) mod response;
 
@@ -28,32 +29,32 @@ pub(crate) const KIND_APPEND: u8 = 5;
 /// Kind, log id and length of one entry.
 const ENTRY_ROW_BYTES: usize = 1 + 16 + 4;
 
-/// A message does not parse.
+/// A message cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MessageError {
-    /// Made by a build of another format (D15).
+    /// The sender uses another format version (D15).
     #[error("message has version {found}, this build reads version {VERSION}")]
     Version {
-        /// The message's version.
+        /// The version found.
         found: u8,
     },
-    /// It came as something that it is not.
+    /// The message is not of the expected kind.
     #[error("message has kind {found}, expected kind {expected}")]
     Kind {
-        /// What it says that it is.
+        /// The kind in the message.
         found: u8,
-        /// What it came as.
+        /// The kind that it was delivered as.
         expected: u8,
     },
-    /// One of its entries does not parse.
+    /// One of its entries cannot be decoded.
     #[error("message contains an invalid entry: {0}")]
     Entry(String),
-    /// Bytes are missing, left over, or make no sense.
+    /// The message is truncated, too long or invalid.
     #[error("message is malformed: {0}")]
     Malformed(&'static str),
 }
 
-/// Who speaks to whom.
+/// The group, sender and recipient of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Envelope {
     pub group: GroupId,
@@ -83,7 +84,7 @@ pub(crate) fn decode_vote_request(
 pub(crate) fn transfer_request(envelope: Envelope, request: &TransferLeaderRequest<RaftTypes>) -> Bytes {
     let mut out = head(envelope, MessageKind::TransferLeader.code());
     put_vote(&mut out, request.from_leader());
-    // The new leader is told apart from the other replicas, which let go of the old one.
+    // All replicas get this request. The id identifies the one that should start an election.
     out.put_u64_le(*request.to_node_id());
     put_optional(&mut out, request.last_log_id());
     out.freeze()
@@ -100,7 +101,7 @@ pub(crate) fn decode_transfer_request(
     Ok((envelope, request))
 }
 
-/// A message of an append stream, or, with the heartbeat's kind, a heartbeat.
+/// Encodes an append request or a heartbeat, depending on `kind`.
 pub(crate) fn append_request(envelope: Envelope, kind: u8, request: AppendEntriesRequest<RaftTypes>) -> AppendMessage {
     let mut out = head(envelope, kind);
     put_vote(&mut out, &request.vote);
@@ -137,7 +138,7 @@ pub(crate) fn decode_append_request(
     Ok((envelope, AppendEntriesRequest { vote, prev_log_id, entries, leader_commit }))
 }
 
-/// Entries follow `before` and each other without a gap: the log takes nothing else.
+/// The entries must follow `before` and each other without gaps, as the log requires.
 fn take_entries(bytes: &mut Bytes, before: Option<&RaftLogId>) -> Result<Vec<RaftEntry>, MessageError> {
     let count = bytes.try_get_u32_le().map_err(|_| TRUNCATED)? as usize;
     let rows_bytes = count.checked_mul(ENTRY_ROW_BYTES).filter(|rows| *rows <= bytes.len()).ok_or(TRUNCATED)?;
@@ -212,7 +213,7 @@ pub(crate) fn take_vote(bytes: &mut Bytes) -> Result<RaftVote, MessageError> {
     }
 }
 
-/// The vote of a leader, which is committed, or of a candidate, which is not.
+/// Decodes a vote, which must be committed for a leader and uncommitted for a candidate.
 pub(crate) fn take_vote_of(bytes: &mut Bytes, leader: bool) -> Result<RaftVote, MessageError> {
     let vote = take_vote(bytes)?;
     if vote.committed == leader {

@@ -1,4 +1,4 @@
-//! What consensus counts; docs/reference/metrics.md lists them.
+//! Consensus metrics, listed in docs/reference/metrics.md.
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 
@@ -9,7 +9,7 @@ const SENT: &str = "anabranch_consensus_snapshot_sent_bytes_total";
 const RECEIVED: &str = "anabranch_consensus_snapshot_received_bytes_total";
 const PIECES_REJECTED: &str = "anabranch_consensus_snapshot_pieces_refused_total";
 
-/// Names and units, once at start.
+/// Registers units and help texts. Call it once at startup.
 pub fn describe() {
     describe_counter!(CREATED, Unit::Count, "Snapshots created for lagging replicas");
     describe_counter!(INSTALLED, Unit::Count, "Snapshots installed from other replicas");
@@ -43,7 +43,7 @@ pub(crate) fn snapshot_piece_rejected() {
     counter!(PIECES_REJECTED).increment(1);
 }
 
-/// A pull that runs; counted until it is dropped.
+/// Counts a running pull until it is dropped.
 pub(crate) struct Incoming(());
 
 impl Incoming {

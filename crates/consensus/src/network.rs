@@ -1,8 +1,7 @@
-//! Shows a [`Transport`] to openraft.
+//! Implements openraft's network traits on a [`Transport`].
 //!
-//! Three clients for each peer: openraft's replication sends its entries down one append stream
-//! that it does not wait on; heartbeats, votes and transfers are asked one by one, beside it.
-//! Snapshots are offered in such messages; their data is pulled by the receiver.
+//! openraft uses three clients per peer. Entries are pipelined on one append stream. Heartbeats, votes and leadership
+//! transfers are separate requests, as are snapshot offers. The receiver pulls the snapshot data.
 
 mod append_stream;
 mod commit_delay;
@@ -39,23 +38,22 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Before a stream that could not be opened is tried again. openraft's own pauses lie between the
-/// messages of a stream, of which there are none then.
+/// The delay after failing to open a stream. openraft backs off only between the messages of an open stream.
 const REOPEN_PAUSE: Duration = Duration::from_millis(50);
 
 pub(crate) type RpcError = RPCError<RaftTypes>;
 
-/// Makes the clients of one replica.
+/// Creates the clients of one replica.
 pub(crate) struct Network {
     pub group: GroupId,
     pub replica: ReplicaId,
     pub transport: Arc<dyn Transport>,
     pub guard: StartGuard,
     pub confirmations: Confirmations,
-    /// How long an append may stay unanswered.
+    /// How long to wait for the response to an append.
     pub append_timeout: Duration,
     pub pending_purge: PendingPurge,
-    /// None on a node that moves no snapshots.
+    /// `None` if the node does not transfer snapshots.
     pub outgoing: Option<Arc<Outgoing>>,
 }
 
@@ -87,7 +85,7 @@ impl RaftNetworkFactory<RaftTypes> for Network {
     }
 }
 
-/// Speaks to one other replica.
+/// The client for one peer.
 pub(crate) struct Client {
     peer: Peer,
     replica: ReplicaId,
@@ -97,7 +95,7 @@ pub(crate) struct Client {
     append_timeout: Duration,
     pending_purge: PendingPurge,
     outgoing: Option<Arc<Outgoing>>,
-    /// Appends are heartbeats: asked one by one, so that they never wait behind entries.
+    /// Sends appends as single heartbeat requests, so that they never queue behind entries.
     heartbeats: bool,
 }
 
@@ -114,7 +112,7 @@ impl Client {
         Envelope { group: self.peer.group, from: self.replica, to: self.peer.replica }
     }
 
-    /// One message, one answer, within the option's soft limit.
+    /// Sends one request, with the soft TTL of `option` as its timeout.
     async fn call(&self, kind: MessageKind, body: Bytes, option: &RPCOption) -> Result<Bytes, TransportError> {
         self.call_within(kind, body, option.soft_ttl()).await
     }
@@ -138,7 +136,7 @@ impl Client {
         option: RPCOption,
     ) -> Result<VoteResponse<RaftTypes>, RpcError> {
         if !request.leadership_transfer {
-            // openraft gives up on the request when its time is over, also while it waits here.
+            // openraft's timeout for the request also covers this wait.
             self.guard.passed().await;
         }
         let response = self.call(kind, vote_request(self.envelope(), kind, &request), &option).await;
@@ -151,7 +149,7 @@ impl Client {
     }
 }
 
-/// openraft's word for it: what is late may be tried again at once, the rest after a pause.
+/// Converts to openraft's error. openraft retries a timeout immediately and backs off after the others.
 pub(crate) fn rpc_error(replica: ReplicaId, action: RPCTypes, transport_error: TransportError) -> RpcError {
     match transport_error {
         TransportError::Timeout { peer, within } => {
@@ -259,7 +257,7 @@ impl NetStreamAppend<RaftTypes> for Client {
 impl NetSnapshot<RaftTypes> for Client {
     type SnapshotData = SnapshotData;
 
-    /// Takes as long as it takes: `cancel` ends it with this replica's leadership.
+    /// Has no timeout. `cancel` resolves when this replica loses leadership.
     async fn full_snapshot(
         &mut self,
         vote: RaftVote,

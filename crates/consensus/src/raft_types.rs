@@ -10,7 +10,7 @@ use std::fmt;
 #[derive(Clone)]
 pub(crate) struct Command {
     pub bytes: Bytes,
-    /// Its room among the commands in flight; none when it was read from the log.
+    /// Its share of the in-flight limit. `None` if it was read from the log.
     pub admission: Option<Admission>,
 }
 
@@ -21,13 +21,13 @@ impl fmt::Debug for Command {
 }
 
 impl fmt::Display for Command {
-    /// The length only: commands hold users' records.
+    /// Prints only the length, because commands contain user records.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes", self.bytes.len())
     }
 }
 
-/// What membership stores for a replica: the node it lives on. Addresses are the catalog's (D14).
+/// The node of a replica, as stored in the membership. Addresses are in the catalog (D14).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Member {
     pub node: NodeId,

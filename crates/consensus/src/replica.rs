@@ -1,4 +1,4 @@
-//! The receiving side: how a replica answers the others of its group.
+//! Handles the messages that a replica receives from its peers.
 
 mod append_stream;
 
@@ -17,67 +17,66 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A message is not answered.
+/// Why a replica rejected a message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReplicaError {
-    /// It does not parse.
+    /// The message cannot be decoded.
     #[error(transparent)]
     Message(#[from] MessageError),
-    /// It is for another replica: ids are never used again (D14).
+    /// The message is for another replica. Replica ids are never reused (D14).
     #[error("message for replica {target} of group {group} reached replica {this} of group {this_group}")]
     NotThisReplica {
-        /// The group it is for.
+        /// The target group.
         group: GroupId,
-        /// The replica it is for.
+        /// The target replica.
         target: ReplicaId,
         /// The group of this replica.
         this_group: GroupId,
-        /// This replica.
+        /// The id of this replica.
         this: ReplicaId,
     },
-    /// Votes are not granted so soon after a restart (D1).
+    /// The replica restarted too recently to grant votes (D1).
     #[error("this replica just restarted and will not vote for another {left:?}")]
     JustStarted {
-        /// For how much longer.
+        /// The remaining time.
         left: Duration,
     },
-    /// The node is not set up to move snapshots.
+    /// The node is not configured to transfer snapshots.
     #[error("snapshot transfer is not enabled on this node")]
     NoSnapshots,
-    /// The snapshot, or that part of it, is not here.
+    /// This replica does not have the requested snapshot data.
     #[error("snapshot piece not found: {reason}")]
     NoSuchPiece {
-        /// Why.
+        /// The cause.
         reason: String,
     },
     /// The replica stopped.
     #[error("this replica has stopped: {reason}")]
     Stopped {
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }
 
-/// The answers to an append stream, in the order of its messages, until an error.
+/// The responses of an append stream, in request order, up to the first error.
 pub type ReplicaResponses = BoxStream<'static, Result<Bytes, ReplicaError>>;
 
-/// A [`Group`] of any machine, as other replicas see it. A node keeps a table of them by group
-/// and replica id and hands each message to the one that it is for.
+/// The type-erased interface of a [`Group`] for incoming messages. A node routes each message by group and replica id.
 pub trait Replica: Send + Sync + 'static {
-    /// Its group.
+    /// The id of its group.
     fn group(&self) -> GroupId;
 
-    /// Which of the group's replicas it is.
+    /// Its replica id.
     fn replica(&self) -> ReplicaId;
 
-    /// Answers one message. Dropping the future does not undo what the message did.
+    /// Handles one request. Dropping the future does not undo the request's effects.
     fn handle(&self, kind: MessageKind, body: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>>;
 
-    /// Answers an append stream. The messages, each in one piece, are taken as fast as the log takes
-    /// their entries; both streams end together.
+    /// Handles an append stream. Each item of `messages` is one whole message. They are consumed as fast as the log
+    /// accepts their entries. Both streams end together.
     fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaResponses;
 
-    /// Answers a fetch: bytes of a snapshot that this replica offers.
+    /// Returns a piece of the snapshot that this replica offers.
     fn fetch(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>>;
 }
 
@@ -126,7 +125,7 @@ impl<M: Machine> Group<M> {
                 self.check_envelope(envelope)?;
                 let before = request.prev_log_id;
                 let response = self.raft().append_entries(request).await.map_err(stopped)?;
-                // openraft itself unwraps `before` on a conflict: without one nothing conflicts.
+                // openraft unwraps `before` on a conflict. That is safe because a request without it cannot conflict.
                 Ok(append_response(kind.code(), &response.into_stream_result(before, before)))
             }
             MessageKind::TransferLeader => {

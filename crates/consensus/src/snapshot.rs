@@ -1,8 +1,8 @@
-//! Snapshots on their way from a leader to replicas that lack purged entries (D3, D4).
+//! Snapshot transfer from a leader to replicas that need purged entries (D3, D4).
 //!
-//! The leader makes one copy for all of them (`outgoing`, `checkpoint`) and offers it (`sending`);
-//! a receiver pulls it (`incoming`, `pull`), checks every byte (`manifest`), keeps what it has over
-//! breaks and restarts (`staging`), and hands it to openraft and the machine when it is complete.
+//! The leader creates one copy for all receivers (`outgoing`, `checkpoint`) and offers it (`sending`). A receiver pulls
+//! it (`incoming`, `pull`), verifies every byte (`manifest`) and keeps its progress across interruptions and restarts
+//! (`staging`). It passes the complete snapshot to openraft and the machine.
 
 mod checkpoint;
 mod cleanup;

@@ -1,7 +1,7 @@
-//! How replicas of a group reach each other: the network, as this crate sees it.
+//! The network interface between the replicas of a group.
 //!
-//! A transport carries bytes between replicas and does not look into them; who sits where, secrets,
-//! connections and their keep-alive are its own business. It never retries: openraft does.
+//! A transport carries opaque bytes. It is responsible for addresses, authentication, connections and keep-alives. It
+//! never retries, because openraft does.
 
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use bytes::{Bytes, BytesMut};
@@ -11,14 +11,14 @@ use futures::stream::BoxStream;
 use std::fmt;
 use std::time::Duration;
 
-/// The replica that is to be reached.
+/// The destination of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Peer {
-    /// Its group.
+    /// The id of its group.
     pub group: GroupId,
-    /// The replica. Another replica of the group on the same node is not meant (D14).
+    /// The replica. A message must not reach another replica of the group on the same node (D14).
     pub replica: ReplicaId,
-    /// Where membership says that it lives; the address is the catalog's.
+    /// Its node according to the membership. The address is in the catalog.
     pub node: NodeId,
 }
 
@@ -28,24 +28,26 @@ impl fmt::Display for Peer {
     }
 }
 
-/// What is asked in one message and answered in one. All are small and urgent: a transport keeps
-/// them out of any queue that append streams fill, else a busy leader looks dead.
+/// The kind of a unary request.
+///
+/// These requests are small and urgent. A transport must not queue them behind append streams, or a busy leader would
+/// appear dead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum MessageKind {
-    /// A candidate asks for a vote.
+    /// A candidate requests a vote.
     Vote,
-    /// Would you vote for me?
+    /// A replica checks whether it could win an election.
     PreVote,
-    /// The leader lives.
+    /// A leader's heartbeat.
     Heartbeat,
-    /// The leader hands over.
+    /// The leader transfers leadership.
     TransferLeader,
-    /// The leader offers a snapshot, or asks how far it has come.
+    /// The leader offers a snapshot or polls the progress of the pull.
     Offer,
 }
 
 impl MessageKind {
-    /// The number under which it travels; never changes.
+    /// The wire code. It never changes.
     #[must_use]
     pub fn code(self) -> u8 {
         match self {
@@ -58,7 +60,7 @@ impl MessageKind {
         }
     }
 
-    /// The kind of that number; none for one that this build does not know.
+    /// The kind for a wire code, or `None` if the code is unknown.
     #[must_use]
     pub fn from_code(code: u8) -> Option<Self> {
         match code {
@@ -72,8 +74,8 @@ impl MessageKind {
     }
 }
 
-/// One message of an append stream: its parts, one after another, are its bytes. The bodies are
-/// the log's own bytes, so that a transport that writes parts copies none of them.
+/// One message of an append stream, as a sequence of parts. The bodies are shared with the log, so a transport with
+/// vectored writes copies nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppendMessage {
     head: Bytes,
@@ -81,8 +83,7 @@ pub struct AppendMessage {
 }
 
 impl AppendMessage {
-    /// A message of these parts. What they say is consensus' business; a transport that is tested
-    /// without it may carry any bytes.
+    /// Creates a message from its parts. Tests of a transport may pass any bytes.
     pub fn new(head: Bytes, bodies: Vec<Bytes>) -> Self {
         AppendMessage { head, bodies }
     }
@@ -98,7 +99,7 @@ impl AppendMessage {
         self.parts().map(Bytes::len).sum()
     }
 
-    /// All parts in one piece: a copy, unless there is only one.
+    /// Concatenates the parts. Copies unless there is only one.
     #[must_use]
     pub fn into_bytes(self) -> Bytes {
         if self.bodies.is_empty() {
@@ -110,46 +111,45 @@ impl AppendMessage {
     }
 }
 
-/// A message or its answer did not arrive, or the other side refused it.
+/// A request or its response was not delivered, or the peer rejected the request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransportError {
-    /// There is no connection and none can be made now.
+    /// There is no connection and connecting failed.
     #[error("{peer} cannot be reached: {reason}")]
     NotConnected {
-        /// Whom it was for.
+        /// The destination.
         peer: Peer,
-        /// What is missing.
+        /// The cause.
         reason: String,
     },
-    /// No answer in time.
+    /// No response arrived in time.
     #[error("{peer} did not respond within {within:?}")]
     Timeout {
-        /// Whom it was for.
+        /// The destination.
         peer: Peer,
-        /// How long was waited.
+        /// The timeout.
         within: Duration,
     },
-    /// [`crate::ReplicaError`], as the other side said it, or its node knows no such replica.
+    /// The peer returned a [`crate::ReplicaError`], or its node has no such replica.
     #[error("{peer} rejected the request: {reason}")]
     Rejected {
-        /// Whom it was for.
+        /// The destination.
         peer: Peer,
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }
 
-/// The answers to an append stream, one per message and in their order, until an error.
+/// The responses of an append stream, one per message and in order, up to the first error.
 pub type AppendResponses = BoxStream<'static, Result<Bytes, TransportError>>;
 
-/// Reaches the replicas on other nodes. One for all groups of a node.
+/// Sends messages to replicas on other nodes. All groups of a node share one transport.
 ///
-/// The other side finds the replica by group and replica id and hands the bytes to its
-/// [`crate::Replica`]. Nothing is lost if a message is lost, doubled or late; but an append stream
-/// delivers in order and without gaps, or ends.
+/// The receiving node looks up the [`crate::Replica`] by group and replica id. Requests may be lost, duplicated or
+/// delayed. An append stream must deliver in order and without gaps, or end.
 pub trait Transport: fmt::Debug + Send + Sync + 'static {
-    /// Carries one message and its answer. Gives up after `within`; a connection that is being
-    /// made goes on being made.
+    /// Sends one request and returns its response. Times out after `within`, but does not abort a connection attempt in
+    /// progress.
     fn request(
         &self,
         to: Peer,
@@ -158,10 +158,11 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
         within: Duration,
     ) -> BoxFuture<'static, Result<Bytes, TransportError>>;
 
-    /// Opens an append stream, within `within`. `messages` is polled no faster than the other side
-    /// takes them: what is under way is bounded, in bytes. The stream ends on both sides when
-    /// `messages` has ended and all answers are there, when the answers are dropped, and with the
-    /// connection; the transport notices a dead connection by itself.
+    /// Opens an append stream, timing out after `within`.
+    ///
+    /// `messages` is polled only as fast as the peer consumes them, so the bytes in flight are bounded. The stream ends
+    /// on both sides when `messages` has ended and all responses have arrived, when the responses are dropped, or when
+    /// the connection fails. The transport must detect dead connections itself.
     fn append(
         &self,
         to: Peer,
@@ -169,15 +170,15 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
         within: Duration,
     ) -> BoxFuture<'static, Result<AppendResponses, TransportError>>;
 
-    /// Asks for a piece of a snapshot and carries it back: up to [`FETCH_RESPONSE_BYTES_MAX`] bytes.
-    /// Bulk: a transport keeps it off the ways of everything else. Gives up after `within`.
+    /// Fetches a snapshot piece of up to [`FETCH_RESPONSE_BYTES_MAX`] bytes, timing out after `within`. A transport
+    /// must keep this bulk traffic from delaying other messages.
     fn fetch(&self, from: Peer, request: Bytes, within: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>>;
 }
 
-/// Bytes of the answer to a fetch: a piece and what is put before it.
+/// The maximum size of a fetch response: a piece and its header.
 pub const FETCH_RESPONSE_BYTES_MAX: usize = (1 << 20) + 16;
 
-/// Reaches nobody: for groups of one replica.
+/// A transport on which every call fails, for groups of one replica.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoPeers;
 
@@ -217,14 +218,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_kind_of_message_has_its_own_number() {
+    fn each_message_kind_has_a_unique_code() {
         let known: Vec<MessageKind> = (0..=u8::MAX).filter_map(MessageKind::from_code).collect();
         assert_eq!(known.len(), 5);
         assert!(known.iter().all(|kind| MessageKind::from_code(kind.code()) == Some(*kind)));
     }
 
     #[test]
-    fn a_message_in_one_piece_is_its_parts_in_order() {
+    fn into_bytes_concatenates_the_parts_in_order() {
         let message = AppendMessage::new(Bytes::from_static(b"head"), vec![Bytes::from_static(b"one"), Bytes::new()]);
         assert_eq!(message.bytes(), 7);
         assert_eq!(message.into_bytes(), "headone");

@@ -1,4 +1,4 @@
-//! A data key in the clear: it lives in memory only.
+//! A plaintext data key, which exists only in memory.
 
 use anabranch_runtime::Random;
 use std::fmt;
@@ -11,12 +11,12 @@ impl DataKey {
     /// Bytes of a key.
     pub const BYTES: usize = 32;
 
-    /// The key of these bytes.
+    /// Wraps existing key bytes.
     pub fn new(bytes: [u8; Self::BYTES]) -> Self {
         DataKey(bytes)
     }
 
-    /// A new one.
+    /// Generates a random key.
     pub fn random(random: &dyn Random) -> Self {
         let mut bytes = [0; Self::BYTES];
         random.fill(&mut bytes);

@@ -1,8 +1,7 @@
-//! Master keys in a file that the node reads.
+//! Master keys stored in a local file.
 //!
-//! The file is read whenever it is asked, which is seldom, so that a key that is added, disabled or taken
-//! away needs no restart, and no master key stays in memory. It may lie on a mount that hangs, which nobody
-//! waits for.
+//! The file is read on every call, which is rare. Adding, disabling or removing a key therefore needs no restart, and
+//! no master key stays in memory. Reads time out, because the file may be on a mount that hangs.
 
 use crate::data_key::DataKey;
 use crate::kms::{Kms, KmsError};
@@ -18,14 +17,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// The most that is read of a file: tens of thousands of keys.
+/// The read limit, enough for tens of thousands of keys.
 const FILE_BYTES_MAX: u64 = 4 << 20;
-/// How long it may take until the file is read.
+/// The timeout for reading the file.
 const READ_WITHIN: Duration = Duration::from_secs(1);
-/// Reads at a time. One of a mount that hangs keeps its thread, and everything else that may block needs threads, too.
+/// The limit on concurrent reads. A read from a hung mount occupies a thread of the shared blocking pool.
 const READS_MAX: usize = 8;
 
-/// The keys of a file. Clones read the same one.
+/// A [`Kms`] backed by a key file.
 #[derive(Debug, Clone)]
 pub struct KeyFile {
     path: PathBuf,
@@ -33,39 +32,39 @@ pub struct KeyFile {
     reads: Arc<Semaphore>,
 }
 
-/// The file holds no keys that can be used.
+/// The key file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
-    /// The disk does not give it.
+    /// The file cannot be read or created.
     #[error("{}: {source}", path.display())]
     Unreadable {
-        /// Where it should be.
+        /// Its path.
         path: PathBuf,
-        /// What the disk says.
+        /// The I/O error.
         source: io::Error,
     },
-    /// A line does not follow the rules.
+    /// A line is invalid.
     #[error("line {line}: {rule}")]
     Line {
         /// Its number, from 1.
         line: usize,
-        /// What holds for every good line.
+        /// The rule that it violates.
         rule: &'static str,
     },
 }
 
 impl KeyFile {
-    /// The file at `path`, whether it is there or not. New data keys are drawn from `random`.
+    /// Uses the file at `path`, which need not exist. `random` generates new data keys.
     pub fn new(path: PathBuf, random: Arc<dyn Random>) -> Self {
         KeyFile { path, random, reads: Arc::new(Semaphore::new(READS_MAX)) }
     }
 
-    /// Where it is.
+    /// The path of the file.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Reads it.
+    /// Reads and parses the file.
     ///
     /// # Errors
     /// [`KeyFileError`].
@@ -76,15 +75,15 @@ impl KeyFile {
         MasterKeys::parse(&text)
     }
 
-    /// Makes it with one new key where there is none, for its owner only. Of several who do so at once,
-    /// one makes it and the others find it.
+    /// Creates the file with one new key and mode 0600, unless it exists. If several callers race, exactly one creates
+    /// it.
     ///
     /// # Errors
-    /// [`KeyFileError::Unreadable`] when the disk refuses.
+    /// [`KeyFileError::Unreadable`] on an I/O error.
     pub fn create_if_missing(&self) -> Result<(), KeyFileError> {
         let temporary = self.path.with_extension(format!("{:032x}", self.random.u128()));
         let created = write_new(&temporary, MasterKeys::new_text(&*self.random).as_bytes()).and_then(|()| {
-            // Unlike a rename, a link replaces nothing.
+            // Unlike a rename, a link never replaces an existing file.
             match fs::hard_link(&temporary, &self.path) {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
                 linked => linked,
@@ -96,7 +95,7 @@ impl KeyFile {
         created.map_err(|source| KeyFileError::Unreadable { path: self.path.clone(), source })
     }
 
-    /// Reads the file off the threads that serve others, and asks there what is to be made of it.
+    /// Reads the file and runs `action` on the result, on the blocking pool and with a timeout.
     async fn with_keys<T: Send + 'static>(
         &self,
         action: impl FnOnce(Result<MasterKeys, KeyFileError>) -> Result<T, KmsError> + Send + 'static,
@@ -104,7 +103,7 @@ impl KeyFile {
         let file = self.clone();
         let call = async {
             let turn = Arc::clone(&self.reads).acquire_owned().await.expect("the semaphore is never closed");
-            // The read goes on, and has its turn, also when nobody waits for it any more.
+            // The read keeps its permit until it finishes, even after the caller has timed out.
             let read = blocking(move || {
                 let _turn = turn;
                 action(file.read())
@@ -119,7 +118,7 @@ impl KeyFile {
     }
 }
 
-/// The mode is set when the file is made: there is no moment in which others can read it.
+/// Sets the mode at creation, so that other users can never read the file.
 fn write_new(path: &Path, text: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     file.write_all(text)?;
@@ -147,7 +146,7 @@ impl Kms for KeyFile {
         let (own, path) = (wrapped.clone(), self.path.clone());
         Box::pin(self.with_keys(move |keys| match keys {
             Ok(keys) => keys.unwrap_data_key(&own, stream),
-            // A file that is there and cannot be read, or has a line that is wrong, may be right in a moment.
+            // An existing file that is unreadable or invalid may be fixed shortly, so the error is retryable.
             Err(error) if path.exists() => Err(KmsError::Unavailable { reason: error.to_string() }),
             Err(error) => Err(KmsError::AccessDenied { key: own.master, reason: error.to_string() }),
         }))
@@ -173,7 +172,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_made_file_is_its_owners_only_and_stays_as_it_is() {
+    async fn a_created_file_is_private_and_never_replaced() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let (first, second) = (key_file(scratch.path(), 1), key_file(scratch.path(), 2));
         first.create_if_missing().expect("made");
@@ -190,7 +189,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_is_gone_is_missed_and_one_that_is_back_is_found() {
+    async fn removing_and_restoring_the_file_takes_effect_immediately() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let file = key_file(scratch.path(), 1);
         let missing = file.generate_data_key(&service_key(), STREAM).await;
@@ -206,7 +205,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_mount_that_hangs_is_waited_for_for_a_moment_and_keeps_few_threads() {
+    async fn reads_from_a_hung_mount_time_out_and_occupy_few_threads() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let (file, begun) = (key_file(scratch.path(), 1), Arc::new(AtomicUsize::new(0)));
         let mut mounts = Vec::new();
@@ -216,11 +215,11 @@ mod tests {
             let begins = Arc::clone(&begun);
             let call = file.with_keys(move |_| {
                 begins.fetch_add(1, Ordering::Relaxed);
-                // Until the test ends.
+                // Blocks until the test ends.
                 let _ = hangs.recv();
                 Ok(())
             });
-            // Time does not pass by itself while a thread is blocked.
+            // Paused time does not auto-advance while a blocking task runs.
             let deadline = async {
                 for _ in 0..10 {
                     tokio::time::advance(READ_WITHIN).await;
@@ -236,7 +235,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_with_a_wrong_line_is_a_reason_to_ask_again() {
+    async fn an_invalid_line_is_a_retryable_error() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let file = key_file(scratch.path(), 1);
         file.create_if_missing().expect("made");

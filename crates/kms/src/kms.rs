@@ -1,17 +1,16 @@
-//! What is asked of a keeper of master keys.
+//! The interface of a key management service.
 
 use crate::data_key::DataKey;
 use anabranch_types::{KmsKeyId, StreamUid, WrappedKey};
 use futures::future::BoxFuture;
 use std::fmt::Debug;
 
-/// Keeps master keys, which never leave it: it makes data keys, wraps them and unwraps them.
+/// Generates, wraps and unwraps data keys with master keys that it never exposes.
 ///
-/// Asked seldom: callers keep what was unwrapped for minutes, so a master key that is taken away is
-/// missed within that time. A client waits for the answer: a keeper that has none within about a second says that it
-/// is [`KmsError::Unavailable`].
+/// Callers cache unwrapped keys for minutes, so removing a master key takes effect within that time. A client is
+/// waiting on each call, so an implementation must return [`KmsError::Unavailable`] after about a second.
 pub trait Kms: Send + Sync + Debug + 'static {
-    /// Makes a data key for `stream` and wraps it by the master key that `key` names.
+    /// Generates a data key for `stream` and wraps it with the master key `key`.
     ///
     /// # Errors
     /// [`KmsError`].
@@ -21,7 +20,7 @@ pub trait Kms: Send + Sync + Debug + 'static {
         stream: StreamUid,
     ) -> BoxFuture<'a, Result<WrappedKey, KmsError>>;
 
-    /// The data key inside `wrapped`, which was made for `stream` and opens for no other.
+    /// Unwraps a data key. It must have been generated for `stream`.
     ///
     /// # Errors
     /// [`KmsError`].
@@ -32,36 +31,35 @@ pub trait Kms: Send + Sync + Debug + 'static {
     ) -> BoxFuture<'a, Result<DataKey, KmsError>>;
 }
 
-/// Why a keeper does not do what it is asked, in the words that AWS clients know. For those who run the
-/// cluster: it may name files.
+/// Why a call failed, in the categories of AWS KMS. The messages are for operators and may contain file paths.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KmsError {
-    /// No master key is called so.
+    /// No master key has this id or alias.
     #[error("master key {key} not found: {reason}")]
     NotFound {
-        /// What was asked for.
+        /// The requested key.
         key: KmsKeyId,
-        /// Where it was looked for.
+        /// Why it was not found.
         reason: String,
     },
-    /// The master key is there and switched off.
+    /// The master key is disabled.
     #[error("master key {key} is disabled")]
     Disabled {
-        /// What was asked for.
+        /// The requested key.
         key: KmsKeyId,
     },
-    /// The data key was wrapped by a master key that is not here, or not by this one.
+    /// The master key is missing or did not wrap this data key.
     #[error("cannot unwrap the data key with master key {key}: {reason}")]
     AccessDenied {
-        /// The master key that is named.
+        /// The master key.
         key: KmsKeyId,
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// The keeper cannot be asked now.
+    /// The master keys are temporarily unavailable.
     #[error("master keys are unavailable: {reason}")]
     Unavailable {
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }

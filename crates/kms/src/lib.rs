@@ -1,7 +1,7 @@
-//! Master keys: they wrap the data keys of encrypted streams, and never leave their keeper.
+//! Master keys, which wrap the data keys of encrypted streams.
 //!
-//! [`Kms`] is the seam for keepers of other kinds; [`KeyFile`] is the one that is built. Records are sealed
-//! elsewhere (`gateway/src/encryption`), and wrapped data keys are kept in the catalog.
+//! Start with the [`Kms`] trait, which [`KeyFile`] implements. This crate does not encrypt records (see
+//! `gateway/src/encryption`) or store wrapped data keys (see the catalog).
 
 mod data_key;
 mod key_file;

@@ -1,4 +1,4 @@
-//! The master keys of a key file, and what they do.
+//! Parses the key file and wraps data keys.
 //!
 //! ```text
 //! anabranch-keys 1
@@ -7,7 +7,8 @@
 //!
 //! wrapped data key: version u8 = 1 | nonce 12 | AES-256-GCM(data key) 32 | tag 16
 //! ```
-//! The stream and the master key's id are authenticated with it.
+//!
+//! The stream uid and the master key's id are authenticated as associated data.
 
 use crate::data_key::DataKey;
 use crate::key_file::KeyFileError;
@@ -21,9 +22,9 @@ use std::fmt;
 /// The first line of a key file.
 const HEAD: &str = "anabranch-keys 1";
 const WRAPPED_VERSION: u8 = 1;
-/// Keeps a wrapped data key from being taken for anything else that such a key seals.
+/// Domain separation from anything else that a master key might encrypt.
 const PURPOSE: &[u8] = b"anabranch data key";
-/// Characters of the longest id of a master key.
+/// The maximum length of a master key's id.
 const ID_MAX: usize = 64;
 
 /// All master keys of a file.
@@ -45,10 +46,10 @@ impl fmt::Debug for MasterKey {
 }
 
 impl MasterKeys {
-    /// Reads the text of a key file.
+    /// Parses a key file.
     ///
     /// # Errors
-    /// [`KeyFileError::Line`], which repeats nothing of the line: it may hold a key.
+    /// [`KeyFileError::Line`], which never quotes the line because it may hold a secret.
     pub fn parse(text: &str) -> Result<Self, KeyFileError> {
         let mut keys = Vec::new();
         let mut names = BTreeSet::new();
@@ -78,7 +79,7 @@ impl MasterKeys {
         if has_head { Ok(MasterKeys(keys)) } else { Err(KeyFileError::Line { line: 1, rule: "the file is empty" }) }
     }
 
-    /// The text of a file with one new key, which `alias/aws/kinesis` names.
+    /// The text of a file with one new key, aliased as `alias/aws/kinesis`.
     pub(crate) fn new_text(random: &dyn Random) -> String {
         let secret = base64_simd::STANDARD.encode_to_string(DataKey::random(random).bytes());
         let id = new_id(random);
@@ -96,7 +97,7 @@ impl MasterKeys {
         self.0.iter().any(|key| key.id == *id)
     }
 
-    /// Makes a data key for `stream` under the key that `name` names.
+    /// Generates a data key for `stream` and wraps it with the master key `name`.
     pub(crate) fn generate_data_key(
         &self,
         name: &KmsKeyId,
@@ -114,7 +115,7 @@ impl MasterKeys {
         Ok(key.wrap(&DataKey::random(random), stream, random))
     }
 
-    /// The data key inside `wrapped`.
+    /// Unwraps a data key of `stream`.
     pub(crate) fn unwrap_data_key(&self, wrapped: &WrappedKey, stream: StreamUid) -> Result<DataKey, KmsError> {
         let master = &wrapped.master;
         let denied = |reason: &str| KmsError::AccessDenied { key: master.clone(), reason: reason.to_owned() };
@@ -167,7 +168,7 @@ impl MasterKey {
         WrappedKey { master: self.id.clone(), bytes }
     }
 
-    /// None when it is nothing that this key has wrapped for `stream`.
+    /// Returns `None` unless this key wrapped `bytes` for `stream`.
     fn open(&self, bytes: &[u8], stream: StreamUid) -> Option<DataKey> {
         let (nonce, ciphertext) = bytes.strip_prefix(&[WRAPPED_VERSION])?.split_at_checked(NONCE_LEN)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
@@ -189,8 +190,8 @@ fn is_id(text: &str) -> bool {
     (1..=ID_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
-/// An ARN's part that names the key here; region and account are not looked at. Source: AWS KMS, the forms
-/// of KmsKeyId: an id, `alias/NAME`, `arn:aws:kms:REGION:ACCOUNT:key/ID`, `arn:aws:kms:REGION:ACCOUNT:alias/NAME`.
+/// Extracts the key id or alias from an ARN, ignoring region and account. Source: AWS KMS, the forms of KmsKeyId: an
+/// id, `alias/NAME`, `arn:aws:kms:REGION:ACCOUNT:key/ID`, `arn:aws:kms:REGION:ACCOUNT:alias/NAME`.
 fn local_name(name: &str) -> &str {
     let mut parts = name.splitn(6, ':');
     let is_arn = parts.next() == Some("arn") && parts.nth(1) == Some("kms");

@@ -1,11 +1,11 @@
-//! A node that was given no master keys.
+//! The [`Kms`] of a node without a key file.
 
 use crate::data_key::DataKey;
 use crate::kms::{Kms, KmsError};
 use anabranch_types::{KmsKeyId, StreamUid, WrappedKey};
 use futures::future::{BoxFuture, ready};
 
-/// Has no key at all.
+/// A [`Kms`] without keys. Every call fails.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoKeys;
 

@@ -1,22 +1,21 @@
-//! A small sample of the hash keys that a shard was written to lately.
+//! A small sample of the hash keys recently written to a shard.
 //!
-//! Each record is in it with a chance in proportion to its weight, and what is older counts less. So
-//! the sample's median is that of the load, whatever part of the range the keys are in, and a key that
-//! has half of the load has half of the sample: buckets of the range would show neither. With 128 keys
-//! the median is within 9 % of the load's in nineteen cases of twenty.
+//! Each record is sampled with a probability proportional to its weight, which decays with age. The sample's median
+//! therefore estimates the load's median, and a key's share of the sample estimates its share of the load. A histogram
+//! over the range would show neither. With 128 keys, the median is within 9 % of the load's at 95 % confidence.
 //!
-//! How: weighted sampling without replacement (Efraimidis and Spirakis, 2006) with forward decay
-//! (Cormode and others, 2009). Each record draws a rank, and the lowest ranks stay.
+//! The method is weighted sampling without replacement (Efraimidis and Spirakis, 2006) with forward decay (Cormode et
+//! al., 2009). Each record draws a rank, and the lowest ranks are kept.
 
 use crate::shard_load::{Cut, HeaviestKey};
 use anabranch_types::HashKey;
 use std::time::Duration;
 
-/// Keys of a full sample: 4 KiB.
+/// The size of a full sample, which takes 4 KiB.
 const KEYS_MAX: usize = 128;
-/// Fewer keys say nothing. A shard that is full of records of 1 MiB gets so many in some seconds.
+/// The smallest usable sample. A shard at its limit with 1 MiB records reaches it within seconds.
 const KEYS_MIN: usize = 12;
-/// What is so much older counts 1/e.
+/// The time after which a record's weight has decayed to 1/e.
 const DECAY_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy)]
@@ -25,25 +24,25 @@ struct Sampled {
     key: HashKey,
 }
 
-/// Hash keys by their load. Takes memory with the first record.
+/// A load-weighted sample of hash keys. Allocates on the first record.
 #[derive(Debug, Clone)]
 pub(crate) struct KeySample {
-    /// In the order of their ranks.
+    /// Sorted by rank.
     kept: Vec<Sampled>,
     /// xorshift64; never 0.
     rng_state: u64,
 }
 
 impl KeySample {
-    /// An empty sample; `seed` decides its draws.
+    /// Creates an empty sample with a seeded generator.
     pub fn new(seed: u64) -> Self {
-        // Of a small number the generator's first draws are small as well.
+        // Mix the seed, because xorshift's first outputs are small for a small state.
         let mixed = seed.wrapping_add(0x9e37_79b9_7f4a_7c15).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         KeySample { kept: Vec::new(), rng_state: mixed | 1 }
     }
 
-    /// A record of `weight`, at least 1, that came `now`. Times may not go back by much: an earlier one
-    /// counts as older.
+    /// Offers a record of `weight` (at least 1) that arrived at `now`. A `now` that goes backwards makes the record
+    /// count as older.
     pub fn add(&mut self, key: HashKey, weight: u64, now: Duration) {
         let fresh = now.as_secs_f64() / DECAY_TIME.as_secs_f64();
         let rank = (-self.draw().ln()).ln() - (weight.max(1) as f64).ln() - fresh;
@@ -57,13 +56,13 @@ impl KeySample {
         self.kept.insert(place, Sampled { rank, key });
     }
 
-    /// Forgets all keys and the memory that they take.
+    /// Clears the sample and frees its memory.
     pub fn clear(&mut self) {
         self.kept = Vec::new();
     }
 
-    /// Where the load is cut most evenly, and its heaviest key. None while it has too few keys; no cut
-    /// either when all are the same.
+    /// The most even split point and the heaviest key. Both are `None` if the sample is too small. There is no split
+    /// point if all keys are equal.
     pub fn shape(&self) -> (Option<Cut>, Option<HeaviestKey>) {
         if self.kept.len() < KEYS_MIN {
             return (None, None);
@@ -73,12 +72,12 @@ impl KeySample {
         (cut(&keys), heaviest(&keys))
     }
 
-    /// A number drawn evenly from between 0 and 1, both excluded.
+    /// A uniformly random number in the open interval (0, 1).
     fn draw(&mut self) -> f64 {
         self.rng_state ^= self.rng_state << 13;
         self.rng_state ^= self.rng_state >> 7;
         self.rng_state ^= self.rng_state << 17;
-        // 52 bits and a half: neither end can come out.
+        // Adding a half to 52 bits excludes both ends.
         ((self.rng_state >> 12) as f64 + 0.5) / (1u64 << 52) as f64
     }
 }
@@ -87,8 +86,7 @@ fn per_mille(part: usize, whole: usize) -> u32 {
     u32::try_from(part * 1_000 / whole).expect("the part does not exceed the whole")
 }
 
-/// Between two different keys, in the middle of what lies between them: the sample knows of nothing
-/// there.
+/// Splits midway between the two distinct neighbouring keys nearest to the median.
 fn cut(keys: &[HashKey]) -> Option<Cut> {
     let places = (1..keys.len()).filter(|place| keys[place - 1] < keys[*place]);
     let middle = places.min_by_key(|place| (2 * place).abs_diff(keys.len()))?;
@@ -116,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn one_key_alone_is_no_place_to_cut() {
+    fn a_single_key_gives_no_split_point() {
         let mut sample = KeySample::new(7);
         for nth in 0..KEYS_MIN as u64 {
             assert_eq!(sample.shape(), (None, None), "after {nth} records");
@@ -126,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_heavy_key_among_many_has_its_part_of_the_sample() {
+    fn a_heavy_key_has_its_share_of_the_sample() {
         let mut sample = KeySample::new(7);
         for nth in 0..20_000 {
             let key = if nth % 5 < 3 { HashKey(1 << 100) } else { hashed(nth) };
@@ -138,19 +136,19 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_few_large_records_weighs_what_its_bytes_do() {
+    fn a_key_with_few_large_records_is_weighted_by_bytes() {
         let mut sample = KeySample::new(7);
         for nth in 0..10_000 {
             let (key, weight) = if nth % 100 == 0 { (HashKey(9), 99_000) } else { (hashed(nth), 1_000) };
             sample.add(key, weight, Duration::from_millis(nth));
         }
-        // Half of the load, in a hundredth of the records.
+        // The key has half of the load in 1 % of the records.
         let heaviest = sample.shape().1.expect("full");
         assert!(heaviest.key == HashKey(9) && (350..650).contains(&heaviest.per_mille), "{heaviest:?}");
     }
 
     #[test]
-    fn what_was_written_a_minute_ago_is_forgotten() {
+    fn records_from_a_minute_ago_are_forgotten() {
         let mut sample = KeySample::new(7);
         (0..5_000).for_each(|nth| sample.add(HashKey(3), 1, Duration::from_millis(nth)));
         (60_000..70_000).for_each(|nth| sample.add(HashKey(4), 1, Duration::from_millis(nth)));
@@ -167,7 +165,7 @@ mod tests {
             let mut sample = KeySample::new(seed);
             let mut keys = Vec::new();
             for nth in 0..4_000u64 {
-                // In a part of the space, and more of them at its lower end.
+                // The keys cover part of the space and are skewed towards its lower end.
                 let even = (hashed(nth ^ seed).0 >> 64) as f64 / (1u128 << 64) as f64;
                 let offset = (even.powi(skew as i32) * (1u128 << width_bits) as f64) as u128;
                 let key = HashKey(start.min(u128::MAX - (1 << width_bits)) + offset);
@@ -182,7 +180,7 @@ mod tests {
         }
 
         #[test]
-        fn the_sample_is_bounded_and_any_cut_parts_its_keys(
+        fn the_sample_is_bounded_and_any_cut_separates_its_keys(
             records in prop::collection::vec((0u128..40, 0u64..5, 0u64..100_000), 0..600), seed in any::<u64>(),
         ) {
             let mut sample = KeySample::new(seed);

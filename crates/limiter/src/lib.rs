@@ -1,8 +1,9 @@
-//! Token buckets that hold a shard's traffic within its limits (D6, I8); what shards are asked to take,
-//! and how many of them an on-demand stream needs for it.
+//! Per-shard rate limits (D6, I8), load measurement, and the scaling rules for on-demand streams.
 //!
-//! Pure: the caller passes `now`, the monotonic time since its node started. Nothing here
-//! knows who leads a shard; only its leader asks, so one budget per shard is exact.
+//! This crate is pure: the caller passes `now` as monotonic time. It does not know which node leads a shard. Only the
+//! leader uses a shard's budget, so the limit is exact.
+//!
+//! Start with [`ShardBudget`] for limits, [`LoadMeter`] for measurement and [`plan`] for scaling.
 
 mod key_sample;
 mod load_meter;

@@ -1,4 +1,4 @@
-//! Measures what one shard is asked to take.
+//! Measures the write demand on one shard.
 
 use crate::key_sample::KeySample;
 use crate::shard_load::{LoadRate, ShardLoad};
@@ -6,24 +6,23 @@ use anabranch_types::HashKey;
 use anabranch_types::limits::{SHARD_WRITE_BYTES_PER_SECOND, SHARD_WRITE_RECORDS_PER_SECOND};
 use std::time::Duration;
 
-/// Of [`ShardLoad::short`].
+/// The window of [`ShardLoad::short`].
 const SHORT: Duration = Duration::from_secs(10);
-/// Of [`ShardLoad::long`].
+/// The window of [`ShardLoad::long`].
 const LONG: Duration = Duration::from_secs(600);
-/// Thousandths of what a shard takes, below which it has next to nothing to do. Two such neighbours
-/// have half of what makes a shard be split.
+/// A shard is quiet below this share of its capacity, in thousandths. Two quiet neighbours together have at most half
+/// the load that triggers a split.
 pub(crate) const QUIET_BELOW_PER_MILLE: u64 = 125;
-/// What comes within this span counts as coming at once.
+/// Records within this interval count as simultaneous.
 const STEP: Duration = Duration::from_millis(100);
-/// A rate is not told of a shorter time: a single record would make it boundless.
+/// The shortest time over which a rate is computed. Otherwise a single record would give an unbounded rate.
 const MEASURED_MIN: Duration = Duration::from_secs(1);
-/// Without a record for so long, the keys of the last ones say nothing any more.
+/// The key sample is cleared after this long without a record.
 const KEYS_KEPT_FOR: Duration = Duration::from_secs(60);
-/// What a record weighs beside its bytes, so that bytes and records are near their limits at the same
-/// weight.
+/// Added to each record's bytes as its sample weight, so that the byte limit and the record limit weigh the same.
 const RECORD_WEIGHT: u64 = SHARD_WRITE_BYTES_PER_SECOND / SHARD_WRITE_RECORDS_PER_SECOND;
 
-/// Sums over the past, of which what came a window ago counts 1/e.
+/// Exponentially decaying sums. A value counts 1/e after one window.
 #[derive(Debug, Clone)]
 struct DecayingSum {
     window: Duration,
@@ -36,7 +35,7 @@ impl DecayingSum {
         DecayingSum { window, bytes: 0.0, records: 0.0 }
     }
 
-    /// What is left after `elapsed`.
+    /// The decay factor after `elapsed`.
     fn left(&self, elapsed: Duration) -> f64 {
         (-elapsed.as_secs_f64() / self.window.as_secs_f64()).exp()
     }
@@ -47,8 +46,7 @@ impl DecayingSum {
         self.records *= left;
     }
 
-    /// Per second, when the sums began `age` ago: an even load has the same rate from its first second
-    /// on.
+    /// The rate per second, corrected for `age` so that a steady load reads accurately from its first second.
     fn rate(&self, age: Duration) -> LoadRate {
         let seconds = self.window.as_secs_f64() * (1.0 - self.left(age.max(MEASURED_MIN)));
         let per_second = |sum: f64| (sum / seconds).round() as u64;
@@ -60,22 +58,21 @@ impl DecayingSum {
 #[derive(Debug, Clone)]
 pub struct LoadMeter {
     began: Duration,
-    /// Up to when the sums have faded; `began <= decayed_to`.
+    /// The time up to which the sums have decayed. Never before `began`.
     decayed_to: Duration,
-    /// When the last record came.
+    /// When the last record arrived.
     written: Duration,
-    /// When there was last more to do than next to nothing.
+    /// When the shard was last not quiet.
     busy: Duration,
     short: DecayingSum,
     long: DecayingSum,
-    /// Records only.
+    /// Counts only records, not bytes.
     throttled: DecayingSum,
     keys: KeySample,
 }
 
 impl LoadMeter {
-    /// A meter of a shard that is written to for the first time `now`; `seed` decides which keys it
-    /// samples.
+    /// Creates a meter for a shard that is first written at `now`. `seed` drives the key sample.
     pub fn new(seed: u64, now: Duration) -> Self {
         LoadMeter {
             began: now,
@@ -89,12 +86,12 @@ impl LoadMeter {
         }
     }
 
-    /// The same, of a shard that has had next to nothing to do since `since`.
+    /// Marks the shard as quiet since `since`.
     pub fn quiet_since(self, since: Duration) -> Self {
         LoadMeter { busy: self.busy.min(since), ..self }
     }
 
-    /// A record of `bytes` data and key bytes came, and was refused by the shard's limits or not.
+    /// Counts a record of `bytes` data and key bytes, whether or not the shard's limits throttled it.
     pub fn note(&mut self, key: HashKey, bytes: u64, is_throttled: bool, now: Duration) {
         if now.saturating_sub(self.decayed_to) >= STEP {
             self.decay_to(now);
@@ -108,7 +105,7 @@ impl LoadMeter {
         self.keys.add(key, bytes + RECORD_WEIGHT, now);
     }
 
-    /// What the shard is asked to take, and where its keys are.
+    /// The shard's current demand and key distribution.
     pub fn load(&mut self, now: Duration) -> ShardLoad {
         self.decay_to(now);
         let age = self.decayed_to - self.began;
@@ -124,10 +121,10 @@ impl LoadMeter {
         }
     }
 
-    /// A clock that goes back counts as standing still.
+    /// Decays the sums up to `now`. An earlier `now` decays nothing.
     fn decay_to(&mut self, now: Duration) {
-        // Before the sums fade: what came since the last time was never looked at. Over the whole window, however young
-        // the meter is: a batch now and then is next to nothing.
+        // Check before decaying, because the latest records have not been evaluated yet. Use the full window even for a
+        // young meter, so that an occasional batch counts as quiet.
         if self.short.rate(Duration::MAX).per_mille() >= QUIET_BELOW_PER_MILLE {
             self.busy = self.decayed_to;
         }
@@ -149,7 +146,7 @@ mod tests {
 
     const START: Duration = Duration::from_secs(1_000);
 
-    /// Writes evenly for so long, `throttled` of each thousand records in vain; when it ended.
+    /// Writes at a steady rate, with `throttled` of every thousand records throttled. Returns the end time.
     fn write(
         meter: &mut LoadMeter,
         from: Duration,
@@ -180,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_refused_counts_as_load_and_is_told_by_itself() {
+    fn throttled_records_count_as_load_and_are_also_reported_separately() {
         let mut meter = LoadMeter::new(1, START);
         let now = write(&mut meter, START, 20, 2_000, 10, 500);
         let load = meter.load(now);
@@ -203,7 +200,7 @@ mod tests {
         let rested = busy_until + Duration::from_secs(3_600);
         let load = meter.load(rested);
         assert_eq!((load.short, load.cut), (LoadRate::default(), None));
-        // Ten seconds' sums take a while to fade.
+        // The ten-second sums take a while to decay.
         assert!((3_570..=3_600).contains(&load.quiet_for.as_secs()), "{load:?}");
         let trickle = write(&mut meter, rested, 60, 50, 100, 0);
         assert!(meter.load(trickle).quiet_for > load.quiet_for, "50 records a second count as quiet");
@@ -212,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_now_and_then_leaves_a_shard_quiet() {
+    fn an_occasional_batch_leaves_a_shard_quiet() {
         let mut meter = LoadMeter::new(1, START).quiet_since(Duration::ZERO);
         for nth in 0..500 {
             meter.note(HashKey(nth), 100, false, START);
@@ -222,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_meter_that_nobody_feeds_takes_little_memory() {
+    fn an_idle_meter_uses_little_memory() {
         let mut meter = LoadMeter::new(1, START);
         let now = write(&mut meter, START, 10, 100, 10, 0);
         assert!(meter.load(now).cut.is_some());

@@ -1,8 +1,7 @@
-//! The rules by which an on-demand stream gets more shards and fewer: every number that decides it.
+//! The scaling rules and thresholds for on-demand streams.
 //!
-//! Pure: from the open shards and their load to what is to become of them now. Who measures is
-//! `load_meter.rs`, who carries it out are the controllers of the catalog. Why so:
-//! docs/internals/adr/0014-on-demand.md.
+//! [`plan`] is a pure function from the open shards and their load to splits and merges. `load_meter.rs` measures the
+//! load, and the catalog's controllers execute the plan. The reasons are in docs/internals/adr/0014-on-demand.md.
 
 use crate::load_meter::QUIET_BELOW_PER_MILLE;
 use crate::shard_load::ShardLoad;
@@ -10,25 +9,24 @@ use anabranch_types::{HashKey, HashKeyRange, ShardId};
 use std::cmp::Reverse;
 use std::time::Duration;
 
-/// A shard is split when it is asked for so much for some seconds, in thousandths of what it takes:
-/// its writers are refused.
+/// A shard is split after seconds at this demand, in thousandths of its capacity, because writers are being throttled.
 const FULL_PER_MILLE: u64 = 1_000;
-/// A shard is split before it is full when it has had so much to do for longer. Source: AWS on-demand
-/// streams have twice the room of their peak, and split shards above some 500 KB a second.
+/// A shard is split early after a longer time at this demand. Source: AWS on-demand streams keep twice their peak
+/// capacity and split shards above about 500 KB a second.
 const HALF_FULL_PER_MILLE: u64 = 500;
-/// How long a shard is measured before it is split for being full: each doubling takes so long.
+/// The minimum measurement before splitting a full shard. Each doubling takes at least this long.
 const FULL_FOR: Duration = Duration::from_secs(5);
-/// How long a shard is measured before it is split for being half full.
+/// The minimum measurement before splitting a half-full shard.
 const HALF_FULL_FOR: Duration = Duration::from_secs(60);
-/// A split that takes less of a shard's load away, in thousandths, is in vain.
+/// A split is useless if it moves less than this share of the load, in thousandths.
 const CUT_MIN_PER_MILLE: u32 = 50;
-/// A key is hot by itself when it alone takes so much of what a shard takes, in thousandths. Somewhat
-/// less than all: a shard's other keys, too few to be worth a split, have the rest.
+/// A key is hot if it alone uses this share of a shard's capacity, in thousandths. It is below 1,000 because the
+/// shard's other keys use the rest without justifying a split.
 const HOT_KEY_PER_MILLE: u64 = 900;
-/// Two neighbours are merged when both had next to nothing to do for so long, and were open. Source:
-/// streams are busy by day and idle by night; AWS keeps room for the peak of thirty days.
+/// Two neighbours are merged after both were open and quiet for this long. Streams are often busy by day and idle at
+/// night, and AWS keeps capacity for the peak of 30 days.
 pub(crate) const QUIET_FOR: Duration = Duration::from_secs(24 * 3600);
-/// Shards that are split at the same time, so that sealing them pauses nobody for long.
+/// The maximum number of splits or merges per plan, which keeps the pause for sealing short.
 const STEPS_MAX: usize = 64;
 
 /// An open shard of an on-demand stream.
@@ -40,30 +38,30 @@ pub struct OpenShard {
     pub range: HashKeyRange,
     /// How long it has been open.
     pub open_for: Duration,
-    /// What it is asked to take; none when its leader does not tell.
+    /// Its demand. `None` if its leader did not report.
     pub load: Option<ShardLoad>,
 }
 
-/// How many open shards the stream has at least and at most.
+/// The bounds on a stream's number of open shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShardBounds {
-    /// At least so many; more are merged, and fewer split, however idle they are.
+    /// The minimum. Below it, even idle shards are split.
     pub least: u32,
-    /// At most so many.
+    /// The maximum.
     pub most: u32,
 }
 
-/// What is to become of open shards. No shard is in two of a plan.
+/// A split or a merge. A shard appears in at most one change of a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShardChange {
-    /// Cut in two.
+    /// Splits a shard in two.
     Split {
         /// The shard.
         shard: ShardId,
         /// The first hash key of the upper part.
         at: HashKey,
     },
-    /// Made one.
+    /// Merges two adjacent shards.
     Merge {
         /// The shard of the lower range.
         lower: ShardId,
@@ -72,29 +70,30 @@ pub enum ShardChange {
     },
 }
 
-/// A key that is written to more than a shard takes: no split helps it.
+/// A key whose demand alone saturates a shard. No split can help it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HotKey {
-    /// The shard that has it.
+    /// The shard that contains it.
     pub shard: ShardId,
     /// The hash key.
     pub key: HashKey,
-    /// What it is asked to take, in thousandths of what a shard takes.
+    /// Its demand, in thousandths of a shard's capacity.
     pub per_mille: u64,
 }
 
-/// What the rules say of a stream now.
+/// The result of evaluating the rules for a stream.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Plan {
-    /// All of one kind: splits go before merges.
+    /// Either splits or merges. Splits take priority.
     pub steps: Vec<ShardChange>,
-    /// The hot keys, one of a shard at most.
+    /// The hot keys, at most one per shard.
     pub hot_keys: Vec<HotKey>,
 }
 
-/// The next step of a stream, whose `open` shards come in the order of their ranges. Nothing is
-/// remembered from one plan to the next; what keeps a stream from going up and down is in the numbers:
-/// two shards that are merged have at most half of what makes one be split, and had it for a day.
+/// Plans the next changes for a stream. `open` must be sorted by hash key range.
+///
+/// Planning is stateless. The thresholds prevent oscillation: two shards are merged only after a day with at most half
+/// the load that triggers a split.
 pub fn plan(open: &[OpenShard], bounds: ShardBounds) -> Plan {
     let hot_keys = open.iter().filter_map(OpenShard::hot_key).collect();
     let count = u32::try_from(open.len()).unwrap_or(u32::MAX);
@@ -113,14 +112,14 @@ pub fn plan(open: &[OpenShard], bounds: ShardBounds) -> Plan {
 }
 
 impl OpenShard {
-    /// Whether it has more to do than it should: it is split where that helps.
+    /// Whether the shard is overloaded. It is split if that would help.
     pub fn is_hot(&self) -> bool {
         let Some(load) = &self.load else { return false };
         let is_full = load.short.per_mille() >= FULL_PER_MILLE && load.measured_for >= FULL_FOR;
         is_full || (load.long.per_mille() >= HALF_FULL_PER_MILLE && load.measured_for >= HALF_FULL_FOR)
     }
 
-    /// The key that alone is written to more than a shard takes.
+    /// The key that alone saturates the shard, if any.
     pub fn hot_key(&self) -> Option<HotKey> {
         let load = self.load.filter(|load| load.measured_for >= FULL_FOR)?;
         let heaviest = load.heaviest?;
@@ -129,7 +128,7 @@ impl OpenShard {
     }
 }
 
-/// Cuts hot shards at the median of their load, the hottest first, where that takes enough away.
+/// Splits hot shards at the median of their load, hottest first, if that moves enough load.
 fn splits(open: &[OpenShard], limit: usize) -> Vec<ShardChange> {
     let worth = |shard: &&OpenShard| {
         let cut = shard.load.and_then(|load| load.cut);
@@ -140,7 +139,7 @@ fn splits(open: &[OpenShard], limit: usize) -> Vec<ShardChange> {
     hot.into_iter().filter_map(split).take(limit).collect()
 }
 
-/// The shards that are in no step yet, the widest first.
+/// Splits the shards that are not in `taken`, widest first.
 fn widest(open: &[OpenShard], taken: &[ShardChange]) -> Vec<ShardChange> {
     let is_taken = |shard: &OpenShard| {
         taken.iter().any(|step| matches!(step, ShardChange::Split { shard: split, .. } if *split == shard.id))
@@ -150,21 +149,21 @@ fn widest(open: &[OpenShard], taken: &[ShardChange]) -> Vec<ShardChange> {
     others.into_iter().filter_map(split).collect()
 }
 
-/// At the median of its load where that is known and more than next to nothing, else in the middle of its range. None
-/// for a range of three keys or fewer, which the catalog does not split. Source: AWS, SplitShard.
+/// Splits at the median of the load if that is known and significant, otherwise in the middle of the range. `None` for
+/// a range of three keys or fewer, which the catalog does not split. Source: AWS, SplitShard.
 fn split(shard: &OpenShard) -> Option<ShardChange> {
     let (start, end) = (shard.range.start().0, shard.range.end().0);
     if end - start < 3 {
         return None;
     }
     let middle = start + (end - start).div_ceil(2);
-    // A few stray records say nothing of the keys to come.
+    // A few stray records do not predict future keys.
     let is_significant = |load: &ShardLoad| load.short.per_mille().max(load.long.per_mille()) >= QUIET_BELOW_PER_MILLE;
     let at = shard.load.filter(is_significant).and_then(|load| load.cut).map_or(middle, |cut| cut.at.0);
     Some(ShardChange::Split { shard: shard.id, at: HashKey(at.clamp(start + 2, end - 1)) })
 }
 
-/// Makes pairs of neighbours one that were idle for long, `surplus` at the most.
+/// Merges up to `surplus` pairs of neighbours that have been quiet for long enough.
 fn merges(open: &[OpenShard], surplus: u32) -> Vec<ShardChange> {
     let is_quiet =
         |shard: &OpenShard| shard.open_for >= QUIET_FOR && shard.load.is_some_and(|load| load.quiet_for >= QUIET_FOR);

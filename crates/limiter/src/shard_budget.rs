@@ -1,4 +1,4 @@
-//! The four buckets of one shard, asked together.
+//! The four token buckets of one shard.
 
 use crate::shard_limits::ShardLimits;
 use crate::token_bucket::{RateExceeded, TokenBucket};
@@ -6,7 +6,7 @@ use std::fmt;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-/// Which of a shard's limits is meant.
+/// One of a shard's limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Bucket {
     /// Bytes written.
@@ -30,17 +30,17 @@ impl fmt::Display for Bucket {
     }
 }
 
-/// A limit of the shard is used up.
+/// A limit of the shard is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{bucket} exceeded, retry after {retry_after:?}")]
 pub struct Exceeded {
-    /// The limit; the one that takes longest when several are used up.
+    /// The exceeded limit. If there are several, the one with the longest wait.
     pub bucket: Bucket,
-    /// When the same request is admitted, if nothing else is charged meanwhile.
+    /// The time until the same request would be admitted, if nothing else is charged.
     pub retry_after: Duration,
 }
 
-/// What a shard took and gave at one moment of the past.
+/// A shard's usage at one past moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Consumed {
     /// How long ago.
@@ -56,14 +56,14 @@ pub struct Consumed {
 }
 
 impl Consumed {
-    /// Whether so much was written at that moment that a full budget had nothing left of it.
+    /// Whether these writes alone would exhaust a full budget.
     pub fn uses_up_writes(&self, limits: &ShardLimits) -> bool {
         self.write_bytes >= limits.write_bytes_per_second.get()
             || self.write_records >= limits.write_records_per_second.get()
     }
 }
 
-/// What one shard may still take and give now (I8). Lives in its leader's memory.
+/// The remaining read and write capacity of one shard (I8). It lives in the leader's memory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardBudget {
     write_bytes: TokenBucket,
@@ -73,21 +73,20 @@ pub struct ShardBudget {
 }
 
 impl ShardBudget {
-    /// A budget with nothing used.
+    /// Creates a full budget.
     pub fn new(limits: &ShardLimits, now: Duration) -> Self {
         ShardBudget::of(limits, |rate| TokenBucket::new(rate, now))
     }
 
-    /// How far back consumption matters to [`ShardBudget::rebuilt`]: one second fills a bucket, the
-    /// next one is what it may have been used in.
+    /// The history that [`ShardBudget::rebuilt`] needs: one second to fill a bucket and one second to use it.
     pub const LOOKBACK: Duration = Duration::from_secs(2);
 
-    /// The budget of a shard whose leader changed, of what it took within [`ShardBudget::LOOKBACK`],
+    /// Rebuilds a shard's budget after a leader change. `consumed` is its usage within [`ShardBudget::LOOKBACK`],
     /// oldest first.
     ///
-    /// What was left before is not known, and nothing is assumed. So a shard that is used to its limit
-    /// does not get a burst from each leader (I8), and one that was idle for a second within that time
-    /// is as if this node had admitted `consumed` itself. Debt that is older is forgiven.
+    /// The buckets start empty, because the earlier balance is unknown. A shard at its limit therefore gets no new
+    /// burst from each leader (I8). A shard that was idle for a second in that time gets the same balance as with the
+    /// old leader. Older debt is forgiven.
     pub fn rebuilt(limits: &ShardLimits, consumed: impl IntoIterator<Item = Consumed>, now: Duration) -> Self {
         let mut budget = ShardBudget::of(limits, |rate| TokenBucket::empty(rate, now));
         let mut ago = ShardBudget::LOOKBACK;
@@ -112,10 +111,10 @@ impl ShardBudget {
         }
     }
 
-    /// Admits the records of one request, all or none.
+    /// Admits all records of a request or none.
     ///
     /// # Errors
-    /// [`Exceeded`] when a write limit is used up; then neither bucket is charged.
+    /// [`Exceeded`] if a write limit is exceeded. Nothing is charged then.
     pub fn admit_write(&mut self, bytes: u64, records: u64, now: Duration) -> Result<(), Exceeded> {
         let ready =
             [(Bucket::WriteBytes, self.write_bytes.ready(now)), (Bucket::WriteRecords, self.write_records.ready(now))];
@@ -125,22 +124,22 @@ impl ShardBudget {
         Ok(())
     }
 
-    /// Charges a write that is let pass whatever is left, which may drive the buckets into debt.
+    /// Charges a write unconditionally, which may put the buckets into debt.
     pub fn charge_write(&mut self, bytes: u64, records: u64, now: Duration) {
         self.write_bytes.charge(bytes, now);
         self.write_records.charge(records, now);
     }
 
-    /// Gives back what an admitted write took, when it never reached the log.
+    /// Refunds an admitted write that never reached the log.
     pub fn refund_write(&mut self, bytes: u64, records: u64) {
         self.write_bytes.refund(bytes);
         self.write_records.refund(records);
     }
 
-    /// Admits one read call while calls are left and the bytes of earlier answers are paid.
+    /// Admits one read call if a call is available and the byte bucket is not in debt.
     ///
     /// # Errors
-    /// [`Exceeded`] when a read limit is used up; nothing is charged.
+    /// [`Exceeded`] if a read limit is exceeded. Nothing is charged then.
     pub fn admit_read_call(&mut self, now: Duration) -> Result<(), Exceeded> {
         let ready = [(Bucket::ReadBytes, self.read_bytes.ready(now)), (Bucket::ReadCalls, self.read_calls.ready(now))];
         longest_wait(ready)?;
@@ -148,17 +147,16 @@ impl ShardBudget {
         Ok(())
     }
 
-    /// Admits the read of a follower, which takes no call, while the bytes of earlier answers are
-    /// paid.
+    /// Admits a read that follows the shard's tip. It costs no call and only needs the byte bucket to be out of debt.
     ///
     /// # Errors
-    /// [`Exceeded`] when the bytes are used up.
+    /// [`Exceeded`] if the byte limit is exceeded.
     pub fn admit_following_read(&mut self, now: Duration) -> Result<(), Exceeded> {
         let exceeded = |RateExceeded { retry_after }| Exceeded { bucket: Bucket::ReadBytes, retry_after };
         self.read_bytes.ready(now).map_err(exceeded)
     }
 
-    /// Charges the bytes of an admitted call's answer, which may drive the bucket into debt.
+    /// Charges the bytes of an admitted call's response, which may put the bucket into debt.
     pub fn charge_read_bytes(&mut self, bytes: u64, now: Duration) {
         self.read_bytes.charge(bytes, now);
     }
@@ -185,7 +183,7 @@ mod tests {
     const START: Duration = Duration::from_secs(100);
 
     #[test]
-    fn a_write_that_one_bucket_refuses_charges_none() {
+    fn a_write_that_one_bucket_rejects_charges_neither() {
         let mut budget = ShardBudget::new(&ShardLimits::default(), START);
         budget.admit_write(10, 2_000, START).expect("full");
         let before = budget.clone();
@@ -195,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_the_bucket_and_when_to_retry() {
+    fn the_error_names_the_bucket_and_when_to_retry() {
         let mut budget = ShardBudget::new(&ShardLimits::default(), START);
         budget.admit_write(3 * 1024 * 1024, 1_500, START).expect("full");
         let error = budget.admit_write(1, 1, START).expect_err("both are in debt");
@@ -213,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn five_calls_a_second_are_admitted_and_a_large_answer_is_paid_off() {
+    fn five_calls_a_second_are_admitted_and_a_large_response_is_paid_off() {
         let mut budget = ShardBudget::new(&ShardLimits::default(), START);
         for _ in 0..5 {
             budget.admit_read_call(START).expect("five calls");
@@ -248,7 +246,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_rebuilt_budget_is_the_one_that_the_old_leader_had_if_it_was_full_a_second_ago(
+        fn a_rebuilt_budget_matches_the_old_leaders_if_it_was_full_a_second_ago(
             writes in prop::collection::vec((1u64..30, 0u64..300_000, 0u64..300), 1..30), rest_ms in 0u64..100,
         ) {
             let limits = ShardLimits::default();
@@ -273,7 +271,7 @@ mod tests {
         }
 
         #[test]
-        fn a_shard_that_is_used_to_its_limit_gets_no_burst_from_the_next_leader(
+        fn a_shard_at_its_limit_gets_no_burst_from_the_next_leader(
             pauses_ms in prop::collection::vec(1u64..20, 400..600), bytes in 1_000u64..60_000,
         ) {
             let limits = ShardLimits::default();
@@ -282,7 +280,7 @@ mod tests {
             let mut taken = Vec::new();
             for pause_ms in pauses_ms {
                 now += Duration::from_millis(pause_ms);
-                // More than is let in: until the next one is refused.
+                // Write until a request is rejected.
                 while old.admit_write(bytes, 1, now).is_ok() {
                     taken.push((now, bytes));
                 }
@@ -296,7 +294,7 @@ mod tests {
             while new.admit_write(bytes, 1, now).is_ok() {
                 more += 1;
             }
-            // The debt of a write before that is forgiven, no more.
+            // Only the debt of one earlier write is forgiven.
             prop_assert!(more <= 2, "{} writes of {} bytes", more, bytes);
         }
     }

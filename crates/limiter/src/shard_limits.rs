@@ -1,4 +1,4 @@
-//! What one shard may take and give per second.
+//! The per-second limits of a shard.
 
 use anabranch_types::limits;
 use std::num::NonZeroU64;
@@ -14,7 +14,7 @@ pub struct ShardLimits {
     pub read_bytes_per_second: NonZeroU64,
     /// Read calls per second by all callers that share the shard.
     pub read_calls_per_second: NonZeroU64,
-    /// Bytes read per second by each registered consumer, beside what the others share.
+    /// Bytes read per second by each registered consumer, in addition to the shared limit.
     pub consumer_read_bytes_per_second: NonZeroU64,
 }
 

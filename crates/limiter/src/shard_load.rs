@@ -1,6 +1,6 @@
-//! What a shard is asked to take, as its leader tells it to others.
+//! The write demand on a shard, as its leader reports it.
 //!
-//! Demand, not what was written: records that the shard's limits refused count as well.
+//! Demand includes the records that the shard's limits throttled.
 
 use crate::on_demand::QUIET_FOR;
 use anabranch_types::HashKey;
@@ -17,7 +17,7 @@ pub struct LoadRate {
 }
 
 impl LoadRate {
-    /// Thousandths of what a shard takes; of bytes and records the one that is nearer to its limit.
+    /// The share of a shard's capacity in thousandths, by bytes or by records, whichever is higher.
     pub fn per_mille(self) -> u64 {
         let bytes = self.bytes_per_second.saturating_mul(1_000) / SHARD_WRITE_BYTES_PER_SECOND;
         let records = self.records_per_second.saturating_mul(1_000) / SHARD_WRITE_RECORDS_PER_SECOND;
@@ -25,57 +25,57 @@ impl LoadRate {
     }
 }
 
-/// Where a shard's load is cut in two parts that are as equal as its keys allow.
+/// The split point that divides a shard's load most evenly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cut {
     /// The first hash key of the upper part.
     pub at: HashKey,
-    /// Thousandths of the load that the lower part has.
+    /// The lower part's share of the load, in thousandths.
     pub below_per_mille: u32,
 }
 
 impl Cut {
-    /// Thousandths of the load that the smaller part has.
+    /// The smaller part's share of the load, in thousandths.
     pub fn smaller_per_mille(self) -> u32 {
         self.below_per_mille.min(1_000u32.saturating_sub(self.below_per_mille))
     }
 }
 
-/// The hash key that a shard is written to most.
+/// The hash key with the most load on a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeaviestKey {
     /// The hash key.
     pub key: HashKey,
-    /// Thousandths of the shard's load that it has.
+    /// Its share of the shard's load, in thousandths.
     pub per_mille: u32,
 }
 
 /// The load of one shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShardLoad {
-    /// How long these figures were gathered for: since the shard was first written to, or watched.
+    /// The time since the shard was first written or observed.
     pub measured_for: Duration,
-    /// Of the last ten seconds or so.
+    /// The rate over about the last ten seconds.
     pub short: LoadRate,
-    /// Of the last ten minutes or so.
+    /// The rate over about the last ten minutes.
     pub long: LoadRate,
-    /// Records that the shard's limits refused, of the last ten seconds or so.
+    /// Throttled records per second, over about the last ten seconds.
     pub refused_per_second: u64,
-    /// How long the shard has had next to nothing to do; never longer than it is watched.
+    /// How long the shard has been quiet. Never longer than it has been observed.
     pub quiet_for: Duration,
-    /// Where to cut it; none when too few records came, or all of one key.
+    /// The best split point. `None` if there were too few records or only one key.
     pub cut: Option<Cut>,
-    /// Its heaviest key; none when too few records came.
+    /// Its heaviest key. `None` if there were too few records.
     pub heaviest: Option<HeaviestKey>,
 }
 
 impl ShardLoad {
-    /// Whether nothing would be decided otherwise if the shard had never been written to: its meter may go.
+    /// Whether the meter can be dropped, because the rules would treat a never-written shard the same.
     pub fn is_forgettable(&self) -> bool {
         self.short == LoadRate::default() && self.quiet_for >= QUIET_FOR
     }
 
-    /// Of a shard that nobody has written to since it is watched.
+    /// The load of a shard that was observed for `watched_for` without any write.
     pub fn idle(watched_for: Duration) -> Self {
         ShardLoad {
             measured_for: watched_for,

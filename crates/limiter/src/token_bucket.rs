@@ -1,9 +1,8 @@
-//! Token bucket: admits work at a steady rate, with a burst of one second and with debt.
+//! A token bucket with a one-second burst and debt.
 //!
-//! One bucket guards one dimension (bytes, records or calls) of one shard;
-//! `shard_budget.rs` combines them. A request is admitted while the balance is positive and
-//! may drive it far below zero: a record of 10 MiB passes a bucket of 1 MiB/s and is then paid
-//! off before anything else passes (D6).
+//! Each bucket limits one dimension (bytes, records or calls) of one shard, and `shard_budget.rs` combines them. A
+//! request is admitted while the balance is positive and may take it far below zero. A 10 MiB record passes a 1 MiB/s
+//! bucket, which then admits nothing until the debt is paid off (D6).
 
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -12,14 +11,14 @@ use std::time::Duration;
 /// so refilling never rounds.
 const MICRO: i128 = 1_000_000;
 
-/// Units available now, and how fast they come back.
+/// A balance of units and its refill rate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenBucket {
-    /// Also the most that `balance` reaches, in units: the burst is one second.
+    /// Also the capacity in units, since the burst is one second.
     units_per_second: NonZeroU64,
     /// Micro-units; below zero it is debt.
     balance: i64,
-    /// Whole microseconds of node time up to which refill is credited. Never moves back.
+    /// The monotonic time in microseconds up to which the bucket is refilled. Never moves backwards.
     credited_until_us: u64,
 }
 
@@ -39,43 +38,43 @@ impl TokenBucket {
         bucket
     }
 
-    /// A bucket with nothing in it and no debt.
+    /// An empty bucket without debt.
     pub(crate) fn empty(units_per_second: NonZeroU64, now: Duration) -> Self {
         TokenBucket { units_per_second, balance: 0, credited_until_us: micros(now) }
     }
 
-    /// Takes `units` when the balance is positive, be it less than `units`.
+    /// Charges `units` if the balance is positive, even if it is less than `units`.
     ///
     /// # Errors
-    /// [`RateExceeded`] when the balance is zero or in debt at `now`; nothing is taken.
+    /// [`RateExceeded`] if the balance is zero or negative at `now`. Nothing is charged then.
     pub fn admit(&mut self, units: u64, now: Duration) -> Result<(), RateExceeded> {
         self.ready(now)?;
         self.charge(units, now);
         Ok(())
     }
 
-    /// Whether [`admit`](Self::admit) would take a request at `now`.
+    /// Checks whether [`admit`](Self::admit) would accept a request at `now`.
     ///
     /// # Errors
-    /// [`RateExceeded`] when it would not.
+    /// [`RateExceeded`] if it would not.
     pub fn ready(&mut self, now: Duration) -> Result<(), RateExceeded> {
         self.refill(now);
         if self.balance > 0 { Ok(()) } else { Err(RateExceeded { retry_after: self.time_until_positive() }) }
     }
 
-    /// Takes `units` whatever the balance: the work is done already.
+    /// Charges `units` regardless of the balance, for work that is already done.
     pub fn charge(&mut self, units: u64, now: Duration) {
         self.refill(now);
         self.balance = clamped(i128::from(self.balance) - i128::from(units) * MICRO);
     }
 
-    /// Gives `units` back that were taken for work that was not done.
+    /// Refunds `units` that were charged for work that was not done.
     pub fn refund(&mut self, units: u64) {
         let balance = clamped(i128::from(self.balance) + i128::from(units) * MICRO);
         self.balance = balance.min(self.capacity());
     }
 
-    /// Lets `elapsed` pass without moving the bucket's own time: for replaying the past.
+    /// Refills for `elapsed` without advancing the bucket's clock. Used to replay history.
     pub(crate) fn earn(&mut self, elapsed: Duration) {
         self.credit(micros(elapsed));
     }
@@ -97,14 +96,14 @@ impl TokenBucket {
         clamped(i128::from(self.units_per_second.get()) * MICRO)
     }
 
-    /// Callers hold `balance <= 0`.
+    /// Requires `balance <= 0`.
     fn time_until_positive(&self) -> Duration {
         let missing = self.balance.unsigned_abs().saturating_add(1);
         Duration::from_micros(missing.div_ceil(self.units_per_second.get()))
     }
 }
 
-/// Past 292,000 years of node time the bucket stands still.
+/// Saturates after 584,000 years.
 fn micros(span: Duration) -> u64 {
     u64::try_from(span.as_micros()).unwrap_or(u64::MAX)
 }
@@ -143,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refund_gives_back_what_was_taken_and_no_more_than_the_burst() {
+    fn a_refund_never_exceeds_the_burst() {
         let mut full = bucket(10);
         full.refund(1_000);
         assert_eq!(full, bucket(10));
@@ -153,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn time_that_runs_back_earns_nothing() {
+    fn time_that_goes_backwards_refills_nothing() {
         let mut bucket = bucket(10);
         bucket.charge(20, Duration::from_secs(5));
         bucket.charge(0, Duration::from_secs(1));
@@ -213,7 +212,7 @@ mod tests {
         }
 
         #[test]
-        fn a_refusal_says_when_the_next_request_is_admitted(rate in 1u64..1_000_000, debt in 1u64..100_000_000) {
+        fn the_error_states_when_the_next_request_is_admitted(rate in 1u64..1_000_000, debt in 1u64..100_000_000) {
             let mut bucket = bucket(rate);
             bucket.charge(rate + debt, Duration::ZERO);
             let RateExceeded { retry_after } = bucket.ready(Duration::ZERO).expect_err("in debt");

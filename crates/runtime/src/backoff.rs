@@ -1,7 +1,6 @@
-//! How long to wait before the next attempt: doubling, bounded, and spread at random so that
-//! many waiters do not come back together.
+//! Exponential backoff with a cap and jitter, so that waiters do not retry in lockstep.
 //!
-//! Pure: it neither sleeps nor counts time; the caller does (`Env::sleep`).
+//! It only computes delays. The caller sleeps (`Env::sleep`).
 
 use crate::Random;
 use std::time::Duration;
@@ -9,36 +8,34 @@ use std::time::Duration;
 /// The limits of a [`Backoff`]. `first <= longest`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BackoffLimits {
-    /// The wait after the first failure, before it is spread.
+    /// The delay after the first failure, before jitter.
     pub first: Duration,
-    /// No wait is longer.
+    /// The maximum delay.
     pub longest: Duration,
-    /// How many waits are granted before [`Backoff::next_wait`] gives up; none for no end.
+    /// The number of delays before [`Backoff::next_wait`] gives up. `None` means unlimited.
     pub waits_max: Option<u32>,
 }
 
-/// The waits of one retried action.
+/// The backoff state of one retried action.
 #[derive(Debug, Clone)]
 pub struct Backoff {
     limits: BackoffLimits,
-    /// Waits granted since the start or the last success.
+    /// Delays returned since the start or the last reset.
     granted: u32,
 }
 
 impl Backoff {
-    /// A backoff before its first failure.
+    /// Creates a backoff with no failures.
     ///
     /// # Panics
-    /// When `limits.first` is zero or longer than `limits.longest`: limits come from code,
-    /// not from input.
+    /// If `limits.first` is zero or exceeds `limits.longest`. Limits come from code, not from input.
     pub fn new(limits: BackoffLimits) -> Self {
         assert!(!limits.first.is_zero(), "the first wait is zero");
         assert!(limits.first <= limits.longest, "first {:?} > longest {:?}", limits.first, limits.longest);
         Backoff { limits, granted: 0 }
     }
 
-    /// The wait after one more failure, drawn from the upper half of the doubled span; none
-    /// when all waits are used up.
+    /// Returns the next delay, drawn from the upper half of the doubled span. `None` when no attempts are left.
     pub fn next_wait(&mut self, random: &dyn Random) -> Option<Duration> {
         if self.limits.waits_max.is_some_and(|waits_max| self.granted >= waits_max) {
             return None;
@@ -49,13 +46,13 @@ impl Backoff {
         Some(spread(span, random.u64()))
     }
 
-    /// Starts over: the action succeeded.
+    /// Resets the backoff after a success.
     pub fn reset(&mut self) {
         self.granted = 0;
     }
 }
 
-/// Evenly between half of `span` and `span`, by `draw`.
+/// Maps `draw` uniformly to between half of `span` and `span`.
 fn spread(span: Duration, draw: u64) -> Duration {
     let nanos = u64::try_from(span.as_nanos()).unwrap_or(u64::MAX);
     let half = nanos / 2;
@@ -91,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_end_where_the_limit_says_and_start_over_after_success() {
+    fn waits_end_at_the_limit_and_restart_after_a_reset() {
         let random = SeededRandom::new(3);
         let mut backoff = Backoff::new(BackoffLimits { waits_max: Some(2), ..LIMITS });
         assert!(backoff.next_wait(&random).is_some());
@@ -102,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn two_waiters_do_not_come_back_together() {
+    fn two_waiters_get_different_delays() {
         let waits = |seed| Backoff::new(LIMITS).next_wait(&SeededRandom::new(seed));
         assert_ne!(waits(4), waits(5));
     }

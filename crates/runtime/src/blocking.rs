@@ -1,7 +1,7 @@
-//! Work that blocks, off the threads that serve others.
+//! Runs blocking work off the async worker threads.
 //!
-//! A simulation runs on one thread and must not depend on when another one gets its turn: on that
-//! thread such work is done in place ([`BlockingInPlace`]).
+//! A simulation is single-threaded and must not depend on thread scheduling, so it runs such work in place
+//! ([`BlockingInPlace`]).
 
 use std::cell::Cell;
 use tokio::task::{JoinError, spawn_blocking, yield_now};
@@ -10,11 +10,11 @@ thread_local! {
     static IN_PLACE: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `work` where it may block, and answers what it answered. Once it has begun it goes on to its
-/// end, also when this future is dropped.
+/// Runs `work` on the blocking pool and returns its result. Once started, it runs to completion even if this future is
+/// dropped.
 ///
 /// # Errors
-/// [`JoinError`] when `work` panicked, or the runtime ends before it began.
+/// [`JoinError`] if `work` panicked or the runtime shut down before it started.
 pub async fn blocking<T, W>(work: W) -> Result<T, JoinError>
 where
     T: Send + 'static,
@@ -23,18 +23,17 @@ where
     if !IN_PLACE.get() {
         return spawn_blocking(work).await;
     }
-    // As with a thread of its own, others come first.
+    // Let other tasks run first, as they could with a real thread.
     yield_now().await;
     Ok(work())
 }
 
-/// While this lives, work that blocks is done in place on the thread that made it, where a panic of it
-/// goes on as one.
+/// While this guard lives, [`blocking`] runs work in place on the current thread. A panic in the work propagates.
 #[derive(Debug)]
 pub struct BlockingInPlace(());
 
 impl BlockingInPlace {
-    /// From now on, on this thread.
+    /// Enables in-place execution on this thread.
     pub fn on_this_thread() -> Self {
         IN_PLACE.set(true);
         BlockingInPlace(())
@@ -53,7 +52,7 @@ mod tests {
     use std::thread;
 
     #[tokio::test]
-    async fn work_that_blocks_gets_a_thread_of_its_own_unless_a_simulation_wants_it_in_place() {
+    async fn blocking_work_runs_on_another_thread_unless_it_is_set_to_run_in_place() {
         let this = thread::current().id();
         let thread_of_work = || blocking(|| thread::current().id());
         assert_ne!(thread_of_work().await.expect("no panic"), this);

@@ -1,21 +1,20 @@
-//! Two clocks: the wall's, which people and records see, and the node's own, which never
-//! jumps. Timers, leases and budgets use the second only.
+//! The wall clock and the monotonic clock.
 //!
-//! Nothing here decides whether the wall clock can be trusted: [`crate::ClockJump`] does.
+//! Records and users see wall time. Timers, leases and budgets use only monotonic time. [`crate::ClockJump`] decides
+//! whether the wall clock can be trusted.
 
 use anabranch_types::Timestamp;
 use parking_lot::Mutex;
 use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
-/// Where time comes from (D12).
+/// A source of time (D12).
 pub trait Clock: Send + Sync + fmt::Debug {
-    /// Time of day. May jump in both directions whenever an operator or a time daemon
-    /// decides so.
+    /// The time of day. An operator or a time daemon may move it in either direction.
     fn wall(&self) -> Timestamp;
 
-    /// Time since the node started. Never moves backwards and does not follow jumps of the
-    /// wall clock; it stands still while the machine is suspended.
+    /// The time since the node started. It never moves backwards, ignores wall clock jumps, and pauses while the
+    /// machine is suspended.
     fn monotonic(&self) -> Duration;
 }
 
@@ -39,7 +38,7 @@ impl Default for SystemClock {
 }
 
 impl Clock for SystemClock {
-    /// A machine whose date lies before 1970 reads as the epoch.
+    /// A date before 1970 reads as the epoch.
     fn wall(&self) -> Timestamp {
         let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         Timestamp::EPOCH.plus(since_epoch)
@@ -50,8 +49,7 @@ impl Clock for SystemClock {
     }
 }
 
-/// Follows the async runtime's time, so that clock and sleeps agree where that time is
-/// paused or simulated.
+/// Follows the async runtime's time, so that the clock and sleeps agree when that time is paused or simulated.
 #[derive(Debug)]
 pub struct SimulatedClock {
     started: tokio::time::Instant,
@@ -60,8 +58,7 @@ pub struct SimulatedClock {
 }
 
 impl SimulatedClock {
-    /// A clock at monotonic zero that shows `wall` now. To be made inside the runtime whose
-    /// time it follows.
+    /// Creates a clock at monotonic zero and wall time `wall`. Call it inside the runtime that it should follow.
     pub fn starting_at(wall: Timestamp) -> Self {
         SimulatedClock {
             started: tokio::time::Instant::now(),
@@ -69,7 +66,7 @@ impl SimulatedClock {
         }
     }
 
-    /// Lets the wall clock jump to `wall`; monotonic time is untouched.
+    /// Sets the wall clock without changing monotonic time.
     pub fn set_wall(&self, wall: Timestamp) {
         let elapsed_millis = self.monotonic().as_millis() as i128;
         *self.wall_at_start_millis.lock() = i128::from(wall.as_millis()) - elapsed_millis;
@@ -88,7 +85,7 @@ impl Clock for SimulatedClock {
     }
 }
 
-/// A clock that moves only when told to, for tests of code that takes a [`Clock`].
+/// A clock that tests advance manually.
 #[derive(Debug)]
 pub struct ManualClock {
     /// Wall and monotonic time.
@@ -101,22 +98,22 @@ impl ManualClock {
         ManualClock { now: Mutex::new((wall, Duration::ZERO)) }
     }
 
-    /// Moves both clocks forward, as time does.
+    /// Advances both clocks.
     pub fn advance(&self, span: Duration) {
         let mut now = self.now.lock();
         now.0 = now.0.plus(span);
         now.1 += span;
     }
 
-    /// Lets the wall clock jump to `wall`; monotonic time is untouched.
+    /// Sets the wall clock without changing monotonic time.
     pub fn set_wall(&self, wall: Timestamp) {
         self.now.lock().0 = wall;
     }
 
-    /// Moves monotonic time to `monotonic`; the wall clock is untouched.
+    /// Sets monotonic time without changing the wall clock.
     ///
     /// # Panics
-    /// When `monotonic` lies before the present monotonic time.
+    /// If that would move monotonic time backwards.
     pub fn set_monotonic(&self, monotonic: Duration) {
         let mut now = self.now.lock();
         assert!(monotonic >= now.1, "monotonic time moves from {:?} back to {monotonic:?}", now.1);

@@ -1,10 +1,10 @@
-//! Whether the wall clock can be trusted (D5).
+//! Detects wall clock jumps (D5).
 //!
-//! The wall clock and the monotonic clock advance together; when their difference changes by
-//! more than [`JUMP_TOLERATED`], somebody set the wall clock. Nothing goes by it until the
-//! clock is set back or has run steadily for [`SETTLED_AFTER`].
-//! Pure: the caller reads the clocks. It cannot tell which of two wall times is right, nor
-//! see a jump that happened while the node was down: other nodes' clocks tell.
+//! The wall clock has jumped if its offset from the monotonic clock changes by more than [`JUMP_TOLERATED`]. It is then
+//! distrusted until it is set back or has run steadily for [`SETTLED_AFTER`]. The caller reads the clocks.
+//!
+//! This cannot determine which wall time is correct, or detect a jump while the node was down. That takes the clocks of
+//! other nodes.
 
 use anabranch_types::Timestamp;
 use std::time::Duration;
@@ -13,33 +13,33 @@ use std::time::Duration;
 pub const JUMP_TOLERATED: Duration = Duration::from_secs(60);
 /// How long a wall clock must run steadily after a jump before it is trusted again.
 pub const SETTLED_AFTER: Duration = Duration::from_secs(600);
-/// How far a steady clock may stray while it settles: corrections of a time daemon.
+/// How far a settling clock may drift, to allow for a time daemon's corrections.
 pub const DRIFT_TOLERATED: Duration = Duration::from_secs(1);
-/// Time daemons slew by at most half of this, so the trusted difference follows at this rate
-/// and small steps still add up to a jump. Source: adjtimex(2), 500 parts per million.
+/// The rate at which the trusted offset follows the observed one. It is twice the maximum slew rate (500 ppm,
+/// adjtimex(2)), so slewing is tolerated but small steps still add up to a jump.
 const DRIFT_FOLLOWED_MILLIONTHS: u128 = 1_000;
 
 /// How a wall clock moved against the monotonic clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Jump {
-    /// It shows later than it should, by so much.
+    /// The clock is ahead by this much.
     Forward(Duration),
-    /// It shows earlier than it should, by so much.
+    /// The clock is behind by this much.
     Backward(Duration),
 }
 
-/// The trusted difference follows so often at most: each step is at least a millisecond, which
-/// must stay within the rate however often the clock is read.
+/// The minimum interval between adjustments of the trusted offset. Each is at least 1 ms, so more frequent ones would
+/// exceed the rate.
 const FOLLOW_EVERY: Duration = Duration::from_secs(1);
 
-/// Verdict over the wall clock.
+/// Whether the wall clock is trusted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trust {
     /// The wall clock runs with the monotonic clock.
     Steady,
-    /// It jumped and has not settled; nothing is to be trimmed by it.
+    /// It jumped and has not settled. Retention must not trim by it.
     Suspended {
-        /// How far it is from where it was trusted.
+        /// Its deviation from the trusted time.
         jump: Jump,
     },
 }
@@ -52,14 +52,14 @@ pub struct ClockJump {
 
 #[derive(Debug)]
 struct Watch {
-    /// Wall minus monotonic time, in milliseconds, where it was last trusted.
+    /// The trusted offset: wall time minus monotonic time, in milliseconds.
     trusted_millis: i128,
-    /// Monotonic time up to which the trusted difference has followed.
+    /// The monotonic time of the last adjustment.
     followed_at: Duration,
     settling: Option<Settling>,
 }
 
-/// A jumped clock that may become the trusted one. `since` is monotonic time.
+/// A new offset that becomes trusted if it stays steady. `since` is monotonic time.
 #[derive(Debug)]
 struct Settling {
     difference_millis: i128,
@@ -67,13 +67,12 @@ struct Settling {
 }
 
 impl ClockJump {
-    /// A watch whose first observation is trusted.
+    /// Creates a detector that trusts its first observation.
     pub fn new() -> Self {
         ClockJump::default()
     }
 
-    /// Judges one reading of both clocks; to be called in order of `monotonic`,
-    /// and every few seconds at least.
+    /// Evaluates one reading of both clocks. Call it every few seconds or more often, in order of `monotonic`.
     pub fn observe(&mut self, wall: Timestamp, monotonic: Duration) -> Trust {
         let difference_millis = i128::from(wall.as_millis()) - monotonic.as_millis() as i128;
         let watch = self.watch.get_or_insert(Watch {
@@ -105,14 +104,13 @@ impl Watch {
         Trust::Suspended { jump: Jump::of_millis(deviation_millis) }
     }
 
-    /// Lets the trusted difference drift towards the observed one.
+    /// Moves the trusted offset towards the observed one.
     fn follow(&mut self, deviation_millis: i128, elapsed: Duration) {
         let drift_millis = (elapsed.as_millis() * DRIFT_FOLLOWED_MILLIONTHS).div_ceil(1_000_000) as i128;
         self.trusted_millis += deviation_millis.clamp(-drift_millis, drift_millis);
     }
 
-    /// Whether the jumped clock has stayed where it is for long enough; starts anew when it
-    /// moved again.
+    /// Whether the new offset has been steady for long enough. Another jump restarts the wait.
     fn has_settled(&mut self, difference_millis: i128, monotonic: Duration) -> bool {
         match &self.settling {
             Some(settling)
@@ -145,7 +143,7 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
-    /// A watch that has run steadily for 100 s from noon.
+    /// A detector that has seen 100 s of steady time from noon.
     fn steady_watch() -> ClockJump {
         let mut watch = ClockJump::new();
         for second in (0..=100).step_by(10) {
@@ -178,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_drift_is_followed_for_ever() {
+    fn slow_drift_is_always_tolerated() {
         let mut watch = ClockJump::new();
         for step in 0..100_000u64 {
             let slewed = Duration::from_millis(step * 10_005);
@@ -206,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_jump_starts_the_settling_anew() {
+    fn a_second_jump_restarts_the_settling_period() {
         let mut watch = steady_watch();
         assert_ne!(watch.observe(NOON.plus(secs(10_000)), secs(110)), Trust::Steady);
         assert_ne!(watch.observe(NOON.plus(secs(20_000)), secs(700)), Trust::Steady);

@@ -1,39 +1,38 @@
-//! How much room the data disk has.
+//! Reports the free space on the data disk.
 //!
-//! Parts that could put off a write ask first: a write that meets a full disk fails for good.
+//! Components that can postpone a write check this first, because a write to a full disk fails permanently.
 
 use crate::fs::Fs;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-/// Room a flush takes beside its data: table indexes, the manifest, the engine's own log.
+/// The space that a flush needs in addition to its data: SST indexes, the manifest and RocksDB's info log.
 const FLUSH_SLACK_BYTES: u64 = 4 << 20;
 
-/// The disk of one directory. Clones look at the same; before [`DiskSpace::watch`] there is room
-/// for everything.
+/// The free space of one disk. Clones share the state. Everything fits until [`DiskSpace::watch`] is called.
 #[derive(Clone, Default)]
 pub struct DiskSpace(Arc<OnceLock<(Arc<dyn Fs>, PathBuf)>>);
 
 impl DiskSpace {
-    /// Nothing is known yet.
+    /// Creates an instance that watches no disk yet.
     pub fn new() -> Self {
         DiskSpace::default()
     }
 
-    /// Looks at the disk that holds `dir` from now on; only the first call counts.
+    /// Watches the disk that holds `dir`. Only the first call has an effect.
     pub fn watch(&self, fs: &Arc<dyn Fs>, dir: &Path) {
         self.0.get_or_init(|| (Arc::clone(fs), dir.to_owned()));
     }
 
-    /// Whether `bytes` fit now. A disk that cannot be looked at has none.
+    /// Whether `bytes` fit now. A disk that cannot be queried counts as full.
     pub fn fits(&self, bytes: u64) -> bool {
         let Some((fs, dir)) = self.0.get() else { return true };
         fs.available_bytes(dir).is_ok_and(|available| bytes <= available)
     }
 
-    /// Whether a flush of so many bytes of applied state fits now. One that meets a full disk stops its
-    /// group; what waits is safe in the log.
+    /// Whether a flush of `unflushed_bytes` fits now. A flush to a full disk stops its group, whereas postponed data is
+    /// safe in the log.
     pub fn fits_flush(&self, unflushed_bytes: u64) -> bool {
         self.fits(unflushed_bytes + unflushed_bytes / 2 + FLUSH_SLACK_BYTES)
     }
@@ -51,7 +50,7 @@ mod tests {
     use crate::fs::StdFs;
 
     #[test]
-    fn everything_fits_until_there_is_a_disk_to_look_at() {
+    fn everything_fits_until_a_disk_is_watched() {
         let space = DiskSpace::new();
         assert!(space.fits(u64::MAX));
         let dir = tempfile::tempdir().expect("temporary directory");

@@ -1,4 +1,4 @@
-//! Everything a part of the node takes from the outside world, in one value.
+//! The injected environment: time, randomness, disk and tasks.
 
 use crate::fs::{Fs, StdFs};
 use crate::{Clock, DiskSpace, OsRandom, Random, SeededRandom, SimulatedClock, SystemClock, TaskGroup, TrustedWall};
@@ -7,19 +7,19 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The outside world of one node (D12). Cheap to clone; a part of the node that starts tasks
-/// gets one with a task group of its own ([`Env::in_group`]).
+/// The environment of one node (D12). Cheap to clone. A component that starts tasks gets its own task group with
+/// [`Env::in_group`].
 #[derive(Clone)]
 pub struct Env {
     /// Wall time and monotonic time.
     pub clock: Arc<dyn Clock>,
-    /// Wall time that is fit to be stamped on records; see [`Env::now`].
+    /// Wall time that is safe to stamp on records. See [`Env::now`].
     pub wall: Arc<TrustedWall>,
     /// Random bytes.
     pub random: Arc<dyn Random>,
     /// Files and directories.
     pub fs: Arc<dyn Fs>,
-    /// How much room there is for files.
+    /// The free space on the data disk.
     pub disk_space: DiskSpace,
     /// Where tasks are started.
     pub tasks: TaskGroup,
@@ -38,9 +38,8 @@ impl Env {
         }
     }
 
-    /// A world that repeats itself for the same `seed`: time is the async runtime's, which
-    /// tests pause and simulations drive, and starts at `wall`. Files are the machine's own
-    /// until [`Env::with_fs`] hands in others.
+    /// A deterministic environment for `seed`. Time starts at `wall` and follows the async runtime, which tests pause
+    /// and simulations drive. It uses the real file system unless [`Env::with_fs`] replaces it.
     pub fn simulated(wall: Timestamp, seed: u64) -> Self {
         Env {
             clock: Arc::new(SimulatedClock::starting_at(wall)),
@@ -52,17 +51,17 @@ impl Env {
         }
     }
 
-    /// The same world, with other files.
+    /// Replaces the file system.
     pub fn with_fs(self, fs: Arc<dyn Fs>) -> Self {
         Env { fs, ..self }
     }
 
-    /// The same world, with tasks in a child group named `name`.
+    /// The same environment, with a child task group named `name`.
     pub fn in_group(&self, name: &'static str) -> Self {
         Env { tasks: self.tasks.child(name), ..self.clone() }
     }
 
-    /// The time to stamp on records and requests: the wall clock's, unless it jumped lately.
+    /// The time to stamp on records and requests. It is the wall clock, unless that jumped recently.
     pub fn now(&self) -> Timestamp {
         self.wall.now(&*self.clock)
     }
@@ -85,7 +84,7 @@ mod tests {
     use crate::OnFailure;
 
     #[tokio::test(start_paused = true)]
-    async fn sleeps_and_clock_of_a_simulated_world_agree() {
+    async fn sleeps_and_the_clock_agree_in_a_simulated_environment() {
         let env = Env::simulated(Timestamp::from_millis(1_742_000_000_000), 1);
         env.sleep(Duration::from_secs(3600)).await;
         assert_eq!(env.clock.monotonic(), Duration::from_secs(3600));
@@ -93,7 +92,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn tasks_of_a_named_world_end_with_the_whole() {
+    async fn tasks_of_a_child_environment_stop_with_its_parent() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
         let frontends = env.in_group("doors");
         let stopping = frontends.tasks.stopping();

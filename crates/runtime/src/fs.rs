@@ -1,7 +1,7 @@
-//! The file system as the log sees it: a handful of calls that say what is durable when.
+//! The file system interface of the log, with explicit durability.
 //!
-//! Synchronous on purpose: the callers are threads of their own. Nothing here caches,
-//! retries or hides an error. [`StdFs`] is the real one; simulations bring their own.
+//! It is synchronous because its callers have dedicated threads. It does not cache, retry or hide errors. [`StdFs`] is
+//! the real implementation, and simulations inject their own.
 
 use std::fmt;
 use std::fs::{DirBuilder, OpenOptions};
@@ -12,109 +12,106 @@ use std::sync::Arc;
 
 use rustix::fs::{FallocateFlags, OFlags};
 
-/// A file that is read and written at positions. Shared by readers and one writer.
+/// A file with positional reads and writes, shared by readers and one writer.
 pub trait File: Send + Sync + fmt::Debug {
     /// Fills `buffer` from `position`.
     ///
     /// # Errors
-    /// `UnexpectedEof` when the file ends before the buffer is full; else what the disk says.
+    /// `UnexpectedEof` if the file ends first, or any other I/O error.
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<()>;
 
     /// Writes all of `bytes` at `position`. Nothing is durable before [`File::sync_data`].
     ///
-    /// # Errors
-    /// What the disk says; any part of `bytes` may then be on disk. `StorageFull` when there is
-    /// no room, which cannot happen inside an allocated range, whether it was written before or not;
-    /// it can where the file system writes nothing in place (btrfs, ZFS). Source: fallocate(2).
+    /// If the address, position and length are multiples of [`DIRECT_ALIGN`], the write bypasses the page cache where
+    /// the file system supports it.
     ///
-    /// Memory, position and length that are multiples of [`DIRECT_ALIGN`] let the real disk take
-    /// the bytes without the page cache, where its file system can.
+    /// # Errors
+    /// Any I/O error, after which any part of `bytes` may be on disk. `StorageFull` cannot occur inside an allocated
+    /// range, except on copy-on-write file systems such as btrfs and ZFS. Source: fallocate(2).
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()>;
 
-    /// Makes every write before this call durable (fdatasync).
+    /// Makes all earlier writes durable (fdatasync).
     ///
     /// # Errors
-    /// After an error nothing is known about any write since the last success, and calling
-    /// again proves nothing: the kernel may have dropped the dirty pages and forgotten them.
+    /// After an error, the state of every write since the last successful sync is unknown. A successful retry means
+    /// nothing, because the kernel may have dropped the dirty pages.
     fn sync_data(&self) -> io::Result<()>;
 
-    /// Makes the file `bytes` long and reserves the room; new bytes read as zero. Durable after
-    /// [`File::sync_data`]. Where the file system cannot reserve, all of them are written.
+    /// Extends the file to `bytes` and allocates the space. New bytes read as zero. Durable after [`File::sync_data`].
+    /// Writes zeros if the file system cannot allocate.
     ///
     /// # Errors
-    /// `StorageFull` when the disk has no room; else what the disk says.
+    /// `StorageFull` if the disk is full, or any other I/O error.
     fn allocate(&self, bytes: u64) -> io::Result<()>;
 
-    /// Cuts or extends the file to `bytes`.
+    /// Truncates or extends the file to `bytes`.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn set_len(&self, bytes: u64) -> io::Result<()>;
 
-    /// Length in bytes.
+    /// The length in bytes.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn byte_len(&self) -> io::Result<u64>;
 }
 
-/// A file system: names, and files behind them. Names are durable after [`Fs::sync_dir`].
+/// A file system. Directory entries are durable after [`Fs::sync_dir`].
 pub trait Fs: Send + Sync + 'static {
-    /// Makes a new, empty file, open for reading and writing.
+    /// Creates an empty file for reading and writing.
     ///
     /// # Errors
-    /// `AlreadyExists` when the name is taken; else what the disk says.
+    /// `AlreadyExists` if the path exists, or any other I/O error.
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>>;
 
     /// Opens an existing file for reading and writing.
     ///
     /// # Errors
-    /// `NotFound` when there is none; else what the disk says.
+    /// `NotFound` if it does not exist, or any other I/O error.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>>;
 
-    /// Gives a file another name, replacing what had it. Open it again under the new name:
-    /// an older handle need not follow.
+    /// Renames a file, replacing any file at `to`. Reopen it afterwards, because older handles may not follow.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
     /// Removes a file.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 
-    /// Makes a directory and its missing parents, for this user only: records lie in them.
+    /// Creates a directory and its missing parents. They are private to this user because they hold records.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
 
-    /// The names in a directory, sorted; names that are not UTF-8 are left out.
+    /// The sorted names in a directory, except those that are not UTF-8.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
 
-    /// Makes every creation, renaming and removal in `dir` before this call durable.
+    /// Makes all earlier creations, renames and removals in `dir` durable.
     ///
     /// # Errors
-    /// As [`File::sync_data`]: after an error nothing is known.
+    /// As with [`File::sync_data`], their state is unknown after an error.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// Bytes that an unprivileged process may still write on the disk that holds `dir`.
+    /// The bytes available to an unprivileged process on the disk that holds `dir`.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn available_bytes(&self, dir: &Path) -> io::Result<u64>;
 }
 
-/// What a write past the page cache has to be aligned to. Source: open(2), O_DIRECT; no common
-/// disk has larger logical blocks.
+/// The alignment for direct I/O. No common disk has larger logical blocks. Source: open(2), O_DIRECT.
 pub const DIRECT_ALIGN: usize = 4096;
 
-/// Whether an error says that the disk, or the user's share of it, is full.
+/// Whether the error means that the disk is full or the user's quota is exceeded.
 #[must_use]
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
@@ -166,11 +163,11 @@ impl Fs for StdFs {
     }
 }
 
-/// One file behind two handles: the kernel keeps them coherent, and a sync of either is of both.
+/// Two handles to one file. The kernel keeps them coherent, and a sync of either covers both.
 #[derive(Debug)]
 struct StdFile {
     cached: std::fs::File,
-    /// Past the page cache; none where the file system cannot.
+    /// The O_DIRECT handle. `None` if the file system does not support it.
     direct: Option<std::fs::File>,
 }
 
@@ -184,7 +181,7 @@ impl StdFile {
 }
 
 impl StdFile {
-    /// Writes zeros behind its end until the file is `bytes` long.
+    /// Appends zeros until the file is `bytes` long.
     fn fill(&self, bytes: u64) -> io::Result<()> {
         let zeros = vec![0; 1 << 20];
         let mut at = self.byte_len()?;
@@ -211,7 +208,7 @@ impl File for StdFile {
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
         if let Some(direct) = self.direct.as_ref().filter(|_| is_aligned(position, bytes)) {
             match direct.write_all_at(bytes, position) {
-                // A file system that wants larger blocks: nothing was written.
+                // The file system needs a larger alignment. Nothing was written.
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
                 written => return written,
             }
@@ -226,7 +223,7 @@ impl File for StdFile {
     fn allocate(&self, bytes: u64) -> io::Result<()> {
         match rustix::fs::fallocate(&self.cached, FallocateFlags::empty(), 0, bytes) {
             Ok(()) => Ok(()),
-            // Some network file systems cannot reserve: what is written has its room.
+            // Some network file systems cannot allocate, but writing zeros reserves the space too.
             Err(rustix::io::Errno::OPNOTSUPP) => self.fill(bytes),
             Err(errno) => Err(errno.into()),
         }
@@ -288,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn where_room_cannot_be_reserved_it_is_filled_behind_what_is_there() {
+    fn the_fallback_for_allocation_appends_zeros_and_keeps_existing_bytes() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let path = dir.path().join("a");
         let cached = std::fs::File::options().read(true).write(true).create_new(true).open(&path).expect("create");
@@ -313,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_for_its_user_only_whoever_may_read_its_parent() {
+    fn a_new_directory_is_private_regardless_of_its_parent() {
         let dir = tempfile::tempdir().expect("temporary directory");
         std::fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).expect("the test owns it");
         let log = dir.path().join("log");
@@ -324,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_taken_name_is_not_created_again() {
+    fn creating_an_existing_file_fails() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let path = dir.path().join("a");
         StdFs.create(&path).expect("create");

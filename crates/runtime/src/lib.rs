@@ -1,6 +1,7 @@
-//! Time, randomness, disk, tasks and a budget of memory, handed in from outside (D12).
+//! Injectable time, randomness, disk and tasks, and the node's memory budget (D12).
 //!
-//! Code above this floor never asks the operating system for any of them; lints forbid it.
+//! Higher layers get these only from this crate, which lints enforce. That lets a whole cluster run in the
+//! deterministic simulator. This crate has no networking and knows nothing about streams. Start with [`Env`].
 #![allow(
     clippy::disallowed_methods,
     reason = "this crate wraps the real clock, randomness and tasks for all other crates"

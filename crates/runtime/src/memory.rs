@@ -1,9 +1,8 @@
-//! Memory that clients occupy, bounded for the whole node (D16).
+//! The node-wide budget for memory held on behalf of clients (D16).
 //!
-//! Whoever takes bytes on a client's behalf charges them first, and refuses when they are not there.
-//! Bytes that wait for a client, because its request still comes or its answer is still going out,
-//! can be claimed back: when memory is short, the clients that have kept it waiting longest lose
-//! theirs, so that a thousand slow ones take nothing from those that are quick.
+//! Code charges the budget before it allocates for a client, and rejects the request if that fails. Memory that waits
+//! on a client, for a request still arriving or a response still being sent, can be reclaimed. When the budget runs
+//! out, the clients that have waited longest are cancelled, so slow clients cannot starve fast ones.
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -15,32 +14,31 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// A client that keeps memory waiting is left alone for so long: what a request or an answer of the
-/// largest size takes on a usual network.
+/// The grace period before a client's memory can be reclaimed. The largest request or response takes about this long on
+/// a typical network.
 pub const SLOW_AFTER: Duration = Duration::from_secs(1);
-/// How long one that needs memory waits for what was claimed back from others.
+/// How long a charge waits for reclaimed memory to be released.
 const RECLAIM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a byte of an answer costs, as a fraction: the door prints what was read, in base64, before it
-/// lets go of it.
+/// The cost of one response byte, as a fraction. The API frontend encodes records as base64 before it drops them.
 const RESPONSE_COST: (usize, usize) = (3, 2);
 
-/// Whatever answers are expected, another one may be of one part in so many of what is free. By default that is half a
-/// MiB, as much as a shard gives in one of its five calls a second.
+/// However many responses are expected, a new one may use the free bytes divided by this. By default that is about half
+/// a MiB, which is what a shard returns in one of its five calls per second.
 const EXPECTED_DIVISOR: usize = 128;
 
-/// What an answer of so many bytes costs.
+/// The charge for a response of `bytes`.
 pub fn response_cost(bytes: usize) -> usize {
     bytes.div_ceil(RESPONSE_COST.1).saturating_mul(RESPONSE_COST.0)
 }
 
-/// What to charge for bytes that come piece by piece and cost `cost` so far: a little ahead, so that not every piece
-/// asks the budget, but less than `step`, and never twice what is there. A client must send what it wants to occupy.
+/// Rounds up `cost` for data that arrives in pieces, so that not every piece touches the budget. It adds less than
+/// `step` and less than `cost`, so a client must actually send data to occupy memory.
 pub fn charge_ahead(cost: usize, step: usize) -> usize {
     cost.next_multiple_of(step).min(cost.next_power_of_two())
 }
 
-/// The budget. Clones share it.
+/// A memory budget. Clones share it.
 #[derive(Debug, Clone)]
 pub struct MemoryBudget {
     shared: Arc<Shared>,
@@ -50,9 +48,9 @@ pub struct MemoryBudget {
 struct Shared {
     bytes_max: usize,
     free: Arc<Semaphore>,
-    /// What the answers cost that others make, if they come as large as they may be.
+    /// The total cost of the expected responses from other nodes, at their maximum size.
     expected_bytes: AtomicUsize,
-    /// Those that wait for their clients, oldest first.
+    /// Charges that are waiting on their clients, oldest first.
     waiting: Mutex<BTreeMap<u64, Waiting>>,
     next_position: AtomicU64,
     rejected: AtomicU64,
@@ -66,26 +64,26 @@ struct Waiting {
     cancel: CancellationToken,
 }
 
-/// What became of a budget so far.
+/// The usage of a budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryUse {
-    /// Bytes of the budget.
+    /// The size of the budget.
     pub bytes_max: u64,
-    /// Bytes that are taken now.
+    /// The bytes charged now.
     pub taken_bytes: u64,
-    /// Times that bytes were asked for in vain.
+    /// The number of failed charges.
     pub rejected: u64,
-    /// Clients whose bytes were claimed back.
+    /// The number of clients whose memory was reclaimed.
     pub reclaimed: u64,
 }
 
-/// The budget is used up.
+/// The budget has too few free bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the node's memory budget for requests is exhausted")]
 pub struct BudgetExhausted;
 
 impl MemoryBudget {
-    /// A budget of so many bytes.
+    /// Creates a budget of `bytes`.
     pub fn new(bytes: usize) -> Self {
         let bytes_max = bytes.min(Semaphore::MAX_PERMITS);
         MemoryBudget {
@@ -101,44 +99,46 @@ impl MemoryBudget {
         }
     }
 
-    /// One that is never spent, for parts that are used alone.
+    /// A practically unlimited budget, for components used on their own.
     pub fn unbounded() -> Self {
         MemoryBudget::new(usize::MAX)
     }
 
-    /// An empty charge, to grow.
+    /// Creates an empty charge that can grow.
     pub fn open(&self) -> Charge {
         let permit = Arc::clone(&self.shared.free).try_acquire_many_owned(0);
         Charge { permit: permit.expect("zero permits are always available"), shared: Arc::clone(&self.shared) }
     }
 
-    /// A charge of so many bytes.
+    /// Charges `bytes`.
     ///
     /// # Errors
-    /// [`BudgetExhausted`] when they are not there now.
+    /// [`BudgetExhausted`] if they are not free now.
     pub fn charge(&self, bytes: usize) -> Result<Charge, BudgetExhausted> {
         let mut charge = self.open();
         charge.grow_to(bytes)?;
         Ok(charge)
     }
 
-    /// A charge of so many bytes as soon as they are free; who has asked first gets them first. Only where
-    /// those that hold bytes need no more of this budget: else they wait for one another. Cancel-safe.
+    /// Waits in FIFO order until `bytes` are free, and charges them. Use it only if holders of this budget never need
+    /// more of it, or they can deadlock. Cancel-safe.
     ///
     /// # Errors
-    /// [`BudgetExhausted`] when the whole budget has less.
+    /// [`BudgetExhausted`] if `bytes` exceeds the whole budget.
     pub async fn charge_when_free(&self, bytes: usize) -> Result<Charge, BudgetExhausted> {
         let fitting = u32::try_from(bytes).ok().filter(|_| bytes <= self.shared.bytes_max);
         let permit = Arc::clone(&self.shared.free).acquire_many_owned(fitting.ok_or(BudgetExhausted)?).await;
         Ok(Charge { permit: permit.expect("the semaphore is never closed"), shared: Arc::clone(&self.shared) })
     }
 
-    /// A copy of `bytes`, for an answer that has `held` bytes already; charged for as long as any part
-    /// of it is there. An answer takes no more than half of what it leaves to others, but for its first
-    /// bytes: so many answers at once are shorter instead of some being refused.
+    /// Copies `bytes` for a response that already holds `held` bytes. The copy stays charged while any slice of it
+    /// lives.
+    ///
+    /// After its first bytes, a response may grow to at most half of the free memory. Under load, responses therefore
+    /// get shorter instead of being rejected.
     ///
     /// # Errors
-    /// [`BudgetExhausted`] when there is no room for it now.
+    /// [`BudgetExhausted`] if the copy does not fit now.
     pub fn copy_for_response(&self, bytes: &[u8], held: usize) -> Result<Bytes, BudgetExhausted> {
         if held > 0 && response_cost(held + bytes.len()) > self.free_bytes() / 2 {
             return Err(BudgetExhausted);
@@ -146,23 +146,25 @@ impl MemoryBudget {
         Ok(self.charge(response_cost(bytes.len()))?.hold(Bytes::copy_from_slice(bytes)))
     }
 
-    /// How large an answer may be that others make: `wanted`, or less where little is left beside those that are
-    /// expected already, but `minimum`. It takes nothing, since it may never come: its bytes are to be charged as they do.
+    /// Chooses the size limit for a response from another node. It is `wanted`, reduced if memory is short or many
+    /// responses are expected, but not below `minimum`.
+    ///
+    /// Nothing is charged, because the response may never arrive. Charge its bytes as they do.
     ///
     /// # Errors
-    /// [`BudgetExhausted`] when there is no room for the least now.
+    /// [`BudgetExhausted`] if even `minimum` does not fit now.
     pub fn expect_response(&self, wanted: usize, minimum: usize) -> Result<ExpectedResponse, BudgetExhausted> {
         let (free, expected) = (self.free_bytes(), self.shared.expected_bytes.load(Ordering::Relaxed));
         let cost_max = (free.saturating_sub(expected) / 3).max(free / EXPECTED_DIVISOR);
         let bytes = wanted.min(minimum.max(cost_max / RESPONSE_COST.0 * RESPONSE_COST.1));
-        // Given back at once: what is not there is claimed back from slow clients.
+        // Released immediately. A failed charge starts reclaiming memory from slow clients.
         drop(self.charge(response_cost(bytes.min(minimum)))?);
         self.shared.expected_bytes.fetch_add(response_cost(bytes), Ordering::Relaxed);
         Ok(ExpectedResponse { shared: Arc::clone(&self.shared), bytes })
     }
 
-    /// Says that `bytes` of a charge wait for a client from now on. While the guard lives, `cancel`
-    /// is cancelled when others need them; whoever holds them then lets go.
+    /// Registers `bytes` of a charge as waiting on a client. While the guard lives, `cancel` is cancelled if the memory
+    /// is needed elsewhere. The holder must then release it.
     pub fn wait_for_client(&self, bytes: usize, cancel: CancellationToken) -> ClientWait {
         let (position, bytes) =
             (self.shared.next_position.fetch_add(1, Ordering::Relaxed), Arc::new(AtomicUsize::new(bytes)));
@@ -171,7 +173,7 @@ impl MemoryBudget {
         ClientWait { shared: Arc::clone(&self.shared), position, bytes }
     }
 
-    /// What is taken, and what was refused so far.
+    /// The current usage and counters.
     pub fn usage(&self) -> MemoryUse {
         let shared = &self.shared;
         MemoryUse {
@@ -182,15 +184,14 @@ impl MemoryBudget {
         }
     }
 
-    /// Bytes that nobody has taken.
+    /// The bytes not charged.
     pub fn free_bytes(&self) -> usize {
         self.shared.free.available_permits()
     }
 }
 
 impl Shared {
-    /// Claims what is not free of `wanted` bytes back from the clients that have kept them waiting
-    /// longest. Whether all will be there once those have let go.
+    /// Cancels the longest-waiting clients until `wanted` bytes will be free. Returns whether that was possible.
     fn reclaim(&self, wanted: usize) -> bool {
         let mut waiting = self.waiting.lock();
         let (now, missing) = (Instant::now(), wanted.saturating_sub(self.free.available_permits()));
@@ -207,7 +208,7 @@ impl Shared {
     }
 }
 
-/// An answer that others make; until it is dropped.
+/// A response expected from another node. It counts until this is dropped.
 #[derive(Debug)]
 pub struct ExpectedResponse {
     shared: Arc<Shared>,
@@ -215,7 +216,7 @@ pub struct ExpectedResponse {
 }
 
 impl ExpectedResponse {
-    /// Bytes that it may have.
+    /// Its size limit.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -227,7 +228,7 @@ impl Drop for ExpectedResponse {
     }
 }
 
-/// Bytes taken from a budget, given back on drop.
+/// Bytes charged to a budget. Released on drop.
 #[derive(Debug)]
 pub struct Charge {
     permit: OwnedSemaphorePermit,
@@ -235,16 +236,16 @@ pub struct Charge {
 }
 
 impl Charge {
-    /// Bytes that it has taken.
+    /// The bytes charged.
     pub fn bytes(&self) -> usize {
         self.permit.num_permits()
     }
 
-    /// Takes what is missing to `bytes`, all or nothing. When it is not there, it is claimed back from
-    /// slow clients, for the next one that asks.
+    /// Grows the charge to `bytes`, all or nothing. A failure starts reclaiming memory from slow clients for later
+    /// callers.
     ///
     /// # Errors
-    /// [`BudgetExhausted`]; what was taken before stays taken.
+    /// [`BudgetExhausted`]. The charge keeps its previous size.
     pub fn grow_to(&mut self, bytes: usize) -> Result<(), BudgetExhausted> {
         if self.try_grow_to(bytes) {
             return Ok(());
@@ -254,10 +255,10 @@ impl Charge {
         Err(BudgetExhausted)
     }
 
-    /// As [`Charge::grow_to`], and waits a moment for bytes that were claimed back. Cancel-safe.
+    /// Like [`Charge::grow_to`], but waits briefly for reclaimed memory. Cancel-safe.
     ///
     /// # Errors
-    /// [`BudgetExhausted`] when nobody has kept bytes waiting, or they did not come.
+    /// [`BudgetExhausted`] if too little can be reclaimed or it is not released in time.
     pub async fn grow_to_reclaiming(&mut self, bytes: usize) -> Result<(), BudgetExhausted> {
         if self.try_grow_to(bytes) {
             return Ok(());
@@ -283,20 +284,19 @@ impl Charge {
         more.map(|more| self.permit.merge(more)).is_ok()
     }
 
-    /// Gives back what is above `bytes`.
+    /// Releases everything above `bytes`.
     pub fn shrink_to(&mut self, bytes: usize) {
         let surplus = self.bytes().saturating_sub(bytes);
         drop(self.permit.split(surplus));
     }
 
-    /// `bytes`, with this charge attached: it is given back when the last part of them is dropped.
-    /// Nothing is copied.
+    /// Attaches the charge to `bytes` without copying. It is released when the last slice is dropped.
     pub fn hold(self, bytes: Bytes) -> Bytes {
         if bytes.is_empty() { bytes } else { Bytes::from_owner(Held { bytes, _charge: self, _wait: None }) }
     }
 
-    /// The same, for bytes that wait for a client: `cancel` is cancelled when others need them. Where nothing is
-    /// charged, others would gain nothing, and it is not.
+    /// Like [`Charge::hold`], for bytes that wait on a client. `cancel` is cancelled if the memory is needed elsewhere,
+    /// unless the charge is empty.
     pub fn hold_for_client(self, bytes: Bytes, cancel: CancellationToken) -> Bytes {
         if bytes.is_empty() || self.bytes() == 0 {
             return bytes;
@@ -307,7 +307,7 @@ impl Charge {
     }
 }
 
-/// Bytes and what they cost.
+/// Bytes with their charge.
 struct Held {
     bytes: Bytes,
     _charge: Charge,
@@ -320,7 +320,7 @@ impl AsRef<[u8]> for Held {
     }
 }
 
-/// Somebody waits for a client; until it is dropped.
+/// Marks memory as waiting on a client until this is dropped.
 #[derive(Debug)]
 pub struct ClientWait {
     shared: Arc<Shared>,
@@ -329,7 +329,7 @@ pub struct ClientWait {
 }
 
 impl ClientWait {
-    /// So many bytes wait now.
+    /// Updates the number of waiting bytes.
     pub fn set_bytes(&self, bytes: usize) {
         self.bytes.store(bytes, Ordering::Relaxed);
     }

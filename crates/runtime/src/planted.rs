@@ -1,42 +1,42 @@
-//! Mistakes on purpose: the simulation must find each of them (`cargo xtask sim`).
+//! Deliberate bugs that the simulation must find (`cargo xtask sim`).
 //!
-//! One for the whole process, and only in builds with the feature `planted-bugs`, which tests alone have.
+//! One bug can be planted per process, and only with the test-only feature `planted-bugs`.
 
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
-/// One mistake.
+/// A deliberate bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Bug {
-    /// A replica says that entries are durable before they are.
+    /// A replica acknowledges entries before they are durable.
     AcknowledgesBeforeDurable = 1,
-    /// The log is purged by what was applied, flushed or not.
+    /// The log is purged up to the applied index instead of the flushed one.
     PurgesBeforeFlush,
-    /// What was answered to a request is not kept with the state.
+    /// Deduplicated request outcomes are not stored with the state.
     ForgetsRequests,
     /// The outcome of an entry depends on the process that applies it.
     AppliesByLocalCount,
-    /// A leader answers reads without proof that it still leads.
+    /// A leader serves reads without confirming its leadership.
     ReadsWithoutBarrier,
-    /// A record of which nobody knows whether it is written is told as not written.
+    /// A record with an unknown outcome is reported as not written.
     TellsUnknownAsNotWritten,
     /// A hash key routes to the range that ends before it.
     RoutesOffByOne,
-    /// A node that has lost its disk goes on under its old name.
+    /// A node that lost its disk keeps its old identity.
     ReusesReplica,
-    /// The row that a command of the catalog leaves depends on the process that applies it.
+    /// The result of a catalog command depends on the process that applies it.
     CatalogByLocalCount,
-    /// What was answered to a request is not in a snapshot.
+    /// Deduplicated request outcomes are missing from a snapshot.
     SnapshotForgetsRequests,
-    /// A chunk of records is not in a snapshot.
+    /// A chunk of records is missing from a snapshot.
     SnapshotLosesAChunk,
-    /// Damage in the middle of the log is taken for its end.
+    /// Corruption in the middle of the log is treated as its end.
     StopsAtDamage,
-    /// The torn end of the log is taken for damage.
+    /// A torn tail of the log is treated as corruption.
     DistrustsTornTail,
-    /// A group's leader adds replicas by whatever view of the catalog it has.
+    /// A group's leader adds replicas based on a stale view of the catalog.
     AddsByOldView,
-    /// The children of a reshard open while their parents go on taking records.
+    /// The children of a reshard open while their parents still accept records.
     OpensUnsealed,
     /// A checkpoint is accepted whatever its epoch.
     NoFencing,
@@ -45,7 +45,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    /// All of them.
+    /// All bugs.
     pub const ALL: [Bug; 17] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
@@ -67,10 +67,10 @@ impl Bug {
     ];
 }
 
-/// The planted one; 0 is none.
+/// The planted bug, or 0 for none.
 static PLANTED: AtomicU8 = AtomicU8::new(0);
 
-/// Plants `bug`, and nothing else, from now on.
+/// Plants `bug`, replacing any other.
 pub fn plant(bug: Bug) {
     PLANTED.store(bug as u8, Ordering::Relaxed);
 }
@@ -80,7 +80,7 @@ pub fn is_planted(bug: Bug) -> bool {
     PLANTED.load(Ordering::Relaxed) == bug as u8
 }
 
-/// The index of an entry to be applied; when `bug` is planted, another one each time, whoever applies.
+/// Returns `index`, plus a process-wide counter if `bug` is planted, which makes apply nondeterministic.
 pub fn index_of(bug: Bug, index: u64) -> u64 {
     static APPLIED: AtomicU64 = AtomicU64::new(0);
     let own = if is_planted(bug) { APPLIED.fetch_add(1, Ordering::Relaxed) } else { 0 };

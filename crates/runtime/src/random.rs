@@ -1,25 +1,25 @@
-//! Randomness: the operating system's, or a seeded sequence that repeats.
+//! Randomness from the operating system or from a seed.
 //!
-//! Identities, tokens and keys need [`OsRandom`]; the seeded one is for simulation and tests.
+//! Identities, tokens and keys need [`OsRandom`]. The seeded generator is for simulation and tests.
 
 use parking_lot::Mutex;
 use rand::rngs::{OsRng, StdRng};
 use rand::{RngCore, SeedableRng, TryRngCore};
 use std::fmt;
 
-/// Where random bytes come from (D12).
+/// A source of random bytes (D12).
 pub trait Random: Send + Sync + fmt::Debug {
     /// Overwrites all of `bytes`.
     fn fill(&self, bytes: &mut [u8]);
 
-    /// A number drawn evenly from all of `u64`.
+    /// A uniformly random `u64`.
     fn u64(&self) -> u64 {
         let mut bytes = [0; 8];
         self.fill(&mut bytes);
         u64::from_le_bytes(bytes)
     }
 
-    /// A number drawn evenly from all of `u128`.
+    /// A uniformly random `u128`.
     fn u128(&self) -> u128 {
         let mut bytes = [0; 16];
         self.fill(&mut bytes);
@@ -33,8 +33,7 @@ pub struct OsRandom;
 
 impl Random for OsRandom {
     /// # Panics
-    /// When the operating system gives none: identities that might repeat lose data (D14),
-    /// a crash does not.
+    /// If the operating system's generator fails. A crash is safer than identities that may repeat and lose data (D14).
     fn fill(&self, bytes: &mut [u8]) {
         if let Err(error) = OsRng.try_fill_bytes(bytes) {
             panic!("cannot get random bytes from the operating system: {error}");
@@ -49,7 +48,7 @@ pub struct SeededRandom {
 }
 
 impl SeededRandom {
-    /// The sequence that belongs to `seed`.
+    /// Creates the sequence for `seed`.
     pub fn new(seed: u64) -> Self {
         SeededRandom { generator: Mutex::new(StdRng::seed_from_u64(seed)) }
     }

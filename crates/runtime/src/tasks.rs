@@ -1,9 +1,8 @@
-//! The only way to start tasks: named, watched, and stopped in order.
+//! Named, supervised tasks with ordered shutdown. This is the only way to start a task.
 //!
-//! A group's tasks end together. Groups form a tree, so that a node stops its doors before
-//! its storage: each part gets a child group, and the assembly shuts the children down in the
-//! order it writes. A task learns that it is to end from [`TaskGroup::stopping`]; nothing is
-//! interrupted before the deadline of [`TaskGroup::shutdown`] has passed.
+//! The tasks of a group stop together. Groups form a tree: each component gets a child group, so the node can stop its
+//! API frontends before its storage. A task watches [`TaskGroup::stopping`] and is aborted only after the deadline of
+//! [`TaskGroup::shutdown`].
 
 mod failure;
 mod outcome;
@@ -25,8 +24,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
-/// Target of the span that carries a task's name. It lives as long as its task, so exporters
-/// of traces leave it out.
+/// The target of the span that carries a task's name. Trace exporters skip it because it lives as long as the task.
 pub const TASK_SPAN_TARGET: &str = "anabranch::task";
 
 /// A handle to a set of tasks that stop together. Cheap to clone.
@@ -44,19 +42,19 @@ struct Inner {
     children: Mutex<Vec<Weak<Inner>>>,
 }
 
-/// Tasks that had not ended when the deadline passed. Async ones are aborted at their next
-/// await; threads cannot be.
+/// The tasks still running at the shutdown deadline. Async tasks are aborted at their next await, but threads cannot
+/// be.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("tasks did not end in time: {}", .0.join(", "))]
 pub struct Stragglers(pub Vec<String>);
 
 impl TaskGroup {
-    /// The root of a tree; the process has one, a simulated node has one.
+    /// Creates the root of a tree. A process or a simulated node has one.
     pub fn root(name: &'static str) -> Self {
         TaskGroup::new(name, CancellationToken::new(), Arc::new(FirstFailure::default()))
     }
 
-    /// A group that stops before or with this one. Its failures are the tree's.
+    /// Creates a child group that stops no later than this one. Its failures are reported to the whole tree.
     pub fn child(&self, name: &'static str) -> Self {
         let child = TaskGroup::new(name, self.inner.stopping.child_token(), Arc::clone(&self.inner.first_failure));
         let mut children = self.inner.children.lock();
@@ -70,12 +68,11 @@ impl TaskGroup {
         TaskGroup { inner: Arc::new(inner) }
     }
 
-    /// Starts `future` as a task of this group. Its failure, by error or by panic, is logged
-    /// once and met as `on_failure` says. Once the group is stopping, `future` is dropped
-    /// without being polled.
+    /// Starts `future` as a task of this group. An error or panic is logged once and handled according to `on_failure`.
+    /// If the group is stopping, `future` is dropped without being polled.
     ///
     /// # Panics
-    /// Outside of an async runtime.
+    /// Outside an async runtime.
     pub fn spawn<F>(&self, name: &'static str, on_failure: OnFailure, future: F)
     where
         F: Future<Output: TaskOutcome> + Send + 'static,
@@ -93,9 +90,8 @@ impl TaskGroup {
         self.inner.registry.set_abort_handle(id, handle.abort_handle());
     }
 
-    /// Starts `work` on a thread of its own: for work that blocks and lasts as long as the
-    /// group, such as the writer of a log. `work` must watch [`TaskGroup::stopping`] or end
-    /// when its queue closes; a thread cannot be aborted.
+    /// Starts long-running blocking `work`, such as a log writer, on its own thread. A thread cannot be aborted, so
+    /// `work` must watch [`TaskGroup::stopping`] or end when its queue closes.
     pub fn spawn_thread<W, O>(&self, name: &'static str, on_failure: OnFailure, work: W)
     where
         W: FnOnce() -> O + Send + 'static,
@@ -113,31 +109,29 @@ impl TaskGroup {
         }
     }
 
-    /// Cancelled when the group is to stop. Tasks wait for it in their `select!`.
+    /// A token that is cancelled when the group should stop.
     pub fn stopping(&self) -> CancellationToken {
         self.inner.stopping.clone()
     }
 
-    /// Waits for the first failure, anywhere in the tree, of a task that the process cannot
-    /// do without. Cancel-safe.
+    /// Waits for the first failure of an [`OnFailure::ShutDown`] task anywhere in the tree. Cancel-safe.
     pub async fn failure(&self) -> TaskFailure {
         self.inner.first_failure.wait().await
     }
 
-    /// How many tasks run now, in this group and below it.
+    /// The number of running tasks in this group and its descendants.
     pub fn running(&self) -> usize {
         self.inner.with_descendants().iter().map(|group| group.registry.running()).sum()
     }
 
-    /// Tells the group and all below it to stop, takes no new tasks, and waits for the running
-    /// ones at most `deadline`. Calling it again waits again.
+    /// Stops this group and its descendants. Rejects new tasks and waits up to `deadline` for running ones. May be
+    /// called again.
     ///
     /// # Errors
-    /// [`Stragglers`] names the tasks that were left; they have been told to abort.
+    /// [`Stragglers`] names the remaining tasks, which are being aborted.
     pub async fn shutdown(&self, deadline: Duration) -> Result<(), Stragglers> {
         self.inner.stopping.cancel();
-        // A group that is added from now on is born stopping and starts nothing, so the list
-        // holds all that have tasks.
+        // A group added after this starts cancelled and runs nothing, so this list has all groups with tasks.
         let groups = self.inner.with_descendants();
         for group in &groups {
             group.registry.close();
@@ -152,7 +146,7 @@ impl TaskGroup {
 }
 
 impl Inner {
-    /// Takes a place among the running tasks; none when the group is stopping.
+    /// Registers a task. `None` if the group is stopping.
     fn enter(&self, name: &'static str) -> Option<Entry> {
         let entry = if self.stopping.is_cancelled() { None } else { Registry::enter(&self.registry, name) };
         if entry.is_none() {
@@ -161,8 +155,7 @@ impl Inner {
         entry
     }
 
-    /// Records how a task ended and gives up its place, in this order: when the group is
-    /// empty, every failure is known.
+    /// Records the outcome before unregistering the task, so that all failures are known once the group is empty.
     fn ended(&self, entry: Entry, on_failure: OnFailure, result: std::thread::Result<Result<(), String>>) {
         match result {
             Ok(Ok(())) => {}
@@ -185,7 +178,7 @@ impl Inner {
         }
     }
 
-    /// This group and all below it.
+    /// This group and its descendants.
     fn with_descendants(self: &Arc<Self>) -> Vec<Arc<Inner>> {
         let mut found = vec![Arc::clone(self)];
         let mut next = 0;

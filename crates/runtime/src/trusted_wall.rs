@@ -1,14 +1,14 @@
-//! Wall time that does not follow a clock that jumped, until the clock has settled.
+//! Wall time that ignores a clock jump until the clock has settled.
 //!
-//! What is stamped on records and requests outlives the jump: an arrival in the future holds
-//! back expiry, and a request issued in the future makes later ones look old (D5).
+//! Timestamps outlive a jump. A future arrival time delays expiry, and a future request time makes later requests look
+//! old (D5).
 
 use crate::{Clock, ClockJump, Trust};
 use anabranch_types::Timestamp;
 use parking_lot::Mutex;
 use std::time::Duration;
 
-/// Reads both clocks; shared by everything on a node that stamps times.
+/// The source of timestamps, shared by all components of a node.
 #[derive(Debug, Default)]
 pub struct TrustedWall(Mutex<Reading>);
 
@@ -20,15 +20,15 @@ struct Reading {
 }
 
 impl TrustedWall {
-    /// The first reading is trusted.
+    /// Creates an instance that trusts its first reading.
     pub fn new() -> Self {
         TrustedWall::default()
     }
 
-    /// The wall clock's time while it is trusted; else the time it would show had it run on.
+    /// The wall clock's time if it is trusted. Otherwise the last trusted time plus the monotonic time since.
     pub fn now(&self, clock: &dyn Clock) -> Timestamp {
         let mut reading = self.0.lock();
-        // Both under the lock: the watch wants them in order.
+        // Read both under the lock, because observations must be in order.
         let (wall, monotonic) = (clock.wall(), clock.monotonic());
         match (reading.jumps.observe(wall, monotonic), reading.trusted) {
             (Trust::Suspended { .. }, Some((trusted, at))) => trusted.plus(monotonic.saturating_sub(at)),

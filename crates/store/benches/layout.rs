@@ -1,4 +1,4 @@
-//! Measures behind docs/internals/adr/0002-state-layout.md: what the layouts of applied state cost.
+//! Benchmarks of state layouts, for docs/internals/adr/0002-state-layout.md.
 //!
 //! ```text
 //! cargo bench --profile dev -p anabranch-store --bench layout -- <what> [--flag value …]
@@ -58,8 +58,7 @@ impl Flags {
     }
 }
 
-/// Bytes this process has caused to be written to disk, without those taken back by deletion
-/// before they got there. Source: Linux, /proc/self/io.
+/// Bytes that this process wrote to disk, excluding writes cancelled by deletion. Source: Linux, /proc/self/io.
 fn written_bytes() -> u64 {
     field_of("/proc/self/io", "write_bytes:") - field_of("/proc/self/io", "cancelled_write_bytes:")
 }
@@ -75,7 +74,7 @@ fn field_of(path: &str, name: &str) -> u64 {
     line.split_whitespace().next().and_then(|number| number.parse().ok()).expect("a number")
 }
 
-/// Bytes that do not compress, cut from a pool at changing places.
+/// Incompressible bytes, taken from random offsets of a pool.
 struct Noise {
     pool: Vec<u8>,
     state: u64,
@@ -124,7 +123,7 @@ fn shared() -> SharedResources {
         .expect("shared resources")
 }
 
-/// The load of the amplification measurement: chunks of random shards, some per batch.
+/// The workload of the amplification benchmark: batches of chunks for random shards.
 struct Load {
     layout: String,
     total_bytes: u64,
@@ -250,7 +249,7 @@ fn key_of(bucket: Option<u32>, shard: u32, sequence: u64) -> Vec<u8> {
     [bucket.as_ref().map_or(&[][..], |bucket| bucket), &shard_key(shard, sequence)].concat()
 }
 
-/// Reads a MiB from the beginning of a shard, as one call for records does, for many shards.
+/// Times reading 1 MiB from the start of random shards, as GetRecords does.
 fn read_back(name: &str, noise: &mut Noise, shards: u64, mut scan: impl FnMut(&[u8], &[u8], &mut Visitor<'_>)) {
     let mut times = Vec::new();
     for _ in 0..200 {
@@ -334,8 +333,8 @@ fn reopen(databases: u64, per_database: u32, dir: &Path, shared: &SharedResource
     println!("flush that removes one family of {per_database}: {:?}", started.elapsed() / each);
 }
 
-/// Raises retention for every shard of a bucket of the 24-hour class, so that survivors move to
-/// a bucket of the 365-day class before theirs drops; then lowers it again.
+/// Raises the retention of every shard in a 24-hour bucket, which moves the records to a 365-day bucket. Then lowers it
+/// again.
 fn retention(flags: &Flags, dir: &Path) {
     let (short, long) = (0, 1 << 31);
     let shards = u32::try_from(flags.number("shards", 200)).expect("few shards");

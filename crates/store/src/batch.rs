@@ -1,7 +1,7 @@
 //! An ordered, atomic set of changes.
 //!
-//! Keys and short values are copied once into one buffer; operations only record their lengths. Large
-//! values are shared with whoever has them.
+//! Keys and short values are copied into one buffer, and operations record only their lengths. Large values are shared
+//! instead of copied.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use bytes::Bytes;
 
 use crate::StoreError;
 
-/// A key space of a group's store.
+/// A column family of a group's store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Family {
-    /// Applied index, membership, shard rows, dedupe windows, leases. Always there.
+    /// Applied index, membership, shard rows, deduplication windows and leases. Always exists.
     Meta,
     /// Records of one time bucket; keys start with a 4-byte shard number.
     Bucket(u32),
@@ -23,36 +23,36 @@ pub enum Family {
 pub enum Operation<'a> {
     /// Sets `key` to `value`.
     Put {
-        /// Where.
+        /// The column family.
         family: Family,
         /// The key.
         key: &'a [u8],
         /// Its new value.
         value: &'a [u8],
     },
-    /// Removes `key` if it is there.
+    /// Removes `key` if it exists.
     Delete {
-        /// Where.
+        /// The column family.
         family: Family,
         /// The key.
         key: &'a [u8],
     },
     /// Removes every key with `from <= key < to`.
     DeleteRange {
-        /// Where.
+        /// The column family.
         family: Family,
         /// First key of the range.
         from: &'a [u8],
         /// First key after the range.
         to: &'a [u8],
     },
-    /// Makes an empty bucket unless it exists.
+    /// Creates an empty bucket unless it exists.
     CreateBucket(u32),
-    /// Removes a bucket and all it holds, if it exists.
+    /// Removes a bucket and its contents, if it exists.
     DropBucket(u32),
 }
 
-/// What an operation is, with the lengths of its two byte strings in the buffer.
+/// An operation, with the lengths of its byte strings in the buffer.
 #[derive(Debug, Clone)]
 enum Recorded {
     Put { family: Family, key: usize, value: usize },
@@ -71,7 +71,7 @@ pub struct Batch {
     shared_bytes: usize,
 }
 
-/// Bytes an operation counts beyond its key and value: about what an entry costs a memtable.
+/// The approximate memtable overhead of one entry.
 const OPERATION_OVERHEAD_BYTES: usize = 32;
 
 impl Batch {
@@ -88,23 +88,23 @@ impl Batch {
         self.recorded.push(Recorded::Put { family, key: key.len(), value: value.len() });
     }
 
-    /// Sets `key` to `value`, which is not copied before it is in the store.
+    /// Sets `key` to `value` without copying the value into the batch.
     pub fn put_shared(&mut self, family: Family, key: &[u8], value: Bytes) {
         self.data.extend_from_slice(key);
         self.shared_bytes += value.len();
         self.recorded.push(Recorded::PutShared { family, key: key.len(), value });
     }
 
-    /// Removes `key` if it is there.
+    /// Removes `key` if it exists.
     pub fn delete(&mut self, family: Family, key: &[u8]) {
         self.data.extend_from_slice(key);
         self.recorded.push(Recorded::Delete { family, key: key.len() });
     }
 
-    /// Removes every key with `from <= key < to_exclusive`; nothing when the range is empty.
+    /// Removes every key with `from <= key < to_exclusive`. An empty range is ignored.
     ///
-    /// Each such range costs every later read of the family a little: use it for what is rare,
-    /// such as deleting a stream (docs/internals/adr/0002-state-layout.md).
+    /// Each range tombstone slows later reads of the column family slightly. Use this only for rare events such as
+    /// deleting a stream (docs/internals/adr/0002-state-layout.md).
     pub fn delete_range(&mut self, family: Family, from: &[u8], to_exclusive: &[u8]) {
         if from >= to_exclusive {
             return;
@@ -114,12 +114,12 @@ impl Batch {
         self.recorded.push(Recorded::DeleteRange { family, from: from.len(), to: to_exclusive.len() });
     }
 
-    /// Makes an empty bucket; a no-op when it exists.
+    /// Creates an empty bucket unless it exists.
     pub fn create_bucket(&mut self, bucket: u32) {
         self.recorded.push(Recorded::CreateBucket(bucket));
     }
 
-    /// Removes a bucket and all it holds; a no-op when it does not exist.
+    /// Removes a bucket and its contents, if it exists.
     pub fn drop_bucket(&mut self, bucket: u32) {
         self.recorded.push(Recorded::DropBucket(bucket));
     }
@@ -164,8 +164,8 @@ impl Batch {
         })
     }
 
-    /// Checks that every operation finds its bucket, given which `exists` before the batch.
-    /// Returns how many buckets the batch makes.
+    /// Checks that every operation's bucket exists, given which ones exist before the batch. Returns the number of
+    /// buckets that the batch creates.
     pub(crate) fn check(&self, exists: impl Fn(u32) -> bool) -> Result<usize, StoreError> {
         let mut creates = 0;
         let mut changed = BTreeMap::new();

@@ -1,12 +1,11 @@
-//! Directories that survive a power loss: a new name is durable only once its parent is synced.
+//! Creates directories durably. A new name survives a power loss only after its parent is synced.
 
 use std::fs::{DirBuilder, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-/// Makes `dir` and what it lacks of its ancestors, durably, for this user only: records and keys lie in them. A
-/// no-op when it exists.
+/// Durably creates `dir` and any missing ancestors. They get mode 0700 because they hold records and keys.
 pub(crate) fn create(dir: &Path) -> io::Result<()> {
     if dir.is_dir() {
         return Ok(());
@@ -26,12 +25,12 @@ pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
     }
 }
 
-/// The parent directory; `None` for a bare relative name, which lies in the working directory.
+/// The parent directory, or `None` for a bare relative name.
 fn parent(path: &Path) -> Option<&Path> {
     path.parent().filter(|parent| !parent.as_os_str().is_empty())
 }
 
-/// What the file system of `dir` has left for this user; nothing when it does not tell.
+/// The bytes available to this user on the file system of `dir`, or 0 on error.
 pub(crate) fn available_bytes(dir: &Path) -> u64 {
     rustix::fs::statvfs(dir).map_or(0, |stat| stat.f_bavail.saturating_mul(stat.f_frsize))
 }
@@ -43,7 +42,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn missing_ancestors_are_made_and_existing_ones_kept() {
+    fn missing_ancestors_are_created_and_existing_ones_kept() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let dir = temporary.path().join("a/b/c");
         create(&dir).expect("made");
@@ -53,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn directories_are_for_their_user_only_whoever_may_read_their_parent() {
+    fn new_directories_are_private_regardless_of_their_parent() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         fs::set_permissions(temporary.path(), Permissions::from_mode(0o755)).expect("the test owns it");
         let groups = temporary.path().join("groups");

@@ -1,49 +1,49 @@
-//! What can go wrong: while opening, and afterwards.
+//! Errors of opening and using a store.
 
 use std::path::PathBuf;
 
-/// A store refused or failed an operation.
+/// An operation on a store failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
-    /// The bucket does not exist: never created, or dropped.
+    /// The bucket was never created or has been dropped.
     #[error("bucket {bucket} does not exist")]
     UnknownBucket {
-        /// The bucket that was named.
+        /// The bucket.
         bucket: u32,
     },
     /// The disk has no space left.
     #[error("disk full during {operation}: {reason}")]
     DiskFull {
-        /// What the store was doing.
+        /// The failed operation.
         operation: &'static str,
-        /// What the engine said.
+        /// The underlying error.
         reason: String,
     },
-    /// Data on disk is not what was written.
+    /// The data on disk differs from what was written.
     #[error("corrupt data found during {operation}: {reason}")]
     Corrupt {
-        /// What the store was doing.
+        /// The failed operation.
         operation: &'static str,
-        /// What the engine said.
+        /// The underlying error.
         reason: String,
     },
-    /// The engine or the disk failed in another way.
+    /// Any other failure of RocksDB or the disk.
     #[error("{operation} failed: {reason}")]
     Engine {
-        /// What the store was doing.
+        /// The failed operation.
         operation: &'static str,
-        /// What the engine said.
+        /// The underlying error.
         reason: String,
     },
-    /// An earlier write or flush failed; the store must be reopened and the log replayed.
+    /// An earlier write or flush failed. The store must be reopened and the log replayed.
     #[error("the store rejects writes after an earlier failure: {first}")]
     Failed {
-        /// The failure that came first.
+        /// The first failure.
         first: String,
     },
 }
 
-/// A directory does not open as a store. Nothing in it was deleted (D8).
+/// A store could not be opened. Nothing in its directory was deleted (D8).
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Written by a newer build (D15).
@@ -62,31 +62,31 @@ pub enum OpenError {
         /// The store's directory.
         dir: PathBuf,
     },
-    /// There are table files but no list of which of them are live.
+    /// There are SST files but no manifest.
     #[error("{dir} holds SST files but no CURRENT file that names the manifest")]
     MissingManifest {
         /// The store's directory.
         dir: PathBuf,
     },
-    /// A family with data that the store's own records do not know.
+    /// A column family is not recorded in the store's ledger.
     #[error("store in {dir} has an unknown column family {family}")]
     StrayFamily {
         /// The store's directory.
         dir: PathBuf,
-        /// The engine's name of the family.
+        /// The name of the column family.
         family: String,
     },
-    /// A bucket on record whose family is gone.
+    /// The column family of a recorded bucket is missing.
     #[error("store in {dir} is missing column family {family} of bucket {bucket}")]
     MissingFamily {
         /// The store's directory.
         dir: PathBuf,
         /// The bucket.
         bucket: u32,
-        /// The engine's name of the family.
+        /// The name of the column family in RocksDB.
         family: String,
     },
-    /// A record of the store's own, or a memory checkpoint, that does not parse.
+    /// A ledger record or a memory checkpoint cannot be decoded.
     #[error("store in {dir} has a corrupt record: {what}")]
     CorruptRecord {
         /// The store's directory.
@@ -94,18 +94,18 @@ pub enum OpenError {
         /// What is wrong with which record.
         what: String,
     },
-    /// The engine refused to open the directory.
+    /// RocksDB failed to open the directory.
     #[error("cannot open store in {dir}: {reason}")]
     Engine {
         /// The store's directory.
         dir: PathBuf,
-        /// What the engine said.
+        /// The underlying error.
         reason: String,
     },
-    /// The engine refused what all stores of the node are to share.
+    /// RocksDB rejected the settings of the shared resources.
     #[error("cannot create the shared RocksDB resources: {reason}")]
     SharedResources {
-        /// What the engine said.
+        /// The underlying error.
         reason: String,
     },
     /// The directory cannot be read or written.
@@ -113,7 +113,7 @@ pub enum OpenError {
     Io {
         /// The store's directory.
         dir: PathBuf,
-        /// What the file system said.
+        /// The I/O error.
         #[source]
         source: std::io::Error,
     },

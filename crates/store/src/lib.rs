@@ -1,14 +1,14 @@
-//! Applied state of one replication group, behind a trait (D4).
+//! Stores the applied state of one replication group (D4).
 //!
-//! The shared log makes data durable; a store only holds what was applied. It may lose
-//! everything since its last [`Store::flush`], all families together, and replay from the log
-//! restores that. Expiry is dropping a bucket, never compaction.
+//! Durability comes from the shared log. A crash may lose everything since the last [`Store::flush`], consistently
+//! across all column families, and replaying the log restores it. Records expire by dropping a bucket, not by
+//! compaction.
 //!
-//! Two versions pass one contract suite: [`RocksStore`] on disk, and [`MemoryStore`] for tests,
-//! simulation and ephemeral nodes.
+//! Start with [`Store`]. Two implementations pass the same contract tests: [`RocksStore`] on disk, and [`MemoryStore`]
+//! for tests, simulation and ephemeral nodes.
 //!
-//! Not here: what keys and values mean (`shard`), when to flush or trim (the group's owner),
-//! threads. Every call blocks; callers run them where blocking is allowed.
+//! This crate does not interpret keys or values (see `shard`) or decide when to flush or trim. Every call blocks, so
+//! callers must choose a suitable thread.
 
 mod batch;
 mod config;

@@ -1,6 +1,6 @@
-//! Applied state in memory, for tests, simulation and ephemeral nodes.
+//! An in-memory store for tests, simulation and ephemeral nodes.
 //!
-//! It forgets like a disk: what was not flushed is gone after [`MemoryStore::crash`].
+//! Like the disk store, it loses unflushed writes in a [`MemoryStore::crash`].
 
 mod checkpoint;
 mod state;
@@ -15,7 +15,7 @@ use parking_lot::RwLock;
 use self::state::State;
 use crate::{Batch, Direction, Family, OpenError, Store, StoreError, StoreStats, Visitor};
 
-/// A [`Store`] without a disk. Its flush only moves the point to which a crash goes back.
+/// A [`Store`] without a disk. A flush only sets the point to which a crash reverts.
 #[derive(Debug, Default)]
 pub struct MemoryStore {
     state: RwLock<State>,
@@ -28,17 +28,16 @@ impl MemoryStore {
         Self::default()
     }
 
-    /// What a process would find after losing power now: a store with the content of the last
-    /// flush. This one goes on unchanged.
+    /// Returns a store with the content of the last flush, as after a power loss. This store is unchanged.
     #[must_use]
     pub fn crash(&self) -> MemoryStore {
         MemoryStore { state: RwLock::new(self.state.read().as_flushed()) }
     }
 
-    /// Opens what [`Store::checkpoint`] of a memory store left in `dir`.
+    /// Opens the checkpoint of a memory store in `dir`.
     ///
     /// # Errors
-    /// [`OpenError`] when the file is missing, damaged or of a newer format.
+    /// [`OpenError`] if the file is missing, corrupt or of a newer format.
     pub fn from_checkpoint(dir: &Path) -> Result<MemoryStore, OpenError> {
         Ok(MemoryStore { state: RwLock::new(checkpoint::read(dir)?) })
     }
@@ -69,13 +68,13 @@ impl Store for MemoryStore {
         direction: Direction,
         visit: &mut Visitor<'_>,
     ) -> Result<(), StoreError> {
-        // Visited without the lock, so that `visit` may read from the store.
+        // The lock is released before visiting, so that `visit` may read from the store.
         let entries = Arc::clone(self.state.read().family(family)?);
         if from >= to {
             return Ok(());
         }
         let range = entries.range::<[u8], _>((std::ops::Bound::Included(from), std::ops::Bound::Excluded(to)));
-        // Whether the visitor broke off makes no difference to the caller.
+        // The caller need not know whether the visitor stopped early.
         let _ = match direction {
             Direction::Ascending => visit_all(range, visit),
             Direction::Descending => visit_all(range.rev(), visit),

@@ -1,4 +1,4 @@
-//! Where a store comes from, and how a copy of another replica's takes its place.
+//! Opens a group's store and replaces it with snapshots from other replicas.
 
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -7,35 +7,35 @@ use parking_lot::Mutex;
 
 use crate::{MemoryStore, OpenError, RocksStore, SharedResources, StateDirs, StateDirsError, Store, StoreOptions};
 
-/// A group's store cannot be opened, or not be replaced.
+/// A group's store cannot be opened or replaced.
 #[derive(Debug, thiserror::Error)]
 pub enum ProviderError {
-    /// The directory does not open.
+    /// The store cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// Which directory it is cannot be told or changed.
+    /// The current directory cannot be determined or changed.
     #[error(transparent)]
     Dirs(#[from] StateDirsError),
 }
 
-/// The home of one group's store. Every call blocks; one at a time.
+/// Replaces one group's store with a snapshot. Calls block and must not overlap.
 pub trait StoreProvider: Send + Sync + 'static {
-    /// Takes in the durable copy in `dir`, which [`Store::checkpoint`] of a store of the same kind
-    /// made, and opens it beside the store there is. That one stays what a restart finds.
+    /// Imports and opens the durable copy in `dir`, which [`Store::checkpoint`] created from the same kind of store. A
+    /// restart still finds the current store until [`StoreProvider::commit`].
     ///
     /// # Errors
-    /// [`ProviderError`]; what was taken in is removed by the next start.
+    /// [`ProviderError`]. The next start removes whatever was imported.
     fn import(&self, dir: &Path) -> Result<Arc<dyn Store>, ProviderError>;
 
-    /// From now on a restart finds what was taken in last. What the store before it had on disk goes
-    /// when nobody holds that store any more.
+    /// Makes the last imported store the one that a restart finds. The old store's files are deleted when its last
+    /// reference is dropped.
     ///
     /// # Errors
-    /// [`ProviderError`]; which store counts is then known at the next start.
+    /// [`ProviderError`]. Which store is current is then unknown until the next start.
     fn commit(&self) -> Result<(), ProviderError>;
 }
 
-/// Homes a [`RocksStore`].
+/// Provides a [`RocksStore`].
 pub struct RocksProvider {
     dirs: StateDirs,
     options: StoreOptions,
@@ -50,15 +50,15 @@ struct Stores {
 }
 
 impl RocksProvider {
-    /// The home at `dirs`; opens nothing yet.
+    /// Creates a provider for `dirs` without opening anything.
     pub fn new(dirs: StateDirs, options: StoreOptions, shared: Arc<SharedResources>) -> Self {
         RocksProvider { dirs, options, shared, stores: Mutex::default() }
     }
 
-    /// Opens the store that counts, a new one in a new place.
+    /// Opens the current store, or creates one if there is none.
     ///
     /// # Errors
-    /// [`ProviderError`]; nothing that counts was deleted.
+    /// [`ProviderError`]. No current data was deleted.
     pub fn open(&self) -> Result<Arc<dyn Store>, ProviderError> {
         let dir = self.dirs.open()?;
         let store = Arc::new(RocksStore::open(&dir, &self.options, &self.shared)?);
@@ -87,7 +87,7 @@ impl StoreProvider for RocksProvider {
     }
 }
 
-/// Homes a [`MemoryStore`]: nothing of it outlives the process.
+/// Provides a [`MemoryStore`], which does not outlive the process.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct MemoryProvider;
 

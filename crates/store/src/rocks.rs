@@ -1,11 +1,10 @@
-//! Applied state in RocksDB: one database per replication group, its WAL off.
+//! The RocksDB store: one database per replication group, with its WAL disabled.
 //!
-//! Buckets live in engine families under neutral names; the [`ledger`] says which family holds
-//! which bucket. That makes creating a bucket a matter of taking a spare family, and dropping one
-//! a matter of changing a record: both are ordinary entries of the atomic batch. Making and
-//! removing the families themselves, which is slow and durable at once, happens in [`flush`].
+//! Buckets live in numbered column families, and the [`ledger`] maps one to the other. Creating a bucket takes a spare
+//! column family and dropping one changes a record, so both are ordinary writes in the atomic batch. Creating and
+//! removing column families is slow and immediately durable, so it happens in [`flush`].
 //!
-//! Locks, always taken in this order: `flushing`, `compaction_disabled`, `pool`, `buckets`.
+//! Lock order: `flushing`, `compaction_disabled`, `pool`, `buckets`.
 
 mod files;
 mod flush;
@@ -30,24 +29,23 @@ use self::ledger::FamilyNumber;
 pub use self::options::SharedResources;
 use crate::{Batch, Direction, Family, OpenError, Store, StoreError, StoreOptions, StoreStats, Visitor};
 
-/// The engine with families that can be made and removed while in use.
+/// A database whose column families can be created and removed concurrently.
 type Db = rocksdb::DBWithThreadMode<rocksdb::MultiThreaded>;
-/// A family that stays readable, even once removed, until this is let go.
+/// Keeps a column family readable, even after it is removed.
 type Handle<'db> = std::sync::Arc<rocksdb::BoundColumnFamily<'db>>;
 
 /// A [`Store`] on disk.
 ///
-/// Dropping it writes nothing: what was not flushed is gone, as after a crash. Flush before
-/// dropping for a fast start.
+/// Dropping it writes nothing, so unflushed data is lost as in a crash. Flush first to make the next start fast.
 pub struct RocksStore {
     db: Db,
     bucket_options: Options,
     compaction_space_bytes: u64,
-    /// Families of buckets whose tables are not merged now.
+    /// Column families whose automatic compaction is off.
     compaction_disabled: Mutex<BTreeSet<FamilyNumber>>,
     write_options: WriteOptions,
-    /// Held while a flush selects its families: a family made meanwhile could receive part of a
-    /// batch whose other part is being flushed, and the flush would tear the batch.
+    /// Held during a flush. A column family created after the flush selected its set could receive part of a batch, and
+    /// the flush would then persist only the other part.
     flushing: Mutex<()>,
     pool: Mutex<FamilyPool>,
     buckets: RwLock<Buckets>,
@@ -55,51 +53,50 @@ pub struct RocksStore {
     flushes: AtomicU64,
     /// The first failure. Set once, cleared by reopening.
     failure: OnceLock<String>,
-    /// Dropped after the engine.
+    /// Declared last so that it is dropped after `db`.
     files: Files,
 }
 
-/// The families of the buckets that exist.
+/// The column family of each bucket.
 type Buckets = BTreeMap<u32, FamilyNumber>;
 
-/// What only the one writer and the one flush change.
+/// The column families that hold no live bucket. Its lock also serializes writers.
 #[derive(Debug)]
 struct FamilyPool {
-    /// Empty families, ready to become buckets.
+    /// Empty column families, ready to become buckets.
     spares: Vec<FamilyNumber>,
-    /// Families of dropped buckets. A flush that begins now makes the drops durable, and may
-    /// then remove the families.
+    /// The column families of dropped buckets. The next flush makes the drops durable and then removes them.
     pending_drops: Vec<FamilyNumber>,
-    /// Above every family and every record there is.
+    /// Higher than the number of any column family or record.
     next_number: FamilyNumber,
 }
 
 impl RocksStore {
-    /// Opens the store in `dir`, or makes a new one there when `dir` is absent or empty.
+    /// Opens the store in `dir`, or creates one if `dir` is missing or empty.
     ///
-    /// The content is that of the last flush. Removes empty families that a crash left behind,
-    /// and families whose drop was flushed; nothing else is ever removed.
+    /// The content is that of the last flush. Opening removes only empty column families left by a crash and those
+    /// whose drop was flushed.
     ///
     /// # Errors
-    /// [`OpenError`]; nothing was deleted.
+    /// [`OpenError`]. Nothing was deleted.
     pub fn open(dir: &Path, options: &StoreOptions, shared: &SharedResources) -> Result<Self, OpenError> {
         open::open(dir, options, shared)
     }
 
-    /// Where it is.
+    /// The store's directory.
     pub(crate) fn dir(&self) -> &Path {
         self.files.dir()
     }
 
-    /// Another store has taken its place: its files go when the last owner lets go of it.
+    /// Deletes the store's files when its last reference is dropped.
     pub(crate) fn remove_when_closed(&self) {
         self.files.remove_on_drop();
     }
 
-    /// Latches the first failure and translates it. Damage is noted for the next opening.
+    /// Translates an error and latches the first one. Corruption is recorded for the next open.
     fn fail(&self, operation: &'static str, error: rocksdb::Error) -> StoreError {
         let error = translate(operation, error);
-        // Of several failures the first stays: it is the cause of the others.
+        // Keep the first failure, since it causes the later ones.
         let is_first = self.failure.set(error.to_string()).is_ok();
         if is_first && matches!(error, StoreError::Corrupt { .. }) {
             let mut tables = self.db.live_files().unwrap_or_default();
@@ -118,7 +115,7 @@ impl RocksStore {
     }
 }
 
-/// Says what the engine's error means to an owner.
+/// Classifies a RocksDB error.
 fn translate(operation: &'static str, error: rocksdb::Error) -> StoreError {
     let kind = error.kind();
     let reason = error.into_string();

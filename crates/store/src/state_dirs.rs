@@ -1,14 +1,15 @@
-//! Which of a group's directories holds its state.
+//! Tracks which of a group's directories holds its current state.
 //!
 //! ```text
 //! <name>             the first one
-//! <name>.<number>    those that came as snapshots of other replicas, from 1 on
-//! <name>.state       which of them counts; without it, the first one
-//! <name>.state.new   that file in the making
+//! <name>.<number>    snapshots received from other replicas, numbered from 1
+//! <name>.state       names the current one; if missing, the first one is current
+//! <name>.state.new   temporary file for replacing it
 //! ```
-//! A received copy is moved to a directory of its own, which counts from the moment on at which
-//! `.state` names it: one rename, so that a crash leaves the old state or the new one. Never the
-//! other way round: nothing is deleted unless the directory that counts is there (D8).
+//!
+//! A received snapshot is moved to its own directory and becomes current when `.state` names it. That takes one rename,
+//! so a crash leaves either the old or the new state. Other directories are deleted only if the current one exists
+//! (D8).
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -16,39 +17,39 @@ use std::path::{Path, PathBuf};
 
 use crate::directory;
 
-/// First line of the file that names the directory: its format and version.
+/// The first line of the pointer file: its format and version.
 const HEADING: &str = "anabranch state 1";
 
-/// What there is of one group's state cannot be told, or not be changed. Nothing was deleted.
+/// A group's state directories cannot be read or changed. No current data was deleted.
 #[derive(Debug, thiserror::Error)]
 pub enum StateDirsError {
     /// The disk failed.
     #[error("cannot {action} {path}")]
     Io {
-        /// What was tried.
+        /// The failed action.
         action: &'static str,
-        /// On what.
+        /// The file or directory.
         path: PathBuf,
-        /// What the disk said.
+        /// The I/O error.
         #[source]
         source: io::Error,
     },
-    /// The file that names the directory is damaged or of a newer format (D15).
+    /// The pointer file is corrupt or of a newer format (D15).
     #[error("{path} is corrupt or from a newer build (this build reads {HEADING:?})")]
     Unreadable {
         /// The file.
         path: PathBuf,
     },
-    /// The directory that counts is gone, while others are there.
+    /// The current directory is missing, but others exist.
     #[error(
         "state directory {current} is missing, although {other} exists. To recover, restore the data \
          directory from a backup if this is a single-node cluster; otherwise join the cluster as a new node \
          with an empty directory"
     )]
     Lost {
-        /// The directory that counts.
+        /// The current directory.
         current: PathBuf,
-        /// One that does not.
+        /// Another directory of the group.
         other: PathBuf,
     },
 }
@@ -61,12 +62,12 @@ pub struct StateDirs {
 }
 
 impl StateDirs {
-    /// The place whose first directory is `parent`/`name`.
+    /// The directories whose first one is `parent`/`name`.
     pub fn new(parent: &Path, name: &str) -> Self {
         StateDirs { parent: parent.to_owned(), name: name.to_owned() }
     }
 
-    /// The directory that counts; it need not be there yet. Removes what a crash left of others.
+    /// Returns the current directory, which may not exist yet. Removes any others that a crash left behind.
     ///
     /// # Errors
     /// [`StateDirsError`].
@@ -74,13 +75,13 @@ impl StateDirs {
         self.open_with(directory::sync_parent)
     }
 
-    /// As [`StateDirs::open`], with `sync_parent` to make the name of a path durable.
+    /// Like [`StateDirs::open`], with an injected `sync_parent`.
     fn open_with(&self, sync_parent: impl FnOnce(&Path) -> io::Result<()>) -> Result<PathBuf, StateDirsError> {
         let current = self.current_dir()?;
         let others: Vec<PathBuf> = self.directories()?.into_iter().filter(|dir| *dir != current).collect();
         match others.first() {
             Some(other) if !current.is_dir() => return Err(StateDirsError::Lost { current, other: other.clone() }),
-            // Whoever made it count may have ended before that was durable.
+            // The process may have died before the pointer's rename was durable.
             Some(_) => sync_parent(&current).map_err(|source| failed("sync the parent of", &current, source))?,
             None => {}
         }
@@ -91,7 +92,7 @@ impl StateDirs {
         Ok(current)
     }
 
-    /// Moves `copy` to a directory that does not count yet, and answers which.
+    /// Moves `copy` to a new directory, which is not current yet, and returns its path.
     ///
     /// # Errors
     /// [`StateDirsError`].
@@ -103,10 +104,10 @@ impl StateDirs {
         Ok(dir)
     }
 
-    /// From now on `dir` counts: durable when this returns.
+    /// Durably makes `dir` the current directory.
     ///
     /// # Errors
-    /// [`StateDirsError`]; which directory counts is then known at the next start.
+    /// [`StateDirsError`]. Which directory is current is then unknown until the next start.
     pub fn commit(&self, dir: &Path) -> Result<(), StateDirsError> {
         let name = dir.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let content = content(name);
@@ -121,10 +122,10 @@ impl StateDirs {
         directory::sync_parent(&pointer).map_err(|source| failed("sync the parent of", &pointer, source))
     }
 
-    /// Deletes all of it, for good. Repeating it does no harm.
+    /// Permanently deletes all directories and the pointer file. Idempotent.
     ///
     /// # Errors
-    /// [`StateDirsError`]; what is left is for the next try.
+    /// [`StateDirsError`]. A retry removes the rest.
     pub fn remove(&self) -> Result<(), StateDirsError> {
         for dir in self.directories()? {
             fs::remove_dir_all(&dir).map_err(|source| failed("remove", &dir, source))?;
@@ -160,7 +161,7 @@ impl StateDirs {
         Ok(dir)
     }
 
-    /// All directories there are, whether they count or not.
+    /// All of the group's directories, current or not.
     fn directories(&self) -> Result<Vec<PathBuf>, StateDirsError> {
         let unreadable = |source| failed("list", &self.parent, source);
         let entries = match fs::read_dir(&self.parent) {
@@ -178,7 +179,7 @@ impl StateDirs {
         Ok(found)
     }
 
-    /// The number of a directory of this state_dirs; 0 is the first one's.
+    /// The number of one of the group's directories. The first has number 0.
     fn number(&self, dir: &Path) -> Option<u64> {
         let name = dir.file_name()?.to_str()?;
         let rest = name.strip_prefix(self.name.as_str())?;
@@ -190,7 +191,7 @@ impl StateDirs {
     }
 }
 
-/// What names the directory `name`: heading, name, crc32c of both lines as 8 hex digits.
+/// The pointer file for `name`: heading, name, and the crc32c of both lines as 8 hex digits.
 fn content(name: &str) -> String {
     let lines = format!("{HEADING}\n{name}\n");
     format!("{lines}{:08x}\n", crc32c::crc32c(lines.as_bytes()))
@@ -220,7 +221,7 @@ mod tests {
         fs::read_to_string(dirs.open().expect("opens").join("state")).expect("a complete state")
     }
 
-    /// A received copy beside the state.
+    /// Creates a received copy next to the state.
     fn received(parent: &Path) -> PathBuf {
         let copy = parent.join("received");
         state(&copy, "new");
@@ -228,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_was_taken_in_counts_once_it_is_committed() {
+    fn an_imported_copy_becomes_current_when_it_is_committed() {
         let (temporary, dirs) = dirs();
         let dir = dirs.import(&received(temporary.path())).expect("imported");
         dirs.commit(&dir).expect("committed");
@@ -242,7 +243,7 @@ mod tests {
 
     #[test]
     fn a_crash_between_any_two_steps_leaves_the_old_state_or_the_new_one() {
-        // Before the copy was moved, after it was, while its name was written, before the rename.
+        // Crash before the move, after it, while writing the pointer, and before renaming the pointer.
         for steps in 0..4 {
             let (temporary, dirs) = dirs();
             let copy = received(temporary.path());
@@ -260,7 +261,7 @@ mod tests {
             }
             assert_eq!(shown(&dirs), "old", "after {steps} steps");
             assert!(!temporary.path().join("00001.1").exists(), "the stale directory is removed");
-            // And the next copy finds its way.
+            // A later import still works.
             let copy = if copy.exists() { copy } else { received(temporary.path()) };
             let dir = dirs.import(&copy).expect("imported");
             dirs.commit(&dir).expect("committed");
@@ -282,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_removed_while_the_directory_that_counts_is_not_there() {
+    fn nothing_is_removed_while_the_current_directory_is_missing() {
         let (temporary, dirs) = dirs();
         fs::rename(temporary.path().join("00001"), temporary.path().join("00001.7")).expect("renamed");
         let error = dirs.open().expect_err("the pointer is lost");
@@ -291,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_or_newer_name_is_refused() {
+    fn a_corrupt_or_newer_pointer_file_is_rejected() {
         let (temporary, dirs) = dirs();
         let good = content("00001.1");
         for position in 0..good.len() {
@@ -322,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_place_is_its_first_directory() {
+    fn a_new_group_uses_its_first_directory() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let dirs = StateDirs::new(&temporary.path().join("groups"), "00001");
         assert_eq!(dirs.open().expect("nothing is there"), temporary.path().join("groups/00001"));

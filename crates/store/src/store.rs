@@ -1,4 +1,4 @@
-//! The trait that every version of applied state implements.
+//! The trait that both stores implement.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::{Batch, Family, StoreError, StoreStats};
 
-/// Receives a key and its value, and says whether a scan goes on.
+/// Receives a key and its value, and returns whether the scan continues.
 pub type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
 /// The order in which [`Store::scan`] visits keys. Keys compare as unsigned bytes.
@@ -19,51 +19,46 @@ pub enum Direction {
     Descending,
 }
 
-/// Applied state of one replication group: one family for metadata and one per time bucket.
+/// The applied state of one replication group, with one column family for metadata and one per time bucket.
 ///
-/// `durable <= visible`: a write is visible to every later read at once, and durable only when
-/// a flush that began after it has returned. After a crash the store stands exactly where
-/// some flush began or, if memory ran short and the store flushed by itself, at a later batch
-/// boundary: always a prefix of the batches in write order, the same one in every family. So
-/// the applied index an owner writes in each batch is, after reopening, the truth about all
-/// of them (I1, I9).
+/// A write is visible immediately. It is durable once a flush that began after it has returned. After a crash the store
+/// holds a prefix of the batches, the same in every column family. The prefix ends where a flush began, or later if the
+/// store flushed by itself under memory pressure. An applied index written in each batch is therefore accurate after
+/// reopening (I1, I9).
 ///
-/// One writer at a time is the design: concurrent writes are safe but take turns.
-/// Reads run beside writes, flushes and bucket drops.
+/// The store is designed for one writer. Concurrent writes are safe but serialized. Reads run concurrently with writes,
+/// flushes and bucket drops.
 pub trait Store: Send + Sync + 'static {
-    /// Applies `batch`: all of it or nothing, in the order its operations were added.
+    /// Applies the operations of `batch` atomically and in order.
     ///
-    /// Creating a bucket that exists and dropping one that does not are no-ops, so that
-    /// replaying log entries is harmless. A dropped bucket is gone for readers at once; its data
-    /// leaves the disk only after a flush has made the drop itself durable.
+    /// Creating an existing bucket and dropping a missing one are no-ops, so replaying log entries is harmless. A
+    /// dropped bucket disappears for readers immediately. Its data is deleted after a flush makes the drop durable.
     ///
     /// # Errors
-    /// [`StoreError::UnknownBucket`] when an operation names a bucket that does not exist at
-    /// that point of the batch; nothing is changed. Any other error is latched: the store serves
-    /// reads but refuses writes and flushes until it is reopened.
+    /// [`StoreError::UnknownBucket`] if an operation names a bucket that does not exist at that point in the batch.
+    /// Nothing is changed then. Any other error is latched: the store serves reads but rejects writes and flushes until
+    /// it is reopened.
     fn write(&self, batch: Batch) -> Result<(), StoreError>;
 
-    /// Makes everything written before the call survive a crash, atomically over all families.
+    /// Makes all earlier writes durable, atomically across column families.
     ///
     /// # Errors
-    /// Whatever the disk says; latched as for [`Store::write`]. What is on disk stays where the
-    /// last successful flush left it.
+    /// Any disk error, which is latched as for [`Store::write`]. The disk keeps the state of the last successful flush.
     fn flush(&self) -> Result<(), StoreError>;
 
-    /// The value of `key`, or nothing.
+    /// Returns the value of `key`, if any.
     ///
     /// # Errors
-    /// [`StoreError::UnknownBucket`] when the bucket does not exist, also when it was dropped
-    /// during the call; read errors of the disk.
+    /// [`StoreError::UnknownBucket`] if the bucket does not exist or is dropped during the call, or a read error.
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
     /// Visits the entries with `from <= key < to` in `direction` until `visit` breaks.
     ///
-    /// Sees one point in time. A range with `from >= to` is empty. `visit` may read from the
-    /// store but must not write to it.
+    /// The scan sees one point in time. A range with `from >= to` is empty. `visit` may read from the store but must
+    /// not write to it.
     ///
     /// # Errors
-    /// As for [`Store::get`]; entries visited before a read error were genuine.
+    /// Those of [`Store::get`]. Entries visited before a read error are valid.
     fn scan(
         &self,
         family: Family,
@@ -76,21 +71,18 @@ pub trait Store: Send + Sync + 'static {
     /// The buckets that exist, ascending.
     fn buckets(&self) -> Vec<u32>;
 
-    /// Bytes written since the last flush began, as [`Batch::bytes`] counts them; those of a flush
-    /// that failed count again.
+    /// Bytes written since the last flush began, as counted by [`Batch::bytes`]. Includes those of a failed flush.
     fn unflushed_bytes(&self) -> u64;
 
-    /// Flushes, then makes a copy in `dir` that opens as a store of its own with the content of
-    /// this one at some moment during the call, and answers the metadata entry `row` as it is
-    /// in the copy: the owner learns up to where the copy goes. Writes wait at that moment, for as
-    /// long as what came during the flush takes to be flushed too. On one file system the copy
-    /// shares the immutable files, and so what the disk did to them: all that there is when this
-    /// begins is read before the copy is made. `dir` must not exist, its parent must.
-    /// Asks `is_wanted` as it reads, which may take minutes, and fails at the first no.
+    /// Flushes and creates a copy in `dir` that opens as a separate store. `dir` must not exist, but its parent must.
+    /// Returns the metadata entry `row` as it is in the copy, which identifies the point in time that was copied.
+    ///
+    /// Writes block at that point until those since the flush are flushed too. On the same file system the copy shares
+    /// the SST files, including any corruption, so all existing data is verified first. That can take minutes and fails
+    /// as soon as `is_wanted` returns false.
     ///
     /// # Errors
-    /// Those of [`Store::flush`], and those of reading and copying; what is then in `dir`
-    /// is unusable and the caller's to remove.
+    /// Those of [`Store::flush`], and errors of verifying and copying. The caller must then remove `dir`.
     fn checkpoint(&self, dir: &Path, row: &[u8], is_wanted: &dyn Fn() -> bool) -> Result<Option<Bytes>, StoreError>;
 
     /// Sizes and counts for metrics and for the owner's decisions.

@@ -1,8 +1,7 @@
-//! One contract for every [`Store`]: each test runs on disk and in memory.
+//! Contract tests for every [`Store`]. Each runs on disk and in memory.
 //!
-//! A crash of the disk version is taken two ways, which must agree: dropping the store, which
-//! writes nothing, and copying its directory while it is open, which is what a kill leaves.
-//! What only the disk version does when it opens stands beside it.
+//! The disk store is crashed in two ways, which must agree: by dropping it, and by copying its directory while it is
+//! open, as a kill would leave it. `opening` tests what applies only to the disk store.
 
 mod contract {
     pub mod subject;

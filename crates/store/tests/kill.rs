@@ -1,4 +1,4 @@
-//! A process that is killed keeps every flush it was told of, and a prefix of the rest (I1).
+//! A killed process keeps every completed flush and a prefix of the later writes (I1).
 
 #![allow(clippy::print_stdout, reason = "the child process reports its flushes on stdout")]
 
@@ -9,11 +9,11 @@ use std::process::{Command, Stdio};
 
 use anabranch_store::{Batch, Direction, Family, RocksStore, SharedOptions, SharedResources, Store, StoreOptions};
 
-/// Names the directory of the store, in the process that is to be killed.
+/// Passes the store's directory to the child process.
 const VICTIM_DIR: &str = "STORE_KILL_TEST_DIR";
 const FLUSHED: &str = "flushed ";
 const PER_BUCKET: u32 = 20;
-/// The victim ends by itself if nobody kills it.
+/// The child exits after this many batches if it is not killed.
 const BATCHES_MAX: u32 = 100_000;
 
 fn open(dir: &Path) -> RocksStore {
@@ -55,8 +55,8 @@ fn applied(store: &RocksStore) -> u32 {
     applied.map_or(0, |applied| u32::from_be_bytes(applied.as_ref().try_into().expect("four bytes")))
 }
 
-/// Starts this test again as another process, and kills it after some flushes. Returns the
-/// newest applied index that it said was flushed.
+/// Runs this test in a child process and kills it after `flushes` flushes. Returns the last applied index that it
+/// reported as flushed.
 fn kill_after_flushes(dir: &Path, flushes: usize) -> u32 {
     let mut victim = Command::new(std::env::current_exe().expect("this test"))
         .args(["--exact", "a_killed_process_keeps_every_flush", "--nocapture"])

@@ -1,4 +1,4 @@
-//! A copy of another replica's store takes the place of this one's.
+//! Replacing a store with a copy from another replica.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
@@ -40,7 +40,7 @@ fn copy(dir: &Path) -> std::path::PathBuf {
 }
 
 #[test]
-fn what_is_taken_in_and_committed_replaces_the_store_for_new_readers_and_restarts() {
+fn a_committed_import_replaces_the_store_for_new_readers_and_restarts() {
     let temporary = tempfile::tempdir().unwrap();
     let copy = copy(temporary.path());
     let provider_before = provider(temporary.path(), "00001");
@@ -51,7 +51,7 @@ fn what_is_taken_in_and_committed_replaces_the_store_for_new_readers_and_restart
     provider_before.commit().unwrap();
     assert_eq!((get(&*new, "who").as_deref(), get(&*new, "only there")), (Some("new"), None));
 
-    // Who still reads the old one sees all of it, and nothing else; its files go with it.
+    // Existing readers still see the complete old store. Its files are deleted when it is dropped.
     assert_eq!(get(&*old, "only there").as_deref(), Some("old"));
     assert!(temporary.path().join("00001").exists());
     drop(old);
@@ -66,7 +66,7 @@ fn what_is_taken_in_and_committed_replaces_the_store_for_new_readers_and_restart
 }
 
 #[test]
-fn what_is_taken_in_and_not_committed_leaves_the_old_store() {
+fn an_uncommitted_import_leaves_the_old_store() {
     let temporary = tempfile::tempdir().unwrap();
     let copy = copy(temporary.path());
     let provider_before = provider(temporary.path(), "00001");
@@ -75,7 +75,7 @@ fn what_is_taken_in_and_not_committed_leaves_the_old_store() {
     old.flush().unwrap();
     let imported = provider_before.import(&copy).unwrap();
     assert_eq!(get(&*imported, "who").as_deref(), Some("new"));
-    // As a crash: neither is closed in any order that matters.
+    // Simulates a crash. The drop order does not matter.
     drop((imported, old, provider_before));
     let after = provider(temporary.path(), "00001").open().unwrap();
     assert_eq!(get(&*after, "who").as_deref(), Some("old"));
@@ -83,7 +83,7 @@ fn what_is_taken_in_and_not_committed_leaves_the_old_store() {
 }
 
 #[test]
-fn a_checkpoint_says_exactly_what_it_holds_while_batches_are_written() {
+fn a_checkpoint_returns_its_exact_row_during_concurrent_writes() {
     let temporary = tempfile::tempdir().unwrap();
     let store = provider(temporary.path(), "00001").open().unwrap();
     put(&*store, "number", "0");

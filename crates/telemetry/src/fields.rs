@@ -1,7 +1,7 @@
-//! Names of the fields that spans and events carry, one name per thing everywhere.
+//! The field names that spans and events share.
 //!
-//! Used as `info_span!("put_records", { fields::STREAM } = %stream)`. A field that is not in
-//! this list belongs to one event only.
+//! Used as `info_span!("put_records", { fields::STREAM } = %stream)`. A field that is not listed here belongs to a
+//! single event.
 
 /// A stream's name.
 pub const STREAM: &str = "stream";
@@ -25,7 +25,7 @@ pub const OPERATION: &str = "operation";
 pub const CONSUMER: &str = "consumer";
 /// The client's address.
 pub const PEER: &str = "peer";
-/// How many records.
+/// A number of records.
 pub const RECORDS: &str = "records";
-/// How many bytes.
+/// A number of bytes.
 pub const BYTES: &str = "bytes";

@@ -1,8 +1,8 @@
-//! What the node tells about itself: logs on stderr, traces over OTLP, metrics for Prometheus.
+//! Logs on stderr, traces over OTLP and metrics for Prometheus.
 //!
-//! Other crates only use `tracing`, `metrics` and the names in [`fields`]; no crate but this
-//! one names OpenTelemetry. Nothing here ever waits on a request's path: neither for
-//! a collector nor for whoever reads stderr.
+//! Other crates use only `tracing`, `metrics` and the names in [`fields`]. No other crate names OpenTelemetry. A
+//! request never waits for a collector or for the reader of stderr. This crate renders metrics but does not serve them.
+//! Start with [`init`].
 
 pub mod fields;
 mod log_filter;
@@ -26,32 +26,32 @@ use tracing_subscriber::Registry;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// The longest that the end of the process waits for its last spans to reach the collector.
+/// How long the process waits on exit for its last spans to reach the collector.
 pub const FLUSH_DEADLINE: Duration = Duration::from_secs(2);
 
 /// Telemetry could not be started.
 #[derive(Debug, thiserror::Error)]
 pub enum TelemetryError {
-    /// The log filter cannot be used.
+    /// The log filter is invalid.
     #[error(transparent)]
     LogFilter(#[from] InvalidLogFilter),
-    /// There is no exporter to the collector, for example because this machine trusts no
-    /// certificates.
+    /// The exporter cannot be created, for example because the machine has no trusted certificates.
     #[error("cannot export traces to {endpoint}: {reason}")]
     Exporter {
         /// The collector.
         endpoint: OtlpEndpoint,
-        /// What the exporter found.
+        /// The exporter's error.
         reason: String,
     },
-    /// Telemetry was started before; a process has one log and one set of metrics.
+    /// Telemetry can be started only once per process.
     #[error("telemetry is already started in this process")]
     AlreadyStarted,
 }
 
-/// Running telemetry. Dropping it sends the last spans, for at most [`FLUSH_DEADLINE`], and then
-/// ends the log as [`end_logs`] does; drop it outside of async code, while the runtime that it was
-/// started in still lives.
+/// Running telemetry.
+///
+/// Dropping it flushes spans for up to [`FLUSH_DEADLINE`] and then calls [`end_logs`]. Drop it outside async code,
+/// while the runtime that started it is still alive.
 #[derive(Debug)]
 #[must_use = "dropping it ends telemetry"]
 pub struct Telemetry {
@@ -75,12 +75,13 @@ impl Drop for Telemetry {
     }
 }
 
-/// Starts logs, traces and metrics for the whole process, and logs panics from now on. With
-/// an OTLP endpoint it must be called inside the async runtime. A collector that is away
-/// costs spans, never time: they queue in bounded memory and are dropped when it is full.
+/// Starts logs, traces and metrics for the process, and installs a panic hook that logs.
+///
+/// With an OTLP endpoint, call it inside the async runtime. An unreachable collector never blocks the node: spans wait
+/// in a bounded queue and are dropped when it is full.
 ///
 /// # Errors
-/// [`TelemetryError`] when there is no exporter to the collector or telemetry was started before.
+/// [`TelemetryError`] if the exporter cannot be created or telemetry is already started.
 pub fn init(options: &TelemetryOptions) -> Result<Telemetry, TelemetryError> {
     let (lines, log_writer) = LogWriter::start(std::io::stderr());
     let log_layer = logs::layer::<Registry>(options, lines)?;

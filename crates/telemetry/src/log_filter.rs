@@ -1,4 +1,4 @@
-//! Which events are logged, checked when it is read.
+//! The log filter, validated when it is parsed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,7 +15,7 @@ pub struct LogFilter(String);
 pub struct InvalidLogFilter {
     /// The filter as given.
     pub filter: String,
-    /// What the parser found.
+    /// The parser's error.
     pub reason: String,
 }
 
@@ -25,10 +25,10 @@ impl LogFilter {
         &self.0
     }
 
-    /// The filter to log by.
+    /// Converts the filter for the subscriber.
     ///
     /// # Errors
-    /// None for a filter that was read before; the parser says so.
+    /// None in practice, because the filter was validated when it was parsed.
     pub(crate) fn to_directives(&self) -> Result<EnvFilter, InvalidLogFilter> {
         directives(&self.0)
     }
@@ -57,13 +57,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_of_directives_is_taken() {
+    fn a_list_of_directives_is_accepted() {
         let filter: LogFilter = "info,anabranch_walog=debug".parse().expect("directives");
         assert!(filter.to_directives().is_ok());
     }
 
     #[test]
-    fn a_filter_that_is_none_is_refused_with_its_text() {
+    fn an_invalid_filter_is_rejected_and_quoted() {
         let error = "anabranch=loud".parse::<LogFilter>().expect_err("no such level");
         assert!(error.to_string().starts_with("log filter \"anabranch=loud\" is not valid: "), "{error}");
     }

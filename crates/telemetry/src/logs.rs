@@ -1,6 +1,6 @@
-//! Logs: one event per line on stderr. Stdout belongs to what the user asked for.
+//! Logs one event per line to stderr. Stdout is reserved for command output.
 //!
-//! One thread writes the lines, so that nobody else waits for whoever reads them.
+//! A dedicated thread writes the lines, so a slow reader blocks no other thread.
 
 use crate::{InvalidLogFilter, LogFormat, TelemetryOptions};
 use parking_lot::Mutex;
@@ -15,24 +15,24 @@ use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuild
 use tracing_subscriber::Layer;
 use tracing_subscriber::registry::LookupSpan;
 
-/// Lines that wait to be written; more are dropped. With a few hundred bytes each, they take some 4 MiB.
+/// The size of the line queue, about 4 MiB at a few hundred bytes per line. Further lines are dropped.
 const QUEUED_LINES_MAX: usize = 8_192;
-/// How long whoever reads stderr may stand still before the process ends without him.
+/// How long to wait on exit for stderr to become writable.
 const WRITABLE_TIMEOUT: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
-/// How long the last lines may take.
+/// How long to wait on exit for the last lines to be written.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// What writes the log of this process, from its start to its end.
+/// The log writer of this process.
 static WRITER: Mutex<Option<LogWriter>> = Mutex::new(None);
 
-/// The thread that writes lines. Dropping it waits for the last ones, for about a second at the most.
+/// The thread that writes lines. Dropping it waits up to about a second for the queue to drain.
 pub(crate) struct LogWriter {
     thread: WorkerGuard,
     dropped: ErrorCounter,
 }
 
 impl LogWriter {
-    /// Starts to write to `output` whatever comes by the other half.
+    /// Starts the thread. Lines sent to the returned writer go to `output`.
     pub(crate) fn start(output: impl Write + Send + 'static) -> (NonBlocking, Self) {
         let queue = NonBlockingBuilder::default().lossy(true).buffered_lines_limit(QUEUED_LINES_MAX);
         let (lines, thread) = queue.thread_name("stderr").finish(output);
@@ -40,21 +40,20 @@ impl LogWriter {
         (lines, LogWriter { thread, dropped })
     }
 
-    /// Makes it the process's own, which [`end_logs`] ends.
+    /// Makes this the process's writer, which [`end_logs`] stops.
     pub(crate) fn install(self) {
         *WRITER.lock() = Some(self);
     }
 }
 
-/// Writes the last lines of the log, for two seconds or so at the most; what is logged later is lost. Dropping
-/// telemetry does it, so this is for who ends the process otherwise.
+/// Flushes the log for up to about two seconds. Later events are lost. Dropping [`crate::Telemetry`] calls this, so it
+/// is needed only on other exit paths.
 pub fn end_logs() {
-    // Held to the end: whoever else ends the process meanwhile waits as well.
+    // Hold the lock throughout, so that a concurrent exit also waits for the flush.
     let mut writer = WRITER.lock();
     let Some(LogWriter { thread, .. }) = writer.take() else { return };
     if stderr_is_writable() {
-        // On a thread of its own: when lines fill the queue once more, it complains on stdout, which may stand still
-        // or be closed.
+        // Drop the guard on another thread. If the queue is full, it prints to stdout, which may be blocked or closed.
         let (ending, ended) = mpsc::channel::<Infallible>();
         let end = move || {
             drop(thread);
@@ -64,19 +63,19 @@ pub fn end_logs() {
             let _late = ended.recv_timeout(LAST_LINES_TIMEOUT);
         }
     } else {
-        // Dropped, it would complain of its full queue on stdout, which may stand still too.
+        // Dropping the guard would print to stdout, which may be blocked too.
         std::mem::forget(thread);
     }
 }
 
-/// Whether stderr takes more, or does so within a second. Where it does not, a write might never return.
+/// Whether stderr becomes writable within a second. If not, a write may block forever.
 pub fn stderr_is_writable() -> bool {
     let stderr = std::io::stderr();
     let mut waiting = [PollFd::new(&stderr, PollFlags::OUT)];
     retry_on_intr(|| poll(&mut waiting, Some(&WRITABLE_TIMEOUT))) != Ok(0)
 }
 
-/// How many lines of the log were dropped so far.
+/// The number of log lines dropped so far.
 pub(crate) fn lines_dropped() -> u64 {
     WRITER.lock().as_ref().map_or(0, |writer| writer.dropped.dropped_lines() as u64)
 }
@@ -84,7 +83,7 @@ pub(crate) fn lines_dropped() -> u64 {
 /// The layer that writes log events.
 ///
 /// # Errors
-/// None for a filter that was read before.
+/// None in practice, because the filter was validated when it was parsed.
 pub(crate) fn layer<S>(
     options: &TelemetryOptions,
     lines: NonBlocking,
@@ -100,7 +99,7 @@ where
     })
 }
 
-/// Colour is for terminals, and only for people who did not decline it. Source: no-color.org.
+/// Use colour only on a terminal, and only if `NO_COLOR` is not set. Source: no-color.org.
 fn stderr_takes_colour() -> bool {
     let declined = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     std::io::stderr().is_terminal() && !declined
@@ -111,7 +110,7 @@ mod tests {
     use super::*;
     use std::sync::mpsc::Receiver;
 
-    /// Takes nothing until the other end is dropped.
+    /// Blocks every write until the sender is dropped.
     struct StalledWriter(Receiver<()>);
 
     impl Write for StalledWriter {
@@ -126,12 +125,12 @@ mod tests {
     }
 
     #[test]
-    fn who_logs_does_not_wait_for_who_reads_and_lines_that_are_lost_are_counted() {
+    fn logging_does_not_block_on_a_stalled_reader_and_counts_dropped_lines() {
         let (resume, stalled) = mpsc::channel();
         let (lines, writer) = LogWriter::start(StalledWriter(stalled));
         let subscriber = tracing_subscriber::fmt().with_writer(lines).finish();
         tracing::subscriber::with_default(subscriber, || {
-            // One is being written, the others wait, and the last one finds no place.
+            // One line is being written and the queue holds the next ones, so the last is dropped.
             (0..QUEUED_LINES_MAX + 2).for_each(|number| tracing::info!(number, "a line"));
         });
         assert!(writer.dropped.dropped_lines() > 0);

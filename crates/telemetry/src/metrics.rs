@@ -1,7 +1,7 @@
-//! Metrics: kept in memory, rendered as Prometheus text on demand.
+//! Keeps metrics in memory and renders them as Prometheus text.
 //!
-//! Rooms observe through the `metrics` facade in their own `metrics.rs`; this file only knows
-//! how histograms are divided.
+//! Each crate records through the `metrics` facade in its own `metrics.rs`. This file defines only the histogram
+//! buckets.
 
 use crate::{logs, process};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
@@ -24,15 +24,14 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Makes a recorder and gives it to the whole process; none when it has one already.
+    /// Installs the global recorder. `None` if one is already installed.
     pub(crate) fn install() -> Option<Self> {
         let recorder = recorder();
         let handle = recorder.handle();
         metrics::set_global_recorder(recorder).ok().map(|()| Metrics { handle })
     }
 
-    /// All metrics, and those of the process as the kernel counts them, in Prometheus text
-    /// format 0.0.4.
+    /// Renders all metrics, including the kernel's process metrics, in Prometheus text format 0.0.4.
     pub fn render(&self) -> String {
         metrics::counter!("anabranch_telemetry_log_lines_dropped_total").absolute(logs::lines_dropped());
         let mut text = self.handle.render();
@@ -40,8 +39,8 @@ impl Metrics {
         text
     }
 
-    /// Folds what histograms have gathered into their buckets. To be called every few seconds:
-    /// where nobody scrapes, memory would grow with each observation.
+    /// Drains histogram samples into their buckets. Call it every few seconds, or memory grows without bound when
+    /// nothing scrapes.
     pub fn fold(&self) {
         self.handle.run_upkeep();
     }

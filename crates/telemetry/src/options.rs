@@ -1,4 +1,4 @@
-//! What telemetry can be told at start.
+//! Telemetry options.
 
 use crate::{LogFilter, OtlpEndpoint};
 use std::str::FromStr;
@@ -10,29 +10,27 @@ pub struct TelemetryOptions {
     pub log_filter: LogFilter,
     /// How a log event is written.
     pub log_format: LogFormat,
-    /// Where spans are sent by OTLP over gRPC; none for no traces.
+    /// The OTLP/gRPC collector for spans. `None` disables traces.
     pub otlp_endpoint: Option<OtlpEndpoint>,
-    /// `service.name` of the traces, unless the environment has another.
+    /// The traces' `service.name`, unless the environment overrides it.
     pub service_name: String,
-    /// `service.instance.id` of the traces, unless the environment has another: the node. None for the pid and the host
-    /// of the process.
+    /// The traces' `service.instance.id`, unless the environment overrides it. `None` uses the pid and host name.
     pub node: Option<String>,
-    /// Spans with these targets appear in logs but not in traces: those that live as long
-    /// as the process.
+    /// Targets of long-lived spans that appear in logs but not in traces.
     pub untraced_targets: &'static [&'static str],
 }
 
 /// How a log event is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LogFormat {
-    /// A line for people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// A line of JSON for machines.
+    /// One JSON object per line.
     Json,
 }
 
-/// The text names no log format.
+/// The text is not a known log format.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the log format must be text or json, not {0:?}")]
 pub struct UnknownLogFormat(pub String);

@@ -1,10 +1,10 @@
-//! Where traces are sent, checked when it is read.
+//! The address of the trace collector, validated when it is parsed.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// The address of a collector that takes OTLP over gRPC: `http://HOST[:PORT]`, or `https://…` for
-/// TLS with the certificates that this machine trusts.
+/// The address of an OTLP/gRPC collector: `http://HOST[:PORT]`, or `https://…` for TLS with the system's trusted
+/// certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OtlpEndpoint(String);
 
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn collectors_with_and_without_tls_are_taken() {
+    fn collectors_with_and_without_tls_are_accepted() {
         for (text, encrypted) in
             [("http://localhost:4317", false), ("https://[::1]:4317", true), ("HTTPS://collector.example", true)]
         {
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn what_names_no_collector_is_refused() {
+    fn invalid_endpoints_are_rejected() {
         for text in ["", "localhost:4317", "localhost", "http://", "ftp://localhost:4317", "http://a b", "/v1/traces"] {
             let error = text.parse::<OtlpEndpoint>().expect_err(text);
             assert!(error.to_string().contains("is not of the form http://HOST:PORT"), "{error}");

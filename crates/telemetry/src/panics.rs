@@ -1,4 +1,4 @@
-//! Panics are written to the log, in its format, instead of to stderr as they come.
+//! Writes panics to the log instead of directly to stderr.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::panic::PanicHookInfo;

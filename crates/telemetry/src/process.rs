@@ -1,8 +1,7 @@
-//! What the kernel counts about this process, under the names that Prometheus dashboards know.
+//! Process metrics from the kernel, under the standard Prometheus names.
 //!
-//! Read from /proc when asked for; where there is no /proc, nothing is rendered.
-//! Source: proc_pid_stat(5), proc_pid_status(5); Prometheus, "Writing client libraries",
-//! process metrics.
+//! They are read from /proc on each scrape and omitted if /proc is missing. Source: proc_pid_stat(5),
+//! proc_pid_status(5); Prometheus, "Writing client libraries", process metrics.
 
 use std::fmt::Write;
 use std::fs;
@@ -24,7 +23,7 @@ pub(crate) fn render() -> String {
         gauge(&mut text, "process_max_fds", "Limit on open file descriptors.", limit);
     }
     if let Ok(descriptors) = fs::read_dir("/proc/self/fd") {
-        // The listing itself holds one open.
+        // Exclude the descriptor of the listing itself.
         let open = (descriptors.count() as u64).saturating_sub(1);
         gauge(&mut text, "process_open_fds", "Open file descriptors.", Some(open));
     }
@@ -47,8 +46,8 @@ fn resident_bytes(status: &str) -> Option<u64> {
     number_after(status, "VmRSS:").map(|kibibytes| kibibytes.saturating_mul(1024))
 }
 
-/// User and system time of /proc/self/stat: fields 14 and 15. The name in field 2 may hold
-/// spaces and parentheses, so fields are counted from the last one that closes.
+/// User plus system time, from fields 14 and 15 of /proc/self/stat. Fields are counted from the last `)`, because the
+/// name in field 2 may contain spaces and parentheses.
 fn cpu_ticks(stat: &str) -> Option<u64> {
     let (_, after_name) = stat.rsplit_once(')')?;
     let mut fields = after_name.split_ascii_whitespace().skip(14 - 3);
@@ -57,7 +56,7 @@ fn cpu_ticks(stat: &str) -> Option<u64> {
     user.checked_add(system)
 }
 
-/// The first number of the line that starts with `label`; none where it is not a number.
+/// Parses the first word after `label` at the start of a line.
 fn number_after(text: &str, label: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(label))?;
     line.split_ascii_whitespace().next()?.parse().ok()
@@ -68,13 +67,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn processor_time_is_found_behind_a_name_with_spaces_and_parentheses() {
+    fn cpu_time_is_found_after_a_name_with_spaces_and_parentheses() {
         let stat = "42 (a) b (c)) S 1 42 42 0 -1 4194560 100 0 0 0 70 30 0 0 20 0 9 0 100 1000 10";
         assert_eq!(cpu_ticks(stat), Some(100));
     }
 
     #[test]
-    fn resident_memory_is_told_in_bytes() {
+    fn resident_memory_is_reported_in_bytes() {
         assert_eq!(resident_bytes("Name:\tx\nVmRSS:\t   2048 kB\nThreads:\t7\n"), Some(2048 * 1024));
     }
 

@@ -1,7 +1,7 @@
-//! Traces: finished spans go to a collector by OTLP over gRPC, in the background.
+//! Exports finished spans to a collector over OTLP/gRPC in the background.
 //!
-//! Which share of traces is kept is the SDK's to read from `OTEL_TRACES_SAMPLER`. Who sends them is what
-//! `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` say, before what the options do.
+//! The SDK reads the sampling rate from `OTEL_TRACES_SAMPLER`. `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES`
+//! override the options.
 
 use crate::{OtlpEndpoint, TelemetryError, TelemetryOptions};
 use opentelemetry::KeyValue;
@@ -19,11 +19,11 @@ use tracing_subscriber::registry::LookupSpan;
 
 /// The longest that one export may take.
 const EXPORT_DEADLINE: Duration = Duration::from_secs(2);
-/// Spans that wait for the collector; more are dropped.
+/// The size of the span queue. Further spans are dropped.
 const QUEUED_SPANS_MAX: usize = 8_192;
-/// The attribute that tells the nodes of a cluster apart.
+/// The attribute that identifies a node within a cluster.
 const INSTANCE: &str = "service.instance.id";
-/// Crates that the exporter itself runs on: their spans would export themselves.
+/// Crates that the exporter uses. Exporting their spans would create more spans.
 const EXPORTER_TARGETS: [&str; 5] = ["h2", "hyper", "opentelemetry", "tonic", "tower"];
 
 /// The running exporter.
@@ -53,7 +53,7 @@ pub(crate) fn start(endpoint: &OtlpEndpoint, options: &TelemetryOptions) -> Resu
     Ok(Traces { provider })
 }
 
-/// Who sends the traces: what `environment` says, and where it says nothing what `options` do.
+/// The resource attributes of the traces. `environment` takes precedence over `options`.
 fn resource(options: &TelemetryOptions, environment: Box<dyn ResourceDetector>) -> Resource {
     Resource::builder_empty()
         .with_detector(Box::new(TelemetryResourceDetector))
@@ -63,14 +63,14 @@ fn resource(options: &TelemetryOptions, environment: Box<dyn ResourceDetector>) 
         .build()
 }
 
-/// The pid and the host: one machine may have several nodes.
+/// The pid and host name, since one machine may run several nodes.
 fn process_name() -> String {
     let system = rustix::system::uname();
     format!("{}@{}", std::process::id(), system.nodename().to_string_lossy())
 }
 
-/// What the variables say. Source: OpenTelemetry, "Environment Variable Specification": the service's own variable
-/// wins over the list of attributes.
+/// Reads the `OTEL_` variables. `OTEL_SERVICE_NAME` takes precedence over the attribute list. Source: OpenTelemetry,
+/// "Environment Variable Specification".
 struct Environment;
 
 impl ResourceDetector for Environment {
@@ -102,7 +102,7 @@ impl Traces {
     }
 }
 
-/// Spans of requests and their hops, and the events within; nothing of the exporter's own.
+/// Selects the spans and events at INFO and above, except untraced targets and the exporter's own.
 fn is_traced(metadata: &Metadata<'_>, untraced_targets: &[&str]) -> bool {
     let of_crate = |name: &&str| {
         metadata.target().strip_prefix(*name).is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '_']))
@@ -130,7 +130,7 @@ mod tests {
         spans.into_iter().map(|span| span.name.into_owned()).collect()
     }
 
-    /// An environment that names the instance, or does not.
+    /// An environment that may set the instance id.
     struct Names(Option<&'static str>);
 
     impl ResourceDetector for Names {
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_is_named_by_the_environment_else_by_its_node_and_a_new_node_by_its_process() {
+    fn the_instance_id_comes_from_the_environment_then_the_node_then_the_process() {
         let instance = |environment: Option<&'static str>, node: Option<&str>| {
             let options = TelemetryOptions {
                 log_filter: "off".parse().expect("a filter"),
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn spans_of_long_lived_tasks_and_of_the_exporter_are_not() {
+    fn spans_of_long_lived_tasks_and_of_the_exporter_are_not_exported() {
         let names = exported(|| {
             let _task = tracing::info_span!(target: "anabranch::task", "task").entered();
             let _own = tracing::info_span!(target: "tonic::transport", "connect").entered();

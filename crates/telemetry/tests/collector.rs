@@ -1,4 +1,4 @@
-//! Telemetry belongs to the whole process, so this one story has a process of its own.
+//! Telemetry is process-wide, so this test has its own binary.
 
 use anabranch_telemetry::{LogFormat, TelemetryOptions};
 use std::io::Read;
@@ -8,7 +8,7 @@ use std::net::TcpListener;
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_last_spans_leave_for_the_collector_when_telemetry_ends() {
+async fn the_last_spans_are_sent_when_telemetry_ends() {
     let collector = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let options = TelemetryOptions {
         log_filter: "off".parse().expect("a filter"),

@@ -1,11 +1,11 @@
-//! Telemetry is started once per process, so all that needs the process's own is one story.
+//! Telemetry starts once per process, so one test covers everything that needs the global instance.
 
 #![allow(clippy::disallowed_methods, reason = "the test checks a real-time deadline")]
 
 use anabranch_telemetry::{LogFormat, TelemetryError, TelemetryOptions};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn telemetry_starts_once_and_a_missing_collector_does_not_hold_it() {
+async fn telemetry_starts_once_and_a_missing_collector_does_not_block_shutdown() {
     let unused_address = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
     let options = TelemetryOptions {
         log_filter: "info".parse().expect("a filter"),

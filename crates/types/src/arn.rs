@@ -9,10 +9,10 @@ use std::sync::Arc;
 pub struct AccountId(u64);
 
 impl AccountId {
-    /// The account of a server that was given none.
+    /// The account used if none is configured.
     pub const DEFAULT: AccountId = AccountId(0);
 
-    /// Reads twelve digits; none otherwise.
+    /// Parses exactly twelve digits.
     pub fn parse(text: &str) -> Option<Self> {
         let valid = text.len() == 12 && text.bytes().all(|b| b.is_ascii_digit());
         if valid { text.parse().ok().map(AccountId) } else { None }
@@ -30,7 +30,7 @@ impl fmt::Display for AccountId {
 pub struct Region(Arc<str>);
 
 impl Region {
-    /// Reads a region's name; none when a character or the length does not fit.
+    /// Parses a region name. `None` if its length or a character is invalid.
     pub fn parse(text: &str) -> Option<Self> {
         let valid = (1..=64).contains(&text.len())
             && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-');
@@ -66,10 +66,10 @@ pub struct StreamArn {
 pub struct InvalidArn;
 
 impl StreamArn {
-    /// Reads an ARN of any partition whose name starts with `aws`.
+    /// Parses an ARN of any partition whose name starts with `aws`.
     ///
     /// # Errors
-    /// [`InvalidArn`] when a part is missing or malformed.
+    /// [`InvalidArn`] if a part is missing or malformed.
     pub fn parse(text: &str) -> Result<Self, InvalidArn> {
         let parts: Vec<&str> = text.splitn(6, ':').collect();
         let [arn, partition, service, region, account, resource] = parts[..] else {
@@ -100,7 +100,7 @@ pub struct ConsumerArn {
     pub stream: StreamArn,
     /// The consumer.
     pub name: ConsumerName,
-    /// Seconds since the Unix epoch: tells consumers apart that had the same name one after another.
+    /// The creation time in seconds since the Unix epoch. It distinguishes successive consumers with the same name.
     pub created_s: u64,
 }
 
@@ -110,14 +110,14 @@ pub struct ConsumerArn {
 pub struct InvalidConsumerArn;
 
 impl ConsumerArn {
-    /// Reads an ARN of any partition whose name starts with `aws`.
+    /// Parses an ARN of any partition whose name starts with `aws`.
     ///
     /// # Errors
-    /// [`InvalidConsumerArn`] when a part is missing or malformed.
+    /// [`InvalidConsumerArn`] if a part is missing or malformed.
     pub fn parse(text: &str) -> Result<Self, InvalidConsumerArn> {
         let (stream, consumer) = text.split_once("/consumer/").ok_or(InvalidConsumerArn)?;
         let (name, created_s) = consumer.split_once(':').ok_or(InvalidConsumerArn)?;
-        // A number of another form would be another text for the same consumer.
+        // Accept only the canonical number, so that each consumer has one ARN.
         let digits = created_s.bytes().all(|b| b.is_ascii_digit()) && (created_s == "0" || !created_s.starts_with('0'));
         let created_s = created_s.parse().ok().filter(|_| digits).ok_or(InvalidConsumerArn)?;
         Ok(ConsumerArn {
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_are_no_stream_arn_are_refused() {
+    fn invalid_stream_arns_are_rejected() {
         for bad in [
             "",
             "arn:aws:kinesis:eu-west-1:42:stream/orders",
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_are_no_consumers_arn_are_refused() {
+    fn invalid_consumer_arns_are_rejected() {
         for bad in [
             "arn:aws:kinesis:eu-west-1:000000000042:stream/orders",
             "arn:aws:kinesis:eu-west-1:000000000042:stream/orders/consumer/audit",

@@ -1,4 +1,4 @@
-//! The 128-bit space that shards divide among them.
+//! The 128-bit hash key space that a stream's shards divide.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -37,7 +37,7 @@ impl fmt::Display for HashKey {
     }
 }
 
-/// A shard's part of the space; both ends belong to it and `start <= end`.
+/// A shard's hash key range. Both ends are inclusive, and `start <= end`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct HashKeyRange {
     start: HashKey,
@@ -48,9 +48,9 @@ pub struct HashKeyRange {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("hash key range ends at {end}, before its start {start}")]
 pub struct InvalidHashKeyRange {
-    /// The refused start.
+    /// The rejected start.
     pub start: HashKey,
-    /// The refused end.
+    /// The rejected end.
     pub end: HashKey,
 }
 
@@ -72,7 +72,7 @@ impl HashKeyRange {
         self.start
     }
 
-    /// The highest hash key of the range; it belongs to the range.
+    /// The highest hash key of the range, inclusive.
     pub fn end(&self) -> HashKey {
         self.end
     }
@@ -82,8 +82,8 @@ impl HashKeyRange {
         self.start <= key && key <= self.end
     }
 
-    /// Tiles the whole space with `count` ranges of floor(2^128 / count), the last one taking
-    /// what remains. Source: recorded behaviour of CreateStream.
+    /// Divides the whole space into `count` ranges of floor(2^128 / count) keys. The last one includes the remainder.
+    /// Source: recorded behaviour of CreateStream.
     pub fn tiles(count: NonZeroU32) -> Vec<HashKeyRange> {
         let count = u128::from(count.get());
         if count == 1 {
@@ -106,14 +106,14 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn four_tiles_start_where_the_service_starts_them() {
+    fn four_tiles_have_the_same_boundaries_as_in_kinesis() {
         let tiles = HashKeyRange::tiles(NonZeroU32::new(4).expect("4 > 0"));
         assert_eq!(tiles[1].start().to_string(), "85070591730234615865843651857942052864");
         assert_eq!(tiles[3].end().to_string(), "340282366920938463463374607431768211455");
     }
 
     #[test]
-    fn hash_keys_with_leading_zeros_signs_or_too_many_digits_are_refused() {
+    fn hash_keys_with_leading_zeros_signs_or_too_many_digits_are_rejected() {
         for bad in ["", "00", "01", "+1", "-1", " 1", "340282366920938463463374607431768211456", &"9".repeat(1000)] {
             assert_eq!(HashKey::parse(bad), Err(InvalidHashKey), "{bad}");
         }
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_that_ends_before_it_starts_is_refused() {
+    fn a_range_that_ends_before_it_starts_is_rejected() {
         assert!(HashKeyRange::new(HashKey(2), HashKey(1)).is_err());
     }
 

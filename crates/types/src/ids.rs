@@ -1,4 +1,4 @@
-//! Identities that the catalog hands out. None is ever used twice.
+//! Identifiers. Those that the catalog assigns are never reused.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -31,8 +31,7 @@ id! {
     ReplicaId(u64)
 }
 id! {
-    /// One stream from its creation to its deletion: a stream that is created again under
-    /// the same name has another uid.
+    /// Identifies a stream from creation to deletion. A stream that is re-created under the same name gets a new uid.
     StreamUid(u64)
 }
 id! {
@@ -53,17 +52,17 @@ impl GroupId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u128);
 
-/// Made once at the cluster's bootstrap; part of every node-to-node call.
+/// Generated when the cluster is bootstrapped and sent with every node-to-node call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub u128);
 
-/// Made once per data directory: one that was wiped has another. A copy has the same, so that nothing
-/// tells a directory that was restored from a backup: see [`DATA_LOSS_REMEDY`].
+/// Generated once per data directory, so a wiped directory gets a new one. A restored backup keeps the old one and
+/// cannot be detected; see [`DATA_LOSS_REMEDY`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation(pub u128);
 
-/// What to do when a data directory has lost something; part of each message that says so. The others of a
-/// cluster count on all that a node has acknowledged and voted for, of which a backup lacks the newest (I1).
+/// The remedy in every message about lost data. A member of a larger cluster must not be restored from a backup: its
+/// peers rely on its latest acknowledgements and votes, which the backup lacks (I1).
 pub const DATA_LOSS_REMEDY: &str = "restore the data directory from a backup if this is a single-node cluster; otherwise join the cluster as a \
  new node with an empty directory";
 

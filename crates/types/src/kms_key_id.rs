@@ -1,4 +1,4 @@
-//! What names the key that a stream is encrypted with.
+//! The identifier of a stream's master key.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,16 +8,16 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KmsKeyId(Arc<str>);
 
-/// The text names no key.
+/// The text is not a valid key id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a key id must have 1 to {} characters, not {characters}", KmsKeyId::CHARACTERS_MAX)]
 pub struct InvalidKmsKeyId {
-    /// How many characters the refused text has.
+    /// The number of characters in the rejected text.
     pub characters: usize,
 }
 
 impl KmsKeyId {
-    /// Characters of the longest id.
+    /// The maximum length in characters.
     pub const CHARACTERS_MAX: usize = 2_048;
 
     /// # Errors

@@ -1,7 +1,7 @@
-//! The words of the domain, validated at construction.
+//! Domain types that are validated at construction: ids, names, ARNs, hash keys, sequence numbers and limits.
 //!
-//! Only words that two or more floors use live here; nothing here does I/O, reads a clock
-//! or knows a wire format.
+//! A type belongs here only if two or more layers use it. Nothing here does I/O, reads a clock or knows a wire format.
+//! Each file stands alone; [`SequenceNumber`] and [`limits`] are good places to start.
 
 mod arn;
 mod hash_key;

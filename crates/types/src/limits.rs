@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-/// Bytes a shard takes per second. Source: AWS quotas and limits, 1 MB/s (counted as MiB).
+/// Bytes that a shard accepts per second. Source: AWS quotas and limits, 1 MB/s (counted as MiB).
 pub const SHARD_WRITE_BYTES_PER_SECOND: u64 = 1024 * 1024;
-/// Records a shard takes per second. Source: AWS quotas and limits.
+/// Records that a shard accepts per second. Source: AWS quotas and limits.
 pub const SHARD_WRITE_RECORDS_PER_SECOND: u64 = 1_000;
 /// Bytes all GetRecords callers of a shard get per second. Source: AWS quotas and limits, 2 MB/s.
 pub const SHARD_READ_BYTES_PER_SECOND: u64 = 2 * 1024 * 1024;
-/// GetRecords calls a shard answers per second. Source: AWS quotas and limits.
+/// GetRecords calls that a shard serves per second. Source: AWS quotas and limits.
 pub const SHARD_READ_CALLS_PER_SECOND: u64 = 5;
 /// Data and partition key of one record, unless the stream allows more. Source: AWS PutRecord.
 pub const RECORD_BYTES_DEFAULT: u64 = 1024 * 1024;
@@ -18,18 +18,17 @@ pub const RECORD_BYTES_MAX: u64 = 10 * 1024 * 1024;
 pub const PUT_RECORDS_COUNT_MAX: usize = 500;
 /// Data and partition keys of one PutRecords call. Source: AWS PutRecords.
 pub const PUT_RECORDS_BYTES_MAX: u64 = 10 * 1024 * 1024;
-/// Records of one GetRecords answer. Source: AWS GetRecords.
+/// Records in one GetRecords response. Source: AWS GetRecords.
 pub const GET_RECORDS_COUNT_MAX: usize = 10_000;
-/// Data of one GetRecords answer. Source: AWS GetRecords.
+/// Data in one GetRecords response. Source: AWS GetRecords.
 pub const GET_RECORDS_BYTES_MAX: u64 = 10 * 1024 * 1024;
 /// How long a shard iterator stays valid. Source: AWS GetShardIterator.
 pub const ITERATOR_VALID: Duration = Duration::from_secs(300);
 /// How long a page token stays valid. Source: AWS ListShards.
 pub const NEXT_TOKEN_VALID: Duration = Duration::from_secs(300);
-/// How long a new stream keeps its records, and the shortest that a stream keeps them. Source: AWS
-/// CreateStream, DecreaseStreamRetentionPeriod.
+/// The default and minimum retention period. Source: AWS CreateStream, DecreaseStreamRetentionPeriod.
 pub const RETENTION_DEFAULT: Duration = Duration::from_secs(24 * 3600);
-/// The longest that a stream keeps its records. Source: AWS IncreaseStreamRetentionPeriod.
+/// The maximum retention period. Source: AWS IncreaseStreamRetentionPeriod.
 pub const RETENTION_MAX: Duration = Duration::from_secs(8_760 * 3600);
 /// Shards of one account. Source: AWS quotas and limits, the largest regions.
 pub const SHARDS_PER_ACCOUNT_MAX: u32 = 20_000;
@@ -39,11 +38,11 @@ pub const SCALINGS_PER_DAY: u32 = 10;
 pub const MODE_CHANGES_PER_DAY: u32 = 2;
 /// On-demand streams of one account. Source: AWS quotas and limits.
 pub const ON_DEMAND_STREAMS_PER_ACCOUNT_MAX: u32 = 50;
-/// Shards that an on-demand stream begins with, and never has fewer. Source: AWS, "4 MB/s and 4,000 records
-/// per second" of a new on-demand stream.
+/// The initial and minimum shard count of an on-demand stream. Source: AWS, "4 MB/s and 4,000 records per second" of a
+/// new on-demand stream.
 pub const ON_DEMAND_SHARDS_INITIAL: u32 = 4;
-/// Shards that an on-demand stream grows to by itself, and with them MiB per second that one is kept warm
-/// for. Source: AWS quotas and limits, 10 GB/s of writes in the largest regions.
+/// The maximum shard count of an on-demand stream, and so its maximum warm throughput in MiB per second. Source: AWS
+/// quotas and limits, 10 GB/s of writes in the largest regions.
 pub const ON_DEMAND_SHARDS_MAX: u32 = 10 * 1024;
 /// Tags of one stream, and of one consumer. Source: AWS AddTagsToStream, TagResource.
 pub const TAGS_PER_STREAM_MAX: usize = 50;
@@ -55,18 +54,18 @@ pub const LIST_SHARDS_DEFAULT: usize = 1_000;
 pub const LIST_STREAMS_DEFAULT: usize = 100;
 /// Consumers of one stream. Source: AWS quotas and limits, the default.
 pub const CONSUMERS_PER_STREAM_MAX: u32 = 20;
-/// Consumers of one stream whose account has committed itself to a minimum of throughput. Source: AWS quotas
-/// and limits, On-demand Advantage.
+/// Consumers of one stream if the account has a minimum throughput commitment. Source: AWS quotas and limits, On-demand
+/// Advantage.
 pub const CONSUMERS_PER_COMMITTED_STREAM_MAX: u32 = 50;
-/// Bytes each consumer gets of a shard per second. Source: AWS quotas and limits, 2 MB/s.
+/// Bytes per second that each consumer can read from a shard. Source: AWS quotas and limits, 2 MB/s.
 pub const CONSUMER_READ_BYTES_PER_SECOND: u64 = 2 * 1024 * 1024;
 /// How long a subscription lasts. Source: AWS SubscribeToShard.
 pub const SUBSCRIPTION_DURATION: Duration = Duration::from_secs(300);
-/// How long a subscription keeps its consumer's place at the shard from the next one. Source: AWS
+/// The age at which a new subscription of the same consumer and shard can replace this one. Source: AWS
 /// SubscribeToShard.
 pub const SUBSCRIPTION_TAKEOVER_AFTER: Duration = Duration::from_secs(5);
 /// Consumers on one page of ListStreamConsumers when MaxResults is absent. Source: AWS
 /// ListStreamConsumers.
 pub const LIST_STREAM_CONSUMERS_DEFAULT: usize = 100;
-/// How far a signature's date may be off. Source: AWS Signature Version 4.
+/// The maximum clock skew of a signature's date. Source: AWS Signature Version 4.
 pub const SIGNATURE_SKEW_MAX: Duration = Duration::from_secs(300);

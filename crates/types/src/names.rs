@@ -14,7 +14,7 @@ pub struct InvalidStreamName(pub String);
 
 impl StreamName {
     /// # Errors
-    /// [`InvalidStreamName`] when `name` has another length or another character.
+    /// [`InvalidStreamName`] if the length or a character is invalid.
     pub fn new(name: &str) -> Result<Self, InvalidStreamName> {
         if is_name(name) { Ok(StreamName(name.into())) } else { Err(InvalidStreamName(truncated(name))) }
     }
@@ -42,7 +42,7 @@ pub struct InvalidConsumerName(pub String);
 
 impl ConsumerName {
     /// # Errors
-    /// [`InvalidConsumerName`] when `name` has another length or another character.
+    /// [`InvalidConsumerName`] if the length or a character is invalid.
     pub fn new(name: &str) -> Result<Self, InvalidConsumerName> {
         if is_name(name) { Ok(ConsumerName(name.into())) } else { Err(InvalidConsumerName(truncated(name))) }
     }
@@ -59,13 +59,13 @@ impl fmt::Display for ConsumerName {
     }
 }
 
-/// The rule of both kinds of names.
+/// Stream names and consumer names follow the same rule.
 fn is_name(text: &str) -> bool {
     (1..=128).contains(&text.len())
         && text.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'.' | b'-'))
 }
 
-/// What of a refused name is told.
+/// Shortens a rejected name for an error message.
 fn truncated(text: &str) -> String {
     text.chars().take(200).collect()
 }
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_every_allowed_character_are_taken() {
+    fn names_with_every_allowed_character_are_accepted() {
         assert_eq!(StreamName::new("Az09_.-").map(|n| n.to_string()), Ok("Az09_.-".to_owned()));
         assert!(StreamName::new(&"a".repeat(128)).is_ok());
         assert_eq!(ConsumerName::new("Az09_.-").map(|n| n.to_string()), Ok("Az09_.-".to_owned()));
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_other_characters_or_lengths_are_refused() {
+    fn names_with_other_characters_or_lengths_are_rejected() {
         for bad in ["", "a b", "ä", "a/b", "a\0", &"a".repeat(129)] {
             assert!(StreamName::new(bad).is_err(), "{bad:?}");
             assert!(ConsumerName::new(bad).is_err(), "{bad:?}");

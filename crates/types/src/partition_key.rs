@@ -12,7 +12,7 @@ pub struct PartitionKey(String);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a partition key must have 1 to 256 characters, not {characters}")]
 pub struct InvalidPartitionKey {
-    /// How many characters the refused key has.
+    /// The number of characters in the rejected key.
     pub characters: usize,
 }
 
@@ -20,7 +20,7 @@ impl PartitionKey {
     /// # Errors
     /// [`InvalidPartitionKey`] when `key` is empty or too long.
     pub fn new(key: String) -> Result<Self, InvalidPartitionKey> {
-        // A key of at most 256 bytes has at most 256 characters: the common case counts nothing.
+        // A key of at most 256 bytes has at most 256 characters, so the common case skips counting.
         let characters = if key.len() <= 256 { key.len() } else { key.chars().count() };
         if characters == 0 || characters > 256 {
             return Err(InvalidPartitionKey { characters });
@@ -33,8 +33,7 @@ impl PartitionKey {
         &self.0
     }
 
-    /// Where the key routes: its MD5, read as an unsigned big-endian number.
-    /// Source: AWS PutRecord API reference.
+    /// The key's MD5 digest as an unsigned big-endian number. Source: AWS PutRecord API reference.
     pub fn hash_key(&self) -> HashKey {
         HashKey(u128::from_be_bytes(Md5::digest(self.0.as_bytes()).into()))
     }

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 const MASK_36: u64 = (1 << 36) - 1;
-/// Numbers of layout 0 were created before this second. Source: recorded behaviour of the service.
+/// Layout 0 numbers have a creation time before this second. Source: recorded behaviour of the service.
 const LAYOUT_0_CREATED_S_END: u64 = 16_025_175_000;
 
 /// Orders the records of one shard. 63 bits.
@@ -33,19 +33,18 @@ pub struct Counter(u64);
 impl Counter {
     /// Before every record.
     pub const ZERO: Counter = Counter(0);
-    /// The counter of a closed shard's ending sequence number: no record has it.
+    /// The counter of a closed shard's ending sequence number. No record has it.
     pub const END: Counter = Counter((1 << 63) - 1);
     /// Log indexes have 40 bits.
     pub const LOG_INDEX_MAX: u64 = (1 << 40) - 1;
     /// Recovery generations have 7 bits.
     pub const GENERATION_MAX: u8 = (1 << 7) - 1;
 
-    /// The counter of the record at `position` within its shard's records of the log entry
-    /// at `log_index`.
+    /// The counter of the record at `position` among its shard's records in the log entry at `log_index`.
     ///
     /// # Panics
-    /// When `log_index` needs more than 40 bits or `generation` more than 7: 139 years at 250
-    /// entries a second; going on would hand out a number twice.
+    /// If `log_index` exceeds 40 bits or `generation` exceeds 7, since numbers would then repeat. 40 bits last 139
+    /// years at 250 entries a second.
     pub fn new(generation: u8, log_index: u64, position: u16) -> Self {
         assert!(generation <= Self::GENERATION_MAX, "recovery generation {generation} needs more than 7 bits");
         assert!(log_index <= Self::LOG_INDEX_MAX, "log index {log_index} needs more than 40 bits");
@@ -67,27 +66,27 @@ impl Counter {
         self.0 >> 16 & Self::LOG_INDEX_MAX
     }
 
-    /// The counter that follows this one directly; [`Counter::END`] follows itself.
+    /// The next counter, saturating at [`Counter::END`].
     pub const fn next(self) -> Counter {
         if self.0 >= Self::END.0 { Counter::END } else { Counter(self.0 + 1) }
     }
 
-    /// The counter directly before this one; [`Counter::ZERO`] is before itself.
+    /// The previous counter, saturating at [`Counter::ZERO`].
     pub const fn previous(self) -> Counter {
         Counter(self.0.saturating_sub(1))
     }
 }
 
-/// What every sequence number of a shard shares: when it was created, and which it is.
+/// The part that all sequence numbers of a shard share: its creation time and id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ShardEpoch {
-    /// Seconds since the Unix epoch, 36 bits; above those of the shard's parents.
+    /// Seconds since the Unix epoch, in 36 bits. Later than that of the shard's parents.
     pub created_s: u64,
     /// The shard.
     pub shard: ShardId,
 }
 
-/// The number that a record was acknowledged with; compares as its decimal print does.
+/// A record's sequence number. Ordered like its decimal form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SequenceNumber {
     /// The shard's part.
@@ -98,7 +97,7 @@ pub struct SequenceNumber {
     pub arrival_s: u64,
 }
 
-/// The text is no sequence number of this layout.
+/// The text is not a sequence number of this layout.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not a sequence number")]
 pub struct InvalidSequenceNumber;
@@ -119,21 +118,21 @@ impl SequenceNumber {
         SequenceNumber { epoch, counter: Counter::END, arrival_s: closed.as_secs() & MASK_36 }
     }
 
-    /// Reads the decimal print.
+    /// Parses the decimal form.
     ///
     /// # Errors
-    /// [`InvalidSequenceNumber`] when the text is not decimal, not of this layout, or its two
-    /// copies of the shard index differ.
+    /// [`InvalidSequenceNumber`] if the text is not decimal, has another layout, or its two copies of the shard index
+    /// differ.
     pub fn parse(text: &str) -> Result<Self, InvalidSequenceNumber> {
         let (hi, lo) = read_halves(text)?;
         Self::from_halves(hi, lo)
     }
 
-    /// Reads a number that a new one must be above. None for a number of an earlier layout: whatever is handed out
-    /// is above those. One of them is 0, with which many producers begin.
+    /// Parses a lower bound for a new sequence number. Returns `None` for an earlier layout, since all new numbers are
+    /// higher. That includes 0, with which many producers start.
     ///
     /// # Errors
-    /// [`InvalidSequenceNumber`] when the text is not decimal, or of no layout.
+    /// [`InvalidSequenceNumber`] if the text is not decimal or matches no layout.
     pub fn parse_minimum(text: &str) -> Result<Option<Self>, InvalidSequenceNumber> {
         let (hi, lo) = read_halves(text)?;
         if has_earlier_layout(hi, lo) { Ok(None) } else { Self::from_halves(hi, lo).map(Some) }
@@ -183,16 +182,16 @@ impl Ord for SequenceNumber {
 impl fmt::Display for SequenceNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (hi, lo) = self.halves();
-        // Long division by 10^19, a digit that fits a u64. The number is below 3 * 2^184: so does each quotient.
+        // Long division in base 10^19. The number is below 3 * 2^184, so each quotient fits a u64.
         let (upper, rest) = divide(hi, (lo >> 64) as u64);
         let (lower, last) = divide(rest, lo as u64);
         let (first, middle) = divide(upper, lower);
-        // The layout's top bits are 10, so the number has 56 digits: the first of these is never 0.
+        // The top bits are 10, so the number has 56 digits and `first` is never 0.
         write!(f, "{first}{middle:019}{last:019}")
     }
 }
 
-/// `high * 2^64 + low` by 10^19, and what is left.
+/// Divides `high * 2^64 + low` by 10^19. Returns the quotient and remainder.
 fn divide(high: u64, low: u64) -> (u64, u64) {
     let value = u128::from(high) << 64 | u128::from(low);
     ((value / TEN_19) as u64, (value % TEN_19) as u64)
@@ -200,7 +199,7 @@ fn divide(high: u64, low: u64) -> (u64, u64) {
 
 const TEN_19: u128 = 10_000_000_000_000_000_000;
 
-/// Whether the number is of a layout that the service had before this one. Source: recorded behaviour of the service.
+/// Whether the number has a layout that Kinesis used earlier. Source: recorded behaviour of the service.
 ///
 /// ```text
 /// layout 0  bits 185..128 are 0, 123..88 the create time in seconds
@@ -213,7 +212,7 @@ fn has_earlier_layout(hi: u64, lo: u128) -> bool {
     is_0 || is_1
 }
 
-/// The value of a decimal print as (bits 191..128, bits 127..0).
+/// Parses a canonical decimal number into (bits 191..128, bits 127..0).
 fn read_halves(text: &str) -> Result<(u64, u128), InvalidSequenceNumber> {
     let is_decimal = !text.is_empty() && text.len() <= 57 && text.bytes().all(|b| b.is_ascii_digit());
     if !is_decimal || (text.starts_with('0') && text != "0") {
@@ -222,7 +221,7 @@ fn read_halves(text: &str) -> Result<(u64, u128), InvalidSequenceNumber> {
     decimal_to_bits(text).ok_or(InvalidSequenceNumber)
 }
 
-/// The 192-bit value of a decimal number as (bits 191..128, bits 127..0); none when larger.
+/// Converts decimal digits to (bits 191..128, bits 127..0). `None` on overflow.
 fn decimal_to_bits(text: &str) -> Option<(u64, u128)> {
     let mut words = [0u64; 3];
     for digit in text.bytes() {
@@ -251,7 +250,7 @@ mod tests {
 
     #[test]
     fn a_number_of_the_service_reads_and_prints_back() {
-        // 49-prefixed, 56 digits, as the service hands them out.
+        // Kinesis returns 56 digits that start with 49.
         let text = number(1_742_000_000, 1, 5 << 16, 1_742_000_100).to_string();
         assert_eq!(text.len(), 56);
         assert!(text.starts_with("49"), "{text}");
@@ -259,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_are_no_number_of_this_layout_are_refused() {
+    fn numbers_of_other_layouts_are_rejected() {
         let nines = "9".repeat(56);
         for bad in ["", "0", "1", "abc", "-5", "049", &nines, &"1".repeat(129)] {
             assert_eq!(SequenceNumber::parse(bad), Err(InvalidSequenceNumber), "{bad}");
@@ -268,7 +267,7 @@ mod tests {
 
     #[test]
     fn a_minimum_is_of_this_layout_or_an_earlier_one() {
-        // Each as the service was seen to take or refuse it.
+        // Each case matches recorded Kinesis behaviour.
         let layout_1 = "49039857307708443467467104868809893875799651909875269633";
         for earlier in ["0", "5", "323974270430642978495705530411780079616", layout_1] {
             assert_eq!(SequenceNumber::parse_minimum(earlier), Ok(None), "{earlier}");
@@ -315,7 +314,7 @@ mod tests {
         }
 
         #[test]
-        fn any_text_is_read_or_refused_without_panic(text in "[0-9]{0,130}") {
+        fn parsing_arbitrary_digits_does_not_panic(text in "[0-9]{0,130}") {
             let _ = SequenceNumber::parse(&text);
             let _ = SequenceNumber::parse_minimum(&text);
         }

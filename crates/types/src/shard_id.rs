@@ -9,17 +9,17 @@ use std::fmt;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ShardId(pub u32);
 
-/// The text names no shard that could exist.
+/// The text is not a valid shard id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a shard id must be `shardId-` followed by twelve digits")]
 pub struct InvalidShardId;
 
 impl ShardId {
-    /// Reads `shardId-000000000012`; `12`, and `12` after any word and a hyphen, are read too. Source: recorded
-    /// answers of the service.
+    /// Parses `shardId-000000000012`. Also accepts `12`, alone or after any word and a hyphen. Source: recorded
+    /// responses of the service.
     ///
     /// # Errors
-    /// [`InvalidShardId`] when the text has other characters or a number beyond 2^31-1.
+    /// [`InvalidShardId`] if the text has other characters or the number exceeds 2^31-1.
     pub fn parse(text: &str) -> Result<Self, InvalidShardId> {
         let digits = text.split_once('-').map_or(text, |(_, digits)| digits);
         if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -34,7 +34,7 @@ impl ShardId {
 
 impl fmt::Display for ShardId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // By hand: each record's answer names its shard.
+        // Formatted manually for speed, because a put response has a shard id for each record.
         let (mut text, mut rest) = (*b"shardId-000000000000", self.0);
         for digit in text[8..].iter_mut().rev() {
             *digit = b'0' + (rest % 10) as u8;
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_name_no_shard_are_refused() {
+    fn invalid_shard_ids_are_rejected() {
         for bad in ["", "shardId-", "shardId-x", "shardId-+1", "a-b-1", "ABKLFD8", "2.14E4", "shardId-2147483648"] {
             assert_eq!(ShardId::parse(bad), Err(InvalidShardId), "{bad}");
         }

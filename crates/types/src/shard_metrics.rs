@@ -1,29 +1,29 @@
-//! What can be measured of each shard of a stream (enhanced monitoring).
+//! Shard-level metrics (enhanced monitoring).
 
 use std::fmt;
 use std::ops::{BitOr, Sub};
 
-/// One measurement, by the name that CloudWatch gives it. Source: AWS API model, shape MetricsName.
+/// A shard-level metric, with its CloudWatch name. Source: AWS API model, shape MetricsName.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ShardMetric {
     /// Data and key bytes that were written.
     IncomingBytes,
     /// Records that were written.
     IncomingRecords,
-    /// Data and key bytes that GetRecords gave.
+    /// Data and key bytes returned by GetRecords.
     OutgoingBytes,
-    /// Records that GetRecords gave.
+    /// Records returned by GetRecords.
     OutgoingRecords,
-    /// Records that were refused because the shard's write limits were used up.
+    /// Records rejected by the shard's write limits.
     WriteProvisionedThroughputExceeded,
-    /// Calls of GetRecords that were refused because the shard's read limits were used up.
+    /// GetRecords calls rejected by the shard's read limits.
     ReadProvisionedThroughputExceeded,
-    /// How old the last record is that GetRecords gave.
+    /// The age of the last record returned by GetRecords.
     IteratorAgeMilliseconds,
 }
 
 impl ShardMetric {
-    /// Every one, in the model's order.
+    /// All metrics, in the order of the API model.
     pub const ALL: [ShardMetric; 7] = [
         ShardMetric::IncomingBytes,
         ShardMetric::IncomingRecords,
@@ -34,7 +34,7 @@ impl ShardMetric {
         ShardMetric::IteratorAgeMilliseconds,
     ];
 
-    /// As the protocol spells it.
+    /// The name used in the protocol.
     pub const fn as_str(self) -> &'static str {
         match self {
             ShardMetric::IncomingBytes => "IncomingBytes",
@@ -47,43 +47,43 @@ impl ShardMetric {
         }
     }
 
-    /// The metric that the protocol spells so.
+    /// Parses the name used in the protocol.
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|metric| metric.as_str() == text)
     }
 }
 
-/// Some of the metrics. A set of them is a byte, looked at for every read and write.
+/// A set of metrics. It is one byte, because every read and write checks it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct ShardMetrics(u8);
 
 impl ShardMetrics {
-    /// None of them.
+    /// The empty set.
     pub const NONE: ShardMetrics = ShardMetrics(0);
-    /// All of them, which the protocol calls `ALL`.
+    /// All metrics, which the protocol calls `ALL`.
     pub const ALL: ShardMetrics = ShardMetrics((1 << ShardMetric::ALL.len()) - 1);
 
-    /// Whether `metric` is one of them.
+    /// Whether the set contains `metric`.
     pub const fn contains(self, metric: ShardMetric) -> bool {
         self.0 & (1 << metric as u8) != 0
     }
 
-    /// Whether there are none.
+    /// Whether the set is empty.
     pub const fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// They, in the model's order.
+    /// The metrics in the set, in the order of the API model.
     pub fn iter(self) -> impl Iterator<Item = ShardMetric> {
         ShardMetric::ALL.into_iter().filter(move |metric| self.contains(*metric))
     }
 
-    /// One bit each, the first metric's the lowest.
+    /// One bit per metric. The first metric is the lowest bit.
     pub const fn to_bits(self) -> u8 {
         self.0
     }
 
-    /// The set of such bits; none when a bit stands for no metric.
+    /// The inverse of [`ShardMetrics::to_bits`]. `None` if an unknown bit is set.
     pub const fn from_bits(bits: u8) -> Option<Self> {
         if bits & !Self::ALL.0 == 0 { Some(ShardMetrics(bits)) } else { None }
     }
@@ -95,7 +95,7 @@ impl FromIterator<ShardMetric> for ShardMetrics {
     }
 }
 
-/// Those of either.
+/// Set union.
 impl BitOr for ShardMetrics {
     type Output = ShardMetrics;
 
@@ -104,7 +104,7 @@ impl BitOr for ShardMetrics {
     }
 }
 
-/// Those that are not in the other.
+/// Set difference.
 impl Sub for ShardMetrics {
     type Output = ShardMetrics;
 
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_bits_read_back_and_others_are_refused() {
+    fn names_and_bits_read_back_and_others_are_rejected() {
         for metric in ShardMetric::ALL {
             assert_eq!(ShardMetric::parse(metric.as_str()), Some(metric));
         }

@@ -1,20 +1,20 @@
-//! Who decides how many shards a stream has.
+//! The capacity mode of a stream.
 
 /// Source: AWS API model, shape StreamMode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum StreamMode {
-    /// Its owner does.
+    /// The owner sets the shard count.
     #[default]
     Provisioned,
-    /// The service does, by the stream's traffic.
+    /// The service adjusts the shard count to the traffic.
     OnDemand,
 }
 
 impl StreamMode {
-    /// Both.
+    /// Both modes.
     pub const ALL: [StreamMode; 2] = [StreamMode::Provisioned, StreamMode::OnDemand];
 
-    /// As the protocol spells it.
+    /// The name used in the protocol.
     pub const fn as_str(self) -> &'static str {
         match self {
             StreamMode::Provisioned => "PROVISIONED",
@@ -22,7 +22,7 @@ impl StreamMode {
         }
     }
 
-    /// The mode that the protocol spells so.
+    /// Parses the name used in the protocol.
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|mode| mode.as_str() == text)
     }

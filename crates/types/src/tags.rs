@@ -1,39 +1,39 @@
-//! Tags: what people write on streams.
+//! Resource tags.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// Names a tag, unique on its stream: 1 to 128 Unicode characters. Source: AWS API model, shape
-/// TagKey. Which characters is for the service to say.
+/// A tag's key, unique per stream: 1 to 128 Unicode characters. The gateway checks which characters are allowed.
+/// Source: AWS API model, shape TagKey.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TagKey(Arc<str>);
 
-/// What a tag says: at most 256 Unicode characters. Source: AWS API model, shape TagValue.
+/// A tag's value: at most 256 Unicode characters. Source: AWS API model, shape TagValue.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TagValue(Arc<str>);
 
 /// Tags by key, in the order in which they are listed.
 pub type Tags = BTreeMap<TagKey, TagValue>;
 
-/// The text is no key of a tag.
+/// The text is not a valid tag key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a tag key must have 1 to {} characters, not {characters}", TagKey::CHARACTERS_MAX)]
 pub struct InvalidTagKey {
-    /// How many characters the refused text has.
+    /// The number of characters in the rejected text.
     pub characters: usize,
 }
 
-/// The text is no value of a tag.
+/// The text is not a valid tag value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a tag value must have at most {} characters, not {characters}", TagValue::CHARACTERS_MAX)]
 pub struct InvalidTagValue {
-    /// How many characters the refused text has.
+    /// The number of characters in the rejected text.
     pub characters: usize,
 }
 
 impl TagKey {
-    /// Characters of the longest key.
+    /// The maximum length in characters.
     pub const CHARACTERS_MAX: usize = 128;
 
     /// # Errors
@@ -51,7 +51,7 @@ impl TagKey {
 }
 
 impl TagValue {
-    /// Characters of the longest value.
+    /// The maximum length in characters.
     pub const CHARACTERS_MAX: usize = 256;
 
     /// # Errors

@@ -28,7 +28,7 @@ impl Timestamp {
         self.0 / 1000
     }
 
-    /// This instant moved back by `span`, at the earliest the epoch.
+    /// Subtracts `span`, saturating at the epoch.
     pub const fn minus(self, span: Duration) -> Timestamp {
         Timestamp(self.0.saturating_sub(span.as_millis() as u64))
     }

@@ -2,11 +2,11 @@
 
 use crate::kms_key_id::KmsKeyId;
 
-/// A data key that nobody reads without its master key.
+/// A data key encrypted with a master key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WrappedKey {
-    /// The master key, by its own id and not by an alias, which may come to mean another.
+    /// The id of the master key. Never an alias, which could be reassigned.
     pub master: KmsKeyId,
-    /// What the master key made of the data key.
+    /// The encrypted data key.
     pub bytes: Vec<u8>,
 }

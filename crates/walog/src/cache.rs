@@ -1,10 +1,10 @@
-//! Which entry bodies stay in memory: the newest, within a bound in bytes.
+//! Tracks which entry bodies stay in memory: the newest, up to a size limit.
 
 use std::collections::BTreeMap;
 
 use anabranch_types::GroupId;
 
-/// Bodies in the order in which they came. The bodies themselves are in the groups' slots.
+/// The cached bodies in insertion order. The bytes themselves are in the groups' slots.
 #[derive(Debug, Default)]
 pub(crate) struct Cache {
     kept: BTreeMap<u64, CachedBody>,
@@ -20,7 +20,7 @@ pub(crate) struct CachedBody {
 }
 
 impl Cache {
-    /// Notes a body; the number names it from now on.
+    /// Records a body and returns its tick, which identifies it.
     pub(crate) fn insert(&mut self, group: GroupId, index: u64, bytes: u64) -> u64 {
         self.next_tick += 1;
         self.kept.insert(self.next_tick, CachedBody { group, index, bytes });
@@ -28,14 +28,14 @@ impl Cache {
         self.next_tick
     }
 
-    /// Forgets a body, if it is still noted.
+    /// Removes a body if it is still tracked.
     pub(crate) fn remove(&mut self, tick: u64) {
         if let Some(kept) = self.kept.remove(&tick) {
             self.bytes -= kept.bytes;
         }
     }
 
-    /// The oldest body, when there are more bytes than `bytes_max`.
+    /// The oldest body, if the cache exceeds `bytes_max`.
     pub(crate) fn surplus(&self, bytes_max: u64) -> Option<(u64, CachedBody)> {
         if self.bytes <= bytes_max {
             return None;

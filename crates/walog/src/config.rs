@@ -1,4 +1,4 @@
-//! Sizes and bounds of the log, with their units.
+//! Options of the log.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,12 +7,12 @@ use std::time::Duration;
 use crate::error::OpenError;
 use crate::format::layout::{BLOCK_BYTES, SEGMENT_START};
 
-/// Told once, with the reason, that the log is poisoned. The process should exit.
+/// A hook that is called once, with the reason, when the log is poisoned. The process should then exit.
 #[derive(Clone)]
 pub struct OnPoison(Arc<dyn Fn(&str) + Send + Sync>);
 
 impl OnPoison {
-    /// Calls `hook` from the thread that met the error; it must not call the log.
+    /// `hook` runs on the thread that hit the error. It must not call the log.
     pub fn new(hook: impl Fn(&str) + Send + Sync + 'static) -> Self {
         Self(Arc::new(hook))
     }
@@ -28,50 +28,49 @@ impl fmt::Debug for OnPoison {
     }
 }
 
-/// How a log is laid out and bounded. `Options::default()` suits a server's data disk.
+/// Sizes and limits of a log. The defaults suit a server's data disk.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Size of a new segment in bytes, a multiple of 4096. Segments of other sizes stay readable.
+    /// The size of a new segment, a multiple of 4096. Existing segments of other sizes stay readable.
     pub segment_bytes: u64,
-    /// Prepared segments that only votes, truncations, purges and commit marks may enter (and all but
-    /// the last of them [`crate::GroupLog::append_reserved`]), so that these go on while the disk is
-    /// full: at least `segment_bytes / 4096 - 2` batches of them each.
+    /// Spare segments reserved for votes, truncations, purges and commit marks, so that these work on a full disk. Each
+    /// holds at least `segment_bytes / 4096 - 2` batches. [`crate::GroupLog::append_reserved`] may use all but the
+    /// last.
     pub reserved_segments: u32,
-    /// A batch is closed when it holds so many bytes; a larger entry gets a batch of its own.
+    /// The size at which a batch is closed. A larger entry gets its own batch.
     pub batch_bytes_max: u64,
-    /// `append` blocks while so many bytes wait to become durable.
+    /// `append` blocks while more than this many bytes wait to become durable.
     pub queue_bytes_max: u64,
-    /// Largest entry body in bytes; at most half a segment.
+    /// The largest entry body. At most half a segment.
     pub entry_bytes_max: u64,
-    /// Entry bodies kept in memory, in bytes, over all groups. What waits to be written comes on top.
+    /// The size of the entry cache, across all groups. Bodies that are not durable yet may exceed it.
     pub cache_bytes: u64,
-    /// The log is crowded ([`crate::GroupLog::is_under_pressure`]) once the index of entries takes so many bytes of memory,
-    /// over all groups: some 80 for each entry that is not purged, however small it is.
+    /// The memory for the entry index, across all groups, above which the log is under pressure
+    /// ([`crate::GroupLog::is_under_pressure`]). Each unpurged entry takes about 80 bytes.
     pub index_bytes: u64,
-    /// Old segments are kept for reuse up to so many bytes, unless the disk is short of room
-    /// ([`crate::Walog::set_low_on_space`]): a file system takes writes to blocks that were
-    /// written before faster than the first ones. The reserve is kept anyway.
+    /// Old segments are kept for reuse up to this size, unless the disk is low on space
+    /// ([`crate::Walog::set_low_on_space`]). Overwriting blocks is faster than writing them for the first time. The
+    /// reserve is always kept.
     pub spare_bytes_max: u64,
-    /// A segment is prepared only while so many bytes stay available on the disk: they belong to
-    /// whoever has to write before the log can be purged, and to purges, votes and truncations once
-    /// the reserve is used up.
+    /// The disk space that new segments must leave free. It is for the flushes that precede a purge, and for purges,
+    /// votes and truncations once the reserve is used up.
     pub keep_free_bytes: u64,
-    /// So many more for each group of the log.
+    /// Added to `keep_free_bytes` for each group.
     pub keep_free_bytes_per_group: u64,
-    /// The log's files together take at most so many bytes; a group that purges late pins no more.
-    /// Only purges, votes and truncations go beyond, a segment at a time, once the reserve is used up.
+    /// The limit on the total size of the log's files, which bounds what a slow group can pin. Only purges, votes and
+    /// truncations exceed it, one segment at a time, once the reserve is used up.
     pub quota_bytes: u64,
-    /// The log is long from so many bytes on ([`crate::GroupLog::is_long`]): segments that are given up in
-    /// time are written again instead of fresh ones, and opening a log reads all of it.
+    /// The size above which the log counts as long ([`crate::GroupLog::is_long`]). A short log reuses its segments
+    /// sooner and opens faster, because opening reads all of it.
     pub long_bytes: u64,
-    /// After so much idleness an empty batch is written: it proves that the last batch was synced.
+    /// After this idle time the writer adds an empty batch, which confirms that the previous one was synced.
     pub witness_after: Duration,
-    /// A random number, used when the log is first made: it enters every checksum, so that no
-    /// record can be shaped to look like a frame.
+    /// A random number, used when the log is created. It seeds every checksum, so that a client cannot craft a record
+    /// that looks like a frame.
     pub salt: u64,
-    /// Told when the log is poisoned.
+    /// Called when the log is poisoned.
     pub on_poison: Option<OnPoison>,
-    /// A mistake for the simulation to find.
+    /// A deliberate bug for the simulation to find.
     #[cfg(feature = "planted-bugs")]
     pub planted: Option<crate::planted::Bug>,
 }
@@ -117,7 +116,7 @@ impl Options {
         Ok(())
     }
 
-    /// Spare segments kept ready: the reserve and the next one.
+    /// The number of spares to keep ready: the reserve plus the next segment.
     pub(crate) fn spares_wanted(&self) -> usize {
         self.reserved_segments as usize + 1
     }

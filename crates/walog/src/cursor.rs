@@ -1,23 +1,23 @@
-//! Decides where the next frame goes: arithmetic only.
+//! Computes where the next frame goes. Does no I/O.
 
 use crate::format::batch::BATCH_HEADER_BYTES;
 use crate::format::layout::{SEGMENT_START, whole_blocks};
 
-/// The end of what is placed so far.
+/// The end of the frames placed so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Cursor {
-    /// Size of the head segment; 0 when the next frame must begin a new one.
+    /// The size of the head segment. 0 forces the next frame into a new segment.
     pub segment_bytes: u64,
-    /// Where the open batch begins, or the next one will.
+    /// The start of the open batch, or of the next one.
     pub batch_start: u64,
-    /// Bytes in the open batch with its header; 0 when none is open.
+    /// The size of the open batch, including its header. 0 if none is open.
     pub batch_bytes: u64,
 }
 
-/// Where the frame that was asked about goes.
+/// Where a frame goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Placement {
-    /// To the end of the open batch.
+    /// At the end of the open batch.
     SameBatch,
     /// First in a new batch of the same segment.
     NewBatch,
@@ -30,14 +30,14 @@ pub(crate) enum Placement {
 pub(crate) struct PlacementSizes {
     pub segment_bytes: u64,
     pub batch_bytes_max: u64,
-    /// Of the frame with the roster.
+    /// The size of the roster frame.
     pub roster_bytes: u64,
 }
 
 impl Cursor {
     pub(crate) const NO_SEGMENT: Cursor = Cursor { segment_bytes: 0, batch_start: 0, batch_bytes: 0 };
 
-    /// Places a frame of `frame_bytes` and moves behind it.
+    /// Places a frame of `frame_bytes` and advances past it.
     pub(crate) fn place(&mut self, frame_bytes: u64, sizes: PlacementSizes) -> Placement {
         let open = self.batch_bytes > 0;
         if open && self.batch_bytes + frame_bytes <= sizes.batch_bytes_max && self.fits(self.batch_bytes + frame_bytes)
@@ -46,7 +46,7 @@ impl Cursor {
             return Placement::SameBatch;
         }
         self.close_batch();
-        // The first batch of a segment carries the roster, also when the segment was found empty.
+        // The first batch of a segment starts with the roster, even if recovery found the segment empty.
         let roster_bytes = if self.batch_start == SEGMENT_START { sizes.roster_bytes } else { 0 };
         if self.fits(BATCH_HEADER_BYTES + roster_bytes + frame_bytes) {
             self.batch_bytes = BATCH_HEADER_BYTES + roster_bytes + frame_bytes;
@@ -60,7 +60,7 @@ impl Cursor {
         Placement::NewSegment
     }
 
-    /// Ends the open batch, if any: what follows begins at the next block.
+    /// Closes the open batch, if any. The next one starts at a block boundary.
     pub(crate) fn close_batch(&mut self) {
         self.batch_start += whole_blocks(self.batch_bytes);
         self.batch_bytes = 0;

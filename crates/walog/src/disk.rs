@@ -1,6 +1,6 @@
-//! The log's files: spare segments, the head segment, and what happens to old ones.
+//! Manages the log's files: spares, the head segment and retired segments.
 //!
-//! Only one thread at a time is in here; it holds no other lock.
+//! Only one thread uses this at a time, and it holds no other lock.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,7 +16,7 @@ use crate::format::segment_header::{FileName, SegmentHeader};
 use crate::staging::Staging;
 use crate::state::{Batch, checksummer};
 
-/// What went wrong with a file, in words.
+/// An I/O error with its action and path.
 #[derive(Debug)]
 pub(crate) struct DiskError {
     pub action: &'static str,
@@ -30,32 +30,32 @@ impl std::fmt::Display for DiskError {
     }
 }
 
-/// What a spare that is begun must leave.
+/// The limits on creating a spare.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Bounds {
-    /// The log takes at most so much with it.
+    /// The maximum size of the log, including the new spare.
     pub quota_bytes: u64,
-    /// So much stays available on the disk.
+    /// The disk space to leave free.
     pub keep_free_bytes: u64,
 }
 
-/// What becomes of a segment that nothing needs.
+/// What to do with a segment that is no longer needed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Disposal {
-    /// A spare, while one is wanted; else it is removed.
+    /// Keep it as a spare if one is wanted, otherwise remove it.
     Reuse,
-    /// Removed: the log takes more than its quota.
+    /// Remove it, because the log exceeds its quota or the disk is low on space.
     Remove,
-    /// Its bytes are kept under another name.
+    /// Keep its bytes under a `quarantined-` name.
     Quarantine,
 }
 
-/// What the preparation of a spare segment came to.
+/// The result of preparing a spare.
 #[derive(Debug)]
 pub(crate) enum Prepared {
-    /// There is one spare more.
+    /// A new spare is ready.
     Ready,
-    /// The disk is full; nothing is left behind.
+    /// The disk is full or the quota is reached. No partial file remains.
     Full(String),
 }
 
@@ -84,7 +84,7 @@ impl Disk {
         Self { fs, dir, options, salt, spares, next_spare, head: None, synced: 0, staging }
     }
 
-    /// Goes on where recovery found the end.
+    /// Continues at the end that recovery found.
     pub(crate) fn resume(&mut self, number: u64, file: Option<Arc<dyn File>>, synced: u64) {
         self.head = file.map(|file| Head { number, file });
         self.synced = synced;
@@ -107,7 +107,7 @@ impl Disk {
         synced.map_err(|source| DiskError { action: "sync", path: self.dir.clone(), source })
     }
 
-    /// Writes the batch and returns the file it is in; [`Disk::sync`] makes it durable.
+    /// Writes the batch and returns its file. [`Disk::sync`] makes it durable.
     pub(crate) fn write(&mut self, batch: &mut Batch) -> Result<Arc<dyn File>, DiskError> {
         assert_eq!(self.synced + 1, batch.ordinal, "batches are synced in order, one at a time");
         let file = match &self.head {
@@ -171,13 +171,12 @@ impl Disk {
         self.sync_dir()
     }
 
-    /// Whether there is a use for another spare.
     fn wants_another_spare(&self) -> bool {
         let kept_bytes = (self.spares.len() as u64 + 1) * self.options.segment_bytes;
         self.spares.len() < self.options.spares_wanted() || kept_bytes <= self.options.spare_bytes_max
     }
 
-    /// Gives the room of a spare back to the disk. The caller has taken it off the account.
+    /// Deletes a spare. The caller has already removed it from the state's count.
     pub(crate) fn remove_spare(&mut self) -> Result<(), DiskError> {
         let spare = self.spares.pop_last().expect("only a surplus spare is removed");
         let name = FileName::Spare(spare);
@@ -185,7 +184,7 @@ impl Disk {
         self.sync_dir()
     }
 
-    /// Prepares a spare. `used_bytes` is what the log takes now.
+    /// Prepares a spare. `used_bytes` is the current size of the log.
     pub(crate) fn prepare(&mut self, used_bytes: u64, bounds: Bounds) -> Result<Prepared, DiskError> {
         let (total, quota) = (self.options.segment_bytes, bounds.quota_bytes);
         if used_bytes + total > quota {
@@ -196,7 +195,7 @@ impl Disk {
         }
         let name = FileName::Preparing;
         let file = match self.at("create", name, self.fs.create(&self.path(name))) {
-            // There is no room for its name even, so that nothing has to be removed.
+            // The file was not created, so there is nothing to remove.
             Err(error) if is_full(&error.source) => return Ok(Prepared::Full(error.to_string())),
             created => created?,
         };
@@ -211,7 +210,7 @@ impl Disk {
         }
     }
 
-    /// Why a segment must not be begun.
+    /// Returns the reason if the disk lacks space for a segment.
     fn shortage(&self, total: u64, keep_free: u64) -> Option<String> {
         if keep_free == 0 {
             return None;
@@ -226,8 +225,8 @@ impl Disk {
         })
     }
 
-    /// Makes a new file a spare of `total` bytes. Its room is reserved and not filled: that would write a fresh log
-    /// twice. It gets its name once its length is durable: until then a crash may leave any part of it.
+    /// Turns a new file into a spare of `total` bytes. The space is allocated but not zeroed, which would write a fresh
+    /// log twice. The file is renamed only after its length is durable, because a crash could leave it short.
     fn reserve(&mut self, name: FileName, file: &dyn File, total: u64) -> Result<(), DiskError> {
         self.at("allocate", name, file.allocate(total))?;
         self.at("sync", name, file.sync_data())?;

@@ -1,4 +1,4 @@
-//! What callers put into the log and get back.
+//! The types that callers write to the log and read back.
 
 use std::fmt;
 
@@ -7,12 +7,12 @@ use bytes::Bytes;
 
 use crate::error::LogError;
 
-/// Names one entry of one group. Ordered by term, then index.
+/// Identifies an entry within a group. Ordered by term, then index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogId {
-    /// The term of the leader that made the entry.
+    /// The term of the leader that created the entry.
     pub term: u64,
-    /// Place of the entry in its group's log; neighbours differ by one.
+    /// The position in the group's log. Consecutive entries differ by one.
     pub index: u64,
 }
 
@@ -22,48 +22,48 @@ impl fmt::Display for LogId {
     }
 }
 
-/// One entry of one group. The log never looks into `kind` and `body`.
+/// One entry of a group. The log does not interpret `kind` or `body`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its name in the group.
+    /// Its id in the group.
     pub id: LogId,
-    /// The caller's own tag.
+    /// A tag defined by the caller.
     pub kind: u8,
-    /// The caller's bytes, at most [`crate::Options::entry_bytes_max`] of them.
+    /// The payload, at most [`crate::Options::entry_bytes_max`] bytes.
     pub body: Bytes,
 }
 
-/// Told how a request ended: `Ok` means that it is durable.
+/// The completion callback of a request. `Ok` means that the request is durable.
 ///
-/// Called once, in the order in which the requests of a group were made, from the writer thread
-/// (or, for a request that was refused at once, from the caller's). It must not block or call the log.
+/// It is called once, in the order of the group's requests, on the writer thread. A request that is rejected
+/// immediately completes on the caller's thread. The callback must not block or call the log.
 pub type Done = Box<dyn FnOnce(Result<(), LogError>) + Send>;
 
-/// What the log knows of a group. `purged <= committed`, and that nothing committed is cut off, are the
-/// caller's business; `purged <= last` is kept here.
+/// The state of a group's log. The log guarantees `purged <= last`. The caller must ensure `purged <= committed` and
+/// must not truncate committed entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupLogState {
-    /// The newest entry that was purged, with everything before it.
+    /// The last purged entry.
     pub purged: Option<LogId>,
-    /// The newest entry, or `purged` when no entry is left.
+    /// The last entry, or `purged` if none is left.
     pub last: Option<LogId>,
     /// The newest vote, as the caller encoded it.
     pub vote: Option<Bytes>,
-    /// The newest commit mark that was saved. It may lag behind what was committed.
+    /// The newest saved commit mark. It may lag behind the actual commit index.
     pub committed: Option<LogId>,
 }
 
-/// A group whose frames were damaged on disk. Nothing of it is served any more.
+/// A group with corrupt frames on disk. The log serves none of its data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Quarantine {
-    /// The group; `None` stands for every group that this log does not know, because the
-    /// damaged place may have held the only trace of it.
+    /// The group. `None` stands for all groups unknown to this log, because the corrupt bytes may have held their only
+    /// frames.
     pub group: Option<GroupId>,
-    /// Name of the damaged file in the log's directory.
+    /// The name of the corrupt file in the log's directory.
     pub file: String,
-    /// Where in the file, in bytes.
+    /// The byte offset in the file.
     pub position: u64,
-    /// What is wrong there.
+    /// What is wrong.
     pub reason: String,
 }
 

@@ -1,4 +1,4 @@
-//! How requests to the log, and opening it, fail.
+//! Errors of requests and of opening the log.
 
 use std::io;
 use std::path::PathBuf;
@@ -7,34 +7,33 @@ use anabranch_types::DATA_LOSS_REMEDY;
 
 use crate::entry::Quarantine;
 
-/// Why a request was not, or not certainly, carried out.
+/// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LogError {
-    /// A write or sync failed: the log is of no more use, the process must exit. Whether
-    /// outstanding requests are on disk is unknown until the next open.
+    /// A write or sync failed. The log is unusable and the process must exit. Whether outstanding requests are durable
+    /// is unknown until the next open.
     #[error("the log is poisoned: {0}")]
     Poisoned(String),
-    /// No room for another segment. Nothing was changed; the same request works after a purge or
-    /// when the disk has room again.
+    /// There is no space for another segment. Nothing was changed. Retry after a purge or when the disk has space.
     #[error("the log is full: {0}")]
     Full(String),
-    /// The bytes on disk are not what was written. Nothing of them is served.
+    /// The bytes on disk differ from what was written. They are not served.
     #[error("{file} is corrupt at byte {position}: {reason}")]
     Corrupt {
         /// Name of the file in the log's directory.
         file: String,
-        /// Where in the file, in bytes.
+        /// The byte offset in the file.
         position: u64,
-        /// What is wrong there.
+        /// What is wrong.
         reason: String,
     },
-    /// The group was found damaged when the log was opened.
+    /// The group was found corrupt when the log was opened.
     #[error("{0}")]
     Quarantined(Box<Quarantine>),
     /// The entries were purged.
     #[error("index {index} is purged; the first available index is {first}")]
     Purged {
-        /// The index that was asked for.
+        /// The requested index.
         index: u64,
         /// The first index that can be read.
         first: u64,
@@ -42,19 +41,19 @@ pub enum LogError {
     /// An entry, vote or request larger than the options allow.
     #[error("{bytes} bytes exceed the limit of {bytes_max}")]
     TooLarge {
-        /// What was asked for.
+        /// The requested size.
         bytes: u64,
-        /// What is allowed.
+        /// The limit.
         bytes_max: u64,
     },
-    /// The disk failed a read.
+    /// A disk read failed.
     #[error("cannot read {file} at byte {position}: {reason}")]
     Unreadable {
         /// Name of the file in the log's directory.
         file: String,
-        /// Where in the file, in bytes.
+        /// The byte offset in the file.
         position: u64,
-        /// What the disk said.
+        /// The I/O error.
         reason: String,
     },
     /// The log was closed.
@@ -62,17 +61,17 @@ pub enum LogError {
     Closed,
 }
 
-/// Why a log could not be opened. Nothing that was durable in it is lost by the attempt.
+/// Why a log could not be opened. A failed attempt loses no durable data.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The disk failed, or has no room for the first segments. A read that fails is never taken for the end of the log.
+    /// The disk failed or has no space for the first segments. A failed read is never treated as the end of the log.
     #[error("cannot {action} {path}")]
     Io {
-        /// What was tried.
+        /// The failed action.
         action: &'static str,
-        /// On which file.
+        /// The file or directory.
         path: PathBuf,
-        /// What the disk said.
+        /// The I/O error.
         #[source]
         source: io::Error,
     },
@@ -83,10 +82,10 @@ pub enum OpenError {
         path: PathBuf,
         /// Its format.
         found: u16,
-        /// The newest format known here.
+        /// The newest format that this build supports.
         known: u16,
     },
-    /// Nothing can be verified: both copies of the only segment's header are damaged.
+    /// No segment has a readable header, so nothing can be verified.
     #[error(
         "{path} has no readable header, nor has any other segment. The file is kept. To recover, \
          {DATA_LOSS_REMEDY}"

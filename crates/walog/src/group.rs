@@ -1,4 +1,4 @@
-//! What is known of one group: its marks and an index of its entries.
+//! The in-memory state of one group: its marks and the index of its entries.
 
 use std::collections::VecDeque;
 
@@ -9,7 +9,7 @@ use crate::entry::{GroupLogState, LogId, Quarantine};
 use crate::format::layout::Location;
 use crate::format::roster::RosterRow;
 
-/// One entry: where it is on disk, and its body as long as it is kept in memory.
+/// An entry's location on disk, and its body while cached.
 #[derive(Debug, Clone)]
 pub(crate) struct Slot {
     pub id: LogId,
@@ -17,13 +17,13 @@ pub(crate) struct Slot {
     /// Where its frame begins.
     pub place: Location,
     pub body_bytes: u32,
-    /// Always there until the frame is durable; later while the cache has room.
+    /// Present until the frame is durable, and afterwards while it is cached.
     pub body: Option<Bytes>,
-    /// Names the slot in the cache.
+    /// The slot's key in the cache.
     pub tick: u64,
 }
 
-/// `purged <= base <= last`; `purged == base` except while the log is read back.
+/// Invariant: `purged <= base <= last`. `purged == base` except during recovery.
 #[derive(Debug, Default)]
 pub(crate) struct Group {
     /// Frames written since the group began.
@@ -34,13 +34,13 @@ pub(crate) struct Group {
     slots: VecDeque<Slot>,
     pub vote: Option<Bytes>,
     pub committed: Option<LogId>,
-    /// The commit mark is newer than what was written of it.
+    /// The commit mark is newer than the one on disk.
     pub commit_unwritten: bool,
     pub quarantine: Option<Quarantine>,
 }
 
 impl Group {
-    /// The group as a roster tells of it: without the entries that lie before the roster.
+    /// Restores a group from its roster row, without the entries before the roster.
     pub(crate) fn from_row(row: &RosterRow) -> Self {
         Self {
             frames: row.frames,
@@ -72,12 +72,12 @@ impl Group {
         self.slots.back().map(|slot| slot.id).or(self.base)
     }
 
-    /// Index of the first entry that is, or would be, left.
+    /// The index of the first entry, or of the next one if there are none.
     pub(crate) fn first_index(&self) -> u64 {
         self.slots.front().map_or_else(|| self.base.map_or(0, |base| base.index + 1), |slot| slot.id.index)
     }
 
-    /// Memory that the index of entries takes, in bytes.
+    /// The memory used by the entry index, in bytes.
     pub(crate) fn index_bytes(&self) -> u64 {
         (self.slots.len() * size_of::<Slot>()) as u64
     }
@@ -106,7 +106,7 @@ impl Group {
         self.slots.push_back(slot);
     }
 
-    /// Why entries after `kept` cannot be cut, if so.
+    /// Returns the reason if truncating after `kept` is invalid.
     pub(crate) fn truncation_error(&self, kept: Option<LogId>) -> Option<String> {
         let below = kept.map(|id| id.index) < self.purged.map(|id| id.index);
         if below || kept < self.purged {
@@ -121,7 +121,7 @@ impl Group {
         }
     }
 
-    /// Cuts the entries after `kept` and hands them back.
+    /// Removes and returns the entries after `kept`.
     pub(crate) fn truncate_after(&mut self, kept: Option<LogId>) -> Vec<Slot> {
         let first_cut = kept.map_or(0, |kept| kept.index + 1);
         if self.last().is_none_or(|last| last.index < first_cut) {
@@ -135,7 +135,7 @@ impl Group {
         cut.into()
     }
 
-    /// Drops the entries up to and with `upto`, which may be beyond the last, and hands them back.
+    /// Removes and returns the entries up to and including `upto`, which may be past the last entry.
     pub(crate) fn purge(&mut self, upto: LogId) -> Vec<Slot> {
         if self.purged.is_some_and(|purged| upto.index <= purged.index) {
             return Vec::new();
@@ -143,7 +143,7 @@ impl Group {
         self.purged = Some(upto);
         let gone = self.slots.iter().take_while(|slot| slot.id.index <= upto.index).count();
         let gone: Vec<Slot> = self.slots.drain(..gone).collect();
-        // Else the group would occupy for ever what the most entries took that it ever had.
+        // Otherwise the index would keep its peak capacity forever.
         if self.slots.capacity() / 4 > self.slots.len() {
             self.slots.shrink_to(2 * self.slots.len());
         }
@@ -153,14 +153,14 @@ impl Group {
         gone
     }
 
-    /// The entries that should be there but are not: (first, last) index.
+    /// The first and last index of the unpurged entries that recovery did not find.
     pub(crate) fn missing(&self) -> Option<(u64, u64)> {
         let base = self.base?;
         let first = self.purged.map_or(0, |purged| purged.index + 1);
         (base.index >= first && Some(base) != self.purged).then_some((first, base.index))
     }
 
-    /// Stops serving the group; its entries no longer count.
+    /// Stops serving the group and drops its entries.
     pub(crate) fn quarantine(&mut self, quarantine: Quarantine) {
         self.slots.clear();
         self.quarantine.get_or_insert(quarantine);
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "does not continue")]
-    fn a_gap_is_a_broken_promise() {
+    fn pushing_an_entry_after_a_gap_panics() {
         group_of(1..4).push(slot(1, 5));
     }
 
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_purge_gives_back_the_memory_of_the_index() {
+    fn a_large_purge_shrinks_the_index() {
         let mut group = group_of(1..10_001);
         assert_eq!(group.purge(LogId { term: 1, index: 9_990 }).len(), 9_990);
         assert!(group.slots.capacity() < 100, "capacity is {} entries", group.slots.capacity());

@@ -15,33 +15,33 @@ use crate::group::{Group, Slot};
 use crate::shared::{Class, Shared};
 use crate::state::State;
 
-/// Largest vote in bytes. Votes are repeated in each segment.
+/// The largest vote, in bytes. Every segment repeats all votes.
 pub const VOTE_BYTES_MAX: u64 = 4096;
 
 /// A cheap handle to one group of a [`crate::Walog`].
 ///
-/// Requests of a group become durable, and are answered, in the order in which they are made.
+/// A group's requests become durable and complete in the order of submission.
 #[derive(Clone)]
 pub struct GroupLog {
     pub(crate) shared: Arc<Shared>,
     pub(crate) group: GroupId,
 }
 
-/// An entry that was found in memory, or where it is on disk.
+/// An entry from memory, or its location on disk.
 enum Found {
     InMemory(Entry),
     OnDisk { slot: Slot, file: Option<Arc<dyn File>> },
 }
 
 impl GroupLog {
-    /// Which group this is.
+    /// The id of the group.
     #[must_use]
     pub fn id(&self) -> GroupId {
         self.group
     }
 
-    /// Why the group must not be used, if so: every request but [`GroupLog::remove`] is refused.
-    /// Ask before [`GroupLog::state`]: what that says of a quarantined group is not to be trusted.
+    /// Returns the quarantine if the group must not be used. Every request except [`GroupLog::remove`] is then
+    /// rejected. Check this before [`GroupLog::state`], which is unreliable for a quarantined group.
     #[must_use]
     pub fn quarantine(&self) -> Option<Quarantine> {
         let state = self.shared.state.lock();
@@ -51,59 +51,56 @@ impl GroupLog {
         }
     }
 
-    /// Where the group's log stands, with what is not durable yet.
+    /// The state of the group's log, including changes that are not durable yet.
     #[must_use]
     pub fn state(&self) -> GroupLogState {
         self.shared.state.lock().groups.get(&self.group).map_or_else(GroupLogState::default, Group::state)
     }
 
-    /// Takes entries; they can be read when this returns and are durable when `done` hears `Ok`.
-    /// Blocks while more than [`crate::Options::queue_bytes_max`] wait, and in the rare case that
-    /// a segment must be prepared first.
+    /// Appends entries. They are readable when this returns, and durable when `done` gets `Ok`. Blocks while more than
+    /// [`crate::Options::queue_bytes_max`] are queued, or in the rare case that a segment must be prepared first.
     ///
-    /// `done` hears [`LogError::Full`], with nothing changed, when there is no room: try again.
+    /// Without space, `done` gets [`LogError::Full`] and nothing changes. The caller may retry.
     ///
     /// # Panics
-    /// When the entries do not continue the group's log: index by one, term not falling.
+    /// If the entries do not continue the group's log. Indexes must be consecutive and terms must not decrease.
     pub fn append(&self, entries: Vec<Entry>, done: Done) {
         self.append_as(Class::Entries, entries, done);
     }
 
-    /// As [`GroupLog::append`], and may enter the reserved segments: for owners that ask
-    /// [`GroupLog::check_space`] before they make new entries, so that what is under way, and the
-    /// few entries that free space, still find room on a full disk.
+    /// Like [`GroupLog::append`], but may use the reserved segments.
+    ///
+    /// For callers that use [`GroupLog::check_space`] before creating entries. Entries already in flight, and the few
+    /// that free space, then still fit on a full disk.
     ///
     /// # Panics
-    /// As [`GroupLog::append`].
+    /// Like [`GroupLog::append`].
     pub fn append_reserved(&self, entries: Vec<Entry>, done: Done) {
         self.append_as(Class::Reserved, entries, done);
     }
 
-    /// Whether [`GroupLog::append_reserved`] of entries with such bodies would block: for room in the
-    /// queue, or because a segment has to be prepared or may turn out not to fit the disk. An async
-    /// caller then makes the call on a thread that may block.
+    /// Whether [`GroupLog::append_reserved`] would block for bodies of these sizes, on the queue or to prepare a
+    /// segment. An async caller should then append on the blocking pool.
     ///
-    /// Cheap, and only as good as the moment: whoever appends in between may change the answer, so an
-    /// append may block after `false`, or not after `true`.
+    /// This is a cheap hint. Concurrent appends can make it wrong in either direction.
     #[must_use]
     pub fn would_wait(&self, body_bytes: impl Iterator<Item = u64>) -> bool {
         self.shared.would_wait(Class::Reserved, body_bytes)
     }
 
-    /// Whether new entries should be made now.
+    /// Checks whether the caller should create new entries.
     ///
     /// # Errors
-    /// [`LogError::Full`] from the moment on at which no further segment can be prepared: what is
-    /// left of the newest one and the reserve are for entries under way. `Poisoned` and `Closed`.
+    /// [`LogError::Full`] as soon as no further segment can be prepared. The rest of the head segment and the reserve
+    /// are for entries in flight. Also `Poisoned` and `Closed`.
     pub fn check_space(&self) -> Result<(), LogError> {
         let state = self.shared.state.lock();
         state.usable()?;
         state.full.clone().map_or(Ok(()), |reason| Err(LogError::Full(reason)))
     }
 
-    /// Whether so much of the log is kept that owners should give up what they keep for others' sake
-    /// only: more than half of [`crate::Options::quota_bytes`], or so many entries that their index takes more than
-    /// [`crate::Options::index_bytes`], over all groups; or the log is full.
+    /// Whether callers should purge the entries that they keep only for other replicas. True if the log is full, uses
+    /// more than half of [`crate::Options::quota_bytes`], or has an index larger than [`crate::Options::index_bytes`].
     #[must_use]
     pub fn is_under_pressure(&self) -> bool {
         let state = self.shared.state.lock();
@@ -111,17 +108,16 @@ impl GroupLog {
         state.full.is_some() || state.kept_bytes() > kept_bytes_max || state.index_bytes() > index_bytes_max
     }
 
-    /// Whether so much of the log is kept that owners should give up what spares others a little work:
-    /// more than [`crate::Options::long_bytes`] over all groups, or it is crowded.
+    /// Whether callers should purge kept entries when that is cheap. True if the log exceeds
+    /// [`crate::Options::long_bytes`] or is under pressure.
     #[must_use]
     pub fn is_long(&self) -> bool {
         let long_bytes = self.shared.options.long_bytes;
         self.is_under_pressure() || self.shared.state.lock().kept_bytes() > long_bytes
     }
 
-    /// Whether the disk hangs: for two seconds it has finished nothing of what waits, of whatever group, and told
-    /// of no error. `now` is time since the node started. To be asked now and then: what is seen is compared with
-    /// what was seen before.
+    /// Whether the disk has had pending writes of any group for two seconds without completing or failing one. `now` is
+    /// monotonic time. Call it periodically: each call compares with earlier ones.
     #[must_use]
     pub fn hangs(&self, now: Duration) -> bool {
         self.shared.state.lock().hangs(now)
@@ -146,21 +142,21 @@ impl GroupLog {
         });
     }
 
-    /// Makes the entries after `last_kept` void; without it, all of them.
+    /// Removes the entries after `last_kept`, or all entries for `None`.
     ///
     /// # Panics
-    /// When `last_kept` is below the purge mark, or names an entry that is not in the log.
+    /// If `last_kept` is below the purge mark or differs from the entry at its index.
     pub fn truncate_after(&self, last_kept: Option<LogId>, done: Done) {
         self.admitted(Class::Control, &[0], done, |state, done| state.truncate_after(self.group, last_kept, done));
     }
 
-    /// Gives up the entries up to and with `upto`. Beyond the last entry, the log goes on after `upto`.
-    /// A mark that is not newer than the last one changes nothing.
+    /// Purges the entries up to and including `upto`. If `upto` is past the last entry, the log continues after it. A
+    /// mark at or below the current one changes nothing.
     pub fn purge(&self, upto: LogId, done: Done) {
         self.admitted(Class::Control, &[0], done, |state, done| state.purge(self.group, upto, done));
     }
 
-    /// Replaces the group's vote; at most [`VOTE_BYTES_MAX`] bytes.
+    /// Replaces the group's vote. The limit is [`VOTE_BYTES_MAX`] bytes.
     pub fn save_vote(&self, vote: Bytes, done: Done) {
         let bytes = vote.len() as u64;
         if bytes > VOTE_BYTES_MAX {
@@ -169,9 +165,11 @@ impl GroupLog {
         self.admitted(Class::Control, &[bytes], done, |state, done| state.save_vote(self.group, vote, done));
     }
 
-    /// Notes how far the group has committed. Rides with the next batch and causes none, so it may
-    /// be lost in a crash: what is read back is this mark or an older one. One beyond the last entry is left out:
-    /// openraft also commits what a full log has just refused, and could not apply it at the next start.
+    /// Records the group's commit index. It is written with the next batch and does not trigger one, so recovery may
+    /// return an older mark.
+    ///
+    /// A mark past the last entry is ignored. openraft also commits entries that a full log has just rejected, and it
+    /// could not apply them at the next start.
     pub fn save_committed(&self, id: LogId) {
         let mut state = self.shared.state.lock();
         if let Ok(group) = state.group_mut(self.group)
@@ -183,8 +181,8 @@ impl GroupLog {
         }
     }
 
-    /// Forgets the group with all its marks, also when it is quarantined: call it when the replica
-    /// has been replaced. The group's number may then begin anew. Quarantined files stay.
+    /// Removes the group and its marks, even if it is quarantined. Call it once the replica has been replaced. The
+    /// group id can then be reused. Quarantined files stay on disk.
     pub fn remove(&self, done: Done) {
         let admitted = self.shared.admit(Class::Control, &[0], |state| {
             state.groups.entry(self.group).or_default();
@@ -209,12 +207,12 @@ impl GroupLog {
         }
     }
 
-    /// Entries of `indexes` in order, as many as fit `bytes_max` bytes of bodies but at least one
-    /// if there is one. Beyond the last entry there is nothing, which is no error.
+    /// Reads the entries in `indexes`, up to `bytes_max` of bodies but at least one. Indexes past the last entry are
+    /// ignored.
     ///
     /// # Errors
-    /// [`LogError::Purged`] when the range begins before the first entry; [`LogError::Corrupt`]
-    /// when the disk does not hold what was written; `Quarantined`, `Poisoned`, `Unreadable`.
+    /// [`LogError::Purged`] if the range starts before the first entry. [`LogError::Corrupt`] if the disk returns other
+    /// bytes than were written. Also `Quarantined`, `Poisoned` and `Unreadable`.
     pub fn read(&self, indexes: Range<u64>, bytes_max: u64) -> Result<Vec<Entry>, LogError> {
         let found = self.find(indexes, bytes_max)?;
         let mut entries = Vec::with_capacity(found.len());
@@ -227,11 +225,11 @@ impl GroupLog {
         Ok(entries)
     }
 
-    /// As [`GroupLog::read`], but without the disk: none when one of the entries is not in memory. An async
-    /// caller then reads on a thread that may block.
+    /// Like [`GroupLog::read`], but returns `None` instead of reading the disk. An async caller should then read on the
+    /// blocking pool.
     ///
     /// # Errors
-    /// As [`GroupLog::read`].
+    /// Those of [`GroupLog::read`].
     pub fn read_cached(&self, indexes: Range<u64>, bytes_max: u64) -> Result<Option<Vec<Entry>>, LogError> {
         let found = self.find(indexes, bytes_max)?.into_iter();
         let cached = found.map(|found| match found {
@@ -296,7 +294,7 @@ impl GroupLog {
         }
     }
 
-    /// The segment may have been recycled while it was read, which is no damage.
+    /// A segment may be recycled during a read. That means the entry was purged, not corrupted.
     fn purged_or(&self, slot: &Slot, corrupt: LogError) -> LogError {
         let state = self.shared.state.lock();
         let group = state.groups.get(&self.group);

@@ -1,9 +1,15 @@
-//! The shared log: all replicas on a disk append to one segmented, checksummed log (D3).
+//! The shared write-ahead log: all replicas on a disk append to one segmented, checksummed log (D3).
 //!
-//! One writer makes everything that waits durable with one write and one sync, then answers in
-//! order. What was answered survives crashes and torn writes; what is damaged is found, kept
-//! aside and never served. The log knows nothing of consensus: entries are opaque.
-//! docs/internals/adr/0001-shared-log.md says why, docs/internals/formats/walog.md gives the bytes.
+//! A single writer makes all pending requests durable with one write and one sync, then completes them in order.
+//! Completed requests survive crashes and torn writes. Corrupt data is detected, quarantined and never served. The log
+//! knows nothing about consensus, and entries are opaque.
+//!
+//! A *frame* is one change to one group, and a *batch* is the frames of one write. A *roster* at the start of each
+//! segment repeats the state of every group. A batch is *confirmed* once a later batch shows that it was synced, and a
+//! *witness* is an empty batch written for that purpose.
+//!
+//! Start with [`Walog`] and [`GroupLog`], then read `state.rs`, `writer.rs` and `recovery.rs`. The design is in
+//! docs/internals/adr/0001-shared-log.md and the format in docs/internals/formats/walog.md.
 
 mod cache;
 mod config;

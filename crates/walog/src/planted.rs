@@ -1,20 +1,18 @@
-//! Mistakes on purpose: the crash simulation must find each of them.
+//! Deliberate bugs that the crash simulation must find.
 
-/// One mistake, switched on by [`crate::Options::planted`] in tests.
+/// A bug that tests enable with [`crate::Options::planted`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bug {
-    /// Requests are answered when they are written, before they are synced.
+    /// Requests complete after the write but before the sync.
     AckBeforeSync,
-    /// Damage in the middle is taken for the end of the log.
+    /// Corruption in the middle is treated as the end of the log.
     StopAtCorruption,
-    /// The torn end of the log is taken for damage.
+    /// A torn tail is treated as corruption.
     DistrustTornTail,
-    /// A failed sync is tried again and believed.
+    /// A failed sync is retried and its success is trusted.
     RetryFailedSync,
-    /// Neither the segment's number nor the batch's ordinal is checked, so what a recycled file
-    /// held before passes for new.
+    /// Segment numbers and batch ordinals are not checked, so stale frames in a recycled file are accepted.
     AcceptRecycledFrames,
-    /// The last batch is taken for durable because it can be read, though the kernel may have
-    /// forgotten to write it.
+    /// The last batch is assumed durable because it is readable, although it may exist only in the page cache.
     TrustWhatIsRead,
 }

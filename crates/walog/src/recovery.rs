@@ -1,8 +1,7 @@
-//! Reads a log back: what every group holds, where the log ends, and what cannot be trusted.
+//! Recovery: reads the log to find each group's entries, the end of the log, and any corruption.
 //!
-//! Before anything is appended the last batch is written again, a torn tail is overwritten with
-//! zeros, and both are synced. Damage anywhere else costs the groups that it may have touched, never
-//! the others, and nothing is deleted.
+//! Before anything is appended, recovery rewrites the last batch, zeroes a torn tail and syncs both. Corruption
+//! anywhere else quarantines only the groups that it may have affected. No log data is deleted.
 
 mod replay;
 mod scan;
@@ -34,12 +33,12 @@ pub(crate) struct Recovered {
     pub segments: BTreeMap<u64, Segment>,
     pub spares: BTreeSet<u64>,
     pub cursor: Cursor,
-    /// Number of the newest segment that was ever made.
+    /// The highest segment number ever used.
     pub head: u64,
     pub head_file: Option<Arc<dyn File>>,
     pub next_batch: u64,
     pub durable: Location,
-    /// The newest segment whose roster is proven by a batch behind it; 0 after damage.
+    /// The newest segment whose roster is confirmed by a later batch. 0 after corruption.
     pub confirmed_segment: u64,
     pub salt: u64,
 }
@@ -50,7 +49,7 @@ struct Found {
     header: Option<SegmentHeader>,
 }
 
-/// The newest batch, with the zeros behind it: nothing on the disk proves that it was synced.
+/// The last batch with its padding. Nothing on disk confirms that it was synced.
 struct LastBatch {
     position: u64,
     bytes: Vec<u8>,
@@ -62,7 +61,7 @@ struct Recovery<'a> {
     options: &'a Options,
 }
 
-/// Reads the log in `dir`, which is made if it is not there.
+/// Reads the log in `dir`, creating the directory if necessary.
 pub(crate) fn recover(fs: &dyn Fs, dir: &Path, options: &Options) -> Result<Recovered, OpenError> {
     Recovery { fs, dir, options }.run()
 }
@@ -81,7 +80,7 @@ impl Recovery<'_> {
         let salt = found.values().find_map(|found| found.header.map(|header| header.salt));
         let salt = salt.ok_or_else(|| OpenError::NoHeader { path: self.path(FileName::Segment(last)) })?;
         for found in found.values_mut() {
-            // The header of another log says nothing about this one.
+            // Ignore headers that belong to another log.
             found.header = found.header.filter(|header| header.salt == salt);
         }
         self.replay(found, spares, salt, last_quarantined.max(last))
@@ -103,8 +102,7 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Segments, usable spares, and the highest number that was set aside. Leftovers of an
-    /// unfinished preparation go.
+    /// Returns the segments, the usable spares and the highest quarantined number. Removes unusable spares.
     fn list(&self) -> Result<(BTreeSet<u64>, BTreeSet<u64>, u64), OpenError> {
         let (mut numbers, mut spares, mut last_quarantined) = (BTreeSet::new(), BTreeSet::new(), 0);
         for name in self.io("list", self.dir.to_owned(), self.fs.list(self.dir))? {
@@ -197,7 +195,7 @@ impl Recovery<'_> {
         }
         let tail = &found[&end.segment];
         let segment_bytes = tail.header.map_or(tail.bytes, |header| header.segment_bytes);
-        // A verdict on damage has to be durable and proven before anything goes.
+        // After corruption, no segment may be recycled until the quarantine is durable and confirmed.
         let confirmed_segment = match &last_batch {
             _ if any_corruption => 0,
             Some(batch) if batch.position > SEGMENT_START => end.segment,
@@ -211,7 +209,7 @@ impl Recovery<'_> {
         for slot in replayed.groups.values().flat_map(Group::slots) {
             segments.get_mut(&slot.place.segment).expect("a slot was read from a segment").live += 1;
         }
-        // After damage the next frame begins a segment, whose roster makes the verdict last.
+        // After corruption, the next frame starts a new segment, whose roster records the quarantine.
         let segment_bytes = if any_corruption { 0 } else { segment_bytes };
         Ok(Recovered {
             groups: replayed.groups,
@@ -245,23 +243,22 @@ impl Recovery<'_> {
         let planted_bugs = self.planted_bugs();
         let image = SegmentImage { bytes: &bytes, is_cut, number, checksummer, first_batch, end_ordinal, planted_bugs };
         let scanned = image.scan(expected, replay);
-        // A later segment was begun only when the batches of this one were synced.
-        // One that was cut short stays so: its length proves the damage until the verdict is durable.
+        // If a later segment exists, this one's batches were synced. A truncated segment is not rewritten, because its
+        // length is the evidence of corruption until the quarantine is durable.
         let is_whole = !is_cut && scanned.end <= found.bytes;
         let last = scanned.last_batch.filter(|_| end_ordinal.is_none() && is_whole);
         let last = last.map(|at| LastBatch { position: at, bytes: bytes[at as usize..scanned.end as usize].to_vec() });
         Ok((scanned, last))
     }
 
-    /// Makes the newest segment durable as it was read: what follows claims that it is.
+    /// Makes the newest segment durable as it was read, since later batches will confirm it.
     ///
-    /// What was read may be in the page cache only, and even be clean there: after a failed sync the
-    /// kernel forgets what it could not write, and a process that starts again on the same machine
-    /// reads it, syncs nothing, and loses it at the next power cut. So the last batch is written
-    /// again; all before it were synced before it was written. The bytes are the same, so a write
-    /// that is torn here harms nothing. What lies behind is overwritten with zeros, unless damage was
-    /// found: then nothing will be written there, and it may be all that proves the damage until the
-    /// verdict is durable.
+    /// After a failed sync, the kernel marks the unwritten pages clean. A restarted process can read them, but a sync
+    /// does not write them and a power cut loses them. The last batch is therefore rewritten; all earlier batches were
+    /// synced before it. The bytes are identical, so a torn write here is harmless.
+    ///
+    /// The rest of the segment is zeroed, unless corruption was found. In that case nothing more is written to the
+    /// segment, and its tail may be the only evidence until the quarantine is durable.
     fn rewrite_tail(
         &self,
         end: Location,
@@ -287,7 +284,7 @@ impl Recovery<'_> {
         self.io("sync", path, tail.file.sync_data())
     }
 
-    /// Always false in earnest.
+    /// False unless the bug is planted.
     fn trusts_what_is_read(&self) -> bool {
         #[cfg(feature = "planted-bugs")]
         return self.options.planted == Some(crate::planted::Bug::TrustWhatIsRead);

@@ -1,4 +1,4 @@
-//! What all handles of a log and its writer share. Lock order: `disk`, then `state`.
+//! State shared by the log's handles and its writer. Lock order: `disk`, then `state`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use crate::format::layout::{Location, SEGMENT_START};
 use crate::group::Group;
 use crate::state::{Batch, Completion, State};
 
-/// Buffers of written batches that are kept: one is filled while the other is written.
+/// Batch buffers kept for reuse. One is filled while the other is written.
 const BUFFERS_KEPT: usize = 2;
 
 pub(crate) struct Shared {
     pub state: Mutex<State>,
     pub disk: Mutex<Disk>,
-    /// Something waits to be written, or the log is closing.
+    /// Signalled when a batch is pending or the log is closing.
     pub work: Condvar,
-    /// Something was written: there is room in the queue.
+    /// Signalled when a batch was written, which frees queue space.
     pub queue_space: Condvar,
     /// A thread drains the queue, so appends may wait for it.
     pub threaded: bool,
@@ -30,22 +30,22 @@ pub(crate) struct Shared {
     pub dir: PathBuf,
 }
 
-/// Who may enter the reserved segments.
+/// The class of a request, which decides how much of the reserve it may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Class {
-    /// Entries: they stop when only the reserve is left.
+    /// New entries. They may not use the reserve.
     Entries,
-    /// Entries that were let in before: they wait for room in the queue and may use the reserve,
-    /// but for its last segment, so that what frees space can always be noted.
+    /// Entries that were already admitted. They may use the reserve except for its last segment, which is kept for
+    /// requests that free space.
     Reserved,
-    /// Votes, truncations, purges, removals, and witnesses, without which a purge frees nothing. When
-    /// the reserve is used up they go beyond the quota and into the room that is kept free on the
-    /// disk: they alone can bring the log back below. They never wait for the queue.
+    /// Votes, truncations, purges, removals, and the witnesses that confirm a purge. They never wait for the queue.
+    /// Once the reserve is used up, they may exceed the quota and use the space kept free, because only they can shrink
+    /// the log.
     Control,
 }
 
 impl Class {
-    /// Spares that stay for the classes below.
+    /// The spares that this class must leave unused.
     fn reserve(self, options: &Options) -> usize {
         match self {
             Self::Entries => options.reserved_segments as usize,
@@ -54,7 +54,7 @@ impl Class {
         }
     }
 
-    /// What bounds the segments that are begun for the class, beside the size of the disk.
+    /// The limits on creating a segment for this class.
     fn bounds(self, state: &State) -> Bounds {
         let (quota_bytes, keep_free_bytes) = (state.options.quota_bytes, state.keep_free_bytes());
         match self {
@@ -72,10 +72,10 @@ impl Class {
 }
 
 impl Shared {
-    /// The state, once there is room for frames with such bodies; `prepare` makes the group known.
+    /// Locks the state once there is space for frames with these body sizes. `prepare` registers the group.
     ///
     /// # Errors
-    /// `Full` when no segment can be prepared; `Poisoned` and `Closed`; what `prepare` says.
+    /// `Full` if no segment can be prepared, `Poisoned`, `Closed`, or the error of `prepare`.
     pub(crate) fn admit(
         &self,
         class: Class,
@@ -106,7 +106,7 @@ impl Shared {
         }
     }
 
-    /// Whether [`Shared::admit`] would block now. No promise: others are let in meanwhile.
+    /// Whether [`Shared::admit`] would block now. Concurrent requests may change the result.
     pub(crate) fn would_wait(&self, class: Class, body_bytes: impl Iterator<Item = u64>) -> bool {
         let state = self.state.lock();
         if state.usable().is_err() {
@@ -116,7 +116,7 @@ impl Shared {
         queued || !state.has_space(class, state.rolls_for(body_bytes))
     }
 
-    /// Prepares a spare for `class` and notes the outcome.
+    /// Prepares a spare for `class` and records the outcome.
     pub(crate) fn prepare_spare(&self, disk: &mut Disk, class: Class) -> Result<Prepared, DiskError> {
         let (used_bytes, bounds) = {
             let state = self.state.lock();
@@ -126,27 +126,27 @@ impl Shared {
         let mut state = self.state.lock();
         match &prepared {
             Prepared::Ready => state.gained_spare(),
-            // Spares may have become ready while this waited for the disk. Then nothing prepares another one, which
-            // would show that there is room again.
+            // A spare may have become ready while this waited for the disk lock. Do not set `full` then, because no
+            // later preparation would clear it.
             Prepared::Full(reason) => state.full = (!state.has_spare_for_entries()).then(|| reason.clone()),
         }
         Ok(prepared)
     }
 
-    /// Notes that the batch is durable; its requests are to be answered, in order.
+    /// Marks the batch as durable and returns its completions in order.
     pub(crate) fn finish(&self, batch: Batch, file: Arc<dyn File>) -> Vec<Completion> {
         let completions = self.state.lock().finish(batch, file);
         self.queue_space.notify_all();
         completions
     }
 
-    /// As [`Shared::poison`], when the writer panicked.
+    /// Poisons the log after a panic in the writer.
     pub(crate) fn poison_after_panic(&self, incomplete: Vec<Completion>) {
         let source = std::io::Error::other("the writer panicked");
         self.poison(&DiskError { action: "write", path: self.dir.clone(), source }, incomplete);
     }
 
-    /// Ends the log's life: every request that waits, and every later one, fails.
+    /// Fails every pending and future request.
     pub(crate) fn poison(&self, error: &DiskError, incomplete: Vec<Completion>) -> LogError {
         let reason = error.to_string();
         let (first, waiting) = {
@@ -170,7 +170,7 @@ impl Shared {
         failed
     }
 
-    /// Refuses what no empty segment could take.
+    /// Rejects bodies larger than the entry limit.
     pub(crate) fn check_size(&self, body_bytes: &[u64]) -> Result<(), LogError> {
         let bytes_max = self.options.entry_bytes_max;
         match body_bytes.iter().find(|bytes| frame_bytes(**bytes) > frame_bytes(bytes_max)) {
@@ -181,7 +181,7 @@ impl Shared {
 }
 
 impl State {
-    /// Whether the log still takes requests.
+    /// Checks that the log still accepts requests.
     pub(crate) fn usable(&self) -> Result<(), LogError> {
         match (&self.poisoned, self.closed || self.closing) {
             (Some(reason), _) => Err(LogError::Poisoned(reason.clone())),
@@ -197,7 +197,7 @@ impl State {
         }
         match class {
             Class::Entries => false,
-            // Else they would fill the segments that purges begin on a full disk.
+            // Otherwise they would fill the segments created for purges on a full disk.
             Class::Reserved => rolls == 0 && self.full.is_none(),
             Class::Control => rolls == 0,
         }
@@ -208,12 +208,12 @@ impl State {
         self.segments.values().map(|segment| segment.bytes).sum()
     }
 
-    /// Memory that the index of all groups' entries takes, in bytes.
+    /// The memory used by the entry indexes of all groups, in bytes.
     pub(crate) fn index_bytes(&self) -> u64 {
         self.groups.values().map(Group::index_bytes).sum()
     }
 
-    /// Bytes of the disk that no new segment may take.
+    /// The disk space that new segments must leave free.
     pub(crate) fn keep_free_bytes(&self) -> u64 {
         self.options.keep_free_bytes + self.groups.len() as u64 * self.options.keep_free_bytes_per_group
     }
@@ -225,7 +225,7 @@ impl State {
         }
     }
 
-    /// Whether a spare is ready beside the reserve.
+    /// Whether a spare is ready in addition to the reserve.
     fn has_spare_for_entries(&self) -> bool {
         self.spares_ready > self.options.reserved_segments as usize
     }
@@ -253,7 +253,7 @@ impl State {
         completions
     }
 
-    /// Entries that the last durable batch gave up no longer count.
+    /// Subtracts the entries released by the last durable batch from their segments' live counts.
     pub(crate) fn release(&mut self) {
         for (number, count) in std::mem::take(&mut self.released_unconfirmed) {
             let segment = self.segments.get_mut(&number).expect("a segment with live entries stays");

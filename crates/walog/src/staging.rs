@@ -1,4 +1,4 @@
-//! Memory for writes that go past the page cache.
+//! An aligned buffer for direct I/O.
 
 use std::io;
 
@@ -6,14 +6,14 @@ use anabranch_runtime::fs::File;
 
 use crate::format::layout::BLOCK_BYTES;
 
-/// How much of a batch is handed to the disk at a time: the kernel waits for each piece.
+/// The size of one direct write. The kernel completes each before the next starts.
 const STAGING_BYTES: usize = 4 << 20;
 
-/// Memory that begins at a block's boundary, for writes that go past the page cache.
+/// A block-aligned buffer for writes that bypass the page cache.
 ///
-/// The copy into it replaces the copy into the page cache. Bytes of the log are read again only by
-/// a replica that lags behind the entry cache, and a page of a large folio that is dirtied again
-/// and again is written, and counted, many times.
+/// Copying into it replaces the copy into the page cache, which would be of little use: only a replica that lags behind
+/// the entry cache reads the log. With the page cache, a repeatedly dirtied large folio is also written and accounted
+/// many times.
 pub(crate) struct Staging {
     memory: Vec<u8>,
     start: usize,
@@ -22,12 +22,12 @@ pub(crate) struct Staging {
 impl Staging {
     pub(crate) fn new() -> Self {
         let memory = vec![0; STAGING_BYTES + BLOCK_BYTES as usize];
-        // Where no such place can be told, the file system copies: slower, not wrong.
+        // If alignment fails, writes use the page cache, which is slower but correct.
         let start = memory.as_ptr().align_offset(BLOCK_BYTES as usize).min(BLOCK_BYTES as usize);
         Self { memory, start }
     }
 
-    /// Writes `bytes` at `position`, as large pieces as the memory takes.
+    /// Writes `bytes` at `position`, one buffer at a time.
     pub(crate) fn write(&mut self, file: &dyn File, position: u64, bytes: &[u8]) -> io::Result<()> {
         let mut at = position;
         for piece in bytes.chunks(STAGING_BYTES) {

@@ -1,7 +1,7 @@
-//! The log in memory: groups, what waits to be written, and which segments are still needed.
+//! The log's in-memory state: groups, pending batches and live segments. Does no I/O.
 //!
-//! A request changes the groups and is encoded into the batch that waits, at its final place, in
-//! one step under one lock; so the order of requests is the order of frames. Nothing here does I/O.
+//! Under one lock, a request updates its group and is encoded into the pending batch at its final location. The order
+//! of frames is therefore the order of requests.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -29,68 +29,66 @@ use crate::stats::Counters;
 pub(crate) struct Batch {
     pub ordinal: u64,
     pub place: Location,
-    /// Room for the header, then frames.
+    /// Space for the header, followed by the frames.
     pub buffer: Vec<u8>,
     pub frames: u32,
     pub completions: Vec<Completion>,
 }
 
-/// What happens when the batch with a request's last frame is durable.
+/// What to do once the batch with a request's last frame is durable.
 pub(crate) struct Completion {
     pub done: Option<Done>,
-    /// Segments, and how many entries in each are no longer needed.
+    /// The number of entries that the request releases, by segment.
     pub released: BTreeMap<u64, u64>,
 }
 
 pub(crate) struct Segment {
-    /// There once the segment exists on disk.
+    /// Set once the segment exists on disk.
     pub file: Option<Arc<dyn File>>,
     pub bytes: u64,
-    /// Entries in it that are durably needed.
+    /// The number of its entries that are not durably released.
     pub live: u64,
-    /// Damaged, or holds frames of a quarantined group: it is set aside, never reused.
+    /// The segment is corrupt or holds frames of a quarantined group. It is quarantined instead of reused.
     pub keep: bool,
-    /// Its roster is damaged: it can be read only together with the segment before it.
+    /// Its roster is corrupt, so it can be read only together with the previous segment.
     pub rosterless: bool,
 }
 
 pub(crate) struct State {
     pub groups: BTreeMap<GroupId, Group>,
-    /// Set when groups may have existed that no frame tells of any more.
+    /// Set if corruption may have destroyed every frame of some group.
     pub unknown: Option<Quarantine>,
     pub segments: BTreeMap<u64, Segment>,
-    /// Number of the newest segment, on disk or still to be made.
+    /// The number of the newest segment, which may not exist on disk yet.
     pub head: u64,
     pub cursor: Cursor,
     pub pending: VecDeque<Batch>,
-    /// Bytes in `pending` and in what is being written.
+    /// Bytes in `pending` and in the batches being written.
     pub queued_bytes: u64,
     pub next_batch: u64,
     /// The last batch that is durable.
     pub synced: u64,
     /// End of that batch.
     pub durable: Location,
-    /// The newest segment whose roster is durable and proven so by a durable batch behind it. Only
-    /// segments before it are recycled: else damage to that roster could pass for a torn write
-    /// and take with it what the recycled segments said.
+    /// The newest segment whose roster is confirmed by a later durable batch. Only earlier segments are recycled.
+    /// Otherwise corruption of that roster would look like a torn write and lose the state of the recycled segments.
     pub confirmed_segment: u64,
-    /// Segments, and how many entries in each the last durable batch gave up. They count until a
-    /// later batch proves it: else damage to it could pass for a torn write and take the purge, and
-    /// the entries would be neither there nor given up.
+    /// Entries released by the last durable batch, by segment. They stay live until a later batch confirms it.
+    /// Otherwise corruption of that batch would look like a torn write and lose the purge after its entries are gone.
     pub released_unconfirmed: BTreeMap<u64, u64>,
     pub spares_ready: usize,
-    /// The disk is short of room: nothing beyond the reserve is kept for reuse.
+    /// The disk is low on space, so spares beyond the reserve are deleted.
     pub low_on_space: bool,
-    /// Why no further segment can be prepared, while that is so and none is ready for entries.
+    /// The reason, while no segment can be prepared and none is ready for entries.
     pub full: Option<String>,
     pub poisoned: Option<String>,
     pub closing: bool,
     pub closed: bool,
-    /// The last batch holds more than a witness.
+    /// The last batch contains more than a witness and so needs confirmation.
     pub witness_due: bool,
     pub cache: Cache,
     pub counters: Counters,
-    /// None while nothing waits for the disk.
+    /// `None` while no write is pending.
     pub busy: Option<Busy>,
     pub salt: u64,
     pub buffers: Vec<Vec<u8>>,
@@ -102,7 +100,7 @@ impl State {
         checksummer(&self.options, self.salt, segment)
     }
 
-    /// The group, made if it is new.
+    /// Returns the group, creating it if it is new.
     pub(crate) fn group_mut(&mut self, id: GroupId) -> Result<&mut Group, LogError> {
         if let (Some(unknown), false) = (&self.unknown, self.groups.contains_key(&id)) {
             return Err(LogError::Quarantined(Box::new(unknown.clone())));
@@ -123,13 +121,13 @@ impl State {
         }
     }
 
-    /// How many new segments frames with such bodies need.
+    /// The number of new segments needed for frames with these body sizes.
     pub(crate) fn rolls_for(&self, body_bytes: impl Iterator<Item = u64>) -> usize {
         let (mut cursor, sizes) = (self.cursor, self.placement_sizes());
         body_bytes.filter(|bytes| cursor.place(frame_bytes(*bytes), sizes) == Placement::NewSegment).count()
     }
 
-    /// Encodes one frame of `group` behind all others.
+    /// Appends one frame of `group` to the pending batches.
     fn put(&mut self, group: GroupId, kind: FrameKind, id: LogId, body: &[u8]) -> Location {
         match self.cursor.place(frame_bytes(body.len() as u64), self.placement_sizes()) {
             Placement::SameBatch => {}
@@ -199,7 +197,7 @@ impl State {
         self.witness_due = true;
     }
 
-    /// Takes entries that continue the group's log.
+    /// Appends entries that continue the group's log.
     pub(crate) fn append(&mut self, group: GroupId, entries: Vec<Entry>, done: Done) {
         for entry in entries {
             let (id, kind, body_bytes) = (entry.id, entry.kind, entry.body.len() as u32);
@@ -236,7 +234,7 @@ impl State {
         self.complete_with(Some(done), &[]);
     }
 
-    /// Forgets the group, also a quarantined or unknown one; it may begin anew.
+    /// Removes the group, even if it is quarantined or unknown. Its id can then be reused.
     pub(crate) fn remove(&mut self, group: GroupId, done: Done) {
         self.groups.entry(group).or_default();
         self.put(group, FrameKind::Remove, LogId { term: 0, index: 0 }, &[]);
@@ -248,26 +246,26 @@ impl State {
         }
     }
 
-    /// Answers when everything before is durable.
+    /// Completes `done` once all earlier requests are durable.
     pub(crate) fn barrier(&mut self, done: Done) {
         self.witness();
         self.complete_with(Some(done), &[]);
     }
 
-    /// Whether the last batch is to be proven now. While something waits it is not: a witness would get into the
-    /// batch that it is to prove, as when the writer's patience ends just while an entry comes.
+    /// Whether to write a witness now. Not while a batch is pending, as when an entry arrives just as the idle timer
+    /// fires: the witness would join the batch that it should confirm.
     pub(crate) fn wants_witness(&self) -> bool {
         self.witness_due && self.pending.is_empty()
     }
 
-    /// Writes nothing of note; its batch proves that the one before was synced.
+    /// Adds an empty frame, whose batch confirms the previous one.
     pub(crate) fn witness(&mut self) {
         self.put(GroupId(0), FrameKind::Witness, LogId { term: 0, index: 0 }, &[]);
         self.witness_due = false;
     }
 
-    /// The witness that is due, when the log is closed: without it the last batch would have no
-    /// proof for as long as the process is away. False when there is none to write, or no room.
+    /// Adds a witness on close, if one is due and fits. Otherwise the last batch would stay unconfirmed while the
+    /// process is down. Returns whether it added one.
     pub(crate) fn last_witness(&mut self) -> bool {
         let writes = self.witness_due && self.witness_fits();
         if writes {
@@ -276,12 +274,12 @@ impl State {
         writes
     }
 
-    /// Whether a witness finds room without a segment that is still to be prepared.
+    /// Whether a witness fits without preparing a segment.
     pub(crate) fn witness_fits(&self) -> bool {
         self.rolls_for(std::iter::once(0)) <= self.spares_ready
     }
 
-    /// Everything that waits, with the commit marks that ride along.
+    /// Takes the pending batches, after adding unwritten commit marks.
     pub(crate) fn take_pending(&mut self) -> VecDeque<Batch> {
         if self.pending.is_empty() {
             return VecDeque::new();
@@ -297,14 +295,14 @@ impl State {
         for (group, committed) in unwritten {
             let Some(committed) = committed else { continue };
             if self.rolls_for(std::iter::once(0)) > 0 {
-                return; // They ride with the roster of the next segment.
+                return; // The next segment's roster will include them.
             }
             self.put(group, FrameKind::Commit, committed, &[]);
             self.groups.get_mut(&group).expect("it is in the list").commit_unwritten = false;
         }
     }
 
-    /// Drops bodies beyond the cache's bound; one that is not durable yet stays.
+    /// Evicts bodies above the cache limit, except those that are not durable yet.
     pub(crate) fn evict(&mut self) {
         while let Some((tick, kept)) = self.cache.surplus(self.options.cache_bytes) {
             if let Some(slot) = self.groups.get_mut(&kept.group).and_then(|group| group.slot_mut(kept.index)) {
@@ -319,8 +317,8 @@ impl State {
         }
     }
 
-    /// The oldest segment and its bytes, when nothing in it is needed any more, nor in those behind
-    /// it that cannot be read without it.
+    /// Removes the oldest segment if neither it nor a rosterless successor is needed. Returns its number, size and
+    /// disposal.
     pub(crate) fn take_unneeded_segment(&mut self) -> Option<(u64, u64, Disposal)> {
         let needed = |(number, segment): (&u64, &Segment)| segment.live > 0 || *number >= self.confirmed_segment;
         let (number, segment) = self.segments.first_key_value()?;
@@ -339,12 +337,12 @@ impl State {
         Some((number, segment.bytes, disposal))
     }
 
-    /// Whether a spare beyond the reserve is to be given back.
+    /// Whether a spare beyond the reserve should be deleted.
     pub(crate) fn has_surplus_spare(&self) -> bool {
         self.low_on_space && self.spares_ready > self.options.spares_wanted()
     }
 
-    /// Takes a surplus spare off the account; its file is to be removed.
+    /// Removes a surplus spare from the count. The caller deletes its file.
     pub(crate) fn take_surplus_spare(&mut self) -> bool {
         let surplus = self.has_surplus_spare();
         self.spares_ready -= usize::from(surplus);
@@ -362,7 +360,7 @@ impl State {
     }
 }
 
-/// The checksum maker of a segment.
+/// The checksummer of a segment.
 pub(crate) fn checksummer(options: &Options, salt: u64, segment: u64) -> Checksummer {
     #[cfg(feature = "planted-bugs")]
     if options.planted == Some(crate::planted::Bug::AcceptRecycledFrames) {

@@ -1,16 +1,16 @@
-//! What the log tells of itself.
+//! Statistics of the log.
 
 use anabranch_types::GroupId;
 
 /// Whether entries are accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Space {
-    /// There is room, or it can be made.
+    /// The log has space or can prepare a segment.
     Writable,
-    /// No further segment can be prepared: entries are, or will soon be, refused; purges, votes and
-    /// commit marks go on in the reserve.
+    /// No further segment can be prepared. Entries are rejected now or soon. Purges, votes and commit marks use the
+    /// reserve.
     Full {
-        /// What is missing.
+        /// Which limit was reached.
         reason: String,
     },
 }
@@ -22,26 +22,26 @@ pub struct Counters {
     pub syncs: u64,
     /// Frames in them.
     pub frames: u64,
-    /// Entries that were taken.
+    /// Entries appended.
     pub entries: u64,
     /// Bytes written for batches, with padding.
     pub bytes_written: u64,
-    /// Segments that were begun.
+    /// Segments started.
     pub segments_begun: u64,
-    /// Segments whose file was put back among the spares, or removed.
+    /// Segments reused as spares or removed.
     pub segments_recycled: u64,
     /// Entries read from disk instead of memory.
     pub disk_reads: u64,
 }
 
-/// A picture of the log.
+/// The state of the log at one point in time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stats {
     /// Since the log was opened.
     pub counters: Counters,
     /// Segments that are part of the log.
     pub segments: usize,
-    /// Prepared segments that wait for their use.
+    /// Prepared segments that are not in use yet.
     pub spares: usize,
     /// Bytes on disk of segments and spares.
     pub disk_bytes: u64,
@@ -51,7 +51,7 @@ pub struct Stats {
     pub cached_bytes: u64,
     /// Whether entries are accepted.
     pub space: Space,
-    /// Groups with entries in the oldest segment: these keep it from being recycled.
+    /// Groups with entries in the oldest segment, which prevent it from being recycled.
     pub pinning: Vec<GroupId>,
     /// Why the log is poisoned, if it is.
     pub poisoned: Option<String>,

@@ -1,4 +1,4 @@
-//! The handle of a whole log: opening, closing, and what it tells of itself.
+//! The handle of a whole log: opening, closing and statistics.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
@@ -29,11 +29,11 @@ pub struct Walog {
 }
 
 impl Walog {
-    /// Opens the log in `dir`, or makes one, and starts its writer thread. Reads the whole log.
+    /// Opens or creates the log in `dir` and starts its writer thread. Reads the whole log.
     ///
     /// # Errors
-    /// When the disk fails, when the format is newer, or when nothing can be verified. Damage that
-    /// spares some groups is no error: see [`Walog::quarantined`].
+    /// If the disk fails, the format is newer, or no segment has a readable header. Other corruption is not an error;
+    /// see [`Walog::quarantined`].
     pub fn open(fs: Arc<dyn Fs>, dir: &Path, options: Options) -> Result<Walog, OpenError> {
         let (walog, driver) = Self::assemble(fs, dir, options, true)?;
         let thread = std::thread::Builder::new().name("walog-writer".to_owned()).spawn(move || driver.run());
@@ -43,10 +43,10 @@ impl Walog {
         Ok(walog)
     }
 
-    /// As [`Walog::open`], without a thread: the caller drives it. For simulations.
+    /// Like [`Walog::open`], but the caller drives the writer. For simulations.
     ///
     /// # Errors
-    /// As [`Walog::open`].
+    /// Those of [`Walog::open`].
     pub fn open_driven(fs: Arc<dyn Fs>, dir: &Path, options: Options) -> Result<(Walog, Driver), OpenError> {
         Self::assemble(fs, dir, options, false)
     }
@@ -67,7 +67,7 @@ impl Walog {
         Ok((Walog { shared, thread: Arc::new(Mutex::new(None)) }, driver))
     }
 
-    /// The part of one group; a group that was never written to is empty.
+    /// The handle of one group. A group that was never written to is empty.
     #[must_use]
     pub fn group(&self, group: GroupId) -> GroupLog {
         GroupLog { shared: Arc::clone(&self.shared), group }
@@ -79,16 +79,17 @@ impl Walog {
         self.shared.state.lock().groups.keys().copied().collect()
     }
 
-    /// What was found damaged when the log was opened. A group with other replicas is re-added
-    /// under a new replica id and then [`GroupLog::remove`]d here; a group without refuses to open
-    /// and prints the quarantine, which names the files.
+    /// The corruption found when the log was opened.
+    ///
+    /// A replicated group is re-added under a new replica id and then removed here with [`GroupLog::remove`]. An
+    /// unreplicated group fails to open and prints the quarantine, which names the file.
     #[must_use]
     pub fn quarantined(&self) -> Vec<Quarantine> {
         let state = self.shared.state.lock();
         state.groups.values().filter_map(|group| group.quarantine.clone()).chain(state.unknown.clone()).collect()
     }
 
-    /// A picture of the log now.
+    /// The current statistics.
     #[must_use]
     pub fn stats(&self) -> Stats {
         let state = self.shared.state.lock();
@@ -107,38 +108,36 @@ impl Walog {
         }
     }
 
-    /// What the log leaves available on its disk for others, in bytes, with the groups that it has now.
+    /// The disk space that the log leaves free, given its current number of groups.
     #[must_use]
     pub fn keep_free_bytes(&self) -> u64 {
         self.shared.state.lock().keep_free_bytes()
     }
 
-    /// Tells the log whether others are short of room on its disk: then it keeps nothing for reuse
-    /// beyond its reserve, and its writer gives back, soon, what it has kept.
+    /// Sets whether the disk is low on space. If it is, the writer soon deletes all spares beyond the reserve.
     pub fn set_low_on_space(&self, short: bool) {
         let mut state = self.shared.state.lock();
         state.low_on_space = short;
-        // Only then: whoever is woken for nothing starts its wait for room anew.
+        // Wake the writer only if it has work, because a wakeup restarts its retry timer.
         if state.has_surplus_spare() {
             self.shared.work.notify_all();
         }
     }
 
-    /// Makes everything that was taken durable and proves the last batch, then stops the writer.
-    /// Later requests fail.
+    /// Makes all accepted requests durable, confirms the last batch and stops the writer. Later requests fail.
     pub fn close(self) {
         self.shared.state.lock().closing = true;
         self.shared.work.notify_all();
         self.shared.queue_space.notify_all();
         if let Some(thread) = self.thread.lock().take() {
-            // A writer that panicked has poisoned the log and answered everyone already.
+            // A writer that panicked has already poisoned the log and completed all requests.
             let _panicked = thread.join();
         }
     }
 }
 
-/// Writes a witness: it proves what was read back, makes the verdict on damage last, and shows
-/// early that the disk takes writes. A full disk is no reason not to open.
+/// Writes a witness, which confirms the recovered batches, persists any quarantine and checks that the disk accepts
+/// writes. An existing log opens even if the disk is full.
 fn first_batch(shared: &Shared, driver: &mut Driver, fresh: bool) -> Result<(), OpenError> {
     let failed = |reason: String| OpenError::Io {
         action: "write to",

@@ -1,4 +1,4 @@
-//! The one writer: everything that waits, one write, one sync, then the answers.
+//! The single writer: writes all pending requests, syncs once, and then completes them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,29 +9,29 @@ use crate::error::LogError;
 use crate::shared::{Class, Shared};
 use crate::state::{Batch, Completion};
 
-/// How often a full disk is asked again while nothing else happens.
+/// How often an idle writer checks a full disk again.
 const FULL_RETRY: Duration = Duration::from_secs(1);
 
-/// Drives a log that was opened without a thread: for simulations, where the caller decides when
-/// the disk is touched. The writer thread does nothing else.
+/// Runs the writer step by step. Simulations use it to control when the disk is accessed. The writer thread uses the
+/// same steps.
 pub struct Driver {
     pub(crate) shared: Arc<Shared>,
 }
 
-/// What a step of the [`Driver`] came to.
+/// The result of a step of the [`Driver`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// What waited is durable and answered.
+    /// The pending requests are durable and completed.
     Wrote,
-    /// Nothing waited.
+    /// Nothing was pending.
     Idle,
     /// The log is poisoned.
     Stopped,
 }
 
 impl Driver {
-    /// Writes everything that waits: one write and one sync for each segment it goes to (usually
-    /// one) and for each [`crate::Options::batch_bytes_max`]; then recycles what is no longer needed.
+    /// Writes and syncs each pending batch, then recycles unneeded segments. There is usually one batch, unless the
+    /// requests cross a segment boundary or exceed [`crate::Options::batch_bytes_max`].
     pub fn step(&mut self) -> Step {
         let mut disk = self.shared.disk.lock();
         let batches = {
@@ -61,14 +61,13 @@ impl Driver {
         }
     }
 
-    /// What is done when nothing waited for a while: a witness that proves the last batch, and
-    /// preparation of segments.
+    /// Does the idle work: confirms the last batch with a witness and prepares segments.
     pub fn idle(&mut self) -> Step {
         if self.shared.state.lock().wants_witness() {
             match self.shared.admit(Class::Control, &[0], |_| Ok(())) {
-                // Unless something came meanwhile: it proves the last batch, and is to be proven itself.
+                // A request may have arrived in the meantime. Its batch then confirms the last one instead.
                 Ok(mut state) if state.wants_witness() => state.witness(),
-                // What the last batch gave up is freed without: there is no room for the proof.
+                // There is no space for a witness, so release the entries without confirmation.
                 Err(LogError::Full(_)) => self.shared.state.lock().release(),
                 Ok(_) | Err(_) => {}
             }
@@ -87,10 +86,10 @@ impl Driver {
         }
     }
 
-    /// Makes the first batch durable, then answers its requests, in order.
+    /// Makes the first batch durable and then completes its requests in order.
     fn write(&self, disk: &mut Disk, in_progress: &mut InProgress<'_>) -> Result<(), DiskError> {
         let Some(batch) = in_progress.batches.front_mut() else { return Ok(()) };
-        // One span for all groups' requests in it: they share the write and the sync.
+        // One span for the whole batch, since its requests share the write and the sync.
         let bytes = batch.buffer.len();
         let span = tracing::info_span!("walog.sync", batch = batch.ordinal, frames = batch.frames, bytes).entered();
         let file = disk.write(batch)?;
@@ -113,7 +112,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Recycles segments that nothing needs, gives back spares, prepares the next one.
+    /// Recycles unneeded segments, deletes surplus spares and prepares the next spare.
     fn housekeeping(&self, disk: &mut Disk) -> Result<(), DiskError> {
         while let Some((number, bytes, disposal)) = { self.shared.state.lock().take_unneeded_segment() } {
             let spares = disk.spares();
@@ -168,11 +167,11 @@ impl Driver {
     }
 }
 
-/// What was taken to be written and is not answered yet.
+/// Batches taken for writing whose requests have not completed yet.
 struct InProgress<'a> {
     shared: &'a Shared,
     batches: VecDeque<Batch>,
-    /// Of a batch that is durable.
+    /// The remaining completions of a durable batch.
     completions: VecDeque<Completion>,
 }
 
@@ -183,7 +182,7 @@ impl InProgress<'_> {
     }
 }
 
-/// A callback that panics, or a broken invariant, must not leave the others waiting for ever.
+/// A panic in a callback or the writer must not leave other requests waiting forever.
 impl Drop for InProgress<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
@@ -193,7 +192,7 @@ impl Drop for InProgress<'_> {
     }
 }
 
-/// As [`InProgress`], for a panic while nothing is taken.
+/// Poisons the log on a panic while no batch is in progress.
 struct PoisonOnPanic(Arc<Shared>);
 
 impl Drop for PoisonOnPanic {

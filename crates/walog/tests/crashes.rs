@@ -1,8 +1,8 @@
-//! The log under crashes (D3, I1): seeded histories of power cuts, killed processes, torn writes,
-//! failed syncs, full disks and flipped bits on a simulated disk.
+//! Crash tests (D3, I1): seeded runs with power cuts, killed processes, torn writes, failed syncs, full disks and
+//! flipped bits on a simulated disk.
 //!
-//! `ANABRANCH_LOG_SEEDS` sets how many seeds run (500 unless set), `ANABRANCH_LOG_FIRST_SEED` where
-//! to begin: a failure names its seed.
+//! `ANABRANCH_LOG_SEEDS` sets the number of seeds (default 500) and `ANABRANCH_LOG_FIRST_SEED` the first one. A failure
+//! prints its seed.
 #![allow(clippy::print_stdout, reason = "the test prints its fault counts")]
 
 mod crash_harness;
@@ -10,9 +10,9 @@ mod crash_harness;
 use anabranch_walog::Bug;
 use crash_harness::{Kind, Problem, Report, run_seed};
 
-/// A planted bug must show within so many seeds.
+/// A planted bug must be found within this many seeds.
 const SEEDS_FOR_A_BUG: u64 = 200;
-/// Each fault must strike at least once in so many seeds.
+/// Each fault must occur once per this many seeds, on average.
 const SEEDS_FOR_A_FAULT: u64 = 20;
 
 fn number_from_env(name: &str) -> Option<u64> {
@@ -25,7 +25,7 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 #[test]
-fn no_answered_request_is_lost_and_no_damage_is_served() {
+fn no_acknowledged_request_is_lost_and_no_corrupt_data_is_served() {
     let mut sum = Report::default();
     for seed in seeds() {
         sum.add(&run_seed(seed, None).unwrap_or_else(|problem| panic!("{problem}")));
@@ -38,12 +38,12 @@ fn no_answered_request_is_lost_and_no_damage_is_served() {
 }
 
 #[test]
-fn a_seed_run_twice_does_the_same() {
+fn a_seed_is_deterministic() {
     let (first, second) = (run_seed(7, None).expect("sound"), run_seed(7, None).expect("sound"));
     assert_eq!(format!("{first:?}"), format!("{second:?}"));
 }
 
-/// The bug shows, as one of the kinds of problem that it can cause and as nothing else.
+/// Asserts that some seed finds the bug, as one of `kinds`.
 fn is_found(bug: Bug, kinds: &[Kind]) {
     for seed in 0..SEEDS_FOR_A_BUG {
         let run = std::panic::catch_unwind(|| run_seed(seed, Some(bug)));
@@ -69,7 +69,7 @@ fn stopping_at_corruption_is_found() {
 }
 
 #[test]
-fn distrust_of_a_torn_tail_is_found() {
+fn treating_a_torn_tail_as_corruption_is_found() {
     is_found(Bug::DistrustTornTail, &[Kind::FalseAlarm]);
 }
 
@@ -84,6 +84,6 @@ fn an_accepted_frame_of_a_recycled_segment_is_found() {
 }
 
 #[test]
-fn trust_in_what_a_failed_sync_left_in_memory_is_found() {
+fn trusting_the_page_cache_after_a_failed_sync_is_found() {
     is_found(Bug::TrustWhatIsRead, &[Kind::Lost, Kind::FalseAlarm]);
 }

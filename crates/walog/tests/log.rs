@@ -38,7 +38,7 @@ fn entry(index: u64) -> Entry {
     Entry { id: id(index), kind: 3, body: Bytes::from(vec![index as u8; 1000]) }
 }
 
-/// A `Done` and what it will hear.
+/// A completion callback and the receiver of its result.
 fn done() -> (Done, mpsc::Receiver<Result<(), LogError>>) {
     let (sender, receiver) = mpsc::sync_channel(1);
     let done = Box::new(move |result| sender.send(result).expect("the test waits"));
@@ -64,7 +64,7 @@ fn purge(log: &GroupLog, index: u64) -> Result<(), LogError> {
 }
 
 #[test]
-fn everything_answered_is_there_after_reopening() {
+fn everything_acknowledged_is_present_after_reopening() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     let (one, two) = (walog.group(GroupId(1)), walog.group(GroupId(2)));
@@ -99,7 +99,7 @@ fn everything_answered_is_there_after_reopening() {
 }
 
 #[test]
-fn what_is_committed_beyond_the_log_is_not_noted() {
+fn a_commit_mark_past_the_last_entry_is_ignored() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     let (one, two) = (walog.group(GroupId(1)), walog.group(GroupId(2)));
@@ -151,14 +151,14 @@ fn append_at(log: &GroupLog, id: LogId) {
 }
 
 #[test]
-fn a_log_that_is_purged_beyond_its_end_goes_on_there() {
+fn a_log_purged_past_its_end_continues_there() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     let (behind, empty, other) = (walog.group(GroupId(1)), walog.group(GroupId(2)), walog.group(GroupId(3)));
     for index in 0..30 {
         append(&behind, index).expect("append");
     }
-    // As after a snapshot: of a newer term, far beyond what the log holds, or where nothing was.
+    // As after installing a snapshot from a newer term, far past the end of the log.
     let snapshot = LogId { term: 9, index: 5_000 };
     purge_to(&behind, snapshot);
     purge_to(&empty, snapshot);
@@ -201,7 +201,7 @@ fn a_log_that_is_purged_beyond_its_end_goes_on_there() {
 }
 
 #[test]
-fn a_log_is_long_before_it_is_crowded() {
+fn a_log_is_long_before_it_is_under_pressure() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog =
         Walog::open(Arc::new(StdFs), dir.path(), Options { long_bytes: 3 * (64 << 10), ..options() }).expect("open");
@@ -217,7 +217,7 @@ fn a_log_is_long_before_it_is_crowded() {
 }
 
 #[test]
-fn a_log_is_crowded_once_entries_that_are_kept_take_half_of_its_quota() {
+fn a_log_is_under_pressure_at_half_of_its_quota() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     let log = walog.group(GroupId(1));
@@ -237,7 +237,7 @@ fn a_log_is_crowded_once_entries_that_are_kept_take_half_of_its_quota() {
 }
 
 #[test]
-fn a_log_is_crowded_once_the_index_of_its_entries_takes_the_memory_for_it() {
+fn a_log_is_under_pressure_when_its_index_exceeds_the_limit() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog =
         Walog::open(Arc::new(StdFs), dir.path(), Options { index_bytes: 4 << 10, ..options() }).expect("the log opens");
@@ -252,7 +252,7 @@ fn a_log_is_crowded_once_the_index_of_its_entries_takes_the_memory_for_it() {
 }
 
 #[test]
-fn freed_segments_wait_for_reuse_until_the_disk_is_short_of_room() {
+fn freed_segments_are_kept_for_reuse_until_the_disk_is_low_on_space() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let options = Options { spare_bytes_max: 6 * (64 << 10), ..options() };
     let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options).expect("the log opens");
@@ -264,7 +264,7 @@ fn freed_segments_wait_for_reuse_until_the_disk_is_short_of_room() {
     (0..200).for_each(&mut write);
     assert!(walog.stats().segments > 8, "{:?}", walog.stats());
     log.purge(id(199), Box::new(|result| result.expect("purge")));
-    // The batch that proves the purge, and one behind it.
+    // One batch confirms the purge, and one more follows.
     (200..202).for_each(&mut write);
     assert_eq!((walog.stats().segments, walog.stats().spares), (1, 6), "{:?}", walog.stats());
 
@@ -276,7 +276,7 @@ fn freed_segments_wait_for_reuse_until_the_disk_is_short_of_room() {
 }
 
 #[test]
-fn a_segment_is_not_begun_in_the_room_that_others_need() {
+fn no_segment_is_created_in_the_space_kept_free() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options()).expect("the log opens");
     while walog.stats().spares < 3 {
@@ -294,7 +294,7 @@ fn a_segment_is_not_begun_in_the_room_that_others_need() {
 }
 
 #[test]
-fn the_room_that_others_need_grows_with_the_groups() {
+fn the_space_kept_free_grows_with_the_groups() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let options = Options { keep_free_bytes: 10, keep_free_bytes_per_group: 5, ..options() };
     let walog = Walog::open(Arc::new(StdFs), dir.path(), options).expect("the log opens");
@@ -307,7 +307,7 @@ fn the_room_that_others_need_grows_with_the_groups() {
 }
 
 #[test]
-fn purges_and_votes_go_on_in_the_room_kept_free_when_the_reserve_is_used_up() {
+fn purges_and_votes_use_the_space_kept_free_once_the_reserve_is_used_up() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options()).expect("the log opens");
     while walog.stats().spares < 3 {
@@ -321,7 +321,7 @@ fn purges_and_votes_go_on_in_the_room_kept_free_when_the_reserve_is_used_up() {
     while append(&log, index).is_ok() {
         index += 1;
     }
-    // Each is a batch of its own; 48 of them would use up three segments of 15 blocks.
+    // Each vote is its own batch. 48 of them would use up three segments of 15 blocks.
     for nth in 0..100u32 {
         let (voted, result_rx) = done();
         log.save_vote(Bytes::from(nth.to_le_bytes().to_vec()), voted);
@@ -338,7 +338,7 @@ fn purges_and_votes_go_on_in_the_room_kept_free_when_the_reserve_is_used_up() {
 }
 
 #[test]
-fn a_full_log_refuses_entries_takes_purges_and_serves_again() {
+fn a_full_log_rejects_entries_accepts_purges_and_recovers() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog =
         Walog::open(Arc::new(StdFs), dir.path(), Options { quota_bytes: 384 << 10, ..options() }).expect("opens");
@@ -363,7 +363,7 @@ fn a_full_log_refuses_entries_takes_purges_and_serves_again() {
 }
 
 #[test]
-fn entries_that_were_let_in_use_the_reserve_but_leave_its_last_segment_to_purges() {
+fn admitted_entries_use_the_reserve_except_for_its_last_segment() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog =
         Walog::open(Arc::new(StdFs), dir.path(), Options { quota_bytes: 384 << 10, ..options() }).expect("opens");
@@ -392,7 +392,7 @@ fn entries_that_were_let_in_use_the_reserve_but_leave_its_last_segment_to_purges
 }
 
 #[test]
-fn purges_and_votes_go_beyond_the_quota_when_the_reserve_is_used_up_and_it_holds_again_later() {
+fn purges_and_votes_exceed_the_quota_temporarily_once_the_reserve_is_used_up() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let quota_bytes = 384 << 10;
     let walog = Walog::open(Arc::new(StdFs), dir.path(), Options { quota_bytes, ..options() }).expect("opens");
@@ -431,7 +431,7 @@ fn a_purge_beyond_the_end_lets_a_snapshot_take_over() {
 }
 
 #[test]
-fn a_removed_group_is_gone_and_may_begin_anew() {
+fn a_removed_group_is_gone_and_its_id_can_be_reused() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     let log = walog.group(GroupId(1));
@@ -469,7 +469,7 @@ fn requests_that_wait_together_share_a_sync() {
 }
 
 #[test]
-fn a_disk_hangs_that_finishes_nothing_for_two_seconds_and_a_slow_one_does_not() {
+fn a_disk_without_progress_for_two_seconds_hangs_but_a_slow_one_does_not() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options()).expect("the log opens");
     let log = walog.group(GroupId(1));
@@ -484,7 +484,7 @@ fn a_disk_hangs_that_finishes_nothing_for_two_seconds_and_a_slow_one_does_not() 
 
     begin(10);
     assert_eq!([200, 201, 202].map(hangs_at), [false, false, true]);
-    // What others bring meanwhile changes nothing.
+    // New requests do not reset the timer.
     begin(11);
     assert!(hangs_at(203));
     assert_eq!(driver.step(), Step::Wrote);
@@ -492,7 +492,7 @@ fn a_disk_hangs_that_finishes_nothing_for_two_seconds_and_a_slow_one_does_not() 
 }
 
 #[test]
-fn a_closed_log_refuses_everything() {
+fn a_closed_log_rejects_requests() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     let log = walog.group(GroupId(1));
@@ -501,7 +501,7 @@ fn a_closed_log_refuses_everything() {
 }
 
 #[test]
-fn an_entry_beyond_the_bound_is_refused_and_leaves_no_trace() {
+fn an_oversized_entry_is_rejected_and_changes_nothing() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     let log = walog.group(GroupId(1));
@@ -514,7 +514,7 @@ fn an_entry_beyond_the_bound_is_refused_and_leaves_no_trace() {
 }
 
 #[test]
-fn a_newer_format_refuses_to_open_and_names_both() {
+fn a_newer_format_is_rejected_with_both_versions() {
     let dir = tempfile::tempdir().expect("temporary directory");
     open(dir.path()).close();
     let path = dir.path().join("segment-0000000000000001.log");
@@ -529,7 +529,7 @@ fn a_newer_format_refuses_to_open_and_names_both() {
 }
 
 #[test]
-fn files_that_the_log_did_not_name_are_left_alone() {
+fn foreign_files_in_the_directory_are_left_alone() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     append(&walog.group(GroupId(1)), 0).expect("append");
@@ -549,7 +549,7 @@ fn files_that_the_log_did_not_name_are_left_alone() {
 }
 
 #[test]
-fn damage_costs_the_group_it_hit_and_no_other() {
+fn corruption_quarantines_only_the_affected_group() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     let (hit, spared) = (walog.group(GroupId(1)), walog.group(GroupId(2)));
@@ -558,7 +558,7 @@ fn damage_costs_the_group_it_hit_and_no_other() {
     walog.close();
     let path = dir.path().join("segment-0000000000000001.log");
     let mut bytes = std::fs::read(&path).expect("read");
-    // Group 1, an entry, of kind 3: the tail of its frame's header; the body begins 36 bytes later.
+    // These header bytes mean group 1, an entry, kind 3. The body starts 36 bytes later.
     let frame = bytes.windows(6).position(|window| window == [1, 0, 0, 0, 1, 3]).expect("the first entry's frame");
     bytes[frame + 500] ^= 4;
     std::fs::write(&path, bytes).expect("write");
@@ -573,7 +573,7 @@ fn damage_costs_the_group_it_hit_and_no_other() {
     assert!(matches!(hit.read(0..1, 1), Err(LogError::Quarantined(_))));
     assert!(matches!(append(&hit, 1), Err(LogError::Quarantined(_))));
     assert_eq!(spared.read(0..1, 1).expect("read"), vec![entry(0)]);
-    // The verdict stays, and the file is kept when the log moves on.
+    // The quarantine persists, and the file is kept when its segment is retired.
     for index in 1..200 {
         append(&spared, index).expect("append");
         purge(&spared, index - 1).expect("purge");
@@ -591,7 +591,7 @@ fn damage_costs_the_group_it_hit_and_no_other() {
 }
 
 #[test]
-fn a_newest_segment_that_was_cut_short_is_damage_for_good() {
+fn a_truncated_newest_segment_stays_quarantined() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     for index in 0..3 {
@@ -614,11 +614,11 @@ fn a_newest_segment_that_was_cut_short_is_damage_for_good() {
             let walog = open(cut.path());
             let quarantined = walog.quarantined();
             walog.close();
-            // What is missing may have been of any group.
+            // The lost bytes may have belonged to any group.
             assert!(quarantined.iter().any(|q| q.group.is_none()), "{length}, open {time}: {quarantined:?}");
             let read = quarantined.iter().any(|q| q.group == Some(GroupId(1)));
             assert_eq!(read, length >= 8192 + 64 + 48 + 1000, "{length}, open {time}: {quarantined:?}");
-            // Set aside once the verdict is durable, if anything of a group is in it.
+            // The file is renamed once the quarantine is durable, if it holds frames of a group.
             let aside = cut.path().join("quarantined-0000000000000001.log");
             let kept = std::fs::read(&path).or_else(|_| std::fs::read(&aside));
             assert!(!read || kept.is_ok_and(|kept| kept == whole[..length]), "{length}, open {time}");
@@ -627,7 +627,7 @@ fn a_newest_segment_that_was_cut_short_is_damage_for_good() {
 }
 
 #[test]
-fn a_segment_that_was_cut_short_before_another_is_damage() {
+fn a_truncated_older_segment_is_corruption() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = open(dir.path());
     for index in 0..20 {
@@ -652,7 +652,7 @@ fn a_segment_that_was_cut_short_before_another_is_damage() {
     }
 }
 
-/// A log of group 1 with entries of such bodies, each in a batch of its own.
+/// Creates a log of group 1 with bodies of these sizes, one per batch.
 fn log_of(options: Options, sizes: &[usize]) -> tempfile::TempDir {
     let dir = tempfile::tempdir().expect("temporary directory");
     let walog = Walog::open(Arc::new(StdFs), dir.path(), options).expect("the log opens");
@@ -666,7 +666,7 @@ fn log_of(options: Options, sizes: &[usize]) -> tempfile::TempDir {
     dir
 }
 
-/// Opens the log three times: group 1 is quarantined each time, and the bytes of segment `number` stay.
+/// Opens the log three times, and asserts that group 1 is quarantined and segment `number` is unchanged.
 fn assert_stays_quarantined(dir: &Path, number: u64) {
     let path = dir.join(format!("segment-{number:016x}.log"));
     let bytes = std::fs::read(&path).expect("read");
@@ -680,8 +680,8 @@ fn assert_stays_quarantined(dir: &Path, number: u64) {
 }
 
 #[test]
-fn a_segment_of_another_past_is_a_contradiction_for_good() {
-    // One log has ten batches in its first segment, the other began its second one after four.
+fn a_segment_from_another_history_stays_quarantined() {
+    // One log has ten batches in its first segment. The other starts its second segment after four.
     let (ours, other) = (log_of(options(), &[1000; 10]), log_of(options(), &[16_000; 5]));
     let name = "segment-0000000000000002.log";
     std::fs::copy(other.path().join(name), ours.path().join(name)).expect("the other log has two segments");
@@ -689,7 +689,7 @@ fn a_segment_of_another_past_is_a_contradiction_for_good() {
 }
 
 #[test]
-fn a_segment_that_begins_before_the_one_before_it_is_damage_and_is_not_overwritten() {
+fn an_overlapping_segment_is_quarantined_and_not_overwritten() {
     // The second segment of one log begins later than the third of the other.
     let (ours, other) = (log_of(options(), &[1000; 20]), log_of(options(), &[16_000; 8]));
     let name = "segment-0000000000000003.log";
@@ -698,7 +698,7 @@ fn a_segment_that_begins_before_the_one_before_it_is_damage_and_is_not_overwritt
 }
 
 #[test]
-fn a_newest_segment_of_another_log_is_damage_and_is_not_overwritten() {
+fn a_newest_segment_of_another_log_is_quarantined_and_not_overwritten() {
     let (ours, other) = (log_of(options(), &[1000; 10]), log_of(Options { salt: 7, ..options() }, &[16_000; 5]));
     let name = "segment-0000000000000002.log";
     std::fs::copy(other.path().join(name), ours.path().join(name)).expect("the other log has two segments");
@@ -706,7 +706,7 @@ fn a_newest_segment_of_another_log_is_damage_and_is_not_overwritten() {
 }
 
 #[test]
-fn damage_to_the_last_batch_of_a_closed_log_is_found() {
+fn corruption_in_the_last_batch_of_a_closed_log_is_detected() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let options = Options { witness_after: Duration::from_secs(3600), ..options() };
     let walog = Walog::open(Arc::new(StdFs), dir.path(), options).expect("the log opens");
@@ -728,11 +728,11 @@ fn corrupt_first_entry(dir: &Path) {
 }
 
 #[test]
-fn a_witness_does_not_get_into_the_batch_that_it_is_to_prove() {
+fn a_witness_does_not_join_the_batch_that_it_should_confirm() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options()).expect("the log opens");
     walog.group(GroupId(1)).append(vec![entry(0)], Box::new(|result| result.expect("append")));
-    // The writer's patience ended just while the entry came, and ends again later.
+    // The idle timer fires just as the entry arrives, and again later.
     for _ in 0..2 {
         assert_ne!(driver.idle(), Step::Stopped);
     }
@@ -742,7 +742,7 @@ fn a_witness_does_not_get_into_the_batch_that_it_is_to_prove() {
 }
 
 #[test]
-fn a_purge_frees_segments_only_when_a_later_batch_proves_it() {
+fn a_purge_frees_segments_only_after_a_later_batch_confirms_it() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options()).expect("the log opens");
     let log = walog.group(GroupId(1));
@@ -753,7 +753,7 @@ fn a_purge_frees_segments_only_when_a_later_batch_proves_it() {
     log.purge(id(98), Box::new(|result| result.expect("purge")));
     driver.step();
     drop((log, walog, driver));
-    // The last batch holds the purge: damage to it passes for a torn write, so the purge is lost.
+    // Corrupting the last batch looks like a torn write, so the purge in it is lost.
     let segments = StdFs.list(dir.path()).expect("list").into_iter().filter(|name| name.starts_with("segment-"));
     let path = dir.path().join(segments.max().expect("a segment"));
     let mut bytes = std::fs::read(&path).expect("read");
@@ -768,7 +768,7 @@ fn a_purge_frees_segments_only_when_a_later_batch_proves_it() {
 }
 
 #[test]
-fn damage_to_two_batches_in_a_row_hides_nothing() {
+fn corruption_in_two_consecutive_batches_is_detected() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options()).expect("opens");
     let mut step = |group: u32, vote: &'static [u8]| {
@@ -779,8 +779,8 @@ fn damage_to_two_batches_in_a_row_hides_nothing() {
     (1..=3).for_each(|group| step(group, b"new"));
     let path = dir.path().join("segment-0000000000000001.log");
     let mut bytes = std::fs::read(&path).expect("read");
-    // A block each: the first batch, four old votes, three new ones. Of the first two new votes the
-    // body and the batch's header are damaged; the third proves both.
+    // One block each: the first batch, four old votes and three new ones. Corrupt the body of the first new vote and
+    // the batch header of the second. The third confirms both.
     bytes[4096 + 5 * 4096 + 64 + 48] ^= 4;
     bytes[4096 + 6 * 4096 + 20] ^= 4;
     std::fs::write(&path, bytes).expect("write");
@@ -811,7 +811,7 @@ fn corrupt_roster(path: &Path) {
 }
 
 #[test]
-fn a_damaged_roster_costs_nobody_though_the_segments_before_it_are_no_longer_needed() {
+fn a_corrupt_roster_quarantines_no_group_even_after_earlier_segments_are_purged() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let (one, two) = (GroupId(1), GroupId(2));
     let append_both = |walog: &Walog, indexes: std::ops::Range<u64>| {
@@ -828,7 +828,7 @@ fn a_damaged_roster_costs_nobody_though_the_segments_before_it_are_no_longer_nee
     let walog = open(dir.path());
     assert_eq!(quarantined_groups(&walog), vec![], "later frames show that nothing is missing");
     assert_eq!(walog.stats().segments, 3, "the log continues in a new segment");
-    // Nothing in the first segment is needed any more.
+    // Purge all of the first segment.
     for group in [one, two] {
         purge(&walog.group(group), 8).expect("purge");
     }
@@ -840,7 +840,7 @@ fn a_damaged_roster_costs_nobody_though_the_segments_before_it_are_no_longer_nee
         let entries: Vec<Entry> = (9..14).map(entry).collect();
         assert_eq!(walog.group(group).read(9..99, u64::MAX).expect("read"), entries);
     }
-    // Nor in the second: both go, the damaged one is kept under another name.
+    // Purge the second too. Both are retired, and the corrupt one is renamed.
     for group in [one, two] {
         purge(&walog.group(group), 12).expect("purge");
     }
@@ -853,7 +853,7 @@ fn a_damaged_roster_costs_nobody_though_the_segments_before_it_are_no_longer_nee
 }
 
 #[test]
-fn a_damaged_roster_without_the_segment_before_it_costs_only_groups_with_entries_behind_it() {
+fn a_corrupt_first_roster_quarantines_only_groups_with_entries_before_the_next_one() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let (one, two) = (GroupId(1), GroupId(2));
     let walog = open(dir.path());
@@ -867,7 +867,7 @@ fn a_damaged_roster_without_the_segment_before_it_costs_only_groups_with_entries
     walog.close();
     corrupt_roster(&dir.path().join("segment-0000000000000002.log"));
     open(dir.path()).close();
-    // As if the process had died while it took both segments out of the log.
+    // Simulates a crash between retiring the first segment and the second.
     std::fs::remove_file(dir.path().join("segment-0000000000000001.log")).expect("remove");
 
     let walog = open(dir.path());
@@ -879,7 +879,7 @@ fn a_damaged_roster_without_the_segment_before_it_costs_only_groups_with_entries
 }
 
 #[test]
-fn damage_met_while_reading_is_an_error_never_an_entry() {
+fn a_read_of_a_corrupt_entry_returns_an_error() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let options = Options { cache_bytes: 0, ..options() };
     let walog = Walog::open(Arc::new(StdFs), dir.path(), options).expect("the log opens");
@@ -899,7 +899,7 @@ fn damage_met_while_reading_is_an_error_never_an_entry() {
 }
 
 #[test]
-fn an_append_that_needs_a_segment_or_a_drained_queue_says_that_it_would_wait() {
+fn would_wait_is_true_if_an_append_needs_a_new_segment_or_queue_space() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let options = Options { queue_bytes_max: 20 << 10, ..options() };
     let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options.clone()).expect("opens");
@@ -915,7 +915,7 @@ fn an_append_that_needs_a_segment_or_a_drained_queue_says_that_it_would_wait() {
     assert!(log.would_wait(bodies(12)), "more than the spares hold");
     drop((log, walog, driver));
 
-    // The writer is held in a callback while the queue fills.
+    // Block the writer in a callback while the queue fills.
     let walog = Walog::open(Arc::new(StdFs), dir.path(), options).expect("opens");
     let log = walog.group(GroupId(1));
     let ((hold, held), (reached, holds)) = (mpsc::channel::<()>(), mpsc::channel());
@@ -944,12 +944,12 @@ fn an_append_that_needs_a_segment_or_a_drained_queue_says_that_it_would_wait() {
 }
 
 #[test]
-fn a_callback_that_panics_leaves_nobody_without_an_answer() {
+fn a_panicking_callback_fails_all_other_pending_requests() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options()).expect("opens");
     let log = walog.group(GroupId(1));
     log.append(vec![entry(0)], Box::new(|_| panic!("a callback of the test")));
-    // The same batch, and, since a batch takes 16 KiB, others that are taken with it.
+    // These fill the same batch and, beyond 16 KiB, further batches of the same step.
     let result_rx: Vec<_> = (1..40)
         .map(|index| {
             let (done, result_rx) = done();
@@ -965,13 +965,13 @@ fn a_callback_that_panics_leaves_nobody_without_an_answer() {
     assert!(matches!(append(&log, 40), Err(LogError::Poisoned(_))));
 }
 
-/// A disk that fails one sync, or has no room for another file.
+/// A disk that can fail one sync or report that it is full.
 #[derive(Debug, Clone, Default)]
 struct FailingDisk {
-    /// Counts down; the sync that makes it zero fails.
+    /// Counts down. The sync that reaches zero fails.
     fails_in: Arc<AtomicU64>,
     full: Arc<AtomicBool>,
-    /// There is not even room for its name.
+    /// Even creating an empty file fails.
     names_full: Arc<AtomicBool>,
 }
 
@@ -1025,7 +1025,7 @@ impl File for FailingFile {
         self.inner.write_at(position, bytes)
     }
     fn sync_data(&self) -> io::Result<()> {
-        // It fails once, and then says yes.
+        // Fails once and succeeds afterwards.
         let left = self.disk.fails_in.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
         if left == Ok(1) { Err(io::Error::other("injected sync failure")) } else { self.inner.sync_data() }
     }
@@ -1044,7 +1044,7 @@ impl File for FailingFile {
 }
 
 #[test]
-fn the_first_failed_sync_poisons_the_log_for_ever_and_says_so() {
+fn the_first_failed_sync_poisons_the_log_permanently_and_calls_the_hook() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let fs = FailingDisk::default();
     let fails_in = Arc::clone(&fs.fails_in);
@@ -1069,7 +1069,7 @@ fn the_first_failed_sync_poisons_the_log_for_ever_and_says_so() {
 }
 
 #[test]
-fn a_torn_batch_that_proves_damage_stays_until_the_verdict_is_durable() {
+fn a_torn_batch_that_confirms_corruption_is_kept_until_the_quarantine_is_durable() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options()).expect("opens");
     for index in 0..2 {
@@ -1077,15 +1077,14 @@ fn a_torn_batch_that_proves_damage_stays_until_the_verdict_is_durable() {
         driver.step();
     }
     drop((walog, driver));
-    // Both bodies are damaged: the first was synced, as the header of the second says; the second
-    // may have been torn.
+    // Corrupt both bodies. The second header confirms the first batch, and the second batch looks torn.
     let path = dir.path().join("segment-0000000000000001.log");
     let mut bytes = std::fs::read(&path).expect("read");
     for at in [8192 + 500, 12288 + 500] {
         bytes[at] ^= 4;
     }
     std::fs::write(&path, bytes).expect("write");
-    // The process dies between what recovery writes and the verdict, in a new segment's header.
+    // The process dies after recovery's writes, before a new segment records the quarantine.
     let fs = FailingDisk { fails_in: Arc::new(AtomicU64::new(2)), ..FailingDisk::default() };
     Walog::open(Arc::new(fs), dir.path(), options()).expect_err("the second sync fails");
 
@@ -1094,7 +1093,7 @@ fn a_torn_batch_that_proves_damage_stays_until_the_verdict_is_durable() {
 }
 
 #[test]
-fn a_disk_without_room_for_another_name_is_full_and_serves_again() {
+fn a_failure_to_create_a_file_makes_the_log_full_until_space_returns() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let fs = FailingDisk::default();
     let (walog, mut driver) = Walog::open_driven(Arc::new(fs.clone()), dir.path(), options()).expect("opens");
@@ -1119,7 +1118,7 @@ fn a_disk_without_room_for_another_name_is_full_and_serves_again() {
 }
 
 #[test]
-fn a_log_with_a_segment_ready_for_entries_does_not_pass_for_full() {
+fn a_log_with_a_spare_for_entries_is_not_reported_as_full() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let fs = FailingDisk::default();
     let (walog, mut driver) = Walog::open_driven(Arc::new(fs.clone()), dir.path(), options()).expect("opens");
@@ -1138,8 +1137,7 @@ fn a_log_with_a_segment_ready_for_entries_does_not_pass_for_full() {
     assert_eq!(log.check_space(), Ok(()), "smaller appends still fit");
 }
 
-/// A log on a full disk whose last block is taken by the purge that gives up everything, and the
-/// next index.
+/// Returns a log on a full disk whose last block holds a purge of all entries, and the next index.
 fn purged_in_the_last_block(dir: &Path, fs: &FailingDisk) -> (Walog, Driver, u64) {
     let (walog, mut driver) = Walog::open_driven(Arc::new(fs.clone()), dir, options()).expect("opens");
     while walog.stats().spares < 3 {
@@ -1154,7 +1152,7 @@ fn purged_in_the_last_block(dir: &Path, fs: &FailingDisk) -> (Walog, Driver, u64
         result_rx.recv().expect("the replica responds").is_err()
     });
     let index = index.expect("the log gets full");
-    // The blocks that are left: of two reserved segments 15 each, and this one has none.
+    // Only the two reserved segments have blocks left, 15 each.
     for nth in 0..29u32 {
         log.save_vote(Bytes::from(nth.to_le_bytes().to_vec()), Box::new(|result| result.expect("vote")));
         driver.step();

@@ -1,4 +1,4 @@
-//! Read barriers: after one, a read sees everything acknowledged before it began.
+//! Read barriers for linearizable reads.
 
 use crate::error::BarrierError;
 use crate::group::Group;
@@ -9,14 +9,15 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 
 impl<M: Machine> Group<M> {
-    /// Returns once a read of the machine sees everything acknowledged before this call: by the read
-    /// index, confirmed by a majority that was asked after this call, and applied here.
+    /// Waits until a read of the machine sees everything acknowledged before this call.
+    ///
+    /// Uses the read index: a majority confirms this leader after the call began, and the index is applied locally.
     ///
     /// # Errors
-    /// [`BarrierError`] when this replica cannot prove that it leads.
+    /// [`BarrierError`] if this replica cannot confirm that it is the leader.
     pub async fn read_barrier(&self) -> Result<(), BarrierError> {
         let read = self.confirmations().begin_read();
-        // Sends a heartbeat to everybody, so that there is something to answer.
+        // Also sends the heartbeats whose responses confirm the read.
         let read_index = match self.raft().ensure_linearizable(ReadPolicy::ReadIndex).await {
             Ok(read_index) => read_index,
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
@@ -24,8 +25,8 @@ impl<M: Machine> Group<M> {
             }
             Err(error) => return Err(BarrierError::Unavailable { reason: error.to_string() }),
         };
-        // What is told of the members may be one change old. The majorities of one change and the next
-        // overlap, so that it proves the same.
+        // The membership in the metrics may be one change old. That is safe because the majorities of consecutive
+        // memberships overlap.
         let members = self.raft().metrics().borrow_watched().membership_config.clone();
         let term = read_index.committed_leader_id().term;
         let confirmed = self.confirmations().confirmed(read, term, self.replica_id().0, members.membership());

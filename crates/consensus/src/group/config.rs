@@ -7,36 +7,35 @@ use crate::transport::{NoPeers, Transport};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The log's default size of a segment.
+/// The default segment size of the log.
 const SEGMENT_BYTES: u64 = 64 << 20;
 
-/// How a group behaves. The defaults are measured starting values (docs/internals/adr/0003-consensus.md).
+/// Options of a group. The defaults come from measurements (docs/internals/adr/0003-consensus.md).
 #[derive(Debug, Clone)]
 pub struct GroupOptions {
-    /// How often a leader shows that it lives.
+    /// The interval between a leader's heartbeats.
     pub heartbeat: Duration,
-    /// A follower campaigns `election_max` plus a random span from `election_min` to
-    /// `election_max` after the last heartbeat.
+    /// A follower starts an election `election_max` after the last heartbeat, plus a random delay between
+    /// `election_min` and `election_max`. Must exceed two heartbeats plus a tick.
     pub election_min: Duration,
-    /// See `election_min`; `heartbeat` doubled plus a tick must stay below `election_min`.
+    /// See `election_min`. Also the length of a leader's lease.
     pub election_max: Duration,
-    /// Entries of one replication message.
+    /// The maximum number of entries in one replication message.
     pub payload_entries_max: u64,
-    /// Applied and flushed entries kept in the log for followers that lag, until the log is long:
-    /// [`GroupOptions::KEPT_ENTRIES`] where there are followers, 0 where there are none.
+    /// How many applied and flushed entries stay in the log for lagging followers, unless the log grows long. Use
+    /// [`GroupOptions::KEPT_ENTRIES`] if the group has followers, otherwise 0.
     pub kept_entries: u64,
-    /// How long a follower may leave entries unanswered before its stream is opened anew. Above
-    /// what a sync takes on a busy disk, below what a stuck connection may cost.
+    /// How long to wait for a follower's response before reopening its append stream. Must exceed the time of a sync on
+    /// a busy disk. Also bounds the delay that a stalled connection causes.
     pub append_timeout: Duration,
-    /// How long a crowded log puts a purge off for followers that are still sent what is to go. Then they
-    /// get a snapshot.
+    /// How long a log under pressure delays a purge for lagging followers. After that they get a snapshot.
     pub purge_wait_max: Duration,
-    /// How the replica reaches the others of its group; [`NoPeers`] for a group of one.
+    /// The transport to the other replicas. [`NoPeers`] for a group of one.
     pub transport: Arc<dyn Transport>,
-    /// Commands on their way to disk, over all groups that share this value; below what the
-    /// shared log reserves.
+    /// The limit on commands that are not durable yet, across all groups that share this value. Must be smaller than
+    /// the shared log's reserve.
     pub in_flight: InFlight,
-    /// Moves snapshots to and from other nodes; none for a group of one.
+    /// Transfers snapshots to and from other nodes. `None` for a group of one.
     pub snapshots: Option<Snapshots>,
 }
 
@@ -58,13 +57,14 @@ impl Default for GroupOptions {
 }
 
 impl GroupOptions {
-    /// Entries that a group with followers keeps. A busy group makes some 50 to 250 a second, so a
-    /// follower may restart, which takes a minute at the most, without needing a snapshot. The log
-    /// holds about 100 bytes of memory for each. On disk they may take ten GiB where every entry is
-    /// full; before that the log is long and they are given up ([`crate::Group::reclaim_log_space`]).
+    /// The number of entries that a group keeps for its followers.
+    ///
+    /// A busy group appends 50 to 250 entries a second, so a follower can restart (at most a minute) without needing a
+    /// snapshot. Each entry costs about 100 bytes of memory. Full entries would take 10 GiB of disk, but
+    /// [`crate::Group::reclaim_log_space`] purges them before that.
     pub const KEPT_ENTRIES: u64 = 10_000;
 
-    /// openraft's view of these options.
+    /// Converts the options to openraft's configuration.
     pub(crate) fn raft_config(&self, name: &str) -> Result<Arc<openraft::Config>, StartError> {
         let millis = |span: Duration| span.as_millis() as u64;
         let config = openraft::Config {
@@ -73,13 +73,14 @@ impl GroupOptions {
             heartbeat_min_interval: Some(millis(self.heartbeat)),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),
-            // Without it a cut-off replica that comes back unseats a healthy leader.
+            // Without pre-vote, a replica that returns from a partition deposes a healthy leader.
             enable_pre_vote: Some(true),
-            // A leader that lost its majority lets go (openraft #2080); at least lease + election.
+            // A leader that lost its majority steps down (openraft #2080). Must be at least the lease plus an election
+            // timeout.
             quorum_loss_probe_interval: Some(2 * millis(self.election_max)),
-            // The machine does not sync in apply: a restarted leader stands for election anew.
+            // Apply does not sync the machine, so a restarted leader must be elected again.
             enable_leader_restore: Some(false),
-            // A follower's last batch may be lost after it was acknowledged: its leader is to send it again.
+            // A follower can lose its last batch after acknowledging it. The leader then resends it.
             allow_log_reversion: Some(true),
             snapshot_policy: openraft::SnapshotPolicy::Never,
             max_payload_entries: self.payload_entries_max,
@@ -96,12 +97,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_options_fit_together() {
+    fn the_default_options_are_valid() {
         assert!(GroupOptions::default().raft_config("test").is_ok());
     }
 
     #[test]
-    fn an_election_window_that_is_empty_is_refused() {
+    fn an_empty_election_window_is_rejected() {
         let options = GroupOptions { election_min: Duration::from_millis(400), ..GroupOptions::default() };
         assert!(matches!(options.raft_config("test"), Err(StartError::Options(_))));
     }

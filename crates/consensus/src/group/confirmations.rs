@@ -1,10 +1,9 @@
-//! Which voters still followed this replica after a read had begun.
+//! Tracks which voters confirmed this leader after a read began.
 //!
-//! openraft keeps count of that too, but counts too much: on an append stream it takes an answer for
-//! that of the newest request which the answer's log id covers, whichever request was answered. A leader
-//! that was stopped while others took over could find an old answer in its sockets, make a request
-//! without entries after a read had begun, and take the one for the other's. So this counts itself, and
-//! each answer for its own request: answers come in the order of the requests.
+//! openraft's own tracking is unsafe for reads. On an append stream, it credits a response to the newest request that
+//! the response's log id covers. A leader that was paused while another took over could send an empty request after a
+//! read began, find an old response in its socket, and count it as a confirmation. This module instead credits each
+//! response to its own request, since responses arrive in request order.
 
 use openraft::Membership;
 use parking_lot::Mutex;
@@ -13,26 +12,27 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
 
-/// Counts reads and the requests to followers that were sent after them. Counted and not timed: two things
-/// may happen within one tick of a clock. Clones are the same count.
+/// Orders reads against requests to followers. Clones share the state.
+///
+/// Uses a counter instead of a clock, because two events can fall within one clock tick.
 #[derive(Debug, Clone)]
 pub(crate) struct Confirmations {
     reads_begun: Arc<AtomicU64>,
-    /// The newest request that each other replica answered as a follower.
+    /// For each follower, the newest request that it accepted.
     newest: Arc<Mutex<BTreeMap<u64, Sent>>>,
     responses: Arc<watch::Sender<()>>,
 }
 
-/// A request to a follower: a heartbeat, or a message of an append stream.
+/// A heartbeat or append request that was sent to a follower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Sent {
     /// This replica's term.
     term: u64,
-    /// The reads that had begun when it was sent.
+    /// The number of reads that had begun when it was sent.
     reads: u64,
 }
 
-/// A read, from its beginning.
+/// The sequence number of a read.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ReadBegun(u64);
 
@@ -42,17 +42,16 @@ impl Confirmations {
         Confirmations { reads_begun: Arc::default(), newest: Arc::default(), responses: Arc::new(responses) }
     }
 
-    /// Begins a read.
     pub(crate) fn begin_read(&self) -> ReadBegun {
         ReadBegun(self.reads_begun.fetch_add(1, Ordering::SeqCst) + 1)
     }
 
-    /// To be called right before a request of `term` is sent.
+    /// Call this just before sending a request in `term`.
     pub(crate) fn send(&self, term: u64) -> Sent {
         Sent { term, reads: self.reads_begun.load(Ordering::SeqCst) }
     }
 
-    /// `follower` answered the request and knows of no later leader.
+    /// Records that `follower` responded to the request and knows no newer leader.
     pub(crate) fn followed(&self, follower: u64, sent: Sent) {
         let mut newest = self.newest.lock();
         let known = newest.entry(follower).or_insert(sent);
@@ -61,8 +60,8 @@ impl Confirmations {
         self.responses.send_replace(());
     }
 
-    /// Returns once a majority of `members`, this replica included, followed it in `term` after `read` had
-    /// begun: nobody else had been elected by then. Never returns when they do so no more. Cancel-safe.
+    /// Waits until a majority of `members`, including this replica, has confirmed it as leader of `term` after `read`
+    /// began. No other leader was elected before that point. Never returns if no majority confirms. Cancel-safe.
     pub(crate) async fn confirmed<N: openraft::Node>(
         &self,
         read: ReadBegun,
@@ -111,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_confirms_the_reads_that_had_begun_when_its_request_was_sent() {
+    fn a_response_confirms_only_reads_that_began_before_its_request_was_sent() {
         let (confirmations, three) = (Confirmations::new(), members(&[&[1, 2, 3]]));
         let early = confirmations.begin_read();
         let sent = confirmations.send(3);
@@ -123,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_of_another_term_confirm_nothing() {
+    fn responses_from_another_term_confirm_nothing() {
         let (confirmations, three) = (Confirmations::new(), members(&[&[1, 2, 3]]));
         let read = confirmations.begin_read();
         confirmations.followed(2, confirmations.send(2));
@@ -133,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_comes_late_takes_nothing_back() {
+    fn a_late_response_does_not_undo_a_confirmation() {
         let (confirmations, three) = (Confirmations::new(), members(&[&[1, 2, 3]]));
         let old = confirmations.send(3);
         let read = confirmations.begin_read();
@@ -143,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn while_voters_change_both_majorities_have_to_follow() {
+    fn a_joint_membership_needs_both_majorities() {
         let (confirmations, joint) = (Confirmations::new(), members(&[&[1, 2, 3], &[1, 4, 5]]));
         let read = confirmations.begin_read();
         let sent = confirmations.send(3);
@@ -155,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_votes_no_more_does_not_count_itself() {
+    fn a_leader_that_is_not_a_voter_does_not_count_itself() {
         let (confirmations, others) = (Confirmations::new(), members(&[&[2, 3, 4]]));
         let read = confirmations.begin_read();
         confirmations.followed(2, confirmations.send(3));
@@ -165,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_without_peers_needs_nobody() {
+    fn a_replica_without_peers_needs_no_confirmation() {
         let confirmations = Confirmations::new();
         let read = confirmations.begin_read();
         assert!(is_confirmed(&confirmations, read, &members(&[&[1]])));

@@ -1,7 +1,7 @@
-//! Changes of who leads and who votes. Each is asked of the leader.
+//! Leadership transfer and membership changes. All of them run on the leader.
 //!
-//! A replica moves in three steps that its caller takes one by one, so that each can be seen and
-//! repeated: it is added as a learner, it catches up (`GroupStatus::progress`), it votes.
+//! The caller moves a replica in three steps, so that each can be observed and retried: add it as a learner, wait until
+//! it catches up (`GroupStatus::progress`), and make it a voter.
 
 use crate::error::{MembersError, TransferError};
 use crate::group::Group;
@@ -14,20 +14,20 @@ use openraft::errors::{ClientWriteError, RaftError};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A replica that lacks more entries than this is behind: a leader that hands over takes no
-/// proposals until the next one has them all.
+/// A replica that lacks more entries than this counts as behind. During a transfer, proposals block until the target
+/// has all entries.
 const LAG_ENTRIES_MAX: u64 = 1024;
-/// A replica that is sent entries has what its leader had by then.
+/// How long a reachable replica may take to catch up with the leader's current log.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl<M: Machine> Group<M> {
-    /// Hands leadership to `to` and waits until it leads. From the first moment on no proposal is
-    /// taken here; what was proposed before is kept and committed by whoever leads next.
+    /// Transfers leadership to `to` and waits until it leads. This replica accepts no proposals once the transfer
+    /// begins. The next leader commits earlier ones.
     ///
     /// # Errors
-    /// [`TransferError::NotLeader`], [`TransferError::Behind`] and [`TransferError::NotVoter`] with
-    /// nothing done. [`TransferError::Failed`] when it was begun and `to` does not lead within
-    /// `timeout`: the others have let go of this leader and elect one, maybe this one again.
+    /// [`TransferError::NotLeader`], [`TransferError::Behind`] or [`TransferError::NotVoter`] if nothing was done.
+    /// [`TransferError::Failed`] if the transfer began and `to` does not lead within `timeout`. The group then elects a
+    /// leader, possibly this replica again.
     pub async fn transfer_leader(&self, to: ReplicaId, timeout: Duration) -> Result<(), TransferError> {
         let status = self.status();
         if status.role != Role::Leader {
@@ -42,7 +42,8 @@ impl<M: Machine> Group<M> {
         if let Some(lag_entries) = lag_of(&status, to) {
             return Err(TransferError::Behind { replica: to, lag_entries });
         }
-        // One that has just come back may not be sent anything yet, and nobody would lead until it is.
+        // Replication to a replica that just returned may not have resumed. The group would have no leader until it
+        // does.
         let has_caught_up = |now: &GroupStatus| {
             now.role != Role::Leader || progress_of(now, to).is_some_and(|to| to.matched_index >= status.last_index)
         };
@@ -66,9 +67,8 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Before this replica stops: hands leadership, if it has it, to the voter that has most of the
-    /// log, of those that answer if any does, and to the next one when that one does not follow. Returns
-    /// when somebody else leads or nobody else can, at the latest after `timeout`.
+    /// Gives up leadership before a shutdown. Tries the voters in turn: responsive ones first, then by lag. Returns
+    /// when another replica leads, no candidate is left, or `timeout` expires.
     pub async fn hand_over(&self, timeout: Duration) {
         let status = self.status();
         if status.role != Role::Leader {
@@ -84,7 +84,8 @@ impl<M: Machine> Group<M> {
 
     async fn hand_over_to_first_of(&self, successors: &[Progress], timeout: Duration) {
         for successor in successors {
-            // When the last heir did not lead and this replica was elected again, it has yet to hear of the others.
+            // If the previous transfer failed and this replica was re-elected, it does not know its followers' progress
+            // yet.
             let is_heard = |now: &GroupStatus| {
                 now.role != Role::Leader
                     || progress_of(now, successor.replica).is_some_and(|successor| successor.matched_index.is_some())
@@ -100,8 +101,8 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Adds a replica without a vote, on `node`. Returns when the others know of it; it catches up
-    /// afterwards. Repeating it does no harm.
+    /// Adds a learner on `node`. Returns once the change is committed, without waiting for the learner to catch up.
+    /// Idempotent.
     ///
     /// # Errors
     /// [`MembersError`].
@@ -110,22 +111,21 @@ impl<M: Machine> Group<M> {
         added.map(drop).map_err(members_error)
     }
 
-    /// Drops a replica that has no vote. One that the group does not know is dropped already.
+    /// Removes a learner. Succeeds if the group does not know the replica.
     ///
     /// # Errors
-    /// [`MembersError`]; [`MembersError::Rejected`] for a voter.
+    /// [`MembersError`], with [`MembersError::Rejected`] for a voter.
     pub async fn remove_learner(&self, replica: ReplicaId) -> Result<(), MembersError> {
         let gone = ChangeMembers::RemoveNodes(BTreeSet::from([replica.0]));
         self.raft().change_membership(gone, false).await.map(drop).map_err(members_error)
     }
 
-    /// Makes exactly `voters` vote, through a joint membership, and drops every other voter. Replicas
-    /// without a vote stay.
-    /// When it was cut short the joint membership stands; asking for the same again completes it.
+    /// Replaces the voters with `voters` through a joint membership. Other voters are removed and learners stay. If the
+    /// change is interrupted, the joint membership remains until the call is repeated.
     ///
     /// # Errors
-    /// [`MembersError::Behind`] when one of them has not caught up: it would slow down or stop
-    /// what needs it for a majority. Else as [`MembersError`] says.
+    /// [`MembersError::Behind`] if a new voter has not caught up, since it would delay or block commits. Otherwise see
+    /// [`MembersError`].
     pub async fn change_voters(&self, voters: &[ReplicaId]) -> Result<(), MembersError> {
         let status = self.status();
         if status.role != Role::Leader {
@@ -145,7 +145,7 @@ fn progress_of(status: &GroupStatus, replica: ReplicaId) -> Option<&Progress> {
     status.progress.iter().find(|progress| progress.replica == replica)
 }
 
-/// How many entries `replica` lacks, when that is too many.
+/// The lag of `replica` in entries, if it counts as behind.
 fn lag_of(status: &GroupStatus, replica: ReplicaId) -> Option<u64> {
     let progress = progress_of(status, replica);
     let lag_entries = progress.map_or(u64::MAX, |progress| progress.lag_entries);

@@ -1,9 +1,8 @@
-//! For a while after its start a replica neither grants votes nor asks for them (D1).
+//! Keeps a replica out of elections for a short time after a restart (D1).
 //!
-//! A leader's lease counts on each replica that answered it to keep from electing another for one
-//! `election_max`. openraft forgets on a restart when it last heard its leader; so the replica
-//! behaves as if that had been just before its start. Elections that the leader itself asked
-//! for are not held up.
+//! A leader's lease relies on each follower not voting for `election_max` after it responded. openraft forgets on
+//! restart when it last heard from the leader, so the replica assumes that this was just before it started. Leadership
+//! transfers are exempt.
 
 use std::time::Duration;
 use tokio::time::Instant;
@@ -15,24 +14,24 @@ pub(crate) struct StartGuard {
 }
 
 impl StartGuard {
-    /// For a replica that starts now and may have answered a leader before. `lease` is the
-    /// longest that a leader counts on an answer.
+    /// For a replica that may have responded to a leader before its restart. `lease` is the longest that a leader
+    /// relies on a response.
     pub(crate) fn after_restart(lease: Duration) -> Self {
         StartGuard { until: Some(Instant::now() + lease) }
     }
 
-    /// For a replica that never voted, so that it never answered a leader either.
+    /// For a replica that has never voted, and so has never responded to a leader.
     pub(crate) fn none() -> Self {
         StartGuard { until: None }
     }
 
-    /// How much longer it keeps out, if at all.
+    /// The remaining time, if any.
     pub(crate) fn left(self) -> Option<Duration> {
         let left = self.until?.saturating_duration_since(Instant::now());
         (!left.is_zero()).then_some(left)
     }
 
-    /// Waits until it may take part. Cancel-safe.
+    /// Waits until the replica may take part in elections. Cancel-safe.
     pub(crate) async fn passed(self) {
         if let Some(until) = self.until {
             tokio::time::sleep_until(until).await;

@@ -1,92 +1,90 @@
-//! What a replica tells of itself.
+//! The status that a replica reports.
 
 use crate::raft_types::RaftTypes;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use openraft::{Instant, RaftMetrics, ServerState};
 use std::time::Duration;
 
-/// What a replica is in its group.
+/// The role of a replica in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// Takes proposals.
+    /// Accepts proposals.
     Leader,
-    /// Follows one.
+    /// Replicates from the leader and votes.
     Follower,
     /// Stands for election.
     Candidate,
-    /// Follows without a vote.
+    /// Replicates from the leader without voting.
     Learner,
     /// Stopped.
     Stopped,
 }
 
-/// How far another replica has come, as its leader knows.
+/// The replication progress of another replica, as seen by the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
     /// The other replica.
     pub replica: ReplicaId,
-    /// Up to where its log on disk is the leader's; none before the first answer.
+    /// The last index that it has durably replicated. `None` before its first response.
     pub matched_index: Option<u64>,
     /// Entries of the leader's log that it is not known to have.
     pub lag_entries: u64,
-    /// Whether some of these are no longer in the leader's log, so that it has to get the whole state.
+    /// Whether it needs purged entries, and so a snapshot.
     pub needs_snapshot: bool,
-    /// How long ago it has answered the leader; none before its first answer.
+    /// The time since its last response. `None` before the first one.
     pub heard_ago: Option<Duration>,
 }
 
-/// A replica that has not answered its leader for so long may be gone: it answers at every heartbeat.
+/// A healthy replica responds to every heartbeat, so a longer silence suggests that it is down.
 const RESPONSIVE_WITHIN: Duration = Duration::from_millis(500);
 
 impl Progress {
-    /// Whether the replica is there, as far as its leader can know.
+    /// Whether the replica has responded recently.
     pub fn is_responsive(&self) -> bool {
         self.heard_ago.is_some_and(|ago| ago <= RESPONSIVE_WITHIN)
     }
 }
 
-/// A replica as it is at one moment.
+/// The status of a replica at one point in time.
 #[derive(Debug, Clone)]
 pub struct GroupStatus {
-    /// The group.
+    /// The id of the group.
     pub group: GroupId,
-    /// This replica.
+    /// The id of this replica.
     pub replica: ReplicaId,
-    /// What it is.
+    /// Its role.
     pub role: Role,
-    /// Who leads, as far as known.
+    /// The current leader, if known.
     pub leader: Option<ReplicaId>,
-    /// The newest term it knows.
+    /// The current term.
     pub term: u64,
-    /// The newest entry in its log.
+    /// The last index in its log.
     pub last_index: Option<u64>,
-    /// The newest entry its machine shows; never above the committed one.
+    /// The last applied index. Never above the commit index.
     pub applied_index: Option<u64>,
-    /// Up to where its state is flushed; never above the applied index.
+    /// The last flushed index. Never above the applied index.
     pub flushed_index: Option<u64>,
-    /// All replicas and the nodes they live on.
+    /// All replicas and their nodes.
     pub members: Vec<(ReplicaId, NodeId)>,
-    /// Those of `members` that vote.
+    /// The members that vote.
     pub voters: Vec<ReplicaId>,
-    /// Whether a majority has the membership that `members` and `voters` tell. Until then another
-    /// leader may undo it.
+    /// Whether the membership in `members` and `voters` is committed. Until then another leader may undo it.
     pub is_committed: bool,
-    /// Whether a change of the voters has begun and is not completed: `voters` are then the old and
-    /// the new ones.
+    /// Whether the membership is joint. `voters` then contains both the old and the new voters.
     pub is_joint: bool,
-    /// The others' progress while this replica leads; else empty.
+    /// The progress of the other replicas. Empty unless this replica leads.
     pub progress: Vec<Progress>,
     /// Why it stopped.
     pub failure: Option<String>,
 }
 
 impl GroupStatus {
-    /// The node of a replica, as far as the membership tells.
+    /// The node of `replica`, if it is a member.
     pub fn node_of(&self, replica: ReplicaId) -> Option<NodeId> {
         self.members.iter().find(|(id, _)| *id == replica).map(|(_, node)| *node)
     }
 
-    /// The node that leads, as far as known.
+    /// The leader's node, if known.
     pub fn leader_node(&self) -> Option<NodeId> {
         self.node_of(self.leader?)
     }

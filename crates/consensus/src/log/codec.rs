@@ -1,6 +1,6 @@
-//! Between openraft's values and the bytes of the shared log.
+//! Converts between openraft's types and the bytes in the shared log.
 //!
-//! Entry kinds: 0 blank, 1 command, 2 membership. All integers are little-endian.
+//! Entry kinds: 0 blank, 1 command, 2 membership. Integers are little-endian.
 //!
 //! ```text
 //! vote        version u8 = 1 | term u64 | voted for u64 | committed u8
@@ -104,7 +104,7 @@ pub(crate) fn decode_membership(mut bytes: Bytes) -> io::Result<RaftMembership> 
         let mut config = BTreeSet::new();
         for _ in 0..bytes.try_get_u16_le().map_err(|_| short())? {
             let replica = bytes.try_get_u64_le().map_err(|_| short())?;
-            // In order, so that none comes twice and each membership has one spelling.
+            // Strict order rules out duplicates and gives each membership one encoding.
             if config.last().is_some_and(|last| *last >= replica) {
                 return Err(malformed("membership: voters out of order"));
             }
@@ -130,7 +130,6 @@ pub(crate) fn decode_membership(mut bytes: Bytes) -> io::Result<RaftMembership> 
     RaftMembership::new(configs, members).map_err(|error| malformed(&error.to_string()))
 }
 
-/// Memberships hold a handful of replicas.
 fn count(n: usize) -> u16 {
     u16::try_from(n).expect("a group has few replicas")
 }
@@ -145,7 +144,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_blank_entry_with_a_body_is_refused() {
+    fn a_blank_entry_with_a_body_is_rejected() {
         let entry = |body| Entry { id: LogId { term: 1, index: 2 }, kind: KIND_BLANK, body };
         assert!(decode_entry(entry(Bytes::new())).is_ok());
         assert!(decode_entry(entry(Bytes::from_static(b"x"))).is_err());
@@ -171,7 +170,7 @@ mod tests {
         }
 
         #[test]
-        fn a_replica_that_comes_twice_is_no_member(voters in prop::collection::btree_set(1u64..99, 2..6)) {
+        fn a_membership_with_a_duplicate_replica_is_rejected(voters in prop::collection::btree_set(1u64..99, 2..6)) {
             let members = voters.iter().map(|r| (*r, Member { node: NodeId(r + 7) })).collect::<BTreeMap<_, _>>();
             let bytes = encode_membership(&RaftMembership::new(vec![voters.clone()], members).expect("valid"));
             let members_at = 1 + 2 + 2 + 8 * voters.len() + 2;
@@ -183,7 +182,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_read_or_refused_without_panic(bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_does_not_panic(bytes: Vec<u8>) {
             let _ = decode_membership(Bytes::from(bytes.clone()));
             let _ = decode_vote(Bytes::from(bytes));
         }

@@ -1,39 +1,39 @@
-//! Bounds the commands that were proposed and are not durable yet, over all groups of a node.
+//! Bounds the commands that are proposed but not yet durable, across all groups of a node.
 //!
-//! What is in flight when the log gets full must fit the segments it reserves: a group that
-//! waits for room inside openraft can neither flush nor purge. It also bounds memory (D16).
+//! When the log becomes full, the commands in flight must fit its reserved segments, because a group that waits for
+//! space inside openraft can neither flush nor purge. The limit also bounds memory (D16).
 
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// What a command's frame and the batch it may be alone in take beside it.
+/// The overhead of a command's frame and of a batch that holds only this command.
 const OVERHEAD_BYTES: usize = 128;
-/// Batches of the log take whole blocks.
+/// Log batches are padded to whole blocks.
 const BLOCK_BYTES: usize = 4096;
 
-/// What a command takes of the log at the most.
+/// The most log space that a command of `bytes` can use.
 fn cost(bytes: usize) -> usize {
     (bytes + OVERHEAD_BYTES).next_multiple_of(BLOCK_BYTES)
 }
 
-/// Bytes in flight, shared by all groups of a node. Clones are the same bound.
+/// The limit on bytes in flight, shared by all groups of a node. Clones share the limit.
 #[derive(Debug, Clone)]
 pub struct InFlight {
     left: Arc<Semaphore>,
     bytes_max: u32,
-    /// Bytes of leaders' entries that were let in since the log got full.
+    /// Bytes of replicated entries admitted since the log became full.
     into_full_log_bytes: Arc<Mutex<u64>>,
 }
 
-/// The room of one command among those in flight; given back on drop.
+/// One command's share of the in-flight limit. Released on drop.
 #[derive(Debug, Clone)]
 pub struct Admission {
     permit: Arc<OwnedSemaphorePermit>,
 }
 
 impl Admission {
-    /// Without what a command of `bytes` leaves of it. For a room that nobody else has.
+    /// Releases what a command of `bytes` does not need. Does nothing if the admission has been cloned.
     pub(crate) fn shrunk_to(mut self, bytes: usize) -> Self {
         if let Some(permit) = Arc::get_mut(&mut self.permit) {
             let surplus = permit.num_permits().saturating_sub(cost(bytes));
@@ -44,28 +44,28 @@ impl Admission {
 }
 
 impl InFlight {
-    /// The most that suits a log which lets admitted entries use one segment of `segment_bytes` while
-    /// it is full: a third, so that leaders' commands, half as much for followers', and the ends of
-    /// segments fit.
+    /// The largest limit that fits a reserve of one segment of `segment_bytes`. It is a third of the segment, which
+    /// leaves space for half as much again from followers and for unused segment tails.
     pub fn bytes_for_segments(segment_bytes: u64) -> u32 {
         u32::try_from(segment_bytes / 3).unwrap_or(u32::MAX)
     }
 
-    /// At most `bytes_max` at a time; a command larger than that waits until it is alone.
+    /// Creates a limit of `bytes_max`. A larger command waits until nothing else is in flight.
     pub fn new(bytes_max: u32) -> Self {
         InFlight { left: Arc::new(Semaphore::new(bytes_max as usize)), bytes_max, into_full_log_bytes: Arc::default() }
     }
 
-    /// Waits, first come first served, until a command of `bytes` fits. Cancel-safe.
+    /// Waits in FIFO order until a command of `bytes` fits. Cancel-safe.
     pub(crate) async fn admit(&self, bytes: usize) -> Admission {
         let wanted = u32::try_from(cost(bytes)).unwrap_or(u32::MAX).min(self.bytes_max);
         let permit = Arc::clone(&self.left).acquire_many_owned(wanted).await;
         Admission { permit: Arc::new(permit.expect("the semaphore is never closed")) }
     }
 
-    /// Whether a follower takes entries of `bytes` though its log is full. Those that free space
-    /// come from the leader like all others; so some are let into the reserve, half as much as may
-    /// be in flight, until there was room again.
+    /// Whether a follower with a full log accepts entries of `bytes`.
+    ///
+    /// Commands that free space are replicated like any other, so some entries must enter the reserve. Up to half the
+    /// in-flight limit is admitted until the log has space again.
     pub(crate) fn admit_into_full_log(&self, bytes: usize) -> bool {
         let mut admitted = self.into_full_log_bytes.lock();
         let with_these = *admitted + cost(bytes) as u64;
@@ -76,7 +76,7 @@ impl InFlight {
         fits
     }
 
-    /// The log has room: its reserve is whole.
+    /// Resets the allowance of [`InFlight::admit_into_full_log`].
     pub(crate) fn log_has_space(&self) {
         *self.into_full_log_bytes.lock() = 0;
     }
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_command_does_not_need_of_its_room_others_have() {
+    fn shrinking_an_admission_releases_the_surplus() {
         let in_flight = InFlight::new(8_192);
         let wide = in_flight.admit(8_000).now_or_never().expect("fits");
         assert!(in_flight.admit(1).now_or_never().is_none());
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_log_takes_half_of_what_may_be_in_flight_until_there_was_room() {
+    fn a_full_log_admits_half_the_in_flight_limit_until_it_has_space_again() {
         let in_flight = InFlight::new(16_384);
         assert!(in_flight.admit_into_full_log(1) && in_flight.admit_into_full_log(1), "a block each");
         assert!(!in_flight.admit_into_full_log(1), "a third one is more than half");

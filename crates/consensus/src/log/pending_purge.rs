@@ -1,42 +1,44 @@
-//! A purge that waits for a follower.
+//! Bounds how long a lagging follower can delay a purge.
 //!
-//! openraft purges nothing while it sends a follower entries that are to go, and it sends them for as
-//! long as the follower answers. One that writes slower than its group would fill the leader's log, which
-//! ends all puts of the node. So a crowded log waits for a while only: then the stream of such a follower
-//! breaks off, after which openraft purges, and sends it a snapshot (D3).
+//! openraft does not purge entries that it is still sending to a follower, and it keeps sending while the follower
+//! responds. A follower that is slower than its group would fill the leader's log and so block all puts on the node. A
+//! log under pressure therefore waits for a limited time and then ends the follower's stream. openraft then purges and
+//! sends a snapshot (D3).
 
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What a replica has asked openraft to purge. Clones are the same.
+/// The purge that was requested from openraft and is not done yet. Clones share the state.
 #[derive(Debug, Clone)]
 pub(crate) struct PendingPurge {
     wait_max: Duration,
-    /// What openraft keeps when it purges by itself, after each flush.
+    /// How many entries openraft keeps in its automatic purge after each flush.
     kept_entries: u64,
     state: Arc<Mutex<State>>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// The last entry that is to go, and since when.
+    /// The last index to purge, and the time of the first request.
     requested: Option<(u64, Instant)>,
-    /// A follower that lacks this entry is sent no more of them.
+    /// Replication stops for followers whose matched index is below this.
     abandon_below: Option<u64>,
 }
 
 impl PendingPurge {
-    /// A crowded log waits for `wait_max`. `kept_entries` is what openraft keeps.
+    /// A log under pressure waits up to `wait_max` for followers.
     pub(crate) fn new(wait_max: Duration, kept_entries: u64) -> Self {
         PendingPurge { wait_max, kept_entries, state: Arc::default() }
     }
 
-    /// Up to where openraft is to be asked to purge now. `purged` is the last entry that is gone, `wanted`
-    /// the last that is flushed and may go; none while there is room for all. While a purge waits it is asked
-    /// for again at each look: every flush sets openraft back to what it purges by itself, and a later one would
-    /// only put it off. It moves on only with what openraft purges by itself: nothing less is ever purged.
+    /// Returns the index up to which openraft should purge now. `purged` is the last purged index. `wanted` is the last
+    /// flushed index, or `None` if no purge is needed.
+    ///
+    /// A pending purge is returned on every call, because each flush resets openraft's target to its automatic one. The
+    /// target does not follow `wanted`, since a later index would postpone the purge. It advances only with the
+    /// automatic target, below which openraft never purges.
     pub(crate) fn request(&self, purged: Option<u64>, wanted: Option<u64>, is_under_pressure: bool) -> Option<u64> {
         let mut state = self.state.lock();
         let waiting = state.requested.filter(|(upto, _)| purged < Some(*upto));
@@ -51,7 +53,7 @@ impl PendingPurge {
         upto
     }
 
-    /// Whether the log waits no more for a follower that has the entries up to `matched`.
+    /// Whether to stop waiting for a follower that has the entries up to `matched`.
     pub(crate) fn abandons(&self, matched: Option<u64>) -> bool {
         matched < self.state.lock().abandon_below
     }
@@ -62,7 +64,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn one_purge_is_asked_for_until_it_is_done_and_only_a_crowded_log_gives_followers_up() {
+    async fn a_purge_is_repeated_until_done_and_only_a_log_under_pressure_abandons_followers() {
         let purge = PendingPurge::new(Duration::from_secs(10), 100);
         assert_eq!(purge.request(None, Some(5), true), Some(5));
         assert_eq!(purge.request(Some(2), Some(9), true), Some(5), "a later index would postpone the purge");
@@ -80,7 +82,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_follower_that_passes_the_purge_but_not_what_openraft_purges_since_is_given_up() {
+    async fn a_follower_behind_the_automatic_purge_target_is_abandoned() {
         let purge = PendingPurge::new(Duration::from_secs(10), 100);
         assert_eq!(purge.request(None, Some(50), true), Some(50));
         tokio::time::advance(Duration::from_secs(5)).await;

@@ -1,4 +1,4 @@
-//! Shows a group's part of the shared log to openraft.
+//! Implements openraft's log storage on a group's part of the shared log.
 
 use crate::log::codec::{decode_entry, decode_vote, encode_entry, encode_vote, from_raft_log_id, to_raft_log_id};
 use crate::log::in_flight::Admission;
@@ -16,17 +16,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
-/// Bytes of one read of the log: what replication and apply hold in memory at a time.
+/// The size limit of one log read. Bounds the memory that replication and apply use at a time.
 const READ_BYTES_MAX: u64 = 4 << 20;
 
-/// How often a full log is asked again.
+/// The interval between retries on a full log.
 pub(crate) const FULL_RETRY: Duration = Duration::from_millis(100);
 
 /// One group's log. Clones read the same log.
 #[derive(Clone)]
 pub(crate) struct LogStorage {
     log: GroupLog,
-    /// True once the group is told to stop: nothing waits for room any more.
+    /// Becomes true when the group is stopping, which ends all waits for space.
     stopping: watch::Receiver<bool>,
 }
 
@@ -35,21 +35,20 @@ impl LogStorage {
         LogStorage { log, stopping }
     }
 
-    /// Waits before a full log is asked again. True when the group is to stop instead.
+    /// Waits before a retry on a full log. Returns true if the group is stopping.
     ///
-    /// openraft takes every error for the end of the group. A full disk is none: the group stands
-    /// still until there is room, which those who propose are warned of early (D3).
+    /// openraft treats every storage error as fatal. A full disk is not fatal, so the group stalls until there is
+    /// space. Proposers get an error well before that (D3).
     async fn wait_for_space_or_stop(&mut self, reason: &str) -> bool {
         tracing::warn!(group = %self.log.id(), reason, "the group is waiting for space in the log");
-        // A sender that is gone means that nobody needs the group any more.
+        // A dropped sender also means that the group is stopping.
         let stopped = tokio::time::timeout(FULL_RETRY, self.stopping.wait_for(|stopping| *stopping)).await;
         stopped.is_ok()
     }
 
-    /// Makes `request` until it is not refused for lack of room.
+    /// Repeats `request` while the log is full.
     ///
-    /// Always on a thread that may block: such requests are rare, and one that meets a used-up
-    /// reserve makes a segment.
+    /// Always runs on the blocking pool: these requests are rare, and one may have to create a segment.
     async fn retry_while_full(&mut self, request: impl Fn(&GroupLog, Done) + Clone + Send + 'static) -> io::Result<()> {
         loop {
             let (done, outcome) = oneshot::channel();
@@ -63,8 +62,7 @@ impl LogStorage {
         }
     }
 
-    /// Appends here, or on a thread that may block when the append would wait for the disk: a tokio
-    /// worker has others to serve.
+    /// Appends inline, or on the blocking pool if the append would wait for the disk.
     async fn submit(&self, entries: Vec<Entry>, done: Done) -> io::Result<()> {
         if !self.log.would_wait(entries.iter().map(|entry| entry.body.len() as u64)) {
             self.log.append_reserved(entries, done);
@@ -75,8 +73,8 @@ impl LogStorage {
         submitted.await.map_err(io::Error::other)
     }
 
-    /// Reads at least the first entry of `start..end`, if there is one, and on to a size limit. What is not in
-    /// memory is read on a thread that may block: followers that lag want many such pages.
+    /// Reads `start..end` up to a size limit, but at least one entry if there is any. Uncached entries are read on the
+    /// blocking pool, because a lagging follower needs many of them.
     async fn read(&self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
         if start >= end {
             return Ok(Vec::new());
@@ -93,7 +91,7 @@ impl LogStorage {
     }
 }
 
-/// The half-open bounds of `range`; an open end is the end of the log.
+/// Converts `range` to half-open bounds.
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let start = match range.start_bound() {
         Bound::Included(n) => *n,
@@ -141,10 +139,12 @@ impl RaftLogReader<RaftTypes> for LogStorage {
         }
     }
 
-    /// What streams to other replicas are made of. openraft purges nothing that members are sent; but the stream to a
-    /// replica that was just taken out, or one that broke off, may read on for a moment. An error would end the group.
-    /// For nothing it sends a heartbeat and looks again after 10 ms, until it has ended the stream
-    /// (`read_log_entries` in `replication/stream_state.rs` of 0.10.0-alpha.37).
+    /// Reads entries for replication. Returns no entries if they are purged.
+    ///
+    /// openraft does not purge entries that it is sending to members. But a broken stream, or one to a replica that was
+    /// just removed, may keep reading briefly, and an error would stop the group. On an empty result openraft sends a
+    /// heartbeat and retries every 10 ms until it closes the stream (`read_log_entries` in
+    /// `replication/stream_state.rs` of 0.10.0-alpha.37).
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<RaftEntry>, io::Error> {
         match self.read(start, end).await {
             Err(error) if is_purged(&error) => Ok(Vec::new()),
@@ -197,7 +197,7 @@ impl RaftLogStorage<RaftTypes> for LogStorage {
             callback.io_completed(Ok(()));
             return self.submit(entries.into_iter().map(encode_entry).collect(), Box::new(|_| {})).await;
         }
-        // Their room among the commands in flight is given back once they are durable.
+        // The admissions are held until the entries are durable.
         let admissions = entries.iter().filter_map(admission).collect();
         let entries: Vec<Entry> = entries.into_iter().map(encode_entry).collect();
         let waiting = Arc::new(Mutex::new(Some((callback, admissions))));
@@ -232,14 +232,14 @@ fn admission(entry: &RaftEntry) -> Option<Admission> {
     }
 }
 
-/// Who waits for an append, and what it holds until then.
+/// The callback of an append, and the admissions to release with it.
 type PendingAppend = Arc<Mutex<Option<(IOFlushed<RaftTypes>, Vec<Admission>)>>>;
 
-/// Why an append was refused for lack of room, when it was.
+/// Set if the log rejected an append because it is full.
 type FullReason = Arc<Mutex<Option<String>>>;
 
-/// A `Done` that answers `waiting`, but for [`LogError::Full`]: that is kept in the [`FullReason`],
-/// which is filled before the append returns, and `waiting` waits on.
+/// Returns a `Done` that completes `waiting`. On [`LogError::Full`] it sets the [`FullReason`] instead, before the
+/// append returns, and leaves `waiting` in place for the retry.
 fn completion_for(waiting: &PendingAppend) -> (FullReason, Done) {
     let (full_reason, waiting) = (FullReason::default(), Arc::clone(waiting));
     let of_done = Arc::clone(&full_reason);
@@ -257,7 +257,7 @@ fn log_failed(error: LogError) -> io::Error {
     io::Error::other(error)
 }
 
-/// Whether the log failed because it has given up what was asked for.
+/// Whether the read failed because the entries are purged.
 fn is_purged(error: &io::Error) -> bool {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<LogError>());
     matches!(cause, Some(LogError::Purged { .. }))
@@ -278,7 +278,7 @@ mod tests {
         LogId { term: 1, index }
     }
 
-    /// A log of group 1 with the entries 0 and 1, of which the newest is in memory.
+    /// Opens a log with entries 0 and 1 of group 1. Only entry 1 is cached.
     async fn log_of_two(dir: &Path) -> Walog {
         let options =
             Options { segment_bytes: 256 << 10, entry_bytes_max: 16 << 10, cache_bytes: 1000, ..Options::default() };
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_purged_beneath_a_stream_does_not_end_the_group_and_what_is_to_be_applied_does() {
+    async fn reading_purged_entries_is_an_error_for_apply_but_not_for_replication() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let walog = log_of_two(dir.path()).await;
         let (_stopping, stopped) = watch::channel(false);
@@ -304,8 +304,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn entries_that_are_not_in_memory_are_read_where_it_may_block() {
-        // Such work then lets others go first, on every machine.
+    async fn uncached_entries_are_read_on_the_blocking_pool() {
+        // In-place blocking work always yields first, which makes the test deterministic.
         let _in_place = BlockingInPlace::on_this_thread();
         let dir = tempfile::tempdir().expect("temporary directory");
         let walog = log_of_two(dir.path()).await;

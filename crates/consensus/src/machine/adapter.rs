@@ -1,8 +1,8 @@
-//! Shows a [`Machine`] to openraft.
+//! Implements openraft's state machine on a [`Machine`].
 //!
-//! A snapshot is a flush: the state on disk covers the log up to the flushed entry, which is what
-//! openraft needs to know before it purges. What travels to another replica is a copy that is
-//! made when one is needed (`snapshot/outgoing.rs`), at or after that entry.
+//! To openraft, a snapshot is just a flush: it only needs to know how much of the log the durable state covers before
+//! it purges. The copy that another replica receives is created on demand (`snapshot/outgoing.rs`) and covers at least
+//! that much.
 
 use crate::error::MachineError;
 use crate::log::codec::{decode_membership, encode_membership, from_raft_log_id, to_raft_log_id};
@@ -18,14 +18,15 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Entries of one call to [`Machine::apply`] at most; bounds what a batch holds in memory.
+/// The maximum number of entries per [`Machine::apply`]. Bounds the memory of a batch.
 const APPLY_ENTRIES_MAX: usize = 256;
-/// Command bytes of one call to [`Machine::apply`], roughly.
+/// The approximate maximum of command bytes per [`Machine::apply`].
 const APPLY_BYTES_MAX: usize = 4 << 20;
-/// Above this many bytes a batch is applied on the blocking pool: it takes longer than a thread that serves other
-/// tasks may be held. Up to it a machine copies the bytes twice and inserts a hundred rows or two, which is a small
-/// part of a millisecond. Two changes of threads would be paid by every replica, by the leader before its answer.
-/// Only the tiny puts of a thousand callers at once would fill an entry with so many rows that it takes longer.
+/// Larger batches are applied on the blocking pool.
+///
+/// Up to this size, an apply copies the bytes twice and inserts 100 to 200 rows, which takes a fraction of a
+/// millisecond. Moving it to the pool would cost every replica two thread switches and delay the leader's response.
+/// Only tiny puts from about a thousand concurrent callers would produce enough rows to take longer.
 const APPLY_INLINE_BYTES: usize = 128 << 10;
 
 /// Where a snapshot's data is.
@@ -33,16 +34,16 @@ const APPLY_INLINE_BYTES: usize = 128 << 10;
 pub(crate) enum SnapshotData {
     /// In the machine's own state on disk.
     Flushed,
-    /// Another replica's, complete and durable in this directory.
+    /// In this directory, received from another replica, complete and durable.
     Received(PathBuf),
 }
 
 /// The machine, shared between openraft's apply task and snapshot builds.
 pub(crate) struct MachineAdapter<M: Machine> {
     machine: Arc<Mutex<M>>,
-    /// Never moves back, as what openraft knows of it.
+    /// The state reported to openraft as durable. Never moves backwards.
     durable: Arc<Mutex<AppliedState>>,
-    /// None on a node that moves no snapshots.
+    /// `None` if the node does not transfer snapshots.
     outgoing: Option<Arc<Outgoing>>,
 }
 
@@ -56,8 +57,8 @@ impl<M: Machine> MachineAdapter<M> {
         self.machine.lock().applied()
     }
 
-    /// Begins a copy of the state in a directory; answers what the state shows at that moment, and what the job will
-    /// flush, in bytes.
+    /// Returns a function that begins a checkpoint in a directory. The function returns the current applied state, the
+    /// bytes that the job will flush, and the job.
     pub(crate) fn copies(&self) -> impl Fn(PathBuf) -> (AppliedState, u64, CheckpointJob) + Send + Sync + use<M> {
         let machine = Arc::clone(&self.machine);
         move |dir| {
@@ -66,7 +67,7 @@ impl<M: Machine> MachineAdapter<M> {
         }
     }
 
-    /// Flushes answer what `outgoing` lets them from now on.
+    /// Lets `outgoing` limit what flushes report to openraft.
     pub(crate) fn with_outgoing(self, outgoing: Option<Arc<Outgoing>>) -> Self {
         MachineAdapter { outgoing, ..self }
     }
@@ -147,7 +148,7 @@ impl<M: Machine> RaftStateMachine<RaftTypes> for MachineAdapter<M> {
         Flush { machine, durable, outgoing: self.outgoing.clone() }
     }
 
-    /// openraft applies nothing meanwhile, and purges the log only afterwards (D4).
+    /// openraft applies nothing during this call and purges the log only afterwards (D4).
     async fn install_snapshot(
         &mut self,
         meta: &SnapshotMetaOf<RaftTypes>,
@@ -181,7 +182,7 @@ impl<M: Machine> RaftStateMachine<RaftTypes> for MachineAdapter<M> {
     }
 }
 
-/// Builds a snapshot: flushes.
+/// Builds a snapshot by flushing.
 pub(crate) struct Flush<M: Machine> {
     machine: Arc<Mutex<M>>,
     durable: Arc<Mutex<AppliedState>>,
@@ -192,7 +193,7 @@ impl<M: Machine> RaftSnapshotBuilder<RaftTypes> for Flush<M> {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<RaftTypes, SnapshotData>, io::Error> {
-        // Only the moment is taken under the lock: applies go on while the flush writes.
+        // The job runs outside the lock, so applies continue during the flush.
         let job = self.machine.lock().begin_flush();
         let flushed = anabranch_runtime::blocking(job).await.map_err(io::Error::other)?.map_err(machine_failed)?;
         let reported = match &self.outgoing {

@@ -1,11 +1,12 @@
-//! The row in which a machine keeps up to where its state stands.
+//! The row in which a machine stores its last applied entry and membership.
 //!
 //! ```text
 //! version u8 = 1 | flags u8 (1 last, 2 membership) | last: term u64, index u64
 //!                | membership: term u64, index u64, bytes to the end
 //! ```
-//! All integers little-endian; a part is there when its flag is set. A machine writes the row in
-//! the batch of each apply, so that after a crash it tells the truth about everything beside it.
+//!
+//! Integers are little-endian. A part is present if its flag is set. A machine writes the row in every apply batch, so
+//! after a crash the row matches the rest of the state.
 
 use crate::machine::AppliedState;
 use anabranch_walog::LogId;
@@ -15,25 +16,25 @@ const VERSION: u8 = 1;
 const HAS_LAST: u8 = 1;
 const HAS_MEMBERSHIP: u8 = 2;
 
-/// The row does not parse.
+/// The row cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppliedRowError {
     /// Written by a newer build (D15).
     #[error("applied row has version {found}, this build reads version {VERSION}")]
     Version {
-        /// The row's version.
+        /// The version found.
         found: u8,
     },
-    /// Bytes are missing or make no sense.
+    /// The row is truncated or invalid.
     #[error("applied row is malformed")]
     Malformed,
 }
 
 impl AppliedState {
-    /// The row's key in a machine's metadata; machines keep their other rows elsewhere.
+    /// The row's key in a machine's metadata. Machines must not use it for other rows.
     pub const ROW_KEY: &'static [u8] = b"\x00applied";
 
-    /// The row's value.
+    /// Encodes the row.
     pub fn to_row(&self) -> Vec<u8> {
         let mut row = vec![VERSION, 0];
         if let Some(last) = self.last {
@@ -48,10 +49,10 @@ impl AppliedState {
         row
     }
 
-    /// Reads the row's value.
+    /// Decodes the row.
     ///
     /// # Errors
-    /// [`AppliedRowError`] when it was written by a newer build or is damaged.
+    /// [`AppliedRowError`] if a newer build wrote it or it is corrupt.
     pub fn from_row(mut row: Bytes) -> Result<Self, AppliedRowError> {
         let malformed = |_| AppliedRowError::Malformed;
         let version = row.try_get_u8().map_err(malformed)?;
@@ -80,7 +81,7 @@ fn put_log_id(row: &mut Vec<u8>, id: LogId) {
 fn get_log_id(row: &mut Bytes) -> Result<LogId, AppliedRowError> {
     let term = row.try_get_u64_le().map_err(|_| AppliedRowError::Malformed)?;
     let index = row.try_get_u64_le().map_err(|_| AppliedRowError::Malformed)?;
-    // The log goes on behind it.
+    // The next index must be representable.
     if index == u64::MAX { Err(AppliedRowError::Malformed) } else { Ok(LogId { term, index }) }
 }
 
@@ -99,13 +100,13 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_read_or_refused_without_panic(bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_does_not_panic(bytes: Vec<u8>) {
             let _ = AppliedState::from_row(bytes.into());
         }
     }
 
     #[test]
-    fn a_row_that_no_state_writes_is_refused() {
+    fn an_invalid_row_is_rejected() {
         let last = |index| AppliedState { last: Some(LogId { term: 1, index }), membership: None }.to_row();
         let longer = [last(3), vec![0]].concat();
         let mut flagged = last(3);
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_of_a_newer_build_is_refused_by_name() {
+    fn a_newer_row_is_rejected_with_both_versions() {
         let error = AppliedState::from_row(Bytes::from_static(&[9])).expect_err("version 9");
         assert_eq!(error.to_string(), "applied row has version 9, this build reads version 1");
     }

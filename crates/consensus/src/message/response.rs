@@ -1,4 +1,4 @@
-//! What replicas answer each other, in bytes; as in `message.rs`.
+//! Wire format of the responses between replicas. The notation is that of `message.rs`.
 //!
 //! ```text
 //! head             version u8 = 1 | kind u8, as in the message
@@ -6,7 +6,7 @@
 //! append,          head | 0: matched | optional log id
 //! heartbeat             | 1: conflict | optional log id, always there
 //!                       | 2: higher vote | vote
-//! transfer leader  head | 0: taken
+//! transfer leader  head | 0: accepted
 //!                       | 1: the vote changed | expected vote | actual vote
 //!                       | 2: entries are missing | optional log id expected | optional log id: actual
 //! ```

@@ -39,8 +39,7 @@ fn payloads() -> impl Strategy<Value = Option<Vec<u8>>> {
     prop::option::of(prop::collection::vec(any::<u8>(), 0..40))
 }
 
-/// Requests whose entries follow each other; an entry without bytes is blank, the last one
-/// tells of members.
+/// Requests with contiguous entries. An entry without a payload is blank, and the last one may be a membership.
 fn append_requests() -> impl Strategy<Value = AppendEntriesRequest<RaftTypes>> {
     let parts =
         (votes_of(true), 0u64..9, 0u64..9, maybe_log_ids(), prop::collection::vec(payloads(), 0..6), any::<bool>());
@@ -63,7 +62,7 @@ fn append_requests() -> impl Strategy<Value = AppendEntriesRequest<RaftTypes>> {
     })
 }
 
-/// Refused at every cut, read or refused without panic at every flipped bit.
+/// Asserts that any truncation or trailing byte is rejected, and that no flipped bit causes a panic.
 fn assert_handles_corruption<T>(bytes: &Bytes, read: impl Fn(Bytes) -> Result<T, MessageError>) {
     for cut in 0..bytes.len() {
         assert!(read(bytes.slice(..cut)).is_err(), "cut at {cut} of {}", bytes.len());
@@ -115,7 +114,7 @@ proptest! {
     }
 
     #[test]
-    fn answers_read_back_as_written(vote in votes(), other in votes(), at in log_ids(), last in maybe_log_ids(), granted: bool) {
+    fn responses_read_back_as_written(vote in votes(), other in votes(), at in log_ids(), last in maybe_log_ids(), granted: bool) {
         let response = VoteResponse::new(vote, last, granted);
         let bytes = vote_response(MessageKind::Vote, &response);
         assert_handles_corruption(&bytes, |bytes| decode_vote_response(bytes, MessageKind::Vote));
@@ -137,7 +136,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_read_or_refused_without_panic(tail: Vec<u8>, kind in 1u8..6, honest: bool) {
+    fn decoding_arbitrary_bytes_does_not_panic(tail: Vec<u8>, kind in 1u8..6, honest: bool) {
         let bytes = if honest { [&[VERSION, kind], tail.as_slice()].concat() } else { tail };
         let bytes = Bytes::from(bytes);
         let _ = decode_append_request(bytes.clone(), kind);
@@ -163,13 +162,13 @@ fn with_entries(entries: Vec<RaftEntry>) -> AppendEntriesRequest<RaftTypes> {
 }
 
 #[test]
-fn a_message_of_a_newer_build_is_refused_by_both_versions() {
+fn a_newer_message_is_rejected_with_both_versions() {
     let error = decode_transfer_request(Bytes::from_static(&[9, 4])).expect_err("version 9");
     assert_eq!(error.to_string(), "message has version 9, this build reads version 1");
 }
 
 #[test]
-fn a_message_that_came_as_another_kind_is_refused() {
+fn a_message_of_another_kind_is_rejected() {
     let bytes = append_request(ENVELOPE, KIND_APPEND, with_entries(Vec::new())).into_bytes();
     let heartbeat = MessageKind::Heartbeat.code();
     let error = decode_append_request(bytes, heartbeat).expect_err("it is an append request");
@@ -177,7 +176,7 @@ fn a_message_that_came_as_another_kind_is_refused() {
 }
 
 #[test]
-fn entries_with_a_gap_or_a_falling_term_are_refused() {
+fn entries_with_a_gap_or_a_decreasing_term_are_rejected() {
     for (second_term, second_index) in [(5, 2), (5, 0), (4, 1)] {
         let request = with_entries(vec![command(5, 0, b"a"), command(second_term, second_index, b"b")]);
         let bytes = append_request(ENVELOPE, KIND_APPEND, request).into_bytes();
@@ -187,7 +186,7 @@ fn entries_with_a_gap_or_a_falling_term_are_refused() {
 }
 
 #[test]
-fn a_heartbeat_brings_no_entries() {
+fn a_heartbeat_with_entries_is_rejected() {
     let heartbeat = MessageKind::Heartbeat.code();
     let bytes = append_request(ENVELOPE, heartbeat, with_entries(vec![command(5, 0, b"a")])).into_bytes();
     assert_eq!(
@@ -197,7 +196,7 @@ fn a_heartbeat_brings_no_entries() {
 }
 
 #[test]
-fn an_entry_of_an_unknown_kind_is_refused_by_name() {
+fn an_unknown_entry_kind_is_rejected_and_named() {
     let mut bytes = append_request(ENVELOPE, KIND_APPEND, with_entries(vec![command(5, 0, b"")])).into_bytes().to_vec();
     let row = bytes.len() - ENTRY_ROW_BYTES;
     bytes[row] = 9;

@@ -1,7 +1,7 @@
-//! The sending side of an append stream: matches answers with messages.
+//! The sending side of an append stream: matches responses to requests.
 //!
-//! openraft waits on the stream for ever and takes its quiet end for success. So this tells apart a
-//! stream that has nothing to say, one that is stuck, and one that broke off.
+//! openraft waits on the stream without a timeout and treats its end as success. This module therefore distinguishes an
+//! idle stream from a stalled or broken one.
 
 use crate::group::confirmations::{Confirmations, Sent};
 use crate::log::pending_purge::PendingPurge;
@@ -21,14 +21,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-/// What went into an append stream so far.
+/// The requests sent on one append stream.
 #[derive(Debug)]
 pub(crate) struct StreamState {
     confirmations: Confirmations,
     pending_purge: PendingPurge,
-    /// What has no answer yet, oldest first.
+    /// Requests without a response, oldest first.
     outstanding: Mutex<VecDeque<Outstanding>>,
-    /// Nothing more will be sent.
+    /// No more requests will be sent.
     ended: AtomicBool,
 }
 
@@ -48,7 +48,7 @@ impl StreamState {
         })
     }
 
-    /// `input`, noted as it is taken.
+    /// Passes `input` through and records each request.
     pub(crate) fn track<S>(self: &Arc<Self>, mut input: S) -> impl Stream<Item = S::Item> + use<S>
     where
         S: Stream<Item = AppendEntriesRequest<RaftTypes>> + Unpin,
@@ -70,7 +70,7 @@ impl StreamState {
         })
     }
 
-    /// The answer to the oldest message without one has come.
+    /// Removes the request that the next response belongs to.
     fn pop_oldest(&self) -> Option<Outstanding> {
         self.outstanding.lock().pop_front()
     }
@@ -84,12 +84,11 @@ impl StreamState {
     }
 }
 
-/// The stream ended before its time.
 #[derive(Debug, thiserror::Error)]
 #[error("the append stream to {0} ended unexpectedly")]
 struct StreamBroken(Peer);
 
-/// The stream is ended, so that the log can be purged.
+/// Ends the stream so that the log can be purged.
 #[derive(Debug, thiserror::Error)]
 #[error("{0} lags too far behind while the log is under pressure and will get a snapshot")]
 struct TooSlow(Peer);
@@ -102,11 +101,11 @@ struct ResponseReader {
     timeout: Duration,
 }
 
-/// Reads `responses`. The stream ends with the first that is an error, and after the last message's.
+/// Decodes `responses`. The stream ends at the first error, or after the response to the last request.
 ///
-/// A message may stay unanswered for `timeout`, and up to twice that while others are answered.
-/// openraft's own limit, three quarters of a heartbeat, is too short: an answer waits for the
-/// follower's disk, whose syncs alone take as long on a busy machine.
+/// A request times out after `timeout`, or up to twice that while earlier responses still arrive. openraft's own limit
+/// of three quarters of a heartbeat is too short: a response waits for the follower's sync, which alone takes that long
+/// on a busy machine.
 pub(crate) fn read_responses(
     responses: AppendResponses,
     state: Arc<StreamState>,

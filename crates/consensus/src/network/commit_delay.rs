@@ -1,8 +1,8 @@
-//! Lets news of a commit wait for entries that would carry them.
+//! Delays commit notifications so that they can travel with the next entries.
 //!
-//! openraft tells a follower of each commit at once, in a request of its own when it has no entries
-//! to send. That doubles the messages of a group that is busy but not crowded, and nobody waits for
-//! it: followers apply a moment later, and a new leader commits what is durable whatever it heard.
+//! openraft notifies followers of each commit immediately, in an empty request if it has no entries to send. That
+//! doubles the messages of a moderately busy group. The delay is harmless: followers apply slightly later, and a new
+//! leader commits durable entries regardless of the notifications it received.
 
 use crate::raft_types::RaftTypes;
 use futures::{Stream, StreamExt, stream};
@@ -10,23 +10,23 @@ use openraft::raft::AppendEntriesRequest;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long news of a commit wait. Beyond the pause between two entries of a busy group, and short
-/// beside a heartbeat, which would carry them as well.
+/// The longest delay. It exceeds the gap between entries of a busy group and is short compared with a heartbeat, which
+/// also carries the commit index.
 const WAIT_MAX: Duration = Duration::from_millis(20);
 
 type Request = AppendEntriesRequest<RaftTypes>;
 
 struct Delayer<S> {
-    /// None once it has ended.
+    /// `None` once it has ended.
     input: Option<S>,
-    /// The first request asks how far the follower's log goes: it is never kept.
+    /// The first request probes the follower's log and is never delayed.
     begun: bool,
-    /// The newest request without entries, and when it is to go.
+    /// The newest empty request and the time to send it.
     delayed: Option<(Request, Instant)>,
 }
 
-/// The requests of an append stream, less those without entries that the next one makes needless:
-/// it tells of a later commit, and its answer covers theirs.
+/// Delays empty requests, and drops each one that a later request supersedes. The later request carries a newer commit
+/// index, and its response covers both.
 pub(crate) fn delay_commits<S>(input: S) -> impl Stream<Item = Request>
 where
     S: Stream<Item = Request> + Unpin,
@@ -77,7 +77,7 @@ mod tests {
         LogId { term: 1, index }
     }
 
-    /// Tells of a commit of `commit`, with an entry or without.
+    /// A request with commit index `commit` and at most one entry.
     fn request(entry: Option<u64>, commit: u64) -> Request {
         let command = |index| Entry { id: id(index), kind: KIND_COMMAND, body: Bytes::new() };
         let entries = entry.map(|index| decode_entry(command(index)).expect("an entry"));
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn news_of_a_commit_go_with_the_next_entries() {
+    async fn a_commit_notification_travels_with_the_next_entries() {
         let (requests, input) = mpsc::unbounded();
         let mut sent = Box::pin(delay_commits(input));
         requests.unbounded_send(request(None, 1)).expect("open");
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn news_of_a_commit_go_alone_when_no_entries_come() {
+    async fn a_commit_notification_is_sent_alone_if_no_entries_follow() {
         let (requests, input) = mpsc::unbounded();
         let mut sent = Box::pin(delay_commits(input));
         requests.unbounded_send(request(Some(5), 4)).expect("open");
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_last_news_of_a_stream_are_sent_before_it_ends() {
+    async fn a_delayed_notification_is_sent_before_the_stream_ends() {
         let sent = delay_commits(stream::iter([request(Some(5), 4), request(None, 5)]));
         let sent: Vec<_> = sent.map(|request| shape(Some(request))).collect().await;
         assert_eq!(sent, [Some((1, 4)), Some((0, 5))]);

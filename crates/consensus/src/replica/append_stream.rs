@@ -1,8 +1,8 @@
 //! The receiving side of an append stream.
 //!
-//! Entries are let in here like proposals are on the leader: while the log has room, and as many as
-//! may be in flight. openraft gets only what the log then takes, so that a follower whose log
-//! is full still flushes, purges, votes and hears heartbeats, and goes on once it has room.
+//! Entries pass the same admission as proposals on the leader: the log must have space, and the in-flight limit
+//! applies. openraft therefore never blocks on a full log. A follower with a full log still flushes, purges, votes and
+//! receives heartbeats, and it resumes once it has space.
 
 use crate::group::Group;
 use crate::machine::Machine;
@@ -19,12 +19,12 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// Why the messages of a stream are taken no more.
+/// The error that ended the stream.
 type End = Arc<Mutex<Option<ReplicaError>>>;
 
 pub(crate) fn append_stream<M: Machine>(group: Group<M>, messages: BoxStream<'static, Bytes>) -> ReplicaResponses {
     let end = End::default();
-    // openraft's task holds the messages until the next one comes; it is to let go with the answers.
+    // openraft's task would hold the request stream until the next message. Release it when the responses are dropped.
     let (responses_live, responses_dropped) = oneshot::channel::<()>();
     let requests = requests(group.clone(), messages, Arc::clone(&end));
     let requests = requests.take_until(responses_dropped.map(drop));
@@ -41,7 +41,7 @@ pub(crate) fn append_stream<M: Machine>(group: Group<M>, messages: BoxStream<'st
     responses.boxed()
 }
 
-/// The requests in `messages`, once there is room for each. Ends at the first that is refused.
+/// Decodes and admits the requests in `messages`. Ends at the first error.
 fn requests<M: Machine>(
     group: Group<M>,
     messages: BoxStream<'static, Bytes>,

@@ -1,6 +1,4 @@
-//! A copy of the state on this node's disk, for other replicas to pull.
-//!
-//! Everything here blocks.
+//! An on-disk copy of the state for other replicas to pull. All functions block.
 
 use super::manifest::{Manifest, ManifestFile, PIECE_BYTES, SnapshotId, is_plain_name};
 use super::message::Part;
@@ -15,14 +13,14 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use tokio::time::Instant;
 
-/// A copy that is complete. Its files go with it.
+/// A complete copy. Dropping it removes its files.
 #[derive(Debug)]
 pub(crate) struct Checkpoint {
     pub id: SnapshotId,
     pub manifest: Manifest,
-    /// The manifest as it is fetched.
+    /// The encoded manifest.
     pub manifest_bytes: Bytes,
-    /// When somebody was last known to pull it.
+    /// When a receiver was last known to pull it.
     pub used: Mutex<Instant>,
     dir: CopyDir,
 }
@@ -41,13 +39,13 @@ impl Drop for CopyDir {
     }
 }
 
-/// A copy could not be made.
+/// A copy could not be created.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CheckpointError {
-    /// The machine could not.
+    /// The machine failed.
     #[error("the state could not be copied: {0}")]
     Machine(String),
-    /// It covers nothing, or has what does not travel.
+    /// The copy is empty, has unsupported content, or cannot be created now.
     #[error("the copy cannot be sent: {0}")]
     Unusable(&'static str),
     /// The disk failed.
@@ -56,7 +54,7 @@ pub(crate) enum CheckpointError {
 }
 
 impl Checkpoint {
-    /// Runs `job`, which fills `dir`, and takes the checksums of all files: reads each once, while it is wanted.
+    /// Runs `job`, which fills `dir`, and checksums every file. Stops early if `is_wanted` returns false.
     pub(crate) fn create(
         group: GroupId,
         origin: ReplicaId,
@@ -87,10 +85,10 @@ impl Checkpoint {
         Ok(Checkpoint { id, manifest, manifest_bytes, used: Mutex::new(Instant::now()), dir })
     }
 
-    /// Reads `bytes` of `part` from `offset` on.
+    /// Reads `bytes` of `part`, starting at `offset`.
     ///
     /// # Errors
-    /// `InvalidInput` for what lies outside; else what the disk says.
+    /// `InvalidInput` if the range is out of bounds, or any I/O error.
     pub(crate) fn read(&self, part: Part, offset: u64, bytes: u32) -> io::Result<Bytes> {
         *self.used.lock() = Instant::now();
         let outside = || io::Error::new(io::ErrorKind::InvalidInput, "the range is outside the snapshot");
@@ -143,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_copy_is_read_piece_by_piece_and_goes_with_its_last_owner() {
+    async fn a_copy_is_read_by_piece_and_removed_on_drop() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let long = vec![5; PIECE_BYTES as usize + 10];
         let content = long.clone();
@@ -165,7 +163,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_copy_with_a_directory_in_it_is_refused_and_removed() {
+    async fn a_copy_with_a_subdirectory_is_rejected_and_removed() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let error = create(temporary.path(), |dir| fs::create_dir(dir.join("inner")).expect("new")).expect_err("unfit");
         assert!(matches!(error, CheckpointError::Unusable(_)), "{error}");

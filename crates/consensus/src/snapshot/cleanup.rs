@@ -1,12 +1,12 @@
-//! What a crash leaves behind of snapshots, and what of it is removed at start.
+//! Removes snapshot files that a crash or a removed replica left behind.
 
 use super::config::Snapshots;
 use super::staging::{Staging, remove_if_exists};
 use anabranch_types::GroupId;
 use std::io;
 
-/// Removes copies for others, which nobody is offered any more, and a pull that the state has passed: `applied_index`.
-/// A pull that is still of use stays, for when it is offered again: the last entry that it covers. Blocks.
+/// Cleans up at startup. Removes all outgoing copies, and a partial pull that `applied_index` has overtaken. Returns
+/// the last index of a partial pull that is kept for resuming. Blocks.
 pub(crate) fn clear(snapshots: &Snapshots, group: GroupId, applied_index: Option<u64>) -> io::Result<Option<u64>> {
     remove_if_exists(&snapshots.outgoing_dir(group))?;
     let staging = Staging::in_dir(snapshots.incoming_dir(group));
@@ -17,11 +17,10 @@ pub(crate) fn clear(snapshots: &Snapshots, group: GroupId, applied_index: Option
 }
 
 impl Snapshots {
-    /// Removes all that is kept of snapshots for a replica of `group` that has ended for good: what it
-    /// pulled and what others pulled of it. Doing it again does no harm. Blocks.
+    /// Removes the incoming and outgoing snapshots of a permanently removed replica of `group`. Idempotent. Blocks.
     ///
     /// # Errors
-    /// The disk refuses.
+    /// Any I/O error.
     pub fn remove(&self, group: GroupId) -> io::Result<()> {
         remove_if_exists(&self.outgoing_dir(group))?;
         remove_if_exists(&self.incoming_dir(group))
@@ -40,7 +39,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_pull_outlasts_a_restart_until_the_state_has_passed_it() {
+    fn a_partial_pull_survives_a_restart_until_the_state_overtakes_it() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let options = SnapshotOptions::in_dir(scratch.path().to_owned());
         let (snapshots, group) = (Snapshots::new(options, Env::simulated(Timestamp::EPOCH, 1)), GroupId(1));
@@ -53,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_of_a_group_s_snapshots_outlives_its_replica_and_those_of_others_stay() {
+    fn removing_the_snapshots_of_a_group_leaves_those_of_other_groups() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let options = SnapshotOptions::in_dir(scratch.path().to_owned());
         let snapshots = Snapshots::new(options, Env::simulated(Timestamp::EPOCH, 1));

@@ -1,4 +1,4 @@
-//! What moving snapshots may take of a node, and where they lie meanwhile.
+//! Options and node-wide limits for snapshot transfer.
 
 use super::rate_limit::RateLimit;
 use super::space::{PullSpace, ReservedSpace};
@@ -11,34 +11,34 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// Sizes, counts and times of snapshots on their way.
+/// Options for snapshot transfer.
 #[derive(Debug, Clone)]
 pub struct SnapshotOptions {
-    /// Where copies lie, `<group>.outgoing` those for others and `<group>.incoming` those of
-    /// others: on the file system of the machines' state, which copies share files with.
+    /// Holds `<group>.outgoing` and `<group>.incoming`. Must be on the same file system as the machines' state, because
+    /// copies share files with it.
     pub dir: PathBuf,
-    /// Snapshots that this node pulls at a time, over all groups.
+    /// The maximum number of concurrent pulls, across all groups.
     pub incoming_max: usize,
-    /// Bytes per second that this node pulls, over all groups; none for as many as there are.
+    /// The rate limit for pulls, across all groups. `None` means unlimited.
     pub bytes_per_second: Option<NonZeroU64>,
-    /// What pulls leave available on the disk of `dir`, in bytes: what the node needs to go on taking puts (D3).
+    /// The disk space that pulls must leave free so that the node can still accept puts (D3).
     pub reserved_space: ReservedSpace,
-    /// Pieces, a MiB each, that one pull has under way.
+    /// The maximum number of 1 MiB pieces in flight per pull.
     pub fetches_max: usize,
-    /// A copy that nobody has been pulling for so long is removed, and the log it held with it.
+    /// A copy that no receiver pulls for this long is removed, which lets the log be purged.
     pub idle_max: Duration,
-    /// How often a leader asks its receiver how far it is.
+    /// How often a leader repeats its offer to poll the receiver's progress.
     pub offer_every: Duration,
-    /// How long an offer may stay unanswered.
+    /// The timeout for an offer.
     pub offer_timeout: Duration,
-    /// How long a piece may take.
+    /// The timeout for fetching one piece.
     pub fetch_timeout: Duration,
-    /// How often both sides tell how far a pull is.
+    /// How often both sides log the progress of a pull.
     pub progress_every: Duration,
 }
 
 impl SnapshotOptions {
-    /// Two at a time, as fast as they come, with copies in `dir`.
+    /// The defaults, with copies in `dir`: two concurrent pulls and no rate limit.
     pub fn in_dir(dir: PathBuf) -> Self {
         SnapshotOptions {
             dir,
@@ -55,21 +55,21 @@ impl SnapshotOptions {
     }
 }
 
-/// Moves the snapshots of all groups of a node. Clones share its bounds.
+/// Snapshot transfer for all groups of a node. Clones share the limits.
 #[derive(Clone)]
 pub struct Snapshots(pub(crate) Arc<Shared>);
 
 pub(crate) struct Shared {
     pub options: SnapshotOptions,
     pub env: Env,
-    /// Pulls that may run.
+    /// Limits concurrent pulls.
     pub incoming: Arc<Semaphore>,
     pub rate_limit: RateLimit,
     pub space: PullSpace,
 }
 
 impl Snapshots {
-    /// `env` gives the tasks in which snapshots are pulled.
+    /// Pulls run as tasks of `env`.
     pub fn new(options: SnapshotOptions, env: Env) -> Self {
         let incoming = Arc::new(Semaphore::new(options.incoming_max.max(1)));
         let rate_limit = RateLimit::new(options.bytes_per_second);

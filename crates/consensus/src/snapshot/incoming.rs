@@ -1,7 +1,7 @@
-//! The receiver's side: answers offers, and runs one pull at a time for its group.
+//! The receiver's side: handles offers and runs one pull at a time per group.
 //!
-//! The leader asks again and again; each answer says how far the pull is. A pull that failed is
-//! begun again by the next offer and goes on with what is on disk.
+//! The leader repeats its offer, and each response reports the progress. After a failed pull, the next offer resumes
+//! from the data on disk.
 
 use super::config::Snapshots;
 use super::manifest::{Manifest, ManifestError, SnapshotId};
@@ -31,34 +31,34 @@ use tokio_util::sync::CancellationToken;
 /// A snapshot was not installed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum PullError {
-    /// Another one is offered, or the replica stops.
+    /// Another snapshot was offered, or the replica is stopping.
     #[error("the snapshot is no longer needed")]
     NotWanted,
-    /// The leader does not answer, or has it no more.
+    /// The leader is unreachable or no longer has the snapshot.
     #[error(transparent)]
     Transport(#[from] TransportError),
-    /// It says what this build does not read.
+    /// The leader's response cannot be decoded.
     #[error(transparent)]
     Message(#[from] MessageError),
-    /// Its manifest is damaged or of a newer build.
+    /// The manifest is corrupt or from a newer build.
     #[error(transparent)]
     Manifest(#[from] ManifestError),
-    /// What came is not what was offered.
+    /// The manifest does not match the offer.
     #[error("the manifest does not match the offered snapshot")]
     WrongSnapshot,
-    /// A piece kept coming damaged.
+    /// A piece failed verification on every attempt.
     #[error("a snapshot piece failed verification repeatedly")]
     Corrupt,
-    /// It does not fit the disk.
+    /// The snapshot does not fit on the disk.
     #[error("not enough disk space for the remaining {bytes} bytes")]
     DiskFull {
-        /// What is missing of the snapshot.
+        /// The bytes still to pull.
         bytes: u64,
     },
     /// The disk failed.
     #[error("the snapshot could not be stored: {0}")]
     Io(String),
-    /// The group stopped, or could not take the state.
+    /// The group stopped, or the machine failed to install the state.
     #[error("the snapshot could not be installed: {0}")]
     Install(String),
 }
@@ -69,14 +69,14 @@ impl From<io::Error> for PullError {
     }
 }
 
-/// One replica's way to the snapshots of others.
+/// Receives snapshots for one replica.
 pub(crate) struct Incoming {
     group: GroupId,
     replica: ReplicaId,
     snapshots: Snapshots,
     transport: Arc<dyn Transport>,
     pull: Mutex<Option<Arc<Pull>>>,
-    /// The last entry that is covered by what was pulled and may still be on disk. Held by whoever writes there.
+    /// The last index of the snapshot that may be staged on disk. Writers to the staging directory hold this lock.
     staged: tokio::sync::Mutex<Option<u64>>,
     stopped: AtomicBool,
 }
@@ -84,18 +84,18 @@ pub(crate) struct Incoming {
 /// A pull, running or ended.
 struct Pull {
     id: SnapshotId,
-    /// The newest vote of the leader that offers it.
+    /// The newest vote of the offering leader.
     vote: Mutex<RaftVote>,
     bytes: Arc<AtomicU64>,
-    /// It has its turn.
+    /// Whether it holds one of the node's pull permits.
     runs: AtomicBool,
     cancel: CancellationToken,
-    /// Set once, at the very end.
+    /// Set once, when the pull ends.
     outcome: watch::Sender<Option<Result<RaftVote, PullError>>>,
 }
 
 impl Incoming {
-    /// `staged` is the last entry that a pull covers of which something is on disk.
+    /// `staged` is the last index of the snapshot that is partly on disk, if any.
     pub(crate) fn new(
         group: GroupId,
         replica: ReplicaId,
@@ -107,7 +107,7 @@ impl Incoming {
         Incoming { group, replica, snapshots, transport, pull, staged: tokio::sync::Mutex::new(staged), stopped }
     }
 
-    /// Answers an offer; begins to pull what is offered when it is of use and nothing is being pulled.
+    /// Responds to an offer. Starts a pull if the snapshot is needed and no pull is running.
     pub(crate) fn handle_offer<M: Machine>(self: &Arc<Self>, group: &Group<M>, offer: Offer) -> OfferResponse {
         let (vote, applied) = {
             let metrics = group.raft().metrics();
@@ -129,7 +129,7 @@ impl Incoming {
                     return pull.progress();
                 }
                 (None, false) => {
-                    // Both write in one place: the new one begins when this one has ended.
+                    // Both pulls use the same directory, so the old one must end first.
                     pull.cancel.cancel();
                     return OfferResponse::Waiting;
                 }
@@ -149,25 +149,25 @@ impl Incoming {
         }
         let pull = Arc::new(Pull::new(&offer));
         *current = Some(Arc::clone(&pull));
-        // Made here: a node that stops drops the task before it begins.
+        // Created outside the task, because a stopping node drops the task without polling it.
         let end = OutcomeGuard(Arc::clone(&pull));
         let pulling = pull_in_turn(Arc::clone(self), group.clone(), end, offer);
         self.snapshots.0.env.tasks.spawn("snapshot-pull", OnFailure::Log, pulling);
         pull.progress()
     }
 
-    /// Ends the pull, if there is one, and takes no more.
+    /// Cancels any running pull and starts no new ones.
     pub(crate) async fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
         let Some(pull) = self.pull.lock().clone() else { return };
         pull.cancel.cancel();
         let mut outcome = pull.outcome.subscribe();
-        // An error is a pull whose task is gone.
+        // An error means that the task is gone.
         let _ = outcome.wait_for(Option::is_some).await;
     }
 
-    /// Removes what a pull has left once the replica has applied all that it covers: the log has brought it, and nobody
-    /// offers that snapshot any more. Does nothing while one runs.
+    /// Removes a partly pulled snapshot once the replica has applied everything that it covers. No leader will offer it
+    /// again. Does nothing while a pull runs.
     pub(crate) async fn remove_passed(&self, applied_index: Option<u64>) {
         let Ok(mut staged) = self.staged.try_lock() else { return };
         if staged.is_none() || *staged > applied_index {
@@ -207,7 +207,7 @@ impl Pull {
     }
 }
 
-/// Says how a pull ended, also when its task is dropped or panics.
+/// Sets the outcome of a pull whose task is dropped or panics.
 struct OutcomeGuard(Arc<Pull>);
 
 impl Drop for OutcomeGuard {
@@ -279,7 +279,7 @@ async fn pull_and_install<M: Machine>(
     Ok(vote)
 }
 
-/// Hands the complete snapshot to openraft, which takes it unless the replica is beyond it.
+/// Passes the complete snapshot to openraft, which installs it unless the replica is already further ahead.
 async fn install<M: Machine>(
     group: &Group<M>,
     vote: RaftVote,

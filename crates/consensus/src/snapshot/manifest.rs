@@ -1,6 +1,6 @@
-//! What a snapshot consists of: the list that a receiver checks every byte against.
+//! The manifest: a snapshot's files and the checksums that a receiver verifies.
 //!
-//! All integers are little-endian; docs/internals/formats/consensus.md describes the same.
+//! Integers are little-endian (docs/internals/formats/consensus.md).
 //!
 //! ```text
 //! version u8 = 1 | group u32 | replica of origin u64 | applied row: bytes u32, row | files u32
@@ -15,38 +15,38 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// Bytes of one piece, but for the last of a file: what is fetched and checked at a time.
+/// The size of a piece, the unit of fetching and verification. The last piece of a file may be shorter.
 pub(crate) const PIECE_BYTES: u64 = 1 << 20;
-/// Bytes of a manifest at the most: four for each MiB of about ten TiB.
+/// The maximum manifest size. At four bytes per MiB, it covers about 10 TiB.
 pub(crate) const MANIFEST_BYTES_MAX: u64 = 48 << 20;
 
 const VERSION: u8 = 1;
 const NAME_BYTES_MAX: usize = 255;
-/// Name length, file length and checksum of the whole: what a file takes at the least.
+/// The smallest encoded file: name length, file length and checksum.
 const FILE_BYTES_MIN: usize = 2 + 8 + 4;
 
-/// A manifest that is not to be trusted.
+/// A manifest cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ManifestError {
-    /// Made by a newer build (D15).
+    /// Written by a newer build (D15).
     #[error("snapshot manifest has version {found}, this build reads version {VERSION}")]
     Version {
-        /// The manifest's version.
+        /// The version found.
         found: u8,
     },
-    /// Bytes are missing, left over, damaged, or make no sense.
+    /// The manifest is truncated, too long, corrupt or invalid.
     #[error("snapshot manifest is malformed: {0}")]
     Malformed(&'static str),
 }
 
-/// Names one snapshot: no other one of the same group has the same files.
+/// Identifies a snapshot within its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct SnapshotId {
-    /// Whose copy it is.
+    /// The replica that created it.
     pub origin: ReplicaId,
     /// The newest entry that it covers.
     pub last: LogId,
-    /// Of the manifest, and so of every file.
+    /// The manifest's checksum, which indirectly covers every file.
     pub manifest_crc: u32,
 }
 
@@ -59,15 +59,15 @@ impl fmt::Display for SnapshotId {
 /// One file of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ManifestFile {
-    /// A plain name: a snapshot has no directories.
+    /// A file name without directories.
     pub name: String,
     pub bytes: u64,
-    /// Of each piece, in order.
+    /// The checksum of each piece, in order.
     pub piece_crcs: Vec<u32>,
 }
 
 impl ManifestFile {
-    /// Where piece `number` begins, and its length.
+    /// The offset and length of piece `number`.
     pub(crate) fn piece(&self, number: usize) -> (u64, u64) {
         let offset = number as u64 * PIECE_BYTES;
         (offset, PIECE_BYTES.min(self.bytes - offset))
@@ -86,15 +86,15 @@ impl ManifestFile {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Manifest {
     pub group: GroupId,
-    /// The replica that made it.
+    /// The replica that created it.
     pub origin: ReplicaId,
-    /// What the state in the files covers; `last` is always there.
+    /// What the state in the files covers. `last` is always set.
     pub applied: AppliedState,
     pub files: Vec<ManifestFile>,
 }
 
 impl Manifest {
-    /// Bytes of all files.
+    /// The total size of all files.
     pub(crate) fn total_bytes(&self) -> u64 {
         self.files.iter().map(|file| file.bytes).sum()
     }
@@ -120,10 +120,10 @@ impl Manifest {
         out.freeze()
     }
 
-    /// The manifest in `bytes` and the name of its snapshot.
+    /// Decodes and validates a manifest, and derives the id of its snapshot.
     ///
     /// # Errors
-    /// [`ManifestError`]; a manifest that is answered is whole and makes sense.
+    /// [`ManifestError`] if it is invalid or from a newer build.
     pub(crate) fn decode(bytes: &Bytes) -> Result<(Self, SnapshotId), ManifestError> {
         let version = *bytes.first().ok_or(TRUNCATED)?;
         if version != VERSION {
@@ -200,7 +200,7 @@ fn take_file(body: &mut Bytes) -> Result<ManifestFile, ManifestError> {
     Ok(file)
 }
 
-/// The manifest in `bytes`, written again.
+/// Decodes and re-encodes a manifest.
 #[cfg(feature = "fuzzing")]
 pub(crate) fn reencode(bytes: &Bytes) -> Option<Bytes> {
     let (manifest, id) = Manifest::decode(bytes).ok()?;
@@ -213,7 +213,7 @@ pub(crate) fn reencode(bytes: &Bytes) -> Option<Bytes> {
     Some(manifest.encode())
 }
 
-/// Whether `name` can only mean a file of the directory it is looked up in.
+/// Whether `name` is a safe file name that cannot escape its directory.
 pub(crate) fn is_plain_name(name: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     (1..=NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(plain) && name != "." && name != ".."

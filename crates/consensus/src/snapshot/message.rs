@@ -1,15 +1,15 @@
-//! What replicas say to each other about snapshots, in bytes; notation as in `message.rs` above.
+//! Wire format of the snapshot messages. The notation is that of the crate's `message.rs`.
 //!
 //! ```text
 //! snapshot id   replica of origin u64 | last log id | crc32c of the manifest u32
 //! offer         head | vote, committed | snapshot id | leader's node u64 | manifest bytes u32 | bytes of all files u64
-//! its answer    version u8 = 1 | kind u8 | 0 waits for its turn
-//!                                        | 1 pulls: bytes so far u64
-//!                                        | 2 has it: vote
+//! response      version u8 = 1 | kind u8 | 0 waiting
+//!                                        | 1 pulling: bytes so far u64
+//!                                        | 2 installed: vote
 //!                                        | 3 higher vote: vote
 //!                                        | 4 failed: the reason, UTF-8, to the end
 //! fetch         head | snapshot id | file u32: its number, or 2^32 - 1 for the manifest | offset u64 | bytes u32
-//! its answer    version u8 = 1 | kind u8 | the bytes, to the end
+//! response      version u8 = 1 | kind u8 | the bytes, to the end
 //! ```
 
 use super::manifest::{MANIFEST_BYTES_MAX, PIECE_BYTES, SnapshotId};
@@ -25,39 +25,39 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 pub(crate) const KIND_FETCH: u8 = 7;
 const MANIFEST: u32 = u32::MAX;
-/// Bytes of a reason that travel.
+/// A longer failure reason is truncated.
 const REASON_BYTES_MAX: usize = 1024;
 
-/// The leader has a snapshot for a replica that lacks entries which are purged.
+/// A leader's offer of a snapshot to a replica that needs purged entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Offer {
-    /// The leader's.
+    /// The leader's vote.
     pub vote: RaftVote,
     pub id: SnapshotId,
-    /// Where the leader lives: a new replica knows no membership.
+    /// The leader's node. A new replica has no membership to look it up in.
     pub node: NodeId,
     /// Length of the manifest.
     pub manifest_bytes: u32,
-    /// Of all files together; for progress only.
+    /// The total size of all files. Used only to log progress.
     pub total_bytes: u64,
 }
 
-/// How far the receiver is with the snapshot that it was offered.
+/// The receiver's progress with an offered snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum OfferResponse {
-    /// As many as may are being pulled on its node.
+    /// The pull is queued behind others on the node.
     Waiting,
-    /// It pulls.
+    /// The pull is running.
     Pulling { bytes: u64 },
-    /// It shows all that the snapshot covers, or more.
+    /// Its state covers at least the snapshot.
     Installed { vote: RaftVote },
     /// It follows another leader.
     HigherVote { vote: RaftVote },
-    /// It gave up for now.
+    /// The pull failed. The next offer retries it.
     Failed { reason: String },
 }
 
-/// Which bytes are wanted.
+/// A request for a byte range of a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Fetch {
     pub id: SnapshotId,
@@ -67,11 +67,11 @@ pub(crate) struct Fetch {
     pub bytes: u32,
 }
 
-/// Of what the bytes are.
+/// The part of a snapshot to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
     Manifest,
-    /// By its place in the manifest.
+    /// A file, by its index in the manifest.
     File(u32),
 }
 
@@ -96,7 +96,7 @@ pub(crate) fn decode_offer(mut bytes: Bytes) -> Result<(Envelope, Offer), Messag
     if u64::from(manifest_bytes) > MANIFEST_BYTES_MAX {
         return Err(MessageError::Malformed("the manifest is too large"));
     }
-    // openraft takes no snapshot that is newer than its leader.
+    // openraft does not accept a snapshot from a later term than the leader's.
     if id.last.term > vote.leader_id.term {
         return Err(MessageError::Malformed("the snapshot's term is later than the leader's"));
     }
@@ -256,7 +256,7 @@ mod tests {
         }
 
         #[test]
-        fn an_answer_to_an_offer_reads_back_as_written(response in responses()) {
+        fn an_offer_response_reads_back_as_written(response in responses()) {
             prop_assert_eq!(decode_offer_response(offer_response(&response)), Ok(response));
         }
 
@@ -279,7 +279,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_read_or_refused_without_panic(mut bytes: Vec<u8>, kind in 6u8..8) {
+        fn decoding_arbitrary_bytes_does_not_panic(mut bytes: Vec<u8>, kind in 6u8..8) {
             bytes.splice(0..0, [VERSION, kind]);
             let bytes = Bytes::from(bytes);
             let _ = decode_offer(bytes.clone());
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offer_that_no_leader_can_make_is_refused() {
+    fn an_invalid_offer_is_rejected() {
         let id = SnapshotId { origin: ReplicaId(1), last: LogId { term: 8, index: 1 }, manifest_crc: 0 };
         let envelope = Envelope { group: GroupId(1), from: ReplicaId(1), to: ReplicaId(2) };
         let vote = RaftVote::new_committed(7, 1);
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_is_cut_between_characters() {
+    fn a_reason_is_truncated_at_a_character_boundary() {
         let reason = "ä".repeat(REASON_BYTES_MAX);
         let response = decode_offer_response(offer_response(&OfferResponse::Failed { reason })).expect("valid text");
         assert!(matches!(response, OfferResponse::Failed { reason } if reason.len() == REASON_BYTES_MAX));

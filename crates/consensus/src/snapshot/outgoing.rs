@@ -1,8 +1,8 @@
-//! The copies that a replica keeps for others while it leads, and the log that it keeps with them.
+//! The copies that a leader keeps for other replicas, and the log entries that it retains for them.
 //!
-//! A receiver that has installed a copy goes on with the entry after it. So while there is a copy, a
-//! flush answers no more than what the copy covers, and openraft purges no further; unless the log
-//! is crowded: then a receiver may need another copy afterwards (openraft #1706).
+//! After installing a copy, a receiver needs the entries that follow it. While a copy exists, flushes therefore report
+//! at most what the copy covers, and openraft purges no further. A log under pressure is purged anyway, so the receiver
+//! may need another copy (openraft #1706).
 
 use super::checkpoint::{Checkpoint, CheckpointError};
 use super::config::Snapshots;
@@ -23,7 +23,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Begins a copy: what the machine shows at that moment, the bytes that the job will flush, and the job.
+/// Begins a copy. Returns the current applied state, the bytes that the job will flush, and the job.
 type Begin = Box<dyn Fn(PathBuf) -> (AppliedState, u64, CheckpointJob) + Send + Sync>;
 /// Whether the replica leads now.
 type Leads = Box<dyn Fn() -> bool + Send + Sync>;
@@ -36,19 +36,19 @@ pub(crate) struct Outgoing {
     log: GroupLog,
     begin: Begin,
     leads: OnceLock<Leads>,
-    /// Held while a copy is made.
+    /// Held while a copy is being created.
     creating: tokio::sync::Mutex<()>,
     kept: Mutex<Option<Arc<KeptCopy>>>,
     holds: Holds,
     copies: AtomicU64,
-    /// The replica stops: copies go, and the machine is let go of.
+    /// Cancelled when the replica stops, which removes the copies and releases the machine.
     stopped: CancellationToken,
 }
 
-/// What each copy covers, by its number, also of those in the making.
+/// What each copy covers, by copy number. Includes copies that are still being created.
 type Holds = Arc<Mutex<BTreeMap<u64, AppliedState>>>;
 
-/// Keeps the log behind a copy for as long as it lives.
+/// Retains the log entries after a copy until it is dropped.
 struct Hold {
     holds: Holds,
     number: u64,
@@ -66,7 +66,7 @@ impl Drop for Hold {
     }
 }
 
-/// A copy, and the log behind it.
+/// A copy and its hold on the log.
 pub(crate) struct KeptCopy {
     pub copy: Checkpoint,
     _hold: Hold,
@@ -89,19 +89,19 @@ impl Outgoing {
         }
     }
 
-    /// How to know whether the replica leads; without it, it does.
+    /// Sets the leadership check. Until then the replica counts as the leader.
     pub(crate) fn set_leads(&self, leads: Leads) {
         self.leads.get_or_init(|| leads);
     }
 
-    /// Removes what is kept and makes no more.
+    /// Removes the current copy and prevents new ones.
     pub(crate) async fn stop(&self) {
         self.stopped.cancel();
         let kept = self.kept.lock().take();
         remove(kept).await;
     }
 
-    /// What of `flushed` openraft may hear.
+    /// Limits `flushed` to what openraft may purge.
     pub(crate) fn reportable(&self, flushed: AppliedState) -> AppliedState {
         let holds = self.holds.lock();
         match holds.values().min_by_key(|held| held.last) {
@@ -110,8 +110,8 @@ impl Outgoing {
         }
     }
 
-    /// A copy that covers `at_least`: the one there is, or a new one. Cancel-safe: a copy in the making
-    /// is then given up and removed.
+    /// Returns a copy that covers `at_least`, creating one if necessary. Cancel-safe: an unfinished copy is abandoned
+    /// and removed.
     pub(crate) async fn checkpoint(self: &Arc<Self>, at_least: LogId) -> Result<Arc<KeptCopy>, CheckpointError> {
         let _making = self.creating.lock().await;
         if self.stopped.is_cancelled() {
@@ -152,9 +152,10 @@ impl Outgoing {
         if !self.snapshots.0.env.disk_space.fits_flush(unflushed_bytes) {
             return Err(CheckpointError::Unusable("not enough disk space for a flush"));
         }
-        // From now on: entries after the copy are to be there when the first receiver wants them.
+        // Retain the log from here, so that the first receiver finds the entries after the copy.
         hold.set(moment);
-        // The machine may have read for long before it copied: what the copy covers may go, before checksums are taken.
+        // Verification may take long before the machine copies. Advance the hold to what the copy actually covers
+        // before checksumming.
         let job = || job(is_wanted).inspect(|covers| hold.set(covers.clone()));
         let copy = Checkpoint::create(self.group, self.replica, dir, is_wanted, job)?;
         Ok(KeptCopy { copy, _hold: hold })
@@ -165,7 +166,7 @@ impl Outgoing {
         self.kept.lock().as_ref().is_some_and(|kept| Arc::ptr_eq(kept, copy))
     }
 
-    /// The bytes that a receiver wants, or why not. Blocks.
+    /// Reads the requested range. Blocks.
     pub(crate) fn read(&self, fetch: &Fetch) -> Result<Bytes, String> {
         let kept = self.kept.lock().clone().filter(|kept| kept.copy.id == fetch.id);
         let kept = kept.ok_or_else(|| format!("snapshot {} is not available on this replica", fetch.id))?;
@@ -174,14 +175,14 @@ impl Outgoing {
         Ok(piece)
     }
 
-    /// Whether a copy may stay.
+    /// Whether to keep the copy.
     fn is_wanted(&self, copy: &Checkpoint, now: Instant) -> bool {
         let idle = now.saturating_duration_since(*copy.used.lock());
         self.leads.get().is_none_or(|leads| leads()) && idle < self.snapshots.0.options.idle_max
     }
 }
 
-/// Removes `kept` once nobody wants it any more, and lets go of the log.
+/// Removes `kept` and its hold on the log once it is no longer needed.
 async fn keep(outgoing: Arc<Outgoing>, kept: Arc<KeptCopy>) {
     let env = &outgoing.snapshots.0.env;
     let (stopping, idle_max) = (env.tasks.stopping(), outgoing.snapshots.0.options.idle_max);
@@ -201,7 +202,7 @@ async fn keep(outgoing: Arc<Outgoing>, kept: Arc<KeptCopy>) {
     remove(Some(kept)).await;
 }
 
-/// Lets go of a copy where its files may be removed.
+/// Drops a copy on the blocking pool, since that may delete its files.
 async fn remove(kept: Option<Arc<KeptCopy>>) {
     let Some(kept) = kept else { return };
     if let Err(error) = anabranch_runtime::blocking(move || drop(kept)).await {
@@ -237,7 +238,7 @@ mod tests {
 
     const LAST: LogId = LogId { term: 1, index: 5 };
 
-    /// Copies of the state of replica 1, each of which takes as long as `work`, and its log.
+    /// Creates an `Outgoing` and a log for replica 1. Each checkpoint job runs `work`.
     fn start(
         dir: &Path,
         env: &Env,
@@ -269,10 +270,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_copy_is_not_begun_while_the_disk_has_no_room_for_its_flush() {
+    async fn no_copy_is_started_without_disk_space_for_its_flush() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let (env, disk) = (Env::system(), temporary.path().join("disk"));
-        // One that cannot be looked at has no room.
+        // A directory that does not exist counts as full.
         env.disk_space.watch(&env.fs, &disk);
         let (outgoing, walog) = start(temporary.path(), &env, |_| {});
         let error = outgoing.checkpoint(LAST).await.err().expect("the disk is full");
@@ -283,7 +284,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_copy_that_nobody_waits_for_any_more_is_given_up() {
+    async fn a_cancelled_copy_is_abandoned() {
         let (temporary, env) = (tempfile::tempdir().expect("temporary directory"), Env::system());
         let (events, mut received) = tokio::sync::mpsc::channel(1);
         let (outgoing, walog) = start(temporary.path(), &env, move |is_wanted| {
@@ -301,7 +302,7 @@ mod tests {
         stop(&outgoing, &env, walog).await;
     }
 
-    /// Sends replica 2 a copy by way of `transport`.
+    /// Sends a copy to replica 2 over `transport`.
     async fn send(
         outgoing: &Arc<Outgoing>,
         transport: impl Transport,
@@ -323,7 +324,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_copy_is_made_for_a_replica_that_does_not_answer() {
+    async fn no_copy_is_created_for_an_unreachable_replica() {
         let (temporary, env) = (tempfile::tempdir().expect("temporary directory"), Env::system());
         let (outgoing, walog) = start(temporary.path(), &env, |_| {});
         assert!(send(&outgoing, NoPeers).await.is_err());
@@ -331,7 +332,7 @@ mod tests {
         stop(&outgoing, &env, walog).await;
     }
 
-    /// Answers heartbeats, and an offer with the last of these.
+    /// Responds to heartbeats, and pops one response for each offer.
     #[derive(Debug)]
     struct Receiver(Mutex<Vec<OfferResponse>>);
 

@@ -1,4 +1,4 @@
-//! Pulls one snapshot from the leader that offered it, piece by piece, and checks every byte.
+//! Pulls one snapshot from the leader piece by piece and verifies every byte.
 
 use super::config::Snapshots;
 use super::incoming::PullError;
@@ -21,12 +21,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// How often one piece is asked for before the pull gives up. The leader offers again.
+/// Attempts per piece before the pull fails. The leader then offers the snapshot again.
 const ATTEMPTS_MAX: u32 = 5;
-/// The wait after a piece that did not come; doubled each time.
+/// The delay after the first failed attempt. It doubles each time.
 const FIRST_WAIT: Duration = Duration::from_millis(50);
 
-/// One pull on its way.
+/// One running pull.
 pub(crate) struct Puller {
     pub snapshots: Snapshots,
     pub transport: Arc<dyn Transport>,
@@ -35,15 +35,15 @@ pub(crate) struct Puller {
     pub peer: Peer,
     pub offer: Offer,
     pub staging: Staging,
-    /// Good bytes on disk, of all files.
+    /// Verified bytes on disk, across all files.
     pub bytes: Arc<AtomicU64>,
-    /// Set when the snapshot is not wanted any more.
+    /// Cancelled when the snapshot is no longer needed.
     pub cancel: CancellationToken,
 }
 
 impl Puller {
-    /// Returns once all files are there, good and durable. When it fails, what is there stays for the next pull of the
-    /// same snapshot, unless the node needs its room. Nothing is written any more once this has returned.
+    /// Returns once all files are verified and durable. After a failure the data stays for the next pull of this
+    /// snapshot, unless the node needs the space. No write is in progress when this returns.
     pub(crate) async fn run(&self) -> Result<Manifest, PullError> {
         let manifest = self.manifest().await?;
         let pulled = self.files(&manifest).await;
@@ -54,8 +54,8 @@ impl Puller {
     }
 
     async fn files(&self, manifest: &Manifest) -> Result<(), PullError> {
-        // Before what is there is read: a pull that cannot end takes nothing of the disk, and does not look like one
-        // that goes on.
+        // Reserve before verifying existing data, so that a pull that cannot fit uses no disk bandwidth and does not
+        // appear to make progress.
         let mut space = self.space(manifest).await?;
         let good = self.good_pieces(manifest).await?;
         let present_bytes: u64 = manifest.files.iter().zip(&good).map(|(file, good)| good_bytes(file, *good)).sum();
@@ -71,7 +71,7 @@ impl Puller {
         blocking(move || staging.sync_names()).await
     }
 
-    /// Removes the files that are there if the disk has less than pulls leave free.
+    /// Removes the pulled files if the disk has less than the reserved space.
     async fn release_space(&self) -> Result<(), PullError> {
         let space = &self.snapshots.0.space;
         let _turn = space.releasing.lock().await;
@@ -82,7 +82,7 @@ impl Puller {
         blocking(move || staging.remove_files()).await
     }
 
-    /// The manifest of the offered snapshot, also on disk.
+    /// Returns the offered snapshot's manifest, fetching and storing it if necessary.
     async fn manifest(&self) -> Result<Manifest, PullError> {
         let (staging, id) = (self.staging.clone(), self.offer.id);
         let found = blocking(move || Ok(staging.found())).await?;
@@ -107,7 +107,7 @@ impl Puller {
         Ok(manifest)
     }
 
-    /// Keeps the room on the disk for what is missing.
+    /// Reserves disk space for the missing data.
     async fn space(&self, manifest: &Manifest) -> Result<SpaceReservation, PullError> {
         let (staging, of) = (self.staging.clone(), manifest.clone());
         let present_bytes = blocking(move || staging.bytes_on_disk(&of)).await?;
@@ -115,7 +115,7 @@ impl Puller {
         self.snapshots.0.space.reserve(bytes).ok_or(PullError::DiskFull { bytes })
     }
 
-    /// What is there of each file from an earlier pull.
+    /// Counts, for each file, the valid pieces left by an earlier pull.
     async fn good_pieces(&self, manifest: &Manifest) -> Result<Vec<usize>, PullError> {
         let mut good = Vec::with_capacity(manifest.files.len());
         for file in &manifest.files {
@@ -147,12 +147,12 @@ impl Puller {
         let mut pieces = futures::stream::iter(pieces).buffered(self.snapshots.0.options.fetches_max.max(1));
         while let Some(piece) = pieces.next().await {
             let (offset, content) = piece?;
-            // Others write meanwhile.
+            // Other writers use the disk too.
             if !self.snapshots.0.space.has_reserved_space() {
                 return Err(PullError::DiskFull { bytes: space.missing_bytes() });
             }
             let (out, bytes) = (Arc::clone(&out), content.len());
-            // Dropping the pull here would leave a write under way: it only ends between two of them.
+            // Not cancellable, so that no write is still running after the pull ends.
             blocking(move || out.write_all_at(&content, offset)).await?;
             space.fill(bytes as u64);
             metrics::snapshot_received(bytes);
@@ -166,7 +166,7 @@ impl Puller {
         blocking(move || File::sync_all(&out)).await
     }
 
-    /// `bytes` of `part`, good if its checksum is known.
+    /// Fetches `bytes` of `part` with retries, and verifies them against `crc` if given.
     async fn piece(&self, part: Part, offset: u64, bytes: u64, crc: Option<u32>) -> Result<Bytes, PullError> {
         let wait = self.snapshots.0.rate_limit.take(bytes, Instant::now());
         self.unless_cancelled(self.snapshots.0.env.sleep(wait)).await?;

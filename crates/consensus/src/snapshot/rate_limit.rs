@@ -1,13 +1,13 @@
-//! Spreads what is pulled over time, so that it stays below a rate.
+//! The rate limit for pulls.
 //!
-//! No burst: a piece begins when the ones before have had their time. Waiting is the caller's.
+//! It allows no burst: a piece starts when the time for earlier pieces has passed. The caller does the waiting.
 
 use parking_lot::Mutex;
 use std::num::NonZeroU64;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// One rate for all who share it.
+/// A rate limit shared by all pulls.
 pub(crate) struct RateLimit {
     bytes_per_second: Option<NonZeroU64>,
     /// When the next piece may begin.
@@ -19,7 +19,7 @@ impl RateLimit {
         RateLimit { bytes_per_second, next: Mutex::new(None) }
     }
 
-    /// Takes the next `bytes` and says how long to wait before they begin.
+    /// Reserves `bytes` and returns how long to wait before fetching them.
     pub(crate) fn take(&self, bytes: u64, now: Instant) -> Duration {
         let Some(rate) = self.bytes_per_second else { return Duration::ZERO };
         let mut next = self.next.lock();
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_follow_each_other_at_the_rate_and_a_pause_earns_nothing() {
+    fn pieces_are_spaced_at_the_rate_and_idle_time_earns_no_burst() {
         let rate_limit = RateLimit::new(NonZeroU64::new(1000));
         let start = Instant::now();
         assert_eq!(rate_limit.take(500, start), Duration::ZERO);

@@ -1,4 +1,4 @@
-//! Messages about snapshots, read and written again, for `fuzzing.rs`.
+//! Decodes and re-encodes snapshot messages, for `fuzzing.rs`.
 
 use super::message::{decode_fetch, decode_offer, decode_offer_response, fetch, offer, offer_response};
 use crate::message::MessageError;

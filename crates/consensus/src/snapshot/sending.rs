@@ -1,8 +1,7 @@
-//! The leader's side of one snapshot: offers it until the receiver has it.
+//! The leader's side of a transfer: offers the snapshot until the receiver has installed it.
 //!
-//! openraft calls this when a replica lacks entries that are purged, and again after every error.
-//! The offers carry no data: the receiver pulls at its own pace, and goes on pulling when this
-//! begins anew.
+//! openraft calls this when a replica needs purged entries, and again after every error. Offers carry no data. The
+//! receiver pulls at its own pace and keeps pulling when this side restarts.
 
 use super::message::{Offer, OfferResponse, decode_offer_response, offer};
 use super::outgoing::{KeptCopy, Outgoing};
@@ -20,24 +19,24 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A snapshot could not be sent, for now.
+/// A snapshot could not be sent. openraft retries.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SendError {
-    /// The node is not set up for it.
+    /// The node is not configured to transfer snapshots.
     #[error("{0} needs purged entries, but snapshot transfer is not enabled on this node")]
     NoSnapshots(Peer),
-    /// Nothing is flushed here that could be sent.
+    /// There is no flushed state to send.
     #[error("there is no state to send to {0}")]
     NoState(Peer),
-    /// The copy was given up: nobody pulled, or this replica leads no more.
+    /// The copy was removed because it was idle or this replica lost leadership.
     #[error("the snapshot for {0} is no longer kept")]
     GivenUp(Peer),
-    /// The receiver gave up.
+    /// The receiver's pull failed.
     #[error("{peer} failed to install the snapshot: {reason}")]
     Failed {
-        /// Whom it was for.
+        /// The receiver.
         peer: Peer,
-        /// What it said.
+        /// The cause that it reported.
         reason: String,
     },
 }
@@ -54,7 +53,7 @@ impl Client {
         let at_least =
             meta.last_log_id.as_ref().map(from_raft_log_id).ok_or_else(|| unreachable(SendError::NoState(peer)))?;
         let options = &outgoing.snapshots.0.options;
-        // A copy takes a flush and two reads of the whole state.
+        // Probe first, because a copy costs a flush and two reads of the whole state.
         self.probe(vote, options.offer_timeout).await?;
         let kept = outgoing.checkpoint(at_least).await.map_err(unreachable)?;
         let node = node_of(&kept, self.replica()).ok_or_else(|| unreachable(SendError::NoState(peer)))?;
@@ -81,7 +80,7 @@ impl Client {
                 OfferResponse::Failed { reason } => return Err(unreachable(SendError::Failed { peer, reason }).into()),
                 OfferResponse::Waiting => {}
                 OfferResponse::Pulling { bytes } => {
-                    // It fetches nothing while it goes through what an earlier pull left.
+                    // The receiver fetches nothing while it verifies the data of an earlier pull.
                     *copy.used.lock() = Instant::now();
                     if logged_at.elapsed() >= options.progress_every {
                         logged_at = Instant::now();
@@ -95,7 +94,7 @@ impl Client {
         Err(unreachable(SendError::GivenUp(peer)).into())
     }
 
-    /// Whether the receiver answers: a heartbeat that supposes nothing of its log, so that a new one takes it too.
+    /// Checks that the receiver responds. The heartbeat has no previous log id, so an empty replica accepts it too.
     async fn probe(&self, vote: RaftVote, within: Duration) -> Result<(), RpcError> {
         let kind = MessageKind::Heartbeat;
         let request = AppendEntriesRequest { vote, prev_log_id: None, leader_commit: None, entries: Vec::new() };
@@ -105,7 +104,7 @@ impl Client {
     }
 }
 
-/// Where this replica lives, as the members in the copy say.
+/// The node of `replica`, according to the copy's membership.
 fn node_of(kept: &KeptCopy, replica: ReplicaId) -> Option<NodeId> {
     let (_, membership) = kept.copy.manifest.applied.membership.as_ref()?;
     let membership = decode_membership(membership.clone()).ok()?;

@@ -1,20 +1,23 @@
-//! The disk that pulls are about to fill. Each keeps what it lacks, so that one that fits is not stopped mostway by
-//! another one that began beside it; and all of them leave what the node needs for itself.
+//! Disk space accounting for pulls.
+//!
+//! Each pull reserves the bytes that it still needs, so a later pull cannot make it run out of space midway. All pulls
+//! leave the space that the node itself needs.
 
 use anabranch_runtime::DiskSpace;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What pulls leave where nobody says how much.
+/// The default for [`ReservedSpace`].
 const RESERVED_BYTES: u64 = 64 << 20;
 
-/// How many bytes pulls leave available on the disk. Asked before each piece: what a node needs grows with its groups.
+/// The disk space that pulls must leave free. It is evaluated before each piece, because a node's needs grow with its
+/// groups.
 #[derive(Clone)]
 pub struct ReservedSpace(Arc<dyn Fn() -> u64 + Send + Sync>);
 
 impl ReservedSpace {
-    /// As many as `bytes` says. It is called where others are served, and must not take long.
+    /// `bytes` returns the amount. It is called on async worker threads and must be fast.
     pub fn new(bytes: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
         ReservedSpace(Arc::new(bytes))
     }
@@ -37,17 +40,17 @@ impl fmt::Debug for ReservedSpace {
     }
 }
 
-/// The disk of a node, for all of its pulls.
+/// The disk space shared by all pulls of a node.
 pub(crate) struct PullSpace {
     disk: DiskSpace,
     reserved_space: ReservedSpace,
-    /// Bytes that the running pulls still lack.
+    /// Bytes that the running pulls still need.
     reserved: Arc<AtomicU64>,
-    /// Held by a pull that gives back what it has: what that makes free may be enough for the next one.
+    /// Held while a pull deletes its files. The freed space may be enough for the other pulls to keep theirs.
     pub releasing: tokio::sync::Mutex<()>,
 }
 
-/// What one pull still lacks, kept until it is dropped.
+/// The bytes that one pull still needs. Released on drop.
 pub(crate) struct SpaceReservation {
     all: Arc<AtomicU64>,
     bytes: u64,
@@ -58,28 +61,28 @@ impl PullSpace {
         PullSpace { disk, reserved_space, reserved: Arc::default(), releasing: tokio::sync::Mutex::default() }
     }
 
-    /// Keeps `bytes` if they fit on the disk beside what the others lack and what is left free.
+    /// Reserves `bytes` if they fit in addition to the other reservations and the node's reserved space.
     pub fn reserve(&self, bytes: u64) -> Option<SpaceReservation> {
         let others = self.reserved.fetch_add(bytes, Ordering::Relaxed);
         let kept = SpaceReservation { all: Arc::clone(&self.reserved), bytes };
         self.disk.fits(others + bytes + self.reserved_space.bytes()).then_some(kept)
     }
 
-    /// Whether what is left free is there now, whatever the pulls still lack.
+    /// Whether the node's reserved space is free now, ignoring the pulls' reservations.
     pub fn has_reserved_space(&self) -> bool {
         self.disk.fits(self.reserved_space.bytes())
     }
 }
 
 impl SpaceReservation {
-    /// So many bytes are on the disk now.
+    /// Records that `bytes` were written.
     pub fn fill(&mut self, bytes: u64) {
         let filled = bytes.min(self.bytes);
         self.bytes -= filled;
         self.all.fetch_sub(filled, Ordering::Relaxed);
     }
 
-    /// So many are not there yet.
+    /// The bytes not yet written.
     pub fn missing_bytes(&self) -> u64 {
         self.bytes
     }
@@ -97,8 +100,7 @@ mod tests {
     use anabranch_runtime::fs::{Fs, StdFs};
     use std::path::Path;
 
-    /// The disk of `dir`, and what is available there. Other programs write there meanwhile: tests keep far from
-    /// the edge.
+    /// Returns the disk of `dir` and its free bytes. Other programs write to it too, so tests need wide margins.
     fn disk_of(dir: &Path) -> (DiskSpace, u64) {
         let (disk, fs): (_, Arc<dyn Fs>) = (DiskSpace::new(), Arc::new(StdFs));
         disk.watch(&fs, dir);
@@ -106,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pull_does_not_fit_beside_one_that_lacks_most_of_the_disk() {
+    fn a_pull_does_not_fit_while_another_has_reserved_most_of_the_disk() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let (disk, available) = disk_of(dir.path());
         let (space, most) = (PullSpace::new(ReservedSpace::default(), disk), available / 4 * 3);
@@ -119,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pull_that_would_take_what_the_node_needs_does_not_fit() {
+    fn a_pull_that_would_use_the_reserved_space_does_not_fit() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let (disk, available) = disk_of(dir.path());
         let space = PullSpace::new(ReservedSpace::new(move || available / 2), disk);

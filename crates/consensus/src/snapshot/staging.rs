@@ -1,11 +1,11 @@
-//! Where a snapshot that is being pulled lies until it is complete.
+//! The staging directory of a snapshot that is being pulled.
 //!
 //! ```text
-//! <group>.incoming/manifest      written whole before the first file: which snapshot this is
-//! <group>.incoming/files/<name>  what is there of each file
+//! <group>.incoming/manifest      identifies the snapshot; written before any file
+//! <group>.incoming/files/<name>  the part of each file pulled so far
 //! ```
-//! What is there is trusted only as far as its checksums go, so that a pull goes on after a crash.
-//! Everything here blocks.
+//!
+//! Existing data is used only as far as its checksums match, so a pull can resume after a crash. All functions block.
 
 use super::manifest::{Manifest, ManifestFile, PIECE_BYTES, SnapshotId};
 use bytes::Bytes;
@@ -29,19 +29,19 @@ impl Staging {
         Staging { dir }
     }
 
-    /// Where the files are.
+    /// The directory of the snapshot's files.
     pub(crate) fn files(&self) -> PathBuf {
         self.dir.join(FILES)
     }
 
-    /// Which snapshot is there, complete or not. None when nothing is that can be gone on with, as after a crash
-    /// between the move of the files and the end of their installation.
+    /// The staged snapshot, complete or not. `None` if nothing can be resumed, for example after a crash during
+    /// installation, once the files were moved.
     pub(crate) fn found(&self) -> Option<(Manifest, SnapshotId)> {
         let bytes = fs::read(self.dir.join(MANIFEST)).ok().filter(|_| self.files().is_dir())?;
         Manifest::decode(&bytes.into()).ok()
     }
 
-    /// Begins a snapshot anew.
+    /// Discards any staged data and stores `manifest`.
     pub(crate) fn begin(&self, manifest: &Bytes) -> io::Result<()> {
         self.remove()?;
         fs::create_dir_all(self.files())?;
@@ -53,8 +53,8 @@ impl Staging {
         sync_dir(&self.dir)
     }
 
-    /// Removes the files. The manifest stays: to fetch it with each offer would look as if the snapshot were pulled, so
-    /// that its leader would keep the copy, and the log behind it, for as long as there is no room here.
+    /// Removes the files but keeps the manifest. Fetching it again on each offer would look like progress, and the
+    /// leader would keep its copy and log for as long as this disk is full.
     pub(crate) fn remove_files(&self) -> io::Result<()> {
         remove_if_exists(&self.files())?;
         fs::create_dir(self.files())
@@ -65,7 +65,7 @@ impl Staging {
         remove_if_exists(&self.dir)
     }
 
-    /// How many bytes of `manifest`'s files are there, good or not.
+    /// How many bytes of the files in `manifest` are on disk, valid or not.
     pub(crate) fn bytes_on_disk(&self, manifest: &Manifest) -> io::Result<u64> {
         let there = |file: &ManifestFile| match fs::metadata(self.path(file)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
@@ -74,8 +74,8 @@ impl Staging {
         manifest.files.iter().map(there).sum()
     }
 
-    /// How many pieces of `file` are there from its beginning on, and good. They are written again, for the next sync
-    /// of the file: after one that failed they may be in the page cache only, which takes them for stored.
+    /// Counts the leading valid pieces of `file`, and rewrites them so that the next sync covers them. After a failed
+    /// sync they may exist only in the page cache, marked as clean.
     pub(crate) fn good_pieces(&self, file: &ManifestFile) -> io::Result<usize> {
         let there = match File::options().read(true).write(true).open(self.path(file)) {
             Ok(there) => there,
@@ -96,14 +96,14 @@ impl Staging {
         Ok(file.piece_crcs.len())
     }
 
-    /// The file, to be written from piece `good` on.
+    /// Opens the file and truncates it to its first `good` pieces.
     pub(crate) fn open(&self, file: &ManifestFile, good: usize) -> io::Result<File> {
         let opened = File::options().write(true).create(true).truncate(false).open(self.path(file))?;
         opened.set_len(file.bytes.min(good as u64 * PIECE_BYTES))?;
         Ok(opened)
     }
 
-    /// Makes the names of all files durable; the files are.
+    /// Makes the directory entries durable. The files are already synced.
     pub(crate) fn sync_names(&self) -> io::Result<()> {
         sync_dir(&self.files())?;
         sync_dir(&self.dir)
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pull_goes_on_where_its_checksums_end() {
+    fn a_pull_resumes_after_the_last_valid_piece() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let staging = Staging::in_dir(temporary.path().join("00001.incoming"));
         assert!(staging.found().is_none());
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_earlier_pull_left_is_written_again_for_the_sync_that_is_to_cover_it() {
+    fn resumed_pieces_are_rewritten_for_the_next_sync() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let staging = Staging::in_dir(temporary.path().join("00001.incoming"));
         let manifest = manifest();
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_whose_files_were_moved_away_is_begun_anew() {
+    fn a_snapshot_whose_files_were_moved_away_is_not_resumed() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let staging = Staging::in_dir(temporary.path().join("00001.incoming"));
         staging.begin(&manifest().encode()).expect("begun");
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_in_the_making_is_no_snapshot() {
+    fn an_incomplete_manifest_is_ignored() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let staging = Staging::in_dir(temporary.path().to_owned());
         fs::create_dir(staging.files()).expect("new");

@@ -1,4 +1,4 @@
-//! Three replicas of one group in one process, each with a log of its own.
+//! Three replicas of one group in one process, each with its own log.
 
 pub mod wires;
 
@@ -24,8 +24,7 @@ pub async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
     tokio::time::timeout(TIMEOUT, future).await.unwrap_or_else(|_| panic!("timed out waiting for {what}"))
 }
 
-/// No election comes between the steps of a test, and no answer that it holds back is given up, on a machine with
-/// much else to do.
+/// Options with long timeouts, so that a loaded machine causes no election and held responses do not time out.
 pub fn long_timeouts() -> GroupOptions {
     let (election_min, election_max) = (Duration::from_secs(7), Duration::from_secs(8));
     GroupOptions { election_min, election_max, append_timeout: TIMEOUT, ..GroupOptions::default() }
@@ -42,13 +41,13 @@ pub struct Cluster {
     dir: TempDir,
     pub wires: Arc<Wires>,
     pub disks: Vec<Disk>,
-    /// By replica, from 1; none while it is down.
+    /// Indexed by replica id minus 1. `None` while the replica is down.
     pub nodes: Vec<Option<Node>>,
     pub options: GroupOptions,
     pub log_options: Options,
-    /// Of each node.
+    /// The in-flight limit of each node.
     pub in_flight_bytes: u32,
-    /// Of each node, but for where its copies lie.
+    /// The options of each node, except for `dir`.
     pub snapshots: SnapshotOptions,
 }
 
@@ -57,7 +56,7 @@ pub fn replica(at: usize) -> ReplicaId {
 }
 
 impl Cluster {
-    /// Three members, running.
+    /// Starts three members.
     pub async fn start() -> Self {
         Self::start_with(GroupOptions::default(), log_options()).await
     }
@@ -85,12 +84,12 @@ impl Cluster {
         cluster
     }
 
-    /// Starts a replica that is down; its machine shows what it had flushed.
+    /// Starts a stopped replica from its flushed state.
     pub async fn boot(&mut self, at: usize) {
         self.boot_in(at, replica(at), &at.to_string()).await;
     }
 
-    /// Starts another replica, with an empty disk, in the place of one that is down.
+    /// Replaces a stopped replica with a new one that has an empty disk.
     pub async fn boot_new(&mut self, at: usize, id: ReplicaId) {
         self.disks[at] = Disk { witness: Arc::clone(&self.disks[at].witness), ..Disk::default() };
         self.boot_in(at, id, &format!("{at} as {id}")).await;
@@ -104,7 +103,7 @@ impl Cluster {
         let snapshots = Some(Snapshots::new(snapshots, env.clone()));
         self.disks[at] = self.disks[at].after_crash();
         let transport = Arc::new(Wire { from: id, wires: Arc::clone(&self.wires) });
-        // Replicas on nodes of their own share no bound.
+        // Each node has its own limit.
         let in_flight = InFlight::new(self.in_flight_bytes);
         let options = GroupOptions { transport, in_flight, snapshots, ..self.options.clone() };
         let machine = Memory(self.disks[at].clone());
@@ -113,7 +112,7 @@ impl Cluster {
         self.nodes[at] = Some(Node { group, log, env });
     }
 
-    /// Ends a replica; what its machine had not flushed is gone.
+    /// Stops a replica and discards its unflushed state.
     pub async fn kill(&mut self, at: usize) {
         let node = self.nodes[at].take().expect("the replica is running");
         self.wires.disconnect(node.group.replica_id());
@@ -122,25 +121,25 @@ impl Cluster {
         node.log.close();
     }
 
-    /// Takes the newest `count` entries from the log of a replica that is down, as damage to its last batch does.
+    /// Removes the last `count` entries from a stopped replica's log, as a corrupt last batch would.
     pub fn lose_newest(&self, at: usize, count: usize) {
         let log = open_log(&self.dir.path().join(at.to_string()), self.log_options.clone());
         let part = log.group(GROUP);
         let vote = part.state().vote.expect("it has voted");
         let mut entries = part.read(0..u64::MAX, u64::MAX).expect("nothing was purged");
         entries.truncate(entries.len() - count);
-        // A truncation would leave the commit mark, which came with the entries or later.
+        // A truncation would keep the commit mark, which was written with or after these entries.
         part.remove(Box::new(|removed| removed.expect("the disk works")));
         part.save_vote(vote, Box::new(|saved| saved.expect("the disk works")));
         part.append(entries, Box::new(|written| written.expect("the disk works")));
         log.close();
     }
 
-    /// Holds up what a replica writes to its log from now on, as a disk that hangs does, until the answer is dropped.
+    /// Stalls a replica's log writes, like a hung disk, until the returned sender is dropped.
     pub fn hang_disk(&self, at: usize) -> mpsc::Sender<()> {
         let (held, dropped) = mpsc::channel::<()>();
         let log = &self.nodes[at].as_ref().expect("the replica is running").log;
-        // The log answers on the thread that writes.
+        // The callback runs on the writer thread and so blocks it.
         log.group(GROUP).append(
             Vec::new(),
             Box::new(move |_| {
@@ -150,12 +149,12 @@ impl Cluster {
         held
     }
 
-    /// Where the replica that runs in `dir` keeps copies.
+    /// The snapshot directory of the replica in `dir`.
     pub fn snapshots_dir(&self, dir: &str) -> PathBuf {
         self.dir.path().join(format!("snapshots of {dir}"))
     }
 
-    /// Flushes `at` until its log is purged up to what it shows now.
+    /// Flushes `at` until its log is purged up to its current applied index.
     pub async fn purge(&self, at: usize) {
         let node = self.nodes[at].as_ref().expect("the replica is running");
         let target = node.group.status().applied_index;
@@ -195,14 +194,13 @@ impl Cluster {
         soon("a leader", select_all(elected)).await.0
     }
 
-    /// Whoever leads once a command was acknowledged: before its first answer from a majority, a
-    /// leader takes none.
+    /// Returns the leader after one acknowledged command. A new leader accepts none until a majority has responded.
     pub async fn leader(&self) -> usize {
         self.propose(&[0, 1, 2], "first").await;
         self.leader_above(0, &[0, 1, 2]).await
     }
 
-    /// Proposes at whoever of `among` leads until the command is acknowledged.
+    /// Proposes to each of `among` in turn until the command is acknowledged.
     pub async fn propose(&self, among: &[usize], command: &str) -> u64 {
         let command = Bytes::from(command.to_owned());
         let acknowledged = async {
@@ -220,26 +218,26 @@ impl Cluster {
         soon("a proposal to succeed", acknowledged).await
     }
 
-    /// Adds a learner through whoever of `among` leads; it catches up afterwards.
+    /// Adds a learner through the leader in `among`, without waiting for it to catch up.
     pub async fn add_learner(&self, among: &[usize], learner: ReplicaId, node: NodeId) {
         let added = self.on_leader(among, async |group| group.add_learner(learner, node).await);
         soon("a learner", added).await;
     }
 
-    /// Makes `voters` the voters, through whoever of `among` leads and sees that they have caught up.
+    /// Changes the voters through the leader in `among`, once they have caught up.
     pub async fn change_voters(&self, among: &[usize], voters: &[ReplicaId]) {
         let changed = self.on_leader(among, async |group| group.change_voters(voters).await);
         soon("other voters", changed).await;
     }
 
-    /// Hands leadership to `next`, by whoever leads.
+    /// Transfers leadership to `next`.
     pub async fn hand_over(&self, next: usize) {
         let action = async |group: &Group<Memory>| group.transfer_leader(replica(next), TIMEOUT).await;
         soon("another leader", self.on_leader(&[0, 1, 2], action)).await;
     }
 
-    /// Asks each of `among` in turn until one does it: an election may come between any two steps, and
-    /// whoever leads then has yet to hear of the others.
+    /// Tries `action` on each of `among` until it succeeds. An election can happen at any time, and a new leader does
+    /// not know its followers' progress at first.
     async fn on_leader<E: std::fmt::Display>(
         &self,
         among: &[usize],
@@ -256,13 +254,13 @@ impl Cluster {
         }
     }
 
-    /// Waits until `at` shows everything up to `index`.
+    /// Waits until `at` has applied `index`.
     pub async fn applied(&self, at: usize, index: u64) -> GroupStatus {
         let applied = self.group(at).wait_status(|status| status.applied_index >= Some(index));
         soon(&format!("replica {} at {index}", replica(at)), applied).await.expect("the replica is running")
     }
 
-    /// Whether `at` shows the command, and how often.
+    /// How often `at` has applied the command.
     pub fn shown(&self, at: usize, command: &str) -> usize {
         self.disks[at].commands().iter().filter(|(_, shown)| shown == command).count()
     }

@@ -1,4 +1,4 @@
-//! Groups of one replica over a real log: what is acknowledged stays, in order, exactly once.
+//! Single-replica groups on a real log keep every acknowledged command, in order and exactly once.
 
 use crate::memory::{Disk, Memory, POISON, log_options, open_log};
 use anabranch_consensus::{Group, GroupOptions, ProposeError};
@@ -28,7 +28,7 @@ async fn stop_all(log: Walog, groups: &[Group<Memory>]) {
     log.close();
 }
 
-/// Proposes `count` commands of `bytes` bytes at once; each answer is the command's own.
+/// Proposes `count` commands of `bytes` concurrently and checks that each gets its own outcome.
 async fn propose_many(group: &Group<Memory>, from: usize, count: usize, bytes: usize) -> Vec<(u64, Bytes)> {
     let proposals = (from..from + count).map(|number| async move {
         let mut command = format!("{} of {}", number, group.id()).into_bytes();
@@ -43,7 +43,7 @@ async fn propose_many(group: &Group<Memory>, from: usize, count: usize, bytes: u
     acknowledged
 }
 
-/// Flushes and waits until everything applied before is flushed and the log knows.
+/// Waits until everything applied so far is flushed.
 async fn flush(group: &Group<Memory>) {
     let target = group.status().applied_index;
     let flushed = async {
@@ -107,7 +107,7 @@ async fn a_restart_applies_what_was_not_flushed_exactly_once_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn flushed_entries_are_purged_and_their_segments_used_again() {
+async fn flushed_entries_are_purged_and_their_segments_reused() {
     let dir = tempfile::tempdir().unwrap();
     let log = open_log(dir.path(), log_options());
     let disks: Vec<Disk> = (0..2).map(|_| Disk::default()).collect();
@@ -151,7 +151,7 @@ async fn a_machine_that_fails_stops_its_own_group_only() {
 }
 
 #[tokio::test]
-async fn a_put_of_a_hundred_kibibytes_is_applied_without_a_change_of_threads() {
+async fn a_put_of_a_hundred_kibibytes_is_applied_inline() {
     let dir = tempfile::tempdir().unwrap();
     let log = open_log(dir.path(), Options { entry_bytes_max: 128 << 10, ..log_options() });
     let disk = Disk::default();
@@ -180,14 +180,14 @@ async fn a_read_barrier_sees_every_acknowledged_proposal() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_log_warns_stalls_and_goes_on_after_a_purge() {
+async fn a_full_log_rejects_proposals_stalls_and_resumes_after_a_purge() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { quota_bytes: 12 * (256 << 10), ..log_options() };
     let log = open_log(dir.path(), options);
     let disks: Vec<Disk> = (0..2).map(|_| Disk::default()).collect();
     let groups = start_all(&log, &disks).await;
     let (filler, staller) = (&groups[0], &groups[1]);
-    // What a stalled group has not flushed stays in the log: here it is to pin nothing.
+    // A stalled group cannot flush, so flush now to keep it from pinning segments.
     flush(staller).await;
     while filler.check_space().is_ok() {
         propose_many(filler, 0, 4, 8 << 10).await;
@@ -228,7 +228,7 @@ async fn a_full_log_warns_stalls_and_goes_on_after_a_purge() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn entries_kept_for_followers_are_given_up_once_the_log_is_crowded() {
+async fn entries_kept_for_followers_are_purged_once_the_log_is_under_pressure() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { quota_bytes: 4 << 20, ..log_options() };
     let log = open_log(dir.path(), options);

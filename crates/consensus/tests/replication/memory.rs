@@ -1,4 +1,4 @@
-//! A machine in memory, and a log on disk for it.
+//! An in-memory machine and an on-disk log for tests.
 
 use anabranch_consensus::{AppliedState, CheckpointJob, Committed, FlushJob, Machine, MachineError, Payload};
 use anabranch_runtime::fs::StdFs;
@@ -11,35 +11,35 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::ThreadId;
 
-/// A command at which a [`Memory`] fails.
+/// A command that makes a [`Memory`] fail.
 pub const POISON: &[u8] = b"poison";
 
-/// What a machine shows: every command with its index.
+/// A machine's state: every command with its index.
 #[derive(Clone, Default)]
 pub struct State {
     pub applied: AppliedState,
     pub commands: Vec<(u64, Bytes)>,
 }
 
-/// The disk of a machine: what was flushed, and what the present run shows.
+/// A machine's flushed state and current state, with counters for tests.
 #[derive(Clone, Default)]
 pub struct Disk {
     pub flushed: Arc<Mutex<State>>,
     pub shown: Arc<Mutex<State>>,
-    /// What the replicas of the group applied, over all runs; empty and unshared for one replica.
+    /// The entries applied by any replica of the group, across restarts. Not shared in a group of one.
     pub witness: Arc<Mutex<BTreeMap<u64, (LogId, Payload)>>>,
-    /// Indexes in the order in which this run applied them.
+    /// The indexes applied since the last start, in order.
     pub applied_here: Arc<Mutex<Vec<u64>>>,
     /// The thread that applied last.
     pub applied_on: Arc<Mutex<Option<ThreadId>>>,
-    /// Bytes that a copy has beside the state.
+    /// The padding added to each snapshot, in bytes.
     pub ballast_bytes: Arc<AtomicU64>,
-    /// Copies of others that were installed here, over all runs.
+    /// The number of snapshots installed, across restarts.
     pub installs: Arc<AtomicU64>,
 }
 
 impl Disk {
-    /// What a new process finds: the flushed state.
+    /// The disk after a restart, with only the flushed state.
     pub fn after_crash(&self) -> Disk {
         let flushed = self.flushed.lock().clone();
         Disk {
@@ -57,8 +57,7 @@ impl Disk {
     }
 }
 
-/// A machine that keeps its commands in memory; insists on contiguous entries, and on those that
-/// other replicas applied.
+/// Keeps its commands in memory. Asserts that entries are contiguous and match those of other replicas.
 pub struct Memory(pub Disk);
 
 impl Machine for Memory {

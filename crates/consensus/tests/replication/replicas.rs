@@ -1,4 +1,4 @@
-//! Groups of three replicas over real logs: what is acknowledged survives whatever fails.
+//! Three-replica groups on real logs keep every acknowledged command through failures.
 
 use crate::cluster::{Cluster, TIMEOUT, long_timeouts, replica, soon};
 use crate::memory::log_options;
@@ -15,7 +15,7 @@ fn others(at: usize) -> [usize; 2] {
     [(at + 1) % 3, (at + 2) % 3]
 }
 
-/// Waits until the leader knows that each of the others lacks so many entries.
+/// Waits until the leader sees both followers lag by exactly `entries`.
 async fn until_others_lack(cluster: &Cluster, leader: usize, entries: u64) {
     let lacking = cluster.group(leader).wait_status(|status| {
         status.progress.len() == 2 && status.progress.iter().all(|other| other.lag_entries == entries)
@@ -24,7 +24,7 @@ async fn until_others_lack(cluster: &Cluster, leader: usize, entries: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_replicas_show_what_one_of_them_acknowledged() {
+async fn all_three_replicas_apply_what_the_leader_acknowledged() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let group = cluster.group(leader);
@@ -53,9 +53,9 @@ async fn nothing_is_acknowledged_without_a_majority() {
     }
     let old_leader = cluster.group(leader).clone();
     let mut proposal = Box::pin(old_leader.propose(Bytes::from_static(b"alone")));
-    // The others elect a leader among them; until then, and after, the old one has no majority.
+    // The others elect a new leader. The old one never has a majority.
     let next = cluster.leader_above(cluster.group(leader).term(), &others(leader)).await;
-    // The old leader may have given up by now.
+    // The old leader may already have failed the proposal.
     let early = proposal.as_mut().now_or_never();
     assert!(early.as_ref().is_none_or(Result::is_err), "acknowledged without a majority");
     assert_eq!(cluster.shown(leader, "alone"), 0);
@@ -95,8 +95,8 @@ async fn a_follower_that_restarts_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_lost_what_it_had_acknowledged_gets_it_again_from_the_same_leader() {
-    // The stream that ends with the follower is given up soon.
+async fn a_follower_that_lost_acknowledged_entries_gets_them_again_from_the_same_leader() {
+    // The stream to the killed follower must time out quickly.
     let append_timeout = GroupOptions::default().append_timeout;
     let options = GroupOptions { append_timeout, ..long_timeouts() };
     let mut cluster = Cluster::start_with(options, log_options()).await;
@@ -119,7 +119,7 @@ async fn a_follower_that_lost_what_it_had_acknowledged_gets_it_again_from_the_sa
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_is_there_after_all_three_were_killed() {
+async fn acknowledged_commands_survive_killing_all_replicas() {
     let mut cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     for number in 0..50 {
@@ -142,11 +142,11 @@ async fn what_was_acknowledged_is_there_after_all_three_were_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_hears_nobody_is_replaced() {
+async fn a_leader_that_receives_no_responses_is_replaced() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let term = cluster.group(leader).term();
-    // Its heartbeats still arrive: without the quorum-loss probe the others would wait for ever.
+    // Its heartbeats still arrive. Without the quorum-loss probe the others would wait forever.
     for other in others(leader) {
         cluster.wires.cut_one_way(replica(other), replica(leader));
     }
@@ -162,7 +162,7 @@ async fn a_leader_that_hears_nobody_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bridge_between_two_that_do_not_hear_each_other_makes_progress() {
+async fn a_group_makes_progress_when_only_one_replica_reaches_both_others() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let [bridge, far] = others(leader);
@@ -180,7 +180,7 @@ async fn a_bridge_between_two_that_do_not_hear_each_other_makes_progress() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_is_handed_over_without_losing_a_proposal() {
+async fn leadership_is_transferred_without_losing_a_proposal() {
     let cluster = Cluster::start().await;
     for round in 0..6 {
         let leader = cluster.leader().await;
@@ -203,7 +203,7 @@ async fn leadership_is_handed_over_without_losing_a_proposal() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_goes_to_voters_that_have_caught_up_and_from_leaders_only() {
+async fn only_a_leader_can_transfer_leadership_and_only_to_a_voter() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let follower = cluster.group(others(leader)[0]);
@@ -215,7 +215,7 @@ async fn leadership_goes_to_voters_that_have_caught_up_and_from_leaders_only() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_does_not_let_go_for_a_replica_that_hears_nothing_of_it() {
+async fn a_leader_does_not_transfer_to_a_replica_that_receives_nothing_from_it() {
     let cluster = Cluster::start_with(long_timeouts(), log_options()).await;
     let leader = cluster.leader().await;
     let [deaf, other] = others(leader);
@@ -232,7 +232,7 @@ async fn a_leader_does_not_let_go_for_a_replica_that_hears_nothing_of_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_to_stop_hands_over_to_the_next_replica_when_the_first_does_not_follow() {
+async fn a_stopping_leader_tries_the_next_successor_if_the_first_does_not_catch_up() {
     let cluster = Cluster::start_with(long_timeouts(), log_options()).await;
     let leader = cluster.leader().await;
     let mut followers = others(leader);
@@ -259,7 +259,7 @@ async fn a_leader_that_is_to_stop_hands_over_to_the_next_replica_when_the_first_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whose_disk_hangs_hands_over_without_it() {
+async fn a_leader_whose_disk_hangs_can_transfer_leadership() {
     let cluster = Cluster::start_with(long_timeouts(), log_options()).await;
     let leader = cluster.leader().await;
     let [next, _] = others(leader);
@@ -270,7 +270,7 @@ async fn a_leader_whose_disk_hangs_hands_over_without_it() {
     let led_by_the_next = async {
         cluster.leader_above(term, &[next]).await;
         cluster.propose(&[next], "while the disk hangs").await;
-        // Only now the old leader can tell of it: it has to write down its vote first.
+        // The old leader must persist its vote before it can report the result.
         drop(hanging);
     };
     let (handed_over, ()) = tokio::join!(group.transfer_leader(replica(next), TIMEOUT), led_by_the_next);
@@ -302,7 +302,7 @@ async fn a_replica_is_replaced_by_one_that_caught_up() {
     assert_eq!(group.status().voters.len(), 3);
     assert!(!group.status().members.iter().any(|(member, _)| *member == replica(gone)), "it is no longer a member");
 
-    // The new one counts: with the third replica down, it makes the majority.
+    // With the third replica down, the new one is needed for a majority.
     let third = if replica(leader) == voters[0] { stays } else { (3 - gone) - stays };
     cluster.kill(third).await;
     let last = cluster.propose(&[leader, gone], "with the new one").await;
@@ -312,11 +312,11 @@ async fn a_replica_is_replaced_by_one_that_caught_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_message_for_another_replica_is_refused() {
+async fn a_message_for_another_replica_is_rejected() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let [follower, other] = others(leader);
-    // As if replica ids were used again: what is meant for one arrives at another.
+    // Simulates a reused replica id.
     cluster.wires.misdirect(replica(other), replica(follower));
     let index = cluster.propose(&[leader], "for the other").await;
     cluster.applied(follower, index).await;
@@ -338,7 +338,7 @@ async fn a_restarted_replica_neither_grants_nor_seeks_votes_for_one_lease() {
     let leader = cluster.leader().await;
     let term = cluster.group(leader).term();
     let [restarted, cut_off] = others(leader);
-    // One follower has long forgotten the leader and asks for votes; the other one holds it up.
+    // One follower has lost the leader and requests votes. The other one still supports the leader.
     cluster.wires.cut(replica(leader), replica(cut_off));
     let forgotten = async {
         while cluster.wires.pre_votes_of(replica(cut_off)) == 0 {
@@ -359,12 +359,12 @@ async fn a_restarted_replica_neither_grants_nor_seeks_votes_for_one_lease() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn i5_an_answer_to_an_older_message_does_not_confirm_a_read() {
+async fn i5_a_response_to_an_older_request_does_not_confirm_a_read() {
     let cluster = Cluster::start_with(long_timeouts(), log_options()).await;
     let leader = cluster.leader().await;
     let [slow, other] = others(leader);
     let group = cluster.group(leader);
-    // Until a follower's first answer has arrived it is sent nothing more.
+    // A follower gets no further messages until its first response arrives.
     until_others_lack(&cluster, leader, 0).await;
 
     tracing::info!("both followers write an entry and are then cut off; their responses are delayed");
@@ -419,7 +419,7 @@ async fn a_busy_group_on_two_cores_keeps_its_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_way_delays_and_reorders_nothing() {
+async fn a_slow_link_loses_and_reorders_nothing() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     for other in others(leader) {
@@ -438,8 +438,8 @@ async fn a_slow_way_delays_and_reorders_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_with_a_full_log_still_flushes_and_then_goes_on() {
-    // One entry at a time, so that a message is smaller than what may be in flight.
+async fn a_follower_with_a_full_log_flushes_and_resumes() {
+    // One entry per message keeps each message below the in-flight limit.
     let options = GroupOptions { payload_entries_max: 1, ..GroupOptions::default() };
     let mut cluster = Cluster::start_with(options, log_options()).await;
     let leader = cluster.leader().await;

@@ -1,4 +1,4 @@
-//! Replicas that lack purged entries catch up by snapshot, whatever breaks meanwhile.
+//! Replicas that need purged entries catch up by snapshot, despite failures during the transfer.
 
 use crate::cluster::{Cluster, GROUP, long_timeouts, replica, soon};
 use crate::memory::log_options;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// In tests of what happens within a pull: eight pieces and one that is not full.
+/// Eight full pieces and a partial one, for tests that interrupt a pull.
 const BALLAST_BYTES: u64 = (8 << 20) + 1000;
 /// The manifest, applied row, commands, and the ballast.
 const PIECES: u64 = 3 + 9;
@@ -18,7 +18,7 @@ fn others(at: usize) -> [usize; 2] {
     [(at + 1) % 3, (at + 2) % 3]
 }
 
-/// A leader and a follower whose log begins behind what the third replica has: it is down.
+/// A cluster with one replica down. The other two have purged entries that it needs.
 async fn with_one_behind(ballast_bytes: u64) -> (Cluster, usize, usize) {
     let (cluster, leader, behind) = with_one_down(GroupOptions::default(), ballast_bytes).await;
     for at in others(behind) {
@@ -27,9 +27,9 @@ async fn with_one_behind(ballast_bytes: u64) -> (Cluster, usize, usize) {
     (cluster, leader, behind)
 }
 
-/// A leader and a follower that have all in their logs that the third replica lacks: it is down.
+/// A cluster with one replica down. The other two still have all entries that it needs.
 async fn with_one_down(options: GroupOptions, ballast_bytes: u64) -> (Cluster, usize, usize) {
-    // A crowded log would be let go behind a copy that is being pulled.
+    // A log under pressure would be purged past a copy that is being pulled.
     let large_quota = Options { quota_bytes: 256 << 20, ..log_options() };
     let mut cluster = Cluster::start_with(options, large_quota).await;
     for disk in &cluster.disks {
@@ -53,7 +53,7 @@ async fn propose(cluster: &Cluster, among: &[usize], what: &str, count: usize) -
     last
 }
 
-/// Everything acknowledged is on all of `among`, each exactly where the others have it (I1, I9).
+/// Asserts that all of `among` have the same acknowledged commands at the same indexes (I1, I9).
 async fn assert_converged(cluster: &Cluster, among: &[usize]) {
     let last = cluster.propose(among, "together").await;
     for at in among {
@@ -144,9 +144,9 @@ async fn a_replica_catches_up_by_one_snapshot_while_others_write_and_purge() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_answers_but_is_too_slow_for_a_crowded_log_gets_a_snapshot() {
-    // One entry a message: the follower lacks most of them when it answers. Fewer are kept than the log has, as on
-    // a busy node.
+async fn a_slow_follower_gets_a_snapshot_when_the_log_is_under_pressure() {
+    // With one entry per message, the follower still lags after it responds. As on a busy node, the log holds more than
+    // the kept entries.
     let wait_max = Duration::ZERO;
     let options =
         GroupOptions { payload_entries_max: 1, kept_entries: 20, purge_wait_max: wait_max, ..long_timeouts() };
@@ -183,13 +183,13 @@ async fn a_follower_that_answers_but_is_too_slow_for_a_crowded_log_gets_a_snapsh
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_receiver_that_is_killed_goes_on_with_what_it_had() {
+async fn a_killed_receiver_resumes_its_pull() {
     let (mut cluster, _, behind) = with_one_behind(BALLAST_BYTES).await;
     cluster.wires.pass_pieces(7);
     cluster.boot(behind).await;
     until("a pull that is half done", || cluster.wires.pieces_carried() == 7).await;
     let staged = cluster.snapshots_dir(&behind.to_string()).join("00007.incoming/files/ballast");
-    // What was carried is on its way to the disk; at least so much of it is there.
+    // Delivered pieces may not be written yet, but at least four will be.
     until("four pieces on disk", || staged.metadata().is_ok_and(|file| file.len() >= 4 << 20)).await;
     cluster.kill(behind).await;
     cluster.wires.pass_pieces(u64::MAX);
@@ -203,12 +203,12 @@ async fn a_receiver_that_is_killed_goes_on_with_what_it_had() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pull_gives_back_what_it_took_once_the_disk_is_short_of_what_the_node_needs() {
+async fn a_pull_deletes_its_files_when_the_node_needs_the_space() {
     let (mut cluster, _, behind) = with_one_behind(BALLAST_BYTES).await;
     let needed = Arc::new(AtomicU64::new(0));
     let asked = Arc::clone(&needed);
     cluster.snapshots.reserved_space = ReservedSpace::new(move || asked.load(Ordering::Relaxed));
-    // What is held back here is asked for again soon.
+    // Held fetches must time out quickly.
     cluster.snapshots.fetch_timeout = Duration::from_secs(1);
     cluster.wires.pass_pieces(7);
     cluster.boot(behind).await;
@@ -232,14 +232,14 @@ async fn a_pull_gives_back_what_it_took_once_the_disk_is_short_of_what_the_node_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_pulled_is_removed_once_the_log_has_brought_as_much() {
-    // No election comes in between, and a replica that is down holds up no purge for long.
+async fn a_partial_pull_is_removed_once_replication_overtakes_it() {
+    // No election may interfere, and a stopped replica must not delay a purge for long.
     let append_timeout = GroupOptions::default().append_timeout;
     let options = GroupOptions { append_timeout, ..long_timeouts() };
     let (mut cluster, leader, behind) = with_one_down(options, BALLAST_BYTES).await;
     let successor = 3 - leader - behind;
     cluster.purge(leader).await;
-    // What is held back here is asked for again soon.
+    // Held fetches must time out quickly.
     cluster.snapshots.fetch_timeout = Duration::from_secs(1);
     cluster.wires.pass_pieces(7);
     cluster.boot(behind).await;
@@ -283,7 +283,7 @@ async fn a_sender_that_is_killed_is_replaced_by_the_next_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_piece_that_comes_damaged_is_pulled_again() {
+async fn a_corrupt_piece_is_pulled_again() {
     let (mut cluster, _, behind) = with_one_behind(BALLAST_BYTES).await;
     cluster.wires.corrupt_next_piece(1 << 20);
     cluster.boot(behind).await;
@@ -307,7 +307,7 @@ async fn a_snapshot_older_than_what_the_replica_has_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_that_nobody_pulls_is_removed_and_the_log_let_go() {
+async fn an_idle_copy_is_removed_and_releases_the_log() {
     let (mut cluster, leader, behind) = with_one_behind(0).await;
     for at in others(behind) {
         cluster.kill(at).await;
@@ -331,7 +331,7 @@ async fn a_copy_that_nobody_pulls_is_removed_and_the_log_let_go() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_crash_left_of_snapshots_is_removed_at_start() {
+async fn snapshot_files_left_by_a_crash_are_removed_at_start() {
     let (mut cluster, leader, behind) = with_one_behind(0).await;
     cluster.boot(behind).await;
     assert_converged(&cluster, &[0, 1, 2]).await;
@@ -349,16 +349,16 @@ async fn what_a_crash_left_of_snapshots_is_removed_at_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_crash_between_the_swap_and_the_purge_is_mended_at_start() {
+async fn a_replica_recovers_from_a_crash_between_install_and_purge() {
     let (mut cluster, leader, behind) = with_one_behind(0).await;
-    // As the crash leaves it: the state is the leader's, the log the replica's own.
+    // Such a crash leaves the leader's state with the replica's old log.
     let swapped_in = cluster.disks[leader].flushed.lock().clone();
     let covered = swapped_in.applied.last.unwrap();
     *cluster.disks[behind].flushed.lock() = swapped_in;
     cluster.boot(behind).await;
     let log = cluster.nodes[behind].as_ref().unwrap().log.group(GROUP).state();
     assert!(log.purged >= Some(covered), "the log begins after the state: {log:?}");
-    // What is proposed before would be in the copy that the leader offers, and not in this replica's state.
+    // An earlier proposal could end up in the leader's snapshot and force an install.
     until("the leader to learn the replica's progress", || {
         let status = cluster.group(leader).status();
         status

@@ -35,7 +35,7 @@ fn a_key_is_found_by_its_id_its_arn_and_its_aliases() {
 }
 
 #[test]
-fn a_disabled_key_neither_makes_nor_unwraps_data_keys() {
+fn a_disabled_key_neither_generates_nor_unwraps_data_keys() {
     let wrapped = generate(&keys(&format!("key k enabled {SECRET}")), "k").expect("enabled");
     let disabled = keys(&format!("key k disabled {SECRET}"));
     assert_eq!(generate(&disabled, "k"), Err(KmsError::Disabled { key: id("k") }));
@@ -43,7 +43,7 @@ fn a_disabled_key_neither_makes_nor_unwraps_data_keys() {
 }
 
 #[test]
-fn a_data_key_opens_for_its_stream_and_its_master_key_only() {
+fn a_data_key_unwraps_only_for_its_stream_and_its_master_key() {
     let all = keys(&format!("key one enabled {SECRET}\nkey two enabled {SECRET}"));
     let wrapped = generate(&all, "one").expect("enabled");
     let data_key = all.unwrap_data_key(&wrapped, STREAM).expect("its own");
@@ -59,7 +59,7 @@ fn a_data_key_opens_for_its_stream_and_its_master_key_only() {
 
 proptest! {
     #[test]
-    fn every_flipped_bit_and_every_cut_of_a_wrapped_key_is_found(at in 0usize..61, bit in 0u8..8, seed: u64) {
+    fn every_flipped_bit_and_truncation_of_a_wrapped_key_is_detected(at in 0usize..61, bit in 0u8..8, seed: u64) {
         let all = keys(&format!("key k enabled {SECRET}"));
         let wrapped = all.generate_data_key(&id("k"), STREAM, &SeededRandom::new(seed)).expect("enabled");
         prop_assert_eq!(wrapped.bytes.len(), 61);
@@ -72,13 +72,13 @@ proptest! {
     }
 
     #[test]
-    fn no_text_is_too_odd_for_a_key_file(text in "(anabranch-keys 1\n)?[ -~\n]{0,200}") {
+    fn parsing_arbitrary_text_does_not_panic(text in "(anabranch-keys 1\n)?[ -~\n]{0,200}") {
         let _read_or_not = MasterKeys::parse(&text);
     }
 }
 
 #[test]
-fn a_bad_line_is_told_by_its_number_and_not_repeated() {
+fn an_invalid_line_is_reported_by_number_and_not_quoted() {
     let good = format!("key k enabled {SECRET}");
     for (text, line, rule) in [
         (String::new(), 1, "the file is empty"),

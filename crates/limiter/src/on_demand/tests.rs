@@ -1,4 +1,4 @@
-//! What the rules say of shards as they are, and what becomes of a stream under a load.
+//! Tests of the scaling rules.
 
 mod skewed_load;
 
@@ -10,7 +10,7 @@ use std::num::NonZeroU32;
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 const BOUNDS: ShardBounds = ShardBounds { least: 4, most: 10_240 };
 
-/// Of `per_mille` of what a shard takes, evenly for so long, with the cut in the middle of its range.
+/// A steady load of `per_mille` of a shard's capacity, measured for `measured_for`.
 fn load(per_mille: u64, measured_for: Duration) -> ShardLoad {
     let rate = LoadRate { bytes_per_second: 0, records_per_second: per_mille };
     ShardLoad { short: rate, long: rate, quiet_for: Duration::ZERO, ..ShardLoad::idle(measured_for) }
@@ -20,7 +20,7 @@ fn cut_at(load: ShardLoad, at: u128, below_per_mille: u32) -> ShardLoad {
     ShardLoad { cut: Some(Cut { at: HashKey(at), below_per_mille }), ..load }
 }
 
-/// Equal ranges with these loads, open for so long.
+/// Shards with equal ranges and these loads.
 fn stream(loads: &[ShardLoad], open_for: Duration) -> Vec<OpenShard> {
     let count = NonZeroU32::new(loads.len() as u32).expect("a shard");
     let shards = (0..).map(ShardId).zip(HashKeyRange::tiles(count)).zip(loads);
@@ -59,7 +59,7 @@ fn all_full_shards_are_split_at_once_and_the_hottest_first() {
 }
 
 #[test]
-fn a_key_that_is_hot_by_itself_is_told_and_not_split_in_vain() {
+fn a_hot_key_is_reported_and_causes_no_useless_split() {
     let of_one_key = |cut, per_mille| {
         let heaviest = Some(HeaviestKey { key: HashKey(9), per_mille });
         let full = ShardLoad { heaviest, cut, ..load(2_000, DAY) };
@@ -67,19 +67,19 @@ fn a_key_that_is_hot_by_itself_is_told_and_not_split_in_vain() {
     };
     let expected = HotKey { shard: ShardId(0), key: HashKey(9), per_mille: 2_000 };
     assert_eq!(of_one_key(None, 1_000), Plan { steps: Vec::new(), hot_keys: vec![expected] });
-    // Next to nothing is beside it.
+    // The other keys have almost no load.
     let cut_of = |at, below_per_mille| Some(Cut { at: HashKey(at), below_per_mille });
     let useless = of_one_key(cut_of(10, 970), 970);
     assert_eq!((useless.steps.len(), useless.hot_keys.len()), (0, 1));
-    // A third of the load is: it is taken away from the key, which stays too hot.
+    // The other keys have a third of the load. They are split off, and the key stays hot.
     let of_use = of_one_key(cut_of(10, 660), 660);
     assert_eq!((of_use.steps, of_use.hot_keys.len()), (vec![split_at(0, 10)], 1));
-    // With two others it is no hotter than a shard.
+    // With 40 % of the load, the key fits one shard.
     assert_eq!(of_one_key(cut_of(10, 400), 400).hot_keys, []);
 }
 
 #[test]
-fn idle_neighbours_are_merged_after_a_day_down_to_the_least() {
+fn idle_neighbours_are_merged_after_a_day_down_to_the_minimum() {
     let idle = [ShardLoad::idle(DAY); 7];
     let merge = |lower, upper| ShardChange::Merge { lower: ShardId(lower), upper: ShardId(upper) };
     assert_eq!(plan(&stream(&idle, DAY), BOUNDS).steps, [merge(0, 1), merge(2, 3), merge(4, 5)]);
@@ -132,7 +132,7 @@ fn a_range_of_three_keys_stays_whole() {
 }
 
 proptest! {
-    /// What the catalog asks of the steps of a round, and what the bounds say.
+    /// Every plan satisfies the catalog's preconditions and the bounds.
     #[test]
     fn every_plan_can_be_carried_out(
         shards in prop::collection::vec(

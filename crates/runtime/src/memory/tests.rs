@@ -2,7 +2,7 @@ use super::*;
 use futures::FutureExt;
 
 #[test]
-fn a_charge_grows_until_the_budget_is_spent_and_gives_all_back() {
+fn a_charge_grows_until_the_budget_is_exhausted_and_is_released_on_drop() {
     let budget = MemoryBudget::new(100);
     let (mut first, mut second) = (budget.open(), budget.open());
     assert_eq!((first.grow_to(60), second.grow_to(40)), (Ok(()), Ok(())));
@@ -20,7 +20,7 @@ fn a_charge_grows_until_the_budget_is_spent_and_gives_all_back() {
 }
 
 #[tokio::test]
-async fn a_charge_that_can_wait_comes_with_the_bytes_that_others_give_back() {
+async fn a_waiting_charge_succeeds_when_others_release_their_bytes() {
     let budget = MemoryBudget::new(100);
     let others = budget.charge(60).expect("it fits");
     let mut large = Box::pin(budget.charge_when_free(100));
@@ -32,7 +32,7 @@ async fn a_charge_that_can_wait_comes_with_the_bytes_that_others_give_back() {
 }
 
 #[test]
-fn more_than_can_be_counted_is_refused() {
+fn an_oversized_charge_is_rejected() {
     let budget = MemoryBudget::unbounded();
     assert_eq!(budget.charge(usize::MAX).err(), Some(BudgetExhausted));
     assert!(budget.charge(1 << 31).is_ok());
@@ -55,7 +55,7 @@ fn bytes_are_charged_until_the_last_part_of_them_is_dropped() {
 }
 
 #[test]
-fn many_answers_at_once_are_shorter_and_none_is_refused() {
+fn concurrent_responses_get_shorter_and_none_is_rejected() {
     let budget = MemoryBudget::new(1 << 20);
     let mut responses: Vec<Vec<Bytes>> = (0..16).map(|_| Vec::new()).collect();
     let grow = |response: &mut Vec<Bytes>| {
@@ -69,7 +69,7 @@ fn many_answers_at_once_are_shorter_and_none_is_refused() {
 }
 
 #[test]
-fn an_answer_of_others_may_have_a_part_of_what_is_left_and_takes_nothing() {
+fn an_expected_response_gets_a_share_of_the_free_bytes_and_charges_nothing() {
     let budget = MemoryBudget::new(9_000);
     let expect = || budget.expect_response(10_000, 10);
     let small = budget.expect_response(1_000, 10).expect("it fits");
@@ -87,7 +87,7 @@ fn an_answer_of_others_may_have_a_part_of_what_is_left_and_takes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_slowest_clients_lose_as_much_as_is_missing() {
+async fn only_the_shortfall_is_reclaimed_from_the_slowest_clients() {
     let budget = MemoryBudget::new(100);
     let tokens: Vec<_> = (0..4).map(|_| CancellationToken::new()).collect();
     let mut held = Vec::new();
@@ -107,7 +107,7 @@ async fn the_slowest_clients_lose_as_much_as_is_missing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_claimed_back_from_those_that_do_not_wait_or_not_for_long() {
+async fn nothing_is_reclaimed_from_active_charges_or_within_the_grace_period() {
     let budget = MemoryBudget::new(100);
     let working = budget.charge(50).expect("it fits");
     let token = CancellationToken::new();
@@ -129,7 +129,7 @@ async fn nothing_is_claimed_back_from_those_that_do_not_wait_or_not_for_long() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_gives_way_who_was_charged_nothing() {
+async fn a_client_with_an_empty_charge_is_not_cancelled() {
     let budget = MemoryBudget::new(100);
     let _working = budget.charge(100).expect("it fits");
     let token = CancellationToken::new();
@@ -140,7 +140,7 @@ async fn nobody_gives_way_who_was_charged_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn bytes_that_are_claimed_back_and_do_not_come_are_not_waited_for_long() {
+async fn the_wait_for_reclaimed_bytes_times_out() {
     let budget = MemoryBudget::new(100);
     let stuck = budget.charge(100).expect("it fits");
     let _wait = budget.wait_for_client(stuck.bytes(), CancellationToken::new());

@@ -1,4 +1,4 @@
-//! How tasks fail, and who learns of it.
+//! Task failures and how they are reported.
 
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -6,14 +6,13 @@ use tokio_util::sync::CancellationToken;
 /// What a task's failure means for the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OnFailure {
-    /// The node cannot go on without it: the tree's [`crate::TaskGroup::failure`] resolves
-    /// and the assembly stops the node in order.
+    /// The task is critical. [`crate::TaskGroup::failure`] resolves and the node shuts down in order.
     ShutDown,
-    /// Only this task's work is lost; a warning tells of it.
+    /// Only this task's work is lost. A warning is logged.
     Log,
 }
 
-/// A task that the node cannot do without has failed.
+/// A critical task failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("task {task} of {group} failed: {cause}")]
 pub struct TaskFailure {
@@ -21,22 +20,22 @@ pub struct TaskFailure {
     pub task: &'static str,
     /// The name of its group.
     pub group: &'static str,
-    /// What happened.
+    /// The cause.
     pub cause: FailureCause,
 }
 
-/// How a task ended.
+/// Why a task failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FailureCause {
-    /// It returned an error; its text.
+    /// It returned an error with this text.
     #[error("{0}")]
     Error(String),
-    /// It panicked; the panic's message.
+    /// It panicked with this message.
     #[error("panic: {0}")]
     Panic(String),
 }
 
-/// Holds the first failure that was reported and wakes whoever waits for one.
+/// Holds the first reported failure and wakes its waiters.
 #[derive(Default)]
 pub(super) struct FirstFailure {
     failure: Mutex<Option<TaskFailure>>,
@@ -44,7 +43,7 @@ pub(super) struct FirstFailure {
 }
 
 impl FirstFailure {
-    /// Keeps `failure` unless there was one before.
+    /// Stores `failure` if it is the first.
     pub(super) fn report(&self, failure: TaskFailure) {
         self.failure.lock().get_or_insert(failure);
         self.reported.cancel();

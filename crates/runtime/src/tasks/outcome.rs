@@ -3,12 +3,12 @@
 use std::any::Any;
 use std::error::Error;
 
-/// The output of a task: nothing, or a result whose error is its failure.
+/// The output of a task: `()`, or a `Result` whose error counts as a failure.
 pub trait TaskOutcome {
-    /// The error's text with its causes, where there is one.
+    /// Converts the output to a result.
     ///
     /// # Errors
-    /// The failure, as text.
+    /// The text of the error and its causes.
     fn into_result(self) -> Result<(), String>;
 }
 
@@ -24,7 +24,7 @@ impl<E: Error> TaskOutcome for Result<(), E> {
     }
 }
 
-/// An error and what caused it, outermost first.
+/// Formats an error and its causes, outermost first.
 fn with_causes(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -36,7 +36,7 @@ fn with_causes(error: &dyn Error) -> String {
     text
 }
 
-/// The text that a panic was raised with.
+/// The message of a panic.
 pub(super) fn panic_message(panic: &(dyn Any + Send)) -> String {
     if let Some(text) = panic.downcast_ref::<&'static str>() {
         return (*text).to_owned();

@@ -7,7 +7,7 @@ use tokio::task::AbortHandle;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-/// Who runs, and whether more may start.
+/// The running tasks, and whether new ones may start.
 #[derive(Default)]
 pub(super) struct Registry {
     tracker: TaskTracker,
@@ -31,16 +31,16 @@ enum Phase {
 
 struct Running {
     name: &'static str,
-    /// None for a thread, and for a task in the instant between its entry and its start.
+    /// `None` for a thread, and for a task that is registered but not yet spawned.
     abort: Option<AbortHandle>,
 }
 
-/// A running task's place; dropped when the task ends or is aborted.
+/// The registration of a running task. Dropped when the task ends or is aborted.
 pub(super) struct Entry {
     registry: Arc<Registry>,
     id: u64,
     name: &'static str,
-    /// Dropped after the place was given up, so an empty tracker means an empty registry.
+    /// Dropped after the task is unregistered, so an empty tracker means an empty registry.
     _token: TaskTrackerToken,
 }
 
@@ -61,7 +61,7 @@ impl Drop for Entry {
 }
 
 impl Registry {
-    /// Takes a place; none when the registry is closed.
+    /// Registers a task. `None` if the registry is closed.
     pub(super) fn enter(registry: &Arc<Registry>, name: &'static str) -> Option<Entry> {
         let mut state = registry.state.lock();
         if state.phase != Phase::Open {
@@ -73,8 +73,7 @@ impl Registry {
         Some(Entry { registry: Arc::clone(registry), id, name, _token: registry.tracker.token() })
     }
 
-    /// Makes the task abortable. One that has ended meanwhile is left alone; one that was to
-    /// be aborted meanwhile is.
+    /// Stores the task's abort handle. Aborts the task immediately if the registry was already aborted.
     pub(super) fn set_abort_handle(&self, id: u64, abort: AbortHandle) {
         let mut state = self.state.lock();
         if state.phase == Phase::Aborted {
@@ -85,7 +84,7 @@ impl Registry {
         }
     }
 
-    /// Lets no more tasks in.
+    /// Rejects new tasks.
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
         if state.phase == Phase::Open {
@@ -94,7 +93,7 @@ impl Registry {
         self.tracker.close();
     }
 
-    /// Waits until no task runs; to be called on a closed registry. Cancel-safe.
+    /// Waits until the registry is closed and empty. Cancel-safe.
     pub(super) async fn empty(&self) {
         self.tracker.wait().await;
     }
@@ -104,14 +103,14 @@ impl Registry {
         self.state.lock().running.len()
     }
 
-    /// Aborts what can be aborted; the names of all that still ran, oldest first.
+    /// Aborts all async tasks. Returns the names of the running tasks and threads, oldest first.
     pub(super) fn abort_all(&self) -> Vec<&'static str> {
         let (names, handles): (Vec<_>, Vec<_>) = {
             let mut state = self.state.lock();
             state.phase = Phase::Aborted;
             state.running.values().map(|running| (running.name, running.abort.clone())).unzip()
         };
-        // Outside of the lock: aborting may drop the task here, and with it its entry.
+        // Abort outside the lock, because it may drop the task and its entry on this thread.
         handles.into_iter().flatten().for_each(|handle| handle.abort());
         names
     }

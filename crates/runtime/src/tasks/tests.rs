@@ -14,7 +14,7 @@ fn fail(message: &str) {
 const DEADLINE: Duration = Duration::from_secs(5);
 
 #[tokio::test(start_paused = true)]
-async fn an_error_of_a_critical_task_is_told_to_the_root_with_its_causes() {
+async fn an_error_of_a_critical_task_is_reported_to_the_root_with_its_causes() {
     let root = TaskGroup::root("node");
     root.child("storage")
         .spawn("log.writer", OnFailure::ShutDown, async { Err::<(), _>(DiskGone(std::io::Error::other("sector 7"))) });
@@ -23,7 +23,7 @@ async fn an_error_of_a_critical_task_is_told_to_the_root_with_its_causes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_panic_of_a_critical_task_is_told_like_an_error() {
+async fn a_panic_of_a_critical_task_is_reported_like_an_error() {
     let root = TaskGroup::root("node");
     root.spawn("apply", OnFailure::ShutDown, async { fail("index 3 before 4") });
     assert_eq!(root.failure().await.cause, FailureCause::Panic("index 3 before 4".to_owned()));
@@ -41,7 +41,7 @@ async fn a_failure_that_is_only_logged_stops_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_first_failure_is_the_one_that_is_told() {
+async fn only_the_first_failure_is_reported() {
     let root = TaskGroup::root("node");
     root.spawn("first", OnFailure::ShutDown, async { fail("cause") });
     root.failure().await;
@@ -79,7 +79,7 @@ async fn tasks_that_outlast_the_deadline_are_named_and_aborted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_child_stops_while_its_siblings_go_on() {
+async fn a_child_stops_while_its_siblings_keep_running() {
     let root = TaskGroup::root("node");
     let (frontends, storage) = (root.child("doors"), root.child("storage"));
     for group in [&frontends, &storage] {
@@ -104,7 +104,7 @@ async fn a_stopping_group_starts_nothing_new() {
 }
 
 #[tokio::test]
-async fn a_thread_is_joined_and_its_panic_is_told() {
+async fn a_thread_is_joined_and_its_panic_is_reported() {
     let root = TaskGroup::root("node");
     let (sender, receiver) = std::sync::mpsc::channel::<()>();
     root.spawn_thread("log.writer", OnFailure::ShutDown, move || {

@@ -1,10 +1,11 @@
-//! The checkpoint of a memory store: one file, whole or refused.
+//! The single-file checkpoint of a memory store.
 //!
 //! ```text
 //! magic "ABmemory" 8 | format version u32 | entries … | crc32c of all before u32
 //! entry: tag u8, then  0 = meta entry | 1 = bucket, u32 | 2 = entry of the last bucket
 //!        entries: key length u32 | value length u32 | key | value
 //! ```
+//!
 //! Numbers are big-endian.
 
 use std::collections::BTreeMap;
@@ -125,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_byte_of_a_checkpoint_is_refused() {
+    fn every_flipped_byte_of_a_checkpoint_is_rejected() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let dir = temporary.path().join("copy");
         checkpoint_of_a_small_store(&dir);
@@ -140,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_of_a_checkpoint_is_refused() {
+    fn every_truncation_of_a_checkpoint_is_rejected() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let dir = temporary.path().join("copy");
         checkpoint_of_a_small_store(&dir);
@@ -153,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_checkpoint_is_refused_with_both_versions() {
+    fn a_newer_checkpoint_is_rejected_with_both_versions() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let dir = temporary.path().join("copy");
         checkpoint_of_a_small_store(&dir);

@@ -1,7 +1,6 @@
-//! The content of a memory store, and how to go back to its last flush.
+//! The content of a memory store, with an undo log back to its last flush.
 //!
-//! Changes since the flush are kept as a list of their inverses, so that a flush costs nothing
-//! and memory grows only with what a crash would lose.
+//! A flush only clears the undo log, which grows with the unflushed changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,15 +15,15 @@ pub(super) type Entries = BTreeMap<Bytes, Bytes>;
 /// Undoes one change.
 #[derive(Debug, Clone)]
 enum Inverse {
-    /// Gives `key` the value it had, or removes it.
+    /// Restores the previous value of `key`, or removes it.
     Entry { family: Family, key: Bytes, before: Option<Bytes> },
-    /// Removes a bucket that was made.
+    /// Removes a created bucket.
     Created(u32),
-    /// Brings a dropped bucket back.
+    /// Restores a dropped bucket.
     Dropped(u32, Arc<Entries>),
 }
 
-/// Everything a memory store holds. Families are copied on write while a scan holds them.
+/// The content of a memory store. A column family is copied on write while a scan holds it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct State {
     meta: Arc<Entries>,

@@ -1,15 +1,15 @@
-//! The files of a store, which may go with it, and what is known of their damage.
+//! A store's directory: deletion on close, and the corruption marker.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::directory;
 
-/// Is in the directory of a store that stopped at damage: what the engine said, for people, and a line for each table
-/// that its buckets had. Once none of them is left, neither is the damage.
+/// Written when a store stops on corruption. It holds RocksDB's error, for operators, and one line for each SST file of
+/// the buckets. The corruption is gone once none of those files exists.
 const CORRUPTION_MARKER: &str = "damage";
 
-/// A store's directory. To be dropped after the engine is closed.
+/// A store's directory. Must be dropped after the database is closed.
 #[derive(Debug)]
 pub(super) struct Files {
     dir: PathBuf,
@@ -23,23 +23,23 @@ impl Files {
         let noted = std::fs::read_to_string(&note).unwrap_or_default();
         let corrupt = noted.lines().any(|table| dir.join(table).is_file());
         if !corrupt {
-            // Mostly there is none. One that stays says the same the next time.
+            // Usually there is no marker. If removal fails, the next open reaches the same result.
             let _ = std::fs::remove_file(note);
         }
         Files { dir: dir.to_owned(), corrupt, unwanted: AtomicBool::new(false) }
     }
 
-    /// Whether the store had stopped at damage before it was opened.
+    /// Whether an earlier run stopped on corruption that may still be present.
     pub(super) fn is_corrupt(&self) -> bool {
         self.corrupt
     }
 
-    /// Whether tables may be merged: none is damaged, and the disk has `space_bytes`.
+    /// Whether compaction is safe: no file is known to be corrupt, and the disk has `space_bytes` free.
     pub(super) fn can_compact(&self, space_bytes: u64) -> bool {
         !self.corrupt && directory::available_bytes(&self.dir) >= space_bytes
     }
 
-    /// Tells whoever opens the store next, while any of `tables` is there.
+    /// Marks the store as corrupt for later opens, as long as any of `tables` exists.
     pub(super) fn record_corruption(&self, reason: &str, tables: &[String]) {
         if let Err(error) =
             std::fs::write(self.dir.join(CORRUPTION_MARKER), format!("{reason}\n{}\n", tables.join("\n")))

@@ -1,5 +1,4 @@
-//! Flushing, and what may only happen around a flush: removing and making engine families, and
-//! checkpoints.
+//! Flushes, and the work that is tied to them: creating and removing column families, and checkpoints.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -17,11 +16,11 @@ use crate::{Family, Store, StoreError, directory};
 /// What a flush covers.
 #[derive(Debug)]
 struct Selection {
-    /// All bucket families there are.
+    /// All column families other than the ledger and the metadata.
     families: Vec<FamilyNumber>,
-    /// Those of them whose drops the flush makes durable.
+    /// Those whose drop this flush makes durable.
     drops: Vec<FamilyNumber>,
-    /// Unflushed bytes when the flush began; they do not count as such any more.
+    /// The unflushed bytes when the flush began. They are subtracted from the counter.
     covered_bytes: u64,
 }
 
@@ -30,13 +29,13 @@ impl RocksStore {
     pub(super) fn flush_all(&self) -> Result<(), StoreError> {
         let flushing = self.flushing.lock();
         let result = self.flush_locked(&flushing);
-        // An owner that flushes again at once must not starve a writer that waits for a family.
+        // An owner that flushes again immediately must not starve a writer that waits for a spare.
         MutexGuard::unlock_fair(flushing);
         result
     }
 
-    /// See [`Store::checkpoint`](crate::Store::checkpoint). Owners keep their log behind a copy, and to read all of
-    /// one takes long: it is another one, made before, that `read_all` reads.
+    /// See [`Store::checkpoint`](crate::Store::checkpoint). Verification is slow and owners retain their log from the
+    /// checkpoint onwards, so `read_all` verifies a first checkpoint and a fresh one is returned.
     pub(super) fn checkpoint_after(
         &self,
         read_all: impl FnOnce(&Path) -> Result<(), StoreError>,
@@ -51,18 +50,18 @@ impl RocksStore {
 
     fn copy_to(&self, dir: &Path, row: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let flushing = self.flushing.lock();
-        // Twice: the second one leaves little for the moment in which nothing is written.
+        // Flush twice, so that little is left to flush while writes are blocked.
         self.flush_locked(&flushing)?;
         self.flush_locked(&flushing)?;
         let writes_wait = self.pool.lock();
         let row = self.get(Family::Meta, row)?;
-        // Flushes once more, whatever was written since: that is safe while no family is made.
-        // An error here says something about `dir`, so it is not latched.
+        // This flushes again, which is safe while no column family is being created. An error here concerns `dir`, so
+        // it is not latched.
         Checkpoint::new(&self.db)
             .and_then(|checkpoint| checkpoint.create_checkpoint(dir))
             .map_err(|error| translate("checkpoint", error))?;
         drop(writes_wait);
-        // The engine syncs what is in `dir`, but not the name of `dir` itself.
+        // RocksDB syncs the contents of `dir`, but not its directory entry.
         directory::sync_parent(dir).map_err(checkpoint_error)?;
         Ok(row)
     }
@@ -73,10 +72,10 @@ impl RocksStore {
         self.ensure_spare(flushing)
     }
 
-    /// What a flush that begins now covers. Spares are part of it: one may become a bucket, and
-    /// receive its share of a batch, before the engine has switched memtables.
+    /// Selects the column families to flush. Spares are included, because one may become a bucket and receive part of a
+    /// batch before RocksDB switches memtables.
     fn select(&self) -> Selection {
-        // Between two batches: all that is counted has been applied.
+        // The lock excludes writers, so every counted byte has been applied.
         let pool = self.pool.lock();
         let buckets = self.buckets.read();
         let families = buckets.values().chain(&pool.spares).chain(&pool.pending_drops);
@@ -102,8 +101,8 @@ impl RocksStore {
         self.remove_dropped(&selection.drops)
     }
 
-    /// Begins or ends merging the tables of each bucket for which the disk has got or lost the room. Each is looked at
-    /// by itself: a large one, full and with nothing to merge, says nothing about the one that grows.
+    /// Enables or disables compaction for each bucket, depending on free disk space. Buckets are checked separately, so
+    /// that a large finished one does not block compaction of the growing one.
     fn update_auto_compaction(&self, buckets: &[FamilyNumber]) {
         let lacks_space = |bucket: &FamilyNumber| !self.files.can_compact(self.space_to_compact(*bucket));
         let lacking: BTreeSet<FamilyNumber> = buckets.iter().copied().filter(lacks_space).collect();
@@ -112,7 +111,7 @@ impl RocksStore {
             tracing::info!(dir = %self.dir().display(), compaction_disabled = lacking.len(), "free disk space changed which buckets are compacted");
         }
         for bucket in lacking.symmetric_difference(&compaction_disabled) {
-            // One that was dropped has nothing to merge.
+            // A dropped bucket needs no change.
             let Some(family) = self.db.cf_handle(&bucket.name()) else { continue };
             let option = [("disable_auto_compactions", if lacking.contains(bucket) { "true" } else { "false" })];
             if let Err(error) = self.db.set_options_cf(&family, &option) {
@@ -122,8 +121,8 @@ impl RocksStore {
         *compaction_disabled = lacking;
     }
 
-    /// Bytes that the disk must have for a merge of `bucket`: see
-    /// [`compaction_space_bytes`](crate::StoreOptions::merge_room_bytes).
+    /// The free space needed to compact `bucket`. See
+    /// [`compaction_space_bytes`](crate::StoreOptions::compaction_space_bytes).
     fn space_to_compact(&self, bucket: FamilyNumber) -> u64 {
         let family = self.db.cf_handle(&bucket.name()).expect("recorded column families exist");
         let table_bytes = self.db.property_int_value_cf(&family, properties::LIVE_SST_FILES_SIZE).ok().flatten();
@@ -131,13 +130,13 @@ impl RocksStore {
         table_bytes.map_or(most, |bytes| most.min(bytes + bytes / 2 + most / 6))
     }
 
-    /// Removes the families of buckets whose drops are durable, then their records. A crash in
-    /// between leaves records of families that are gone, which opening clears away.
+    /// Removes the column families of durably dropped buckets, and then their records. A crash in between leaves stale
+    /// records, which the next open removes.
     fn remove_dropped(&self, drops: &[FamilyNumber]) -> Result<(), StoreError> {
         for family in drops {
             let name = family.name();
-            // Held past the removal, so that the table files are deleted here and not while the
-            // engine's list of families is locked.
+            // Keep the handle, so that the SST files are deleted here and not under RocksDB's lock on its column
+            // families.
             let handle = self.db.cf_handle(&name);
             self.db.drop_cf(&name).map_err(|error| self.fail("drop bucket", error))?;
             drop(handle);
@@ -147,13 +146,13 @@ impl RocksStore {
         open::forget(&self.db, drops.iter().copied()).map_err(|error| self.fail("drop bucket", error))
     }
 
-    /// Makes a family ahead of the next bucket, so that rolling a bucket costs no disk access on
-    /// the apply path. A store without buckets needs none.
+    /// Creates a column family in advance, so that starting a bucket needs no disk access during apply. A store without
+    /// buckets needs none.
     fn ensure_spare(&self, flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
         if self.buckets.read().is_empty() { Ok(()) } else { self.create_spares_locked(1, flushing) }
     }
 
-    /// Sees to it that there are `wanted` spare families. Waits for a running flush.
+    /// Ensures that `wanted` spare column families exist. Waits for a running flush.
     pub(super) fn create_spares(&self, wanted: usize) -> Result<(), StoreError> {
         self.create_spares_locked(wanted, &self.flushing.lock())
     }
@@ -169,7 +168,7 @@ impl RocksStore {
                 pool.next_number = family.next();
                 family
             };
-            // It may merge: long before it has the tables for that, a flush looks whether there is room.
+            // Compaction starts enabled. A flush checks the free space long before there are enough files to compact.
             self.db
                 .create_cf(family.name(), &self.bucket_options)
                 .map_err(|error| self.fail("create bucket", error))?;
@@ -203,7 +202,7 @@ mod tests {
         RocksStore::open(dir, &options, &shared).expect("opens")
     }
 
-    /// Entry `index` makes a bucket of its number with one record, and says so in the metadata.
+    /// Applies entry `index`, which creates that bucket with one record and updates the applied index.
     fn apply(store: &RocksStore, index: u32) {
         let mut batch = Batch::new();
         batch.create_bucket(index);
@@ -213,12 +212,12 @@ mod tests {
     }
 
     #[test]
-    fn a_bucket_made_while_a_flush_begins_is_flushed_with_its_batch_or_not_at_all() {
+    fn a_bucket_created_as_a_flush_begins_is_flushed_with_its_batch_or_not_at_all() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let store = open(temporary.path());
         apply(&store, 1);
         store.flush().expect("flush");
-        // The flush has listed its families, and the engine has yet to switch memtables.
+        // The flush has selected its column families, but RocksDB has not switched memtables yet.
         let selection = store.select();
         apply(&store, 2);
         store.flush_selected(&selection).expect("flush");
@@ -231,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_has_what_was_written_while_the_state_was_read_for_it() {
+    fn a_checkpoint_includes_writes_made_during_verification() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let (store, copy) = (open(&temporary.path().join("store")), temporary.path().join("copy"));
         apply(&store, 1);
@@ -245,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_nobody_waits_for_is_not_read_to_its_end() {
+    fn a_cancelled_checkpoint_stops_verifying() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let (store, copy) = (open(&temporary.path().join("store")), temporary.path().join("copy"));
         apply(&store, 1);
@@ -254,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn many_small_flushes_of_a_bucket_are_merged_and_keep_every_record() {
+    fn many_small_flushes_of_a_bucket_are_compacted_and_keep_every_record() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let store = open(temporary.path());
         let flushes = 2 * BUCKET_FILES_MAX.unsigned_abs();
@@ -277,7 +276,7 @@ mod tests {
         assert_eq!(found, (0..flushes).map(|index| index.to_be_bytes().to_vec()).collect::<Vec<_>>());
     }
 
-    /// Whether tables are merged while a bucket gets more of them than it keeps.
+    /// Flushes more files than the compaction trigger and returns whether they were compacted.
     fn compacts(store: &RocksStore) -> bool {
         let flushes = 2 * BUCKET_FILES_MAX.unsigned_abs();
         for index in 0..flushes {
@@ -291,23 +290,23 @@ mod tests {
     }
 
     #[test]
-    fn tables_are_merged_only_while_the_disk_has_room_for_it() {
+    fn buckets_are_compacted_only_while_the_disk_has_space() {
         let temporary = tempfile::tempdir().expect("temporary directory");
-        // Even what is kept for flushes is more than any disk has.
+        // Even the share for flushes exceeds any disk.
         let mut store = open_with(temporary.path(), u64::MAX);
         assert!(!compacts(&store), "{:?}", store.stats());
-        // The disk has got room.
+        // The disk gains space.
         store.compaction_space_bytes = 0;
         assert!(compacts(&store), "{:?}", store.stats());
-        // And has lost it.
+        // The disk loses it again.
         store.compaction_space_bytes = u64::MAX;
         assert!(!compacts(&store), "{:?}", store.stats());
     }
 
     #[test]
-    fn small_tables_are_merged_on_a_small_disk() {
+    fn small_buckets_are_compacted_on_a_small_disk() {
         let temporary = tempfile::tempdir().expect("temporary directory");
-        // The disk has a third of the room that the largest merge needs.
+        // The disk has a third of the space that the largest compaction needs.
         let compaction_space_bytes = 3 * directory::available_bytes(temporary.path());
         for opened in ["new", "again"] {
             let store = open_with(temporary.path(), compaction_space_bytes);
@@ -316,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_that_a_merge_meets_stops_a_store_once_and_is_over_when_its_bucket_is_gone() {
+    fn corruption_found_by_compaction_stops_a_store_once_and_ends_with_its_bucket() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let flush_one = |store: &RocksStore, index: i32| {
             let mut batch = Batch::new();
@@ -334,7 +333,7 @@ mod tests {
         content[0] ^= 1;
         std::fs::write(&path, content).expect("written");
 
-        // The merge runs beside: whoever comes after it hears of it.
+        // Compaction runs in the background, so any of these writes may report its failure.
         let _ = (1..=BUCKET_FILES_MAX).try_for_each(|index| flush_one(&store, index));
         store.db.wait_for_compact(&WaitForCompactOptions::default()).expect_err("compaction finds the corruption");
         flush_one(&store, 0).expect_err("the store has stopped");

@@ -1,4 +1,4 @@
-//! The store's own records: format version, and which engine family holds which bucket.
+//! The store's own records: the format version, and which column family holds which bucket.
 //!
 //! ```text
 //! family "default"  b"format"              -> version u32
@@ -6,16 +6,16 @@
 //! family "meta"     the owner's metadata
 //! family "f<number, 16 hex digits>"  one bucket, or an empty spare
 //! ```
-//! Numbers are big-endian. A number is given to a family once and never means another bucket
-//! while a record names it.
+//!
+//! Numbers are big-endian. A column family's number is not reused while a record names it.
 
 use rocksdb::IteratorMode;
 
 use super::Db;
 
-/// The engine's family that holds these records.
+/// The column family that holds these records.
 pub(super) const LEDGER_FAMILY: &str = rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
-/// The engine's family that holds the owner's metadata.
+/// The column family that holds the owner's metadata.
 pub(super) const META_FAMILY: &str = "meta";
 /// Key of the format version.
 pub(super) const FORMAT_KEY: &[u8] = b"format";
@@ -23,23 +23,23 @@ const RECORD_PREFIX: &[u8] = b"family/";
 const STATE_LIVE: u8 = 1;
 const STATE_DROPPED: u8 = 2;
 
-/// Identity of an engine family that holds a bucket, or will.
+/// Identifies the column family of a bucket or a spare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FamilyNumber(pub(super) u64);
 
 impl FamilyNumber {
-    /// The engine's name of the family.
+    /// The name of the column family in RocksDB.
     pub(super) fn name(self) -> String {
         format!("f{:016x}", self.0)
     }
 
-    /// The number in an engine's name; `None` when the name is not one of ours.
+    /// Parses a column family name. `None` if the store did not generate it.
     pub(super) fn from_name(name: &str) -> Option<Self> {
         let number = u64::from_str_radix(name.strip_prefix('f')?, 16).ok().map(FamilyNumber)?;
         (number.name() == name).then_some(number)
     }
 
-    /// Key of the family's record.
+    /// The key of the column family's record.
     pub(super) fn key(self) -> Vec<u8> {
         [RECORD_PREFIX, &self.0.to_be_bytes()].concat()
     }
@@ -50,12 +50,12 @@ impl FamilyNumber {
     }
 }
 
-/// What is on record about a family.
+/// The ledger's record of a column family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Record {
     /// It holds this bucket.
     Live(u32),
-    /// It held this bucket until the drop; its data may leave the disk once this is flushed.
+    /// It held this bucket, which was dropped. Its data may be deleted once this record is flushed.
     Dropped(u32),
 }
 
@@ -90,7 +90,7 @@ pub(super) enum LedgerError {
     Corrupt(Vec<u8>),
 }
 
-/// The version on record; `None` in a store whose creation did not finish.
+/// The recorded version. `None` if the store's creation did not finish.
 pub(super) fn version(db: &Db) -> Result<Option<u32>, LedgerError> {
     let Some(value) = db.get(FORMAT_KEY)? else { return Ok(None) };
     match <[u8; 4]>::try_from(value.as_slice()) {
@@ -131,14 +131,14 @@ mod tests {
     }
 
     #[test]
-    fn names_that_are_not_ours_are_told_apart() {
+    fn foreign_column_family_names_do_not_parse() {
         for name in ["default", "meta", "f", "f1", "f000000000000000G", "g0000000000000001", "f+000000000000001"] {
             assert_eq!(FamilyNumber::from_name(name), None, "{name}");
         }
     }
 
     #[test]
-    fn damaged_record_values_do_not_decode() {
+    fn corrupt_record_values_do_not_decode() {
         for value in [&[][..], &[1, 0, 0, 0], &[3, 0, 0, 0, 1], &[1, 0, 0, 0, 1, 0]] {
             assert_eq!(Record::decode(value), None, "{value:?}");
         }

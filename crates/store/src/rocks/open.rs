@@ -1,4 +1,4 @@
-//! Opening a store: nothing that holds data is ever removed for want of metadata (D8).
+//! Opens a store. Data is never deleted because its metadata is missing (D8).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -19,8 +19,8 @@ pub(super) fn open(dir: &Path, options: &StoreOptions, shared: &SharedResources)
     let database = shared.database(options);
     let families = existing_families(dir, &database)?;
     let files = Files::in_dir(dir);
-    // The merge that met damage or a full disk would be the first thing the engine does, and stop the store again.
-    // How much room each bucket needs is known once the store is open: the first flush looks at that.
+    // RocksDB would immediately retry a compaction that hit corruption or a full disk, and stop the store again. The
+    // space that each bucket needs is known only after opening, so the first flush refines this.
     let compacts = files.can_compact(options.compaction_space_bytes);
     let mut found_options = shared.bucket(options);
     found_options.set_disable_auto_compactions(!compacts);
@@ -46,11 +46,11 @@ pub(super) fn open(dir: &Path, options: &StoreOptions, shared: &SharedResources)
     })
 }
 
-/// The bucket families on disk, none in a new store, whose directory it makes. Does not write
-/// to an existing one, so that a newer format is left as it is.
+/// Lists the buckets' column families, or creates the directory of a new store. Opens an existing store read-only, so
+/// that a newer format stays untouched.
 fn existing_families(dir: &Path, database: &Options) -> Result<BTreeSet<FamilyNumber>, OpenError> {
     if !dir.join("CURRENT").exists() {
-        // The engine would start afresh and remove table files it does not know.
+        // RocksDB would create a new database and delete the unknown SST files.
         if holds_tables(dir)? {
             return Err(OpenError::MissingManifest { dir: dir.to_path_buf() });
         }
@@ -89,8 +89,8 @@ fn holds_tables(dir: &Path) -> Result<bool, OpenError> {
     Ok(false)
 }
 
-/// Brings families and records together: finishes drops that were flushed, removes empty
-/// families that never became buckets, and refuses everything else that does not match.
+/// Reconciles the column families with the ledger. Completes flushed drops, removes surplus spares and rejects any
+/// other mismatch.
 fn reconcile(dir: &Path, db: &Db, families: &BTreeSet<FamilyNumber>) -> Result<(Buckets, FamilyPool), OpenError> {
     let records = ledger::records(db).map_err(|error| unreadable(dir, error))?;
     let tables = db.live_files().map_err(|error| engine(dir, error))?;
@@ -107,7 +107,7 @@ fn reconcile(dir: &Path, db: &Db, families: &BTreeSet<FamilyNumber>) -> Result<(
     if let Some(stray) = unknown.clone().map(|family| family.name()).find(|name| holding.contains(name.as_str())) {
         return Err(OpenError::StrayFamily { dir: dir.to_path_buf(), family: stray });
     }
-    // Nothing has been changed so far, and nothing can be refused from here on.
+    // All validation is done and nothing has been changed yet.
     let is_dropped =
         |(family, record): &(FamilyNumber, Record)| matches!(record, Record::Dropped(_)).then_some(*family);
     let dropped: BTreeSet<FamilyNumber> = records.iter().filter_map(is_dropped).collect();
@@ -122,7 +122,7 @@ fn reconcile(dir: &Path, db: &Db, families: &BTreeSet<FamilyNumber>) -> Result<(
     Ok((live, FamilyPool { spares, pending_drops: Vec::new(), next_number }))
 }
 
-/// The buckets on record, each with the family that must hold it.
+/// The recorded buckets and their column families.
 fn live_buckets(
     dir: &Path,
     records: &[(FamilyNumber, Record)],
@@ -148,7 +148,7 @@ fn start_ledger(db: &Db) -> Result<(), rocksdb::Error> {
     db.flush_opt(&FlushOptions::default())
 }
 
-/// Deletes the records of families that are gone.
+/// Deletes the records of removed column families.
 pub(super) fn forget(db: &Db, families: impl Iterator<Item = FamilyNumber>) -> Result<(), rocksdb::Error> {
     let mut batch = WriteBatch::default();
     families.for_each(|family| batch.delete(family.key()));

@@ -1,4 +1,4 @@
-//! How RocksDB is set up, and what the stores of a node share. Each choice says why.
+//! RocksDB settings, and the resources that a node's stores share.
 
 use rocksdb::{
     BlockBasedOptions, BlockBasedTablePinningTier, Cache, ChecksumType, DBCompactionStyle, DBCompressionType, Env,
@@ -7,31 +7,29 @@ use rocksdb::{
 
 use crate::{Family, OpenError, SharedOptions, StoreOptions};
 
-/// Settings that the binding has no method for.
+/// Settings for which the Rust binding has no method.
 ///
-/// Closing a store writes nothing: dropping it and losing power leave the same disk, so there is
-/// one recovery path and every test of closing is a test of crashing. And the engine never
-/// resumes by itself after a background error: the owner reopens the store and replays the log.
-/// And a flush hands the disk a piece when it has taken the one before: the log's syncs wait behind all it has.
+/// Closing a store does not flush, so a close and a power loss leave the same state and share one recovery path.
+/// RocksDB never resumes after a background error; the owner reopens the store and replays the log. A flush waits for
+/// each range to be written before it sends the next, because the log's syncs would queue behind it.
 const UNWRAPPED_SETTINGS: &str =
     "avoid_flush_during_shutdown=true;max_bgerror_resume_count=0;strict_bytes_per_sync=true";
 
-/// How long the rate limiter saves up allowance.
+/// The rate limiter's refill period.
 const RATE_REFILL_PERIOD_US: i64 = 100_000;
-/// One in so many requests to the rate limiter is served regardless of priority.
+/// One in this many requests to the rate limiter ignores priority.
 const RATE_FAIRNESS: i32 = 10;
-/// Entries below a quarter of this share blocks of it in a memtable. The engine's default of
-/// 1 MiB would be the footprint of every family that holds a single entry.
+/// The memtable arena block size. Entries below a quarter of it share blocks. With RocksDB's default, a column family
+/// with a single entry would use 1 MiB.
 const ARENA_BLOCK_BYTES: usize = 64 << 10;
-/// Memtables of one family that may wait for a flush before writes stall.
+/// Memtables per column family that may wait for a flush before writes stall.
 const MEMTABLES_MAX: i32 = 4;
-/// Files of a bucket from which on they are merged.
+/// The number of SST files in a bucket that triggers compaction.
 pub(super) const BUCKET_FILES_MAX: i32 = 64;
-/// Never stall writes for the number of files of a bucket.
+/// High enough that a bucket's file count never stalls writes.
 const FILES_NEVER: i32 = 1 << 20;
 
-/// Block cache, memtable budget, background threads and write rate that all stores of a node
-/// share. Make one per process.
+/// The block cache, memtable budget, background threads and rate limiter of all stores. Create one per process.
 pub struct SharedResources {
     block_cache: Cache,
     memtables: WriteBufferManager,
@@ -39,10 +37,10 @@ pub struct SharedResources {
 }
 
 impl SharedResources {
-    /// Reserves nothing yet: memory is taken as it is used.
+    /// Creates the resources. Memory is allocated on use.
     ///
     /// # Errors
-    /// [`OpenError::SharedResources`] when the engine refuses its settings.
+    /// [`OpenError::SharedResources`] if RocksDB rejects the settings.
     pub fn new(options: &SharedOptions) -> Result<Self, OpenError> {
         let to_open_error = |error: rocksdb::Error| OpenError::SharedResources { reason: error.into_string() };
         let mut env = Env::new().map_err(to_open_error)?;
@@ -54,9 +52,9 @@ impl SharedResources {
             base.set_ratelimiter(i64::from(bytes_per_second), RATE_REFILL_PERIOD_US, RATE_FAIRNESS);
         }
         Ok(Self {
-            // An entry charge of 0 lets the table of the cache grow with its content.
+            // An estimated entry charge of 0 lets the cache's table grow with its content.
             block_cache: Cache::new_hyper_clock_cache(options.block_cache_bytes, 0),
-            // No stalls: past the budget the store being written to flushes.
+            // Do not stall writes. Above the budget, the store being written flushes.
             memtables: WriteBufferManager::new_write_buffer_manager(options.memtable_bytes_max, false),
             base,
         })
@@ -79,22 +77,22 @@ impl SharedResources {
         let mut database = self.base.clone();
         database.create_if_missing(true);
         database.create_missing_column_families(true);
-        // Without a WAL, only this makes all families recover to the same batch.
+        // Without a WAL, only an atomic flush makes all column families recover to the same batch.
         database.set_atomic_flush(true);
         database.set_paranoid_checks(true);
         database.set_write_buffer_manager(&self.memtables);
         database.set_max_background_jobs(2);
         database.set_max_open_files(i32::try_from(options.open_files_max).unwrap_or(i32::MAX));
         database.set_table_cache_num_shard_bits(2);
-        // One writer per store: nothing to gain from writing a memtable in parallel.
+        // Each store has one writer, so concurrent memtable writes gain nothing.
         database.set_allow_concurrent_memtable_write(false);
         database.set_enable_write_thread_adaptive_yield(false);
-        // The pieces in which files reach the disk, steadily instead of all at the sync.
+        // Write files back steadily instead of all at once at the sync.
         database.set_bytes_per_sync(1 << 20);
         database.set_max_manifest_file_size(16 << 20);
         database.set_manifest_preallocation_size(64 << 10);
         database.set_skip_stats_update_on_db_open(true);
-        // The engine's own log: warnings only, two small files.
+        // RocksDB's info log: warnings only, in two small files.
         database.set_log_level(LogLevel::Warn);
         database.set_keep_log_file_num(2);
         database.set_max_log_file_size(1 << 20);
@@ -103,8 +101,8 @@ impl SharedResources {
         database
     }
 
-    /// Options of the metadata family and of the store's own records: small rows, overwritten
-    /// often, so levelled compaction and point lookups.
+    /// Options for the metadata and the ledger. Their rows are small, often overwritten and read by key, so they use
+    /// levelled compaction and a Bloom filter.
     pub(super) fn metadata(&self, options: &StoreOptions) -> Options {
         let mut family = self.family(options);
         let mut table = self.table(4 << 10);
@@ -114,12 +112,11 @@ impl SharedResources {
         family
     }
 
-    /// Options of a bucket: appended once, scanned, dropped whole. A read merges the files of one
-    /// bucket, each of which holds the shard's records of its time in one run.
+    /// Options for a bucket, which is appended to, scanned and dropped as a whole. A read merges the bucket's files,
+    /// each of which holds a shard's records contiguously.
     ///
-    /// A busy bucket is full long before it has [`BUCKET_FILES_MAX`] files and is never compacted.
-    /// One that fills slowly, by many small flushes over days, merges them whenever there are that
-    /// many: few bytes, and readers would else open thousands of files.
+    /// A busy bucket is full long before it has [`BUCKET_FILES_MAX`] files and is never compacted. A bucket that fills
+    /// over days is compacted at that count. This rewrites few bytes and saves readers from opening thousands of files.
     pub(super) fn bucket(&self, options: &StoreOptions) -> Options {
         let mut family = self.family(options);
         family.set_block_based_table_factory(&self.table(16 << 10));
@@ -147,28 +144,27 @@ impl SharedResources {
         table.set_block_size(block_bytes);
         table.set_checksum_type(ChecksumType::XXH3);
         table.set_block_cache(&self.block_cache);
-        // Indexes count against the cache, and stay there while their file is open: bucket
-        // scans do not fill the cache and would else read the index again and again.
+        // Indexes are charged to the cache and pinned while their file is open. Bucket scans do not fill the cache and
+        // would otherwise reread them.
         table.set_cache_index_and_filter_blocks(true);
         table.set_unpartitioned_pinning_tier(BlockBasedTablePinningTier::All);
         table
     }
 }
 
-/// No write of ours goes through RocksDB's WAL: the shared log is the durable one.
+/// Writes bypass RocksDB's WAL, because the shared log provides durability.
 pub(super) fn write_options() -> WriteOptions {
     let mut options = WriteOptions::default();
     options.disable_wal(true);
     options
 }
 
-/// Reads of `family` within `from <= key < to`.
+/// Options for scanning `family` within `from <= key < to`.
 pub(super) fn scan_options(family: Family, from: &[u8], to: &[u8]) -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_iterate_lower_bound(from);
     options.set_iterate_upper_bound(to);
-    // Records are read in long runs that the kernel's page cache serves; the block cache is for
-    // metadata and indexes.
+    // Records are read sequentially and served by the page cache. The block cache is for metadata and indexes.
     options.fill_cache(family == Family::Meta);
     options
 }

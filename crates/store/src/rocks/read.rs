@@ -68,7 +68,7 @@ impl RocksStore {
         };
         let names = families.into_iter().map(FamilyNumber::name);
         for name in [LEDGER_FAMILY, META_FAMILY].map(str::to_owned).into_iter().chain(names) {
-            // A family may have been removed since it was listed; then it counts nothing.
+            // The column family may have been removed since it was listed.
             let Some(handle) = self.db.cf_handle(&name) else { continue };
             let number = |property| self.db.property_int_value_cf(&handle, property).ok().flatten().unwrap_or(0);
             stats.memtable_bytes += number(properties::SIZE_ALL_MEM_TABLES);
@@ -79,7 +79,7 @@ impl RocksStore {
         stats
     }
 
-    /// A handle that keeps the family readable while it is held, also when its bucket is dropped.
+    /// Returns a handle that keeps the column family readable even if its bucket is dropped.
     fn readable(&self, family: Family) -> Result<Handle<'_>, StoreError> {
         match family {
             Family::Meta => Ok(self.db.cf_handle(META_FAMILY).expect("opened with the store and never dropped")),

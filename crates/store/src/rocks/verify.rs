@@ -1,4 +1,4 @@
-//! Reads all of a copy before another one counts: damage that no reader has met yet would travel with it.
+//! Verifies a checkpoint, so that undetected corruption does not spread to other replicas.
 
 use std::path::Path;
 
@@ -7,16 +7,16 @@ use rocksdb::{Options, ReadOptions};
 use super::{Db, translate};
 use crate::StoreError;
 
-/// Tables of a copy that are kept open, beside those of the family that is being read.
+/// The limit on open SST files, in addition to those of the column family being read.
 const OPEN_FILES_MAX: i32 = 64;
-/// What is read of a table at a time.
+/// The readahead size.
 const READ_BYTES: usize = 4 << 20;
 
-/// Fails unless every block of every table in `dir` is as it was written, and at the first no of `is_wanted`. Changes
-/// nothing there.
+/// Verifies every block of every SST file in `dir`, without changing anything. Fails as soon as `is_wanted` returns
+/// false.
 pub(super) fn read_all(dir: &Path, is_wanted: &dyn Fn() -> bool) -> Result<(), StoreError> {
     let failed = |error| translate("checkpoint", error);
-    // With caches of its own: those of the stores may have a good copy of a block that is bad on disk.
+    // Use a separate cache. The shared one may hold a good copy of a block that is corrupt on disk.
     let mut options = Options::default();
     options.set_max_open_files(OPEN_FILES_MAX);
     let families = Db::list_cf(&options, dir).map_err(failed)?;

@@ -1,4 +1,4 @@
-//! Writing a batch: entries, and the records that make and drop buckets, in one engine batch.
+//! Writes a batch's entries and its ledger changes in one RocksDB write batch.
 
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
@@ -10,7 +10,7 @@ use super::ledger::{FamilyNumber, META_FAMILY, Record};
 use super::{Buckets, FamilyPool, Handle, RocksStore};
 use crate::{Batch, Family, Operation, StoreError};
 
-/// What the engine writes before the operations of a batch. Source: RocksDB, write_batch.cc, kHeader.
+/// The header size of a write batch. Source: RocksDB, write_batch.cc, kHeader.
 const BATCH_HEADER_BYTES: usize = 12;
 
 impl RocksStore {
@@ -26,7 +26,7 @@ impl RocksStore {
             if creates <= pool.spares.len() {
                 return self.apply(batch, &mut pool);
             }
-            // Spares are made under `flushing`, which comes before `pool`.
+            // Creating spares takes `flushing`, which precedes `pool` in the lock order.
             drop(pool);
             self.create_spares(creates)?;
         }
@@ -46,7 +46,7 @@ impl RocksStore {
             (plan.engine_batch, after, plan.dropped)
         };
         if let Some(after) = after {
-            // Readers wait, so that whoever sees the batch also sees its buckets.
+            // Block readers, so that any reader that sees the batch also sees its buckets.
             let mut buckets = RwLockUpgradableReadGuard::upgrade(buckets);
             self.db.write_opt(engine_batch, &self.write_options).map_err(|error| self.fail("write", error))?;
             *buckets = after;
@@ -59,18 +59,18 @@ impl RocksStore {
     }
 }
 
-/// An engine batch in the making, and the buckets there will be after it.
+/// A write batch under construction, and the buckets that will exist after it.
 struct Plan<'store, 'lock> {
     store: &'store RocksStore,
     engine_batch: WriteBatch,
     buckets: Cow<'lock, Buckets>,
     dropped: Vec<FamilyNumber>,
-    /// Families looked up so far: a batch names few, and often the same one.
+    /// Caches lookups, since a batch uses few column families repeatedly.
     handles: Vec<(Option<FamilyNumber>, Handle<'store>)>,
 }
 
 impl<'store, 'lock> Plan<'store, 'lock> {
-    /// A plan for about so many bytes: a batch that grows as it goes copies what it has each time.
+    /// Preallocates `bytes`, because a write batch copies its content each time it grows.
     fn new(store: &'store RocksStore, buckets: &'lock Buckets, bytes: usize) -> Self {
         Self {
             store,
@@ -81,7 +81,7 @@ impl<'store, 'lock> Plan<'store, 'lock> {
         }
     }
 
-    /// Adds an operation of a batch that has been checked and found enough spares.
+    /// Adds an operation. The batch must be checked and there must be enough spares.
     fn add(&mut self, operation: Operation<'_>, pool: &mut FamilyPool) {
         match operation {
             Operation::Put { family, key, value } => {

@@ -3,7 +3,7 @@ use anabranch_store::{Family, Store, StoreError};
 use super::subject::{Subject, entries, put, value, write};
 use crate::contract;
 
-/// Log entries as an owner applies them: entry `n` writes `n` as the applied index.
+/// Applies log entry `index` and stores it as the applied index.
 fn apply(store: &dyn Store, index: u32) {
     write(store, |batch| {
         match index {
@@ -72,7 +72,7 @@ contract! {
         assert!(entries(subject.store(), Family::Bucket(1)).is_empty());
     }
 
-    fn a_bucket_made_again_starts_empty(subject: S) {
+    fn a_recreated_bucket_starts_empty(subject: S) {
         write(subject.store(), |batch| {
             batch.create_bucket(1);
             batch.put(Family::Bucket(1), b"old", b"v");
@@ -109,8 +109,7 @@ contract! {
         assert_eq!(subject.store().stats().pending_drops, 0);
     }
 
-    /// Whatever was flushed before the crash, replaying the log from the applied index on
-    /// leads to the same state (I9).
+    /// Replaying the log from the recovered applied index gives the same state for any flush point (I9).
     fn replay_from_any_flush_gives_the_same_state(subject: S) {
         for flushed_at in 0..=6 {
             let mut subject = if flushed_at == 0 { subject.copy() } else { S::create() };
@@ -183,7 +182,7 @@ contract! {
         assert!(store.buckets().is_empty());
     }
 
-    fn reads_run_beside_writes_flushes_and_drops(subject: S) {
+    fn reads_run_concurrently_with_writes_flushes_and_drops(subject: S) {
         let store = subject.store();
         let done = std::sync::atomic::AtomicBool::new(false);
         std::thread::scope(|scope| {

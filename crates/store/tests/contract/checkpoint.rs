@@ -30,7 +30,7 @@ contract! {
         assert_eq!(value(subject.store(), Family::Meta, "a").as_deref(), Some("v"));
     }
 
-    fn a_copy_and_its_original_part_ways(subject: S) {
+    fn a_copy_is_independent_of_its_original(subject: S) {
         write(subject.store(), |batch| {
             batch.create_bucket(1);
             batch.put(Family::Bucket(1), b"k", b"v");
@@ -45,7 +45,7 @@ contract! {
         assert_eq!(value(subject.store(), Family::Meta, "copy"), None);
     }
 
-    fn a_checkpoint_into_an_existing_directory_is_refused_and_harmless(subject: S) {
+    fn a_checkpoint_into_an_existing_directory_fails_harmlessly(subject: S) {
         let temporary = tempfile::tempdir().expect("temporary directory");
         put(subject.store(), Family::Meta, "a", "v");
         assert!(subject.store().checkpoint(temporary.path(), b"a", &|| true).is_err());

@@ -4,7 +4,7 @@ use super::subject::{Subject, entries, put, value, write};
 use crate::contract;
 
 contract! {
-    fn what_was_not_flushed_is_lost_in_a_crash_together(subject: S) {
+    fn a_crash_loses_unflushed_writes_in_all_column_families(subject: S) {
         write(subject.store(), |batch| {
             batch.create_bucket(1);
             batch.put(Family::Bucket(1), b"k", b"flushed");
@@ -34,7 +34,7 @@ contract! {
         assert!(subject.store().buckets().is_empty());
     }
 
-    fn a_store_goes_on_after_a_crash(subject: S) {
+    fn a_store_accepts_writes_after_a_crash(subject: S) {
         for round in ["1", "2", "3"] {
             write(subject.store(), |batch| {
                 batch.create_bucket(round.parse().expect("a number"));

@@ -1,4 +1,4 @@
-//! Random histories: both versions agree with a plain map at every step and after every crash.
+//! Both stores match a plain map after every step and crash of a random history.
 
 use std::collections::BTreeMap;
 

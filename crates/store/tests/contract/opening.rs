@@ -1,5 +1,5 @@
-//! What the disk version accepts and refuses when it opens, and what it does when the disk
-//! fails: nothing that holds data is ever removed for want of metadata (D8).
+//! How the disk store opens and how it handles disk failures. Data is never deleted because its metadata is missing
+//! (D8).
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +13,7 @@ fn open(dir: &Path) -> Result<RocksStore, OpenError> {
     RocksStore::open(dir, &small_options(), &shared())
 }
 
-/// Opens the engine itself, with every family, to do what a crash or a stranger would do.
+/// Opens RocksDB directly with all column families, to simulate a crash or outside tampering.
 fn engine(dir: &Path) -> DBWithThreadMode<MultiThreaded> {
     let families = DBWithThreadMode::<MultiThreaded>::list_cf(&Options::default(), dir).expect("a database");
     DBWithThreadMode::open_cf(&Options::default(), dir, families).expect("opens")
@@ -23,7 +23,7 @@ fn families(dir: &Path) -> Vec<String> {
     DBWithThreadMode::<MultiThreaded>::list_cf(&Options::default(), dir).expect("a database")
 }
 
-/// The family number 1: the first a store makes.
+/// The first column family that a store creates.
 const FIRST_FAMILY: &str = "f0000000000000001";
 
 fn store_with_bucket_one(dir: &Path) {
@@ -37,7 +37,7 @@ fn store_with_bucket_one(dir: &Path) {
 }
 
 #[test]
-fn a_newer_format_is_refused_with_both_versions_and_left_alone() {
+fn a_newer_format_is_rejected_with_both_versions_and_left_alone() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).put(b"format", 9_u32.to_be_bytes()).expect("put");
@@ -49,7 +49,7 @@ fn a_newer_format_is_refused_with_both_versions_and_left_alone() {
 }
 
 #[test]
-fn data_without_a_format_version_is_refused() {
+fn data_without_a_format_version_is_rejected() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).delete(b"format").expect("delete");
@@ -58,7 +58,7 @@ fn data_without_a_format_version_is_refused() {
 }
 
 #[test]
-fn a_family_with_data_but_no_record_is_refused_and_kept() {
+fn a_column_family_with_data_but_no_record_is_rejected_and_kept() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     let key = [b"family/".as_slice(), &1_u64.to_be_bytes()].concat();
@@ -73,7 +73,7 @@ fn a_family_with_data_but_no_record_is_refused_and_kept() {
 }
 
 #[test]
-fn a_family_with_a_foreign_name_is_refused() {
+fn a_column_family_with_a_foreign_name_is_rejected() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).create_cf("strange", &Options::default()).expect("create");
@@ -82,7 +82,7 @@ fn a_family_with_a_foreign_name_is_refused() {
 }
 
 #[test]
-fn empty_families_without_a_record_are_cleared_away() {
+fn empty_column_families_without_a_record_are_removed() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     {
@@ -101,7 +101,7 @@ fn empty_families_without_a_record_are_cleared_away() {
 }
 
 #[test]
-fn a_bucket_on_record_whose_family_is_gone_is_refused() {
+fn a_recorded_bucket_without_its_column_family_is_rejected() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).drop_cf(FIRST_FAMILY).expect("drop");
@@ -110,7 +110,7 @@ fn a_bucket_on_record_whose_family_is_gone_is_refused() {
 }
 
 #[test]
-fn a_bucket_in_two_families_is_refused() {
+fn a_bucket_in_two_column_families_is_rejected() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     {
@@ -123,7 +123,7 @@ fn a_bucket_in_two_families_is_refused() {
 }
 
 #[test]
-fn a_record_that_does_not_parse_is_refused() {
+fn an_undecodable_record_is_rejected() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).put(b"unheard of", b"?").expect("put");
@@ -132,7 +132,7 @@ fn a_record_that_does_not_parse_is_refused() {
 }
 
 #[test]
-fn table_files_without_a_manifest_are_refused_and_kept() {
+fn sst_files_without_a_manifest_are_rejected_and_kept() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     std::fs::remove_file(temporary.path().join("CURRENT")).expect("removed");
@@ -151,7 +151,7 @@ fn a_crash_after_the_flush_of_a_drop_finishes_the_drop() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     let dir = temporary.path().join("store");
     store_with_bucket_one(&dir);
-    // As a flush leaves it, before the family is removed.
+    // The state after the flush, before the column family is removed.
     engine(&dir).put([b"family/".as_slice(), &1_u64.to_be_bytes()].concat(), [2, 0, 0, 0, 1]).expect("put");
     let store = open(&dir).expect("opens");
     assert!(store.buckets().is_empty());
@@ -176,7 +176,7 @@ fn a_crash_after_the_family_of_a_dropped_bucket_was_removed_is_harmless() {
 }
 
 #[test]
-fn a_creation_cut_short_starts_over() {
+fn an_interrupted_creation_starts_over() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     let mut options = Options::default();
     options.create_if_missing(true);
@@ -188,7 +188,7 @@ fn a_creation_cut_short_starts_over() {
 }
 
 #[test]
-fn a_store_opens_once_at_a_time() {
+fn a_store_cannot_be_opened_twice() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     let store = open(temporary.path()).expect("opens");
     let error = open(temporary.path()).err().expect("refused");
@@ -231,7 +231,7 @@ fn incompressible(length: usize) -> Vec<u8> {
 }
 
 #[test]
-fn a_failed_flush_is_latched_and_reads_go_on() {
+fn a_failed_flush_is_latched_and_reads_continue() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     let dir = temporary.path().join("store");
     store_with_bucket_one(&dir);
@@ -279,7 +279,7 @@ fn a_flipped_bit_on_disk_is_an_error_and_never_a_record() {
     assert_eq!(visited, 0);
 }
 
-/// As a bad disk does, in the middle of the largest table.
+/// Flips a bit in the largest SST file.
 fn flip_a_bit(dir: &Path) {
     let largest = largest_table(dir);
     let mut table = std::fs::read(&largest).expect("readable");
@@ -288,7 +288,7 @@ fn flip_a_bit(dir: &Path) {
 }
 
 #[test]
-fn a_flipped_bit_does_not_get_into_a_copy_though_readers_have_a_good_one_in_memory() {
+fn a_checkpoint_detects_a_flipped_bit_even_if_the_block_is_cached() {
     for family in [Family::Bucket(1), Family::Meta] {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let (dir, copy) = (temporary.path().join("store"), temporary.path().join("copy"));
@@ -308,8 +308,8 @@ fn a_flipped_bit_does_not_get_into_a_copy_though_readers_have_a_good_one_in_memo
     }
 }
 
-/// Batches, bucket rolls and flushes race, and the engine also flushes by itself. Whatever the
-/// crash leaves is a prefix of the batches, the same in every family (I1, I9).
+/// Writes, bucket changes, explicit flushes and automatic flushes race. A crash must leave the same prefix of the
+/// batches in every column family (I1, I9).
 #[test]
 fn a_crash_amid_writes_rolls_and_flushes_leaves_a_prefix() {
     const BATCHES: u32 = 1500;
@@ -366,7 +366,7 @@ fn closing_writes_nothing_even_after_many_writes() {
     assert_eq!(value(&open(temporary.path()).expect("opens"), Family::Meta, "applied"), None);
 }
 
-/// The engine's own WAL is never written, so a store with stale WAL files has none to replay.
+/// RocksDB's WAL stays empty, so there is never anything in it to replay.
 #[test]
 fn no_write_of_the_store_reaches_a_wal() {
     let temporary = tempfile::tempdir().expect("temporary directory");
@@ -394,7 +394,7 @@ fn largest_table(dir: &Path) -> std::path::PathBuf {
 }
 
 #[test]
-fn a_lost_table_file_is_refused() {
+fn a_missing_sst_file_is_rejected() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     std::fs::remove_file(largest_table(temporary.path())).expect("removed");
@@ -403,7 +403,7 @@ fn a_lost_table_file_is_refused() {
 }
 
 #[test]
-fn a_table_file_cut_short_is_refused() {
+fn a_truncated_sst_file_is_rejected() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     let table = largest_table(temporary.path());

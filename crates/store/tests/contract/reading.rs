@@ -106,7 +106,7 @@ contract! {
         assert_eq!(scan, Err(unknown));
     }
 
-    fn families_do_not_share_keys(subject: S) {
+    fn column_families_do_not_share_keys(subject: S) {
         write(subject.store(), |batch| {
             batch.create_bucket(1);
             batch.create_bucket(2);

@@ -9,17 +9,17 @@ use anabranch_store::{
     Batch, Direction, Family, MemoryStore, RocksStore, SharedOptions, SharedResources, Store, StoreOptions,
 };
 
-/// A store that can crash, come back, and be copied.
+/// A store that can be crashed, reopened and copied.
 pub trait Subject: Sized {
     fn create() -> Self;
     fn store(&self) -> &dyn Store;
-    /// Loses power and starts again.
+    /// Simulates a power loss and reopens the store.
     fn crash(self) -> Self;
     /// Copies the store by a checkpoint and opens the copy.
     fn copy(&self) -> Self;
 }
 
-/// Both versions run `$body`, a function generic over [`Subject`].
+/// Runs each `$body` against every [`Subject`].
 #[macro_export]
 macro_rules! contract {
     ($($(#[$doc:meta])* fn $name:ident($subject:ident: S) $body:block)+) => { $(
@@ -61,7 +61,7 @@ pub struct OnDisk {
     dir: PathBuf,
 }
 
-/// Small memtables, so that tests also meet flushes the engine starts by itself.
+/// Small memtables, so that tests also trigger automatic flushes.
 pub fn small_options() -> StoreOptions {
     StoreOptions { flush_after_bytes: 1 << 20, ..StoreOptions::default() }
 }
@@ -120,14 +120,12 @@ impl Subject for Killed {
     }
 }
 
-/// How often an image may be begun anew because the engine changed files meanwhile; it settles
-/// once nobody writes.
+/// Attempts to copy a directory while RocksDB changes it. It settles once writes stop.
 const IMAGES_MAX: usize = 1_000;
 
-/// Copies the files of a running store as a kill would leave them: all of one instant.
+/// Copies the files of a running store as of one instant, as a kill would leave them.
 ///
-/// The engine deletes tables in the background, so a copy counts only when the directory lists
-/// the same before and after it.
+/// RocksDB deletes files in the background, so a copy is valid only if the listing is the same before and after.
 pub fn copy_files(from: &Path, to: &Path) {
     for _ in 0..IMAGES_MAX {
         let before = listing(from);
@@ -141,7 +139,7 @@ pub fn copy_files(from: &Path, to: &Path) {
     panic!("the store changed its files in each of {IMAGES_MAX} images");
 }
 
-/// The names and sizes of a directory's files; one that vanishes meanwhile is left out.
+/// The names and sizes of a directory's files, skipping any that vanish during the listing.
 fn listing(dir: &Path) -> BTreeMap<OsString, u64> {
     let entries = std::fs::read_dir(dir).expect("readable").map(|entry| entry.expect("readable"));
     entries.filter_map(|entry| Some((entry.file_name(), entry.metadata().ok()?.len()))).collect()

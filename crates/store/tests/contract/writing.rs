@@ -4,7 +4,7 @@ use super::subject::{Subject, entries, put, value, write};
 use crate::contract;
 
 contract! {
-    fn a_batch_is_visible_at_once_in_all_families(subject: S) {
+    fn a_batch_is_visible_immediately_in_all_column_families(subject: S) {
         write(subject.store(), |batch| {
             batch.create_bucket(1);
             batch.put(Family::Bucket(1), b"k", b"record");
@@ -14,7 +14,7 @@ contract! {
         assert_eq!(value(subject.store(), Family::Meta, "applied").as_deref(), Some("7"));
     }
 
-    fn a_refused_batch_changes_nothing(subject: S) {
+    fn a_rejected_batch_changes_nothing(subject: S) {
         put(subject.store(), Family::Meta, "applied", "1");
         let mut batch = Batch::new();
         batch.put(Family::Meta, b"applied", b"2");
@@ -46,7 +46,7 @@ contract! {
         assert_eq!(entries(subject.store(), Family::Meta), expected);
     }
 
-    fn a_deleted_range_ends_before_its_end(subject: S) {
+    fn a_range_deletion_excludes_its_end(subject: S) {
         for key in ["a", "b", "c", "d"] {
             put(subject.store(), Family::Meta, key, "v");
         }
@@ -74,7 +74,7 @@ contract! {
         assert_eq!(store.get(Family::Meta, b"absent").expect("get"), None);
     }
 
-    fn an_empty_batch_is_nothing(subject: S) {
+    fn an_empty_batch_is_a_no_op(subject: S) {
         write(subject.store(), |_| {});
         assert_eq!(subject.store().unflushed_bytes(), 0);
     }

@@ -1,7 +1,7 @@
-//! The header of a batch: one write, one sync.
+//! The header of a batch, the unit of writing and syncing.
 //!
 //! ```text
-//! 0  magic "WBAT"   4  crc32c of 8..64 in its place   8  batch bytes u32 (header and frames)
+//! 0  magic "WBAT"   4  crc32c of 8..64 at this position   8  batch bytes u32 (header and frames)
 //! 12 frames u32     16 ordinal u64 (no gaps)          24 synced ordinal u64   32 zero
 //! ```
 
@@ -15,14 +15,14 @@ pub(crate) struct BatchHeader {
     /// Header and frames, without the padding that follows.
     pub bytes: u32,
     pub frames: u32,
-    /// Place of the batch in the order of all batches of the log; neighbours differ by one.
+    /// The batch's sequence number in the log. Consecutive batches differ by one.
     pub ordinal: u64,
     /// Every batch up to this ordinal was synced before this one was written.
     pub synced: u64,
 }
 
 impl BatchHeader {
-    /// Writes the header to the front of `batch`, which lies at `position`.
+    /// Writes the header to the start of `batch`, which will be stored at `position`.
     pub(crate) fn write_to(&self, batch: &mut [u8], checksummer: Checksummer, position: u64) {
         batch[..4].copy_from_slice(MAGIC);
         batch[8..12].copy_from_slice(&self.bytes.to_le_bytes());
@@ -33,7 +33,7 @@ impl BatchHeader {
         batch[4..8].copy_from_slice(&crc.to_le_bytes());
     }
 
-    /// The header at `position` of a segment image, if one is there.
+    /// Reads the header at `position` of a segment, if it is valid.
     pub(crate) fn read(segment: &[u8], position: u64, checksummer: Checksummer) -> Option<Self> {
         debug_assert!(position.is_multiple_of(BLOCK_BYTES));
         let at = usize::try_from(position).ok()?;
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_reads_back_unless_no_log_counts_so() {
+    fn a_header_reads_back_unless_its_ordinals_are_invalid() {
         let checksummer = Checksummer::new(1, 2);
         for (ordinal, synced, is_valid) in
             [(1, 0, true), (9, 8, true), (0, 0, false), (9, 9, false), (u64::MAX, 8, false), (COUNT_MAX, 8, true)]

@@ -1,7 +1,7 @@
-//! One thing that happened to one group, as bytes.
+//! A frame: one encoded change to one group.
 //!
 //! ```text
-//! 0  crc32c of 4..48 in its place   4  crc32c of the body in its place   8  body bytes u32
+//! 0  crc32c of 4..48 at this position   4  crc32c of the body at this position   8  body bytes u32
 //! 12 group u32   16 kind u8   17 entry kind or flag u8   18 zero
 //! 24 ordinal in the group u64 (no gaps)   32 term u64   40 index u64   48 body
 //! ```
@@ -13,12 +13,12 @@ use crate::format::layout::{COUNT_MAX, Checksummer, FRAME_ALIGN, INDEX_MAX, u32_
 
 pub(crate) const FRAME_HEADER_BYTES: u64 = 48;
 
-/// What a frame says.
+/// The kind of change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FrameKind {
-    /// An entry; the tag is the caller's.
+    /// An entry, with the caller's tag.
     Entry(u8),
-    /// Entries after the id are void; without an id, all are.
+    /// Removes the entries after the id, or all entries if `keeps_some` is false.
     Truncate { keeps_some: bool },
     /// Entries up to the id are no longer needed.
     Purge,
@@ -26,11 +26,11 @@ pub(crate) enum FrameKind {
     Vote,
     /// The id is the newest commit mark.
     Commit,
-    /// The group was removed; a later one of the same number starts anew.
+    /// The group was removed. A later group with the same id starts empty.
     Remove,
-    /// The body says where every group stands (`roster.rs`). Belongs to no group.
+    /// The body holds the state of every group (`roster.rs`). Belongs to no group.
     Roster,
-    /// Nothing: its batch proves that the batch before was synced. Belongs to no group.
+    /// Empty. Its batch confirms that the previous batch was synced. Belongs to no group.
     Witness,
 }
 
@@ -67,7 +67,7 @@ impl FrameKind {
 pub(crate) struct FrameHeader {
     pub group: GroupId,
     pub kind: FrameKind,
-    /// Counts the frames of the group from 1, without gaps; 0 where no group is meant.
+    /// Numbers the group's frames from 1, without gaps. 0 for frames of no group.
     pub ordinal: u64,
     /// Zero where the kind has no id.
     pub id: LogId,
@@ -80,12 +80,12 @@ impl FrameHeader {
         frame_bytes(u64::from(self.body_bytes))
     }
 
-    /// Whether the next frame and the next entry can be numbered. Another header is never written, nor believed.
+    /// Whether the ordinal and index have successors. Other headers are never written or accepted.
     fn is_valid(&self) -> bool {
         self.ordinal <= COUNT_MAX && self.id.index <= INDEX_MAX
     }
 
-    /// Appends the frame to `buffer`; it will lie at `position`.
+    /// Appends the frame to `buffer`. It will be stored at `position`.
     pub(crate) fn append_to(&self, buffer: &mut Vec<u8>, body: &[u8], checksummer: Checksummer, position: u64) {
         assert_eq!(body.len() as u64, u64::from(self.body_bytes), "the header states the length of the body");
         assert!(self.is_valid(), "frame {} of entry {} has no successor", self.ordinal, self.id);
@@ -106,7 +106,7 @@ impl FrameHeader {
         buffer.resize(buffer.len().next_multiple_of(FRAME_ALIGN as usize), 0);
     }
 
-    /// The header at the front of `raw`, which lies at `position`; `None` if its checksum fails.
+    /// Reads the header at the start of `raw`, which is stored at `position`. `None` if it is invalid.
     pub(crate) fn read(raw: &[u8], checksummer: Checksummer, position: u64) -> Option<Self> {
         let raw = raw.get(..FRAME_HEADER_BYTES as usize)?;
         if checksummer.crc(position, &raw[4..]) != u32_at(raw, 0) {
@@ -122,7 +122,7 @@ impl FrameHeader {
         header.is_valid().then_some(header)
     }
 
-    /// The body in `raw`, whose front lies at `position`; `None` if it is cut or its checksum fails.
+    /// Reads the body of the frame in `raw`. `None` if it is truncated or fails its checksum.
     pub(crate) fn body<'a>(&self, raw: &'a [u8], checksummer: Checksummer, position: u64) -> Option<&'a [u8]> {
         let start = FRAME_HEADER_BYTES as usize;
         let body = raw.get(start..start.checked_add(self.body_bytes as usize)?)?;
@@ -130,7 +130,7 @@ impl FrameHeader {
     }
 }
 
-/// Bytes of a frame with so large a body, with its padding.
+/// The padded size of a frame with a body of `body_bytes`.
 pub(crate) fn frame_bytes(body_bytes: u64) -> u64 {
     (FRAME_HEADER_BYTES + body_bytes).next_multiple_of(FRAME_ALIGN)
 }
@@ -182,7 +182,7 @@ mod tests {
         }
 
         #[test]
-        fn any_flipped_bit_is_refused((header, body) in frames(), at in any::<prop::sample::Index>(), bit in 0u8..8) {
+        fn any_flipped_bit_is_rejected((header, body) in frames(), at in any::<prop::sample::Index>(), bit in 0u8..8) {
             let checksummer = Checksummer::new(1, 2);
             let mut raw = Vec::new();
             header.append_to(&mut raw, &body, checksummer, 64);
@@ -192,7 +192,7 @@ mod tests {
         }
 
         #[test]
-        fn any_truncation_is_refused((header, body) in frames(), cut in any::<prop::sample::Index>()) {
+        fn any_truncation_is_rejected((header, body) in frames(), cut in any::<prop::sample::Index>()) {
             let checksummer = Checksummer::new(1, 2);
             let mut raw = Vec::new();
             header.append_to(&mut raw, &body, checksummer, 64);
@@ -201,7 +201,7 @@ mod tests {
         }
 
         #[test]
-        fn a_frame_of_another_segment_position_or_log_is_refused((header, body) in frames()) {
+        fn a_frame_of_another_segment_position_or_log_is_rejected((header, body) in frames()) {
             let mut raw = Vec::new();
             header.append_to(&mut raw, &body, Checksummer::new(1, 2), 64);
             prop_assert_eq!(decode(&raw, Checksummer::new(1, 3), 64), None);

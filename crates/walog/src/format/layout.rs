@@ -1,23 +1,24 @@
-//! Where things lie in a segment file, and the checksum that binds bytes to their place.
+//! The layout of a segment file, and checksums that bind bytes to their location.
 //!
 //! ```text
 //! segment file = header block (4096) | batch | batch | ... | zeros or older bytes
 //! batch        = batch header (64) | frame | frame | ... | zeros up to a multiple of 4096
 //! frame        = frame header (48) | body | zeros up to a multiple of 8
 //! ```
+//!
 //! All numbers are little-endian.
 
-/// Batches begin and end at multiples of this, so that a torn write cannot touch an older batch.
-/// Source: the atomic unit of common disks is 512 or 4096 bytes.
+/// Batches are aligned to this, so that a torn write cannot affect an older batch. Common disks write 512 or 4096 bytes
+/// atomically.
 pub(crate) const BLOCK_BYTES: u64 = 4096;
 /// Where the first batch of a segment begins.
 pub(crate) const SEGMENT_START: u64 = BLOCK_BYTES;
 /// Frames begin at multiples of this.
 pub(crate) const FRAME_ALIGN: u64 = 8;
-/// The highest number of a segment or ordinal of a batch or frame. They grow by one from 1: a higher one was not counted,
-/// and each up to it has a successor.
+/// The highest segment number, batch ordinal or frame ordinal. They count up from 1, so a higher value is invalid and
+/// every valid one has a successor.
 pub(crate) const COUNT_MAX: u64 = u64::MAX >> 1;
-/// The highest index of an entry, so that the next one's is a number too.
+/// The highest entry index that has a successor.
 pub(crate) const INDEX_MAX: u64 = u64::MAX - 1;
 
 /// Rounds up to whole blocks.
@@ -25,10 +26,10 @@ pub(crate) fn whole_blocks(bytes: u64) -> u64 {
     bytes.next_multiple_of(BLOCK_BYTES)
 }
 
-/// Makes checksums that fit one segment of one log only.
+/// Computes checksums that are valid only in one segment of one log.
 ///
-/// The segment's number is never used twice and enters every checksum together with the
-/// position, so bytes left over from a file's earlier life, or moved, never pass.
+/// Every checksum covers the position and the segment number, which is never reused. Stale bytes in a recycled file and
+/// misplaced bytes therefore fail verification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Checksummer {
     base: u32,
@@ -39,13 +40,13 @@ impl Checksummer {
         Self { base: crc32c::crc32c_append(crc32c::crc32c(&salt.to_le_bytes()), &segment.to_le_bytes()) }
     }
 
-    /// Checksum of `bytes` that lie at `position` of the segment.
+    /// The checksum of `bytes` stored at `position`.
     pub(crate) fn crc(self, position: u64, bytes: &[u8]) -> u32 {
         crc32c::crc32c_append(crc32c::crc32c_append(self.base, &position.to_le_bytes()), bytes)
     }
 }
 
-/// A place in the log. Ordered as the log is.
+/// A location in the log, in log order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Location {
     pub segment: u64,

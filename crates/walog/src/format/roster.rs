@@ -1,8 +1,8 @@
-//! Where every group stands, written first in each segment.
+//! The roster: the state of every group, written at the start of each segment.
 //!
-//! It makes a segment independent of all earlier ones: they can go as soon as no entry in them
-//! is needed, because votes, commit marks and purge marks are repeated here. It also proves, when
-//! the log is read back, that no frame before it was lost.
+//! It repeats the votes, commit marks and purge marks, so earlier segments can be recycled once their entries are
+//! purged. During recovery it also shows that no earlier frame was lost.
+//!
 //! ```text
 //! 0 flags u8 (1: an unknown group may have existed)   1 groups u32, then for each:
 //!   group u32   flags u8 (1 purged, 2 last, 4 committed, 8 vote, 16 quarantined)   frames u64
@@ -16,7 +16,7 @@ use bytes::Bytes;
 use crate::entry::LogId;
 use crate::format::layout::{COUNT_MAX, INDEX_MAX};
 
-/// What a roster without rows takes.
+/// The size of a roster without rows.
 pub(crate) const ROSTER_BYTES: u64 = 5;
 
 const UNKNOWN_SUSPECT: u8 = 1;
@@ -30,7 +30,7 @@ const QUARANTINED: u8 = 16;
 pub(crate) struct RosterRow {
     pub group: GroupId,
     pub quarantined: bool,
-    /// Frames of the group that lie before the roster, counted since the group began.
+    /// The number of frames that the group wrote before this roster.
     pub frames: u64,
     pub purged: Option<LogId>,
     pub last: Option<LogId>,
@@ -40,13 +40,13 @@ pub(crate) struct RosterRow {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Roster {
-    /// Damage may have swallowed groups that no frame tells of.
+    /// Corruption may have destroyed every frame of some group.
     pub unknown_suspect: bool,
     pub rows: Vec<RosterRow>,
 }
 
 impl RosterRow {
-    /// What [`Roster::encode`] spends on a row with such a vote; nothing else changes its size.
+    /// The encoded size of a row, which depends only on its vote.
     pub(crate) fn encoded_bytes(vote_bytes: Option<usize>) -> u64 {
         (4 + 1 + 8 + 3 * 16 + vote_bytes.map_or(0, |bytes| 4 + bytes)) as u64
     }
@@ -91,7 +91,7 @@ impl RosterRow {
         row.is_valid().then_some(row)
     }
 
-    /// Whether a group can stand so: what follows can be numbered, and what is given up does not lie behind the end.
+    /// Whether the counters have successors and the purge mark is not past the last entry.
     fn is_valid(&self) -> bool {
         let marks = [self.purged, self.last, self.committed].into_iter().flatten();
         let purged_to = self.purged.map(|id| id.index);
@@ -110,7 +110,7 @@ impl Roster {
         out
     }
 
-    /// `None` when the bytes are no roster.
+    /// Returns `None` if the bytes are not a valid roster.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut input = Input(bytes);
         let unknown_suspect = input.take(1)?[0] & UNKNOWN_SUSPECT != 0;
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_that_no_group_can_have_is_no_roster() {
+    fn a_roster_with_an_invalid_row_is_rejected() {
         let id = |index| Some(LogId { term: 1, index });
         let row = RosterRow {
             group: GroupId(1),

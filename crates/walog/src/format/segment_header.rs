@@ -1,6 +1,7 @@
-//! The first block of a segment file, and the names of the log's files.
+//! The header block of a segment, and the names of the log's files.
 //!
-//! The header is written twice in its block, so that one bad sector does not cost the segment.
+//! The block holds two copies of the header, so that one bad sector does not lose the segment.
+//!
 //! ```text
 //! 0  magic "ANABRLOG"   8  crc32c of 12..48   12 format u16   14 zero u16
 //! 16 segment number     24 log salt           32 segment bytes   40 ordinal of its first batch
@@ -10,7 +11,7 @@ use std::ops::RangeInclusive;
 
 use crate::format::layout::{BLOCK_BYTES, COUNT_MAX, SEGMENT_START, u16_at, u32_at, u64_at};
 
-/// The newest format that is written and understood.
+/// The format version that this build writes, and the newest that it reads.
 pub(crate) const FORMAT: u16 = 1;
 
 const MAGIC: &[u8; 8] = b"ANABRLOG";
@@ -50,7 +51,7 @@ impl SegmentHeader {
         block
     }
 
-    /// Reads the header of the segment that is named `number`.
+    /// Reads the header of segment `number`.
     pub(crate) fn decode(block: &[u8], number: u64) -> Result<Self, HeaderFault> {
         Self::decode_copy(block, 0, number).or_else(|first| match first {
             HeaderFault::NewerFormat(_) => Err(first),
@@ -76,7 +77,7 @@ impl SegmentHeader {
         if header.number == number && header.is_valid() { Ok(header) } else { Err(HeaderFault::Unreadable) }
     }
 
-    /// Whether a log could have written it ([`crate::Options`] bounds the size).
+    /// Whether the size and first ordinal are within the limits that the log enforces.
     fn is_valid(&self) -> bool {
         let sizes = SEGMENT_START + BLOCK_BYTES..=u64::from(u32::MAX);
         let is_size = sizes.contains(&self.segment_bytes) && self.segment_bytes.is_multiple_of(BLOCK_BYTES);
@@ -84,19 +85,19 @@ impl SegmentHeader {
     }
 }
 
-/// Numbers of files.
+/// The valid file numbers.
 const NUMBERS: RangeInclusive<u64> = 1..=COUNT_MAX;
 
-/// What a name in the log's directory stands for.
+/// The name of a file in the log's directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FileName {
-    /// Part of the log; the number is never used for another segment.
+    /// Part of the log. Its number is never reused.
     Segment(u64),
     /// Prepared, or recycled, and waiting to become a segment.
     Spare(u64),
-    /// Being filled with zeros.
+    /// Being allocated as a spare.
     Preparing,
-    /// Taken out of the log with what damage left of it.
+    /// Removed from the log after corruption, and kept for inspection.
     Quarantined(u64),
 }
 
@@ -113,8 +114,8 @@ impl FileName {
             "quarantined" => Self::Quarantined(number),
             _ => return None,
         };
-        // A number has one spelling: a file of another, such as `+1` or `1`, is not the log's, and could not be opened
-        // by what its name stands for.
+        // Accept only the canonical spelling. A file numbered `+1` or `1` is not the log's, and the formatted name
+        // would not open it.
         (NUMBERS.contains(&number) && parsed.to_string() == name).then_some(parsed)
     }
 }
@@ -137,7 +138,7 @@ mod tests {
     const HEADER: SegmentHeader = SegmentHeader { number: 7, salt: 9, segment_bytes: 65536, first_batch: 12 };
 
     #[test]
-    fn one_damaged_copy_does_not_cost_the_header() {
+    fn a_header_survives_one_corrupt_copy() {
         let mut block = HEADER.encode();
         block[20] ^= 1;
         assert_eq!(SegmentHeader::decode(&block, 7), Ok(HEADER));
@@ -146,12 +147,12 @@ mod tests {
     }
 
     #[test]
-    fn a_header_under_another_name_is_refused() {
+    fn a_header_with_another_segment_number_is_rejected() {
         assert_eq!(SegmentHeader::decode(&HEADER.encode(), 8), Err(HeaderFault::Unreadable));
     }
 
     #[test]
-    fn a_header_that_no_log_writes_is_refused() {
+    fn a_header_with_invalid_values_is_rejected() {
         for first_batch in [0, u64::MAX] {
             let header = SegmentHeader { first_batch, ..HEADER };
             assert_eq!(SegmentHeader::decode(&header.encode(), 7), Err(HeaderFault::Unreadable), "{header:?}");
@@ -163,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_format_is_named_not_guessed() {
+    fn a_newer_format_is_reported_with_its_version() {
         let mut block = HEADER.encode();
         block[12] = 9;
         let crc = crc32c::crc32c(&block[12..HEADER_BYTES]);
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_the_log_does_not_give_is_not_its_file() {
+    fn a_non_canonical_name_is_not_a_log_file() {
         let names = ["segment-1.log", "segment-+000000000000001.log", "segment-00000000000000001.log"];
         let numbers = ["segment-0000000000000000.log", "spare-ffffffffffffffff.log", "segment-000000000000000A.log"];
         for name in names.into_iter().chain(numbers) {

@@ -1,8 +1,7 @@
-//! Applies the frames of a log that is read back, and decides which groups cannot be trusted.
+//! Replays recovered frames and decides which groups to quarantine.
 //!
-//! Every frame of a group carries the group's own ordinal, and every roster repeats it. So after
-//! an unreadable place each group is in doubt until a later frame or roster shows that none of
-//! its frames is missing; a group that nothing clears is quarantined.
+//! Each frame carries a per-group ordinal, which every roster repeats. After unreadable bytes, every group is suspect
+//! until a later frame or roster shows that none of its frames is missing. Groups that stay suspect are quarantined.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,10 +27,10 @@ struct ReplayedGroup {
 pub(crate) struct Replay {
     groups: BTreeMap<GroupId, ReplayedGroup>,
     unknown: Option<Quarantine>,
-    /// A roster was read: groups that it does not name did not exist before it.
+    /// A roster has been read. Groups that it omits did not exist before it.
     rostered: bool,
-    /// Groups whose first frames lie before what was read, as long as no roster was: the roster that
-    /// said where they stand is damaged. Their frames are passed over until the next one says it.
+    /// Groups first seen in mid-sequence because the first roster is corrupt. Their frames are skipped until the next
+    /// roster.
     orphans: BTreeMap<GroupId, Orphan>,
 }
 
@@ -40,7 +39,7 @@ struct Orphan {
     segments: BTreeSet<u64>,
 }
 
-/// What the frames came to.
+/// The result of the replay.
 pub(crate) struct Replayed {
     pub groups: BTreeMap<GroupId, Group>,
     pub unknown: Option<Quarantine>,
@@ -144,7 +143,7 @@ impl Replay {
         read.suspicion = None;
     }
 
-    /// A frame whose header is sound and whose body is not.
+    /// Handles a frame with a valid header and a corrupt body.
     pub(crate) fn corrupt_body(&mut self, header: &FrameHeader, place: Location) {
         let reason = "the checksum of a frame does not match";
         match header.kind {
@@ -157,7 +156,7 @@ impl Replay {
         }
     }
 
-    /// Bytes that may have held frames of any group.
+    /// Handles unreadable bytes that may have held frames of any group.
     pub(crate) fn unattributed(&mut self, place: Location, reason: &str) {
         for (id, read) in &mut self.groups {
             read.suspicion.get_or_insert_with(|| finding(Some(*id), place, reason));
@@ -165,11 +164,11 @@ impl Replay {
         self.unknown.get_or_insert_with(|| finding(None, place, reason));
     }
 
-    /// The verdict, once everything is read; `end` is where the log ends.
+    /// Quarantines the groups that are still suspect or lack entries. `end` is the end of the log.
     pub(crate) fn finish(mut self, end: Location) -> Replayed {
         let mut kept = BTreeSet::new();
         for (id, orphan) in &self.orphans {
-            // If a roster told where the group stands, only entries before it can be missing.
+            // If a later roster restored the group, only entries before that roster can be missing.
             let read = self.groups.entry(*id).or_default();
             if !self.rostered || read.group.missing().is_some() {
                 read.group.quarantine(orphan.finding.clone());
@@ -189,7 +188,7 @@ impl Replay {
         }
         let unknown = self.unknown;
         let groups = self.groups.into_iter().map(|(id, read)| (id, read.group));
-        // A removed group needs no row, unless its absence would make it suspect.
+        // Drop removed groups, unless they would then count as unknown and be quarantined.
         let groups = groups.filter(|(_, group)| unknown.is_some() || group.frames > 0 || group.quarantine.is_some());
         Replayed { groups: groups.collect(), unknown, kept }
     }

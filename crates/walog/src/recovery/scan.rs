@@ -1,8 +1,7 @@
-//! Walks the batches of one segment and tells the end of the log from damage.
+//! Scans the batches of one segment and distinguishes the end of the log from corruption.
 //!
-//! A place that does not hold the expected batch is the end of the log, unless something later
-//! proves that a batch was synced there: a later batch, or a later segment. A torn write is always
-//! at the very end, because nothing is written before the last batch is synced.
+//! A missing or invalid batch is the end of the log, unless a later batch or segment confirms that it was synced. A
+//! torn write can only be at the very end, because each batch is synced before the next is written.
 
 use crate::format::batch::{BATCH_HEADER_BYTES, BatchHeader};
 use crate::format::frame::{FrameHeader, FrameKind};
@@ -12,20 +11,20 @@ use crate::recovery::replay::Replay;
 
 /// One segment as it was read.
 pub(crate) struct SegmentImage<'a> {
-    /// The whole file, which may have been cut short anywhere.
+    /// The whole file, possibly truncated.
     pub bytes: &'a [u8],
-    /// Whether it is known to be shorter than it was made.
+    /// Whether the file is shorter than its header states.
     pub is_cut: bool,
     pub number: u64,
     pub checksummer: Checksummer,
-    /// Its first batch, as its header says.
+    /// The ordinal of its first batch, from its header.
     pub first_batch: Option<u64>,
-    /// The first batch of the next segment: this one holds all before it.
+    /// The ordinal of the next segment's first batch. This segment must hold all earlier ones.
     pub end_ordinal: Option<u64>,
     pub planted_bugs: PlantedBugs,
 }
 
-/// Mistakes that a test may plant; all `false` in earnest.
+/// Bugs that a test may plant. All are false in production.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct PlantedBugs {
     pub stops_at_corruption: bool,
@@ -33,15 +32,15 @@ pub(crate) struct PlantedBugs {
     pub ignores_ordinals: bool,
 }
 
-/// What a segment held.
+/// The result of scanning a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Scanned {
-    /// Behind its last batch.
+    /// The offset after its last batch.
     pub end: u64,
-    /// Where the batch begins that ends at `end`, if a sound one does.
+    /// The offset of the batch that ends at `end`, if it is valid.
     pub last_batch: Option<u64>,
     pub corrupt: bool,
-    /// There are batches, but the roster that the first of them began with is damaged.
+    /// The segment has batches, but its roster is corrupt.
     pub rosterless: bool,
     /// Only with [`PlantedBugs::stops_at_corruption`].
     pub stopped: bool,
@@ -55,12 +54,13 @@ impl SegmentImage<'_> {
         let is_empty = scanned.end == SEGMENT_START;
         let is_lost = is_empty && self.first_batch.is_none();
         if is_lost {
-            // A header is synced before the file is a segment.
+            // A file becomes a segment only after its header is synced.
             replay.unattributed(self.front(), "neither the header nor a batch of the segment can be read");
         }
         let is_cut = self.end_ordinal.is_none() && (self.is_cut || scanned.end > self.bytes.len() as u64);
         if is_cut {
-            // A file has its length before it is a segment. Where another follows, that one says whether a batch is missing.
+            // A file has its full length before it becomes a segment. For older segments, the next header reveals
+            // missing batches.
             replay.unattributed(self.front(), "the newest segment is truncated and may have lost batches");
         }
         let corrupt = scanned.corrupt || begins_wrong || is_lost || is_cut;
@@ -71,18 +71,18 @@ impl SegmentImage<'_> {
         Location { segment: self.number, position: 0 }
     }
 
-    /// Goes to the first batch, whichever is expected. False when it is the one after those before.
+    /// Sets `expected` to the segment's first batch. Returns true if that does not continue the previous segment.
     ///
-    /// A segment that begins earlier has batches that were written before as well: one of the two is not of this log, or
-    /// not of this time. Both are read, so that its roster contradicts what stands otherwise, at this open and at every
-    /// later one. It must not be taken for a segment without batches, whose bytes would be overwritten.
+    /// If the segments overlap, one of them belongs to another log or another history. Both are replayed, so that the
+    /// roster exposes the conflict on this and every later open. The segment must not be treated as empty, because it
+    /// would be overwritten.
     fn begin(&self, expected: &mut Option<u64>, replay: &mut Replay) -> bool {
         let first = self.first_batch.or_else(|| self.header(SEGMENT_START).map(|header| header.ordinal));
         let (Some(first), Some(wanted)) = (first, *expected) else { return false };
         if first < wanted {
             replay.unattributed(self.front(), "the segment overlaps the previous one");
         }
-        // A later beginning was found to be damage where the batches before it are missing.
+        // A gap was already reported as corruption in the previous segment.
         *expected = Some(if self.first_batch.is_some() { first } else { first.min(wanted) });
         *expected != Some(wanted)
     }
@@ -101,7 +101,8 @@ impl SegmentImage<'_> {
         loop {
             let at = scanned.end;
             if let Some(header) = self.sound_batch(at, *expected) {
-                // The next segment begins with this batch too: both are read, and rosters tell who is hit.
+                // The next segment also claims this batch. Both are replayed, and the rosters show which groups
+                // conflict.
                 scanned.corrupt |= self.end_ordinal.is_some_and(|end| header.ordinal >= end);
                 self.replay_frames(at, &header, replay);
                 *expected = Some(header.ordinal + 1);
@@ -127,7 +128,7 @@ impl SegmentImage<'_> {
                 return Scanned { stopped: true, ..scanned };
             }
             scanned.corrupt = true;
-            // One batch at a time, as long as headers say where they end: the next may be damaged too.
+            // Advance one batch at a time while the headers are readable, since the next batch may be corrupt too.
             let this = self.header(at).filter(|header| Some(header.ordinal) == *expected);
             let (to, next) = match (this, later) {
                 (Some(header), _) => (at + whole_blocks(u64::from(header.bytes)), Some(header.ordinal + 1)),
@@ -157,7 +158,7 @@ impl SegmentImage<'_> {
         (position == end && frames == header.frames).then_some(header)
     }
 
-    /// The bytes from `at` on; none beyond the end of the file.
+    /// The bytes from `at` onwards. Empty past the end of the file.
     fn from(&self, at: u64) -> &[u8] {
         self.bytes.get(at as usize..).unwrap_or_default()
     }
@@ -166,7 +167,7 @@ impl SegmentImage<'_> {
         BatchHeader::read(self.bytes, at, self.checksummer)
     }
 
-    /// The next place, `at` or later, that holds the header of a batch after `expected`.
+    /// Finds the first batch header at or after `at` with an ordinal above `expected`.
     fn later_batch(&self, at: u64, expected: u64) -> Option<(u64, BatchHeader)> {
         let blocks = (at..self.bytes.len() as u64).step_by(BLOCK_BYTES as usize);
         blocks.filter_map(|position| Some((position, self.header(position)?))).find(|(_, h)| h.ordinal > expected)
@@ -183,8 +184,8 @@ impl SegmentImage<'_> {
         }
     }
 
-    /// Replays what can be read between `from`, where a batch is damaged, and `to`, where the next
-    /// one begins. Bytes that cannot be read put every group in doubt.
+    /// Replays the readable frames between the corrupt batch at `from` and the next batch at `to`. Unreadable bytes
+    /// make every group suspect.
     fn salvage(&self, from: u64, to: u64, replay: &mut Replay) {
         let lost = Location { segment: self.number, position: from };
         let header = self.header(from).filter(|header| from + u64::from(header.bytes) <= to);

@@ -1,5 +1,5 @@
-//! Reads the log's files as docs/internals/formats/walog.md describes them, apart from the log's own code, to
-//! choose where a bit is flipped and to know what that has to lead to.
+//! An independent parser for the log's files, following docs/internals/formats/walog.md. The harness uses it to choose
+//! bits to flip and to predict the effect.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -17,9 +17,8 @@ const ROSTER: u8 = 7;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Hit {
     BatchHeader,
-    /// `group` is none where the frame says nothing of a group that must be missed: rosters,
-    /// witnesses, removals, frames of groups that were removed later, and frames before the first
-    /// sound roster, which tells where all groups stand.
+    /// `group` is `None` if losing the frame need not quarantine a group. That applies to rosters, witnesses, removals,
+    /// frames of groups removed later, and frames before the first valid roster.
     FrameHeader {
         group: Option<GroupId>,
         of_roster: bool,
@@ -30,13 +29,13 @@ pub enum Hit {
     },
 }
 
-/// Bytes of a live batch that have a meaning: everything but the zeros between and behind frames.
+/// A header or body in a live batch. Padding is not a piece.
 #[derive(Debug, Clone)]
 pub struct Piece {
     pub path: PathBuf,
     pub from: usize,
     pub bytes: usize,
-    /// Of the batch.
+    /// The ordinal of its batch.
     pub ordinal: u64,
     pub hit: Hit,
 }
@@ -97,7 +96,7 @@ impl Segment {
         sound.then(|| (Self { path: path.to_owned(), bytes, crc_base }, first_batch))
     }
 
-    /// Checksum of `covered`, part of what begins at `at`.
+    /// The checksum of `covered`, which belongs to the structure at `at`.
     fn crc(&self, at: usize, covered: &[u8]) -> u32 {
         crc32c::crc32c_append(crc32c::crc32c_append(self.crc_base, &(at as u64).to_le_bytes()), covered)
     }
@@ -109,7 +108,7 @@ impl Segment {
         sound.then(|| (u64_at(header, 16), u32_at(header, 8) as usize))
     }
 
-    /// The pieces of a batch, in order; none if a frame does not verify.
+    /// The pieces of a batch in order, or `None` if a frame is invalid.
     fn pieces(&self, at: usize, ordinal: u64, bytes: usize) -> Option<Vec<(Piece, Frame)>> {
         let piece = |from: usize, bytes: usize, hit| Piece { path: self.path.clone(), from, bytes, ordinal, hit };
         let mut pieces = vec![(piece(at, BATCH_HEADER, Hit::BatchHeader), Frame::NONE)];
@@ -148,9 +147,9 @@ impl Frame {
 
 /// The log as it is on the disk.
 pub struct Image {
-    /// Every piece of every sound batch, in order.
+    /// Every piece of every valid batch, in order.
     pub pieces: Vec<Piece>,
-    /// Batches up to this ordinal are shown to be synced by something later on the disk.
+    /// Batches up to this ordinal are confirmed by later data on disk.
     pub confirmed: u64,
 }
 
@@ -159,13 +158,13 @@ impl Image {
         let (mut pieces, mut next, mut confirmed, mut rostered) = (Vec::new(), 0, 0, false);
         for path in segments(dir) {
             let Some((segment, first_batch)) = Segment::read(&path) else { continue };
-            // A segment is begun when all batches before its first are synced.
+            // A segment is started only after all earlier batches are synced.
             confirmed = confirmed.max(first_batch.saturating_sub(1));
             next = next.max(first_batch);
             let mut at = BLOCK;
             while at < segment.bytes.len() {
                 let found = segment.batch(at).filter(|(ordinal, _)| *ordinal >= next);
-                // A sound header proves the batches before it, whatever follows it.
+                // A valid header confirms the earlier batches even if its own frames are invalid.
                 confirmed = found.map_or(confirmed, |(ordinal, _)| confirmed.max(ordinal - 1));
                 let sound =
                     found.and_then(|(ordinal, bytes)| Some((ordinal, bytes, segment.pieces(at, ordinal, bytes)?)));
@@ -186,7 +185,7 @@ impl Image {
     }
 }
 
-/// Nothing of a group has to be missed that was removed later.
+/// Clears the group of frames whose group was removed later, since their loss does not matter.
 fn without_removed_groups(mut pieces: Vec<(Piece, Frame)>) -> Vec<Piece> {
     let mut removed = BTreeSet::new();
     for (piece, frame) in pieces.iter_mut().rev() {

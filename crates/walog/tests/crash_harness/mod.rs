@@ -1,4 +1,5 @@
-//! One seed: a disk, a log on it, several groups, and a history of faults and crashes.
+//! Runs one seed: a log with several groups on a simulated disk, through a series of faults and crashes. A *life* is
+//! one run of the process.
 
 mod image;
 mod model;
@@ -29,16 +30,16 @@ use sim_fs::{SIMULATED, SimFs};
 use turmoil::fs::shim::std::fs as disk;
 
 const DIR: &str = "/log";
-/// What else is on a small disk, until somebody makes room.
+/// Occupies part of a small disk until the simulated operator deletes it.
 const BALLAST: &str = "/ballast";
 const BALLAST_BYTES: u64 = 2 * SEGMENT_BYTES;
 const SEGMENT_BYTES: u64 = 32 << 10;
-/// Lives that end with a power cut, the death of the process, or a fault of the disk.
+/// Lives that end with a power cut, a killed process or a disk fault.
 const FAULTY_LIVES: u32 = 4;
-/// Two more: one that works, ended by a power cut at rest, and one that reads back what it left.
+/// Two more lives follow: one without faults that ends in an idle power cut, and one that verifies the result.
 const LIVES: u32 = FAULTY_LIVES + 2;
 
-/// What was answered as durable.
+/// Counts the requests acknowledged as durable.
 #[derive(Default)]
 struct Tally {
     appends: u64,
@@ -48,9 +49,9 @@ struct Tally {
 
 #[derive(Debug, Default)]
 struct Flips {
-    /// In batches that something later proves.
+    /// Flips in confirmed batches.
     confirmed: Vec<Piece>,
-    /// In the last batch: it now looks torn.
+    /// Flips in the last batch, which then looks torn.
     last: Vec<Piece>,
 }
 
@@ -60,27 +61,27 @@ struct World {
     groups: BTreeMap<GroupId, GroupModel>,
     planted: Option<Bug>,
     life: u32,
-    /// The life before ended with the power.
+    /// The previous life ended with a power cut.
     power_was_cut: bool,
     small_disk: bool,
-    /// Room on the disk is kept for what must be written before a purge.
+    /// Whether the log leaves disk space free for flushes.
     keeps_free_space: bool,
     /// Where bits were flipped since the log last opened.
     flips: Flips,
-    /// Groups that were found quarantined, and the batch with which their removal was answered.
+    /// Groups found quarantined, each with the batch that acknowledged its removal.
     quarantined_groups: BTreeMap<GroupId, Arc<AtomicU64>>,
-    /// Groups that the log does not know were found quarantined.
+    /// Whether unknown groups were found quarantined.
     unknown_quarantined: bool,
     tally: Arc<Mutex<Tally>>,
     report: Report,
 }
 
-/// Runs one seed to its end, or to the first broken promise.
+/// Runs one seed until it ends or a guarantee is violated.
 pub fn run_seed(seed: u64, planted: Option<Bug>) -> Result<Report, Problem> {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut builder = turmoil::Builder::new();
     builder.rng_seed(seed).fs().block_size(512);
-    // Files set aside after damage stay, and would fill a small disk for good: one or the other.
+    // Quarantined files would fill a small disk permanently, so a seed has either a small disk or bit flips.
     let small_disk = rng.random_bool(0.2);
     if small_disk {
         builder.fs().capacity(BALLAST_BYTES + SEGMENT_BYTES * rng.random_range(6..10));
@@ -117,12 +118,12 @@ impl Flips {
         self.confirmed.is_empty() && self.last.is_empty()
     }
 
-    /// The first batch that may be taken for torn.
+    /// The first batch that may be treated as torn.
     fn first_lost(&self) -> Option<u64> {
         self.last.iter().map(|piece| piece.ordinal).min()
     }
 
-    /// Then the groups are named by what is left of them, and no other may be suspected.
+    /// If so, the intact headers identify the affected groups, and no other group may be quarantined.
     fn only_bodies_of_groups(&self) -> bool {
         self.confirmed.iter().all(|piece| matches!(piece.hit, Hit::Body { group: Some(_), .. }))
     }
@@ -163,11 +164,11 @@ impl World {
         }
     }
 
-    /// One life of the process, from its start to its end.
+    /// Runs one life of the process.
     fn live(&mut self) -> Result<(), Problem> {
         self.fs.begin_life(self.power_was_cut);
         self.life += 1;
-        // A disk at rest: bits of pages that are in memory would not be seen.
+        // Flip bits only after a power cut. Cached pages would hide them otherwise.
         if self.power_was_cut && !self.small_disk && self.flips.is_empty() && self.rng.random_bool(0.3) {
             self.flip_bits();
         }
@@ -189,7 +190,7 @@ impl World {
         Ok(())
     }
 
-    /// Whether the life was ended by a fault.
+    /// Returns whether a fault ended the life.
     fn open_and_work(&mut self, with_faults: bool) -> Result<bool, Problem> {
         let newest_segment = image::segments(DIR).pop();
         let opened = Walog::open_driven(Arc::new(self.fs.clone()), Path::new(DIR), self.options());
@@ -212,12 +213,12 @@ impl World {
         Ok(stopped)
     }
 
-    /// Only what the simulation did may end a life.
+    /// Only a simulated fault may end a life.
     fn explained(error: String) -> Result<(), Problem> {
         if error.contains(SIMULATED) { Ok(()) } else { Err(Problem::new(Kind::Unexplained, error)) }
     }
 
-    /// As the operator does once the new replicas have caught up; else the small disk stays full.
+    /// An operator does this once the replacement replicas have caught up.
     fn delete_quarantined_files() {
         let Ok(entries) = disk::read_dir(DIR) else { return };
         for path in entries.filter_map(|entry| Some(entry.ok()?.path())) {
@@ -228,7 +229,7 @@ impl World {
         disk::sync_dir(DIR).expect("turmoil syncs");
     }
 
-    /// A small disk that is full, with the reserve used up, waits for an operator who makes room.
+    /// Creates the ballast in the first life and deletes it after the faulty ones, as an operator would on a full disk.
     fn move_ballast(&self) -> std::io::Result<()> {
         if self.life == 1 {
             disk::write(BALLAST, vec![1; BALLAST_BYTES as usize])?;
@@ -263,9 +264,8 @@ impl World {
         faults.write_fails_in = self.rng.random_bool(0.1).then(|| self.rng.random_range(0..60));
     }
 
-    /// Flips a bit of a live batch: of its header, of a frame's header or of a frame's body. Each
-    /// such piece is as likely as any other, but for the last batch, which is hit more often.
-    /// Sometimes it flips another one nearby, but never all that proves the first.
+    /// Flips a bit in a random piece of a live batch, with a bias towards the last batch. Sometimes flips a second
+    /// piece nearby, but never removes all confirmation of the first.
     fn flip_bits(&mut self) {
         let image = Image::read(DIR);
         let last = self.rng.random_bool(0.2);
@@ -302,8 +302,8 @@ impl World {
         file.sync_all().expect("turmoil syncs");
     }
 
-    /// Compares what was read back with what is owed. The log has opened: what it found damaged is
-    /// settled now, so flips excuse, and have to be noticed by, this life only.
+    /// Compares the recovered state with the acknowledged requests. Opening the log resolves earlier flips, so only
+    /// this life must detect them and may lose data to them.
     fn check(&mut self, walog: &Walog, driver: &mut Driver, moved_on: bool) -> Result<(), Problem> {
         let flips = std::mem::take(&mut self.flips);
         let (quarantined, known) = (walog.quarantined(), walog.groups());
@@ -329,7 +329,7 @@ impl World {
                 return Err(Problem::new(Kind::Misread, what));
             }
             model.committed = committed;
-            // Damage to the very last batch may pass for a torn write, and only that.
+            // Only corruption of the last batch may be treated as a torn write.
             let survived = match (model.survived(found.clone(), FAILED - 1), flips.first_lost()) {
                 (Err(_), Some(ordinal)) => {
                     self.report.flips_lost_last_batch += 1;
@@ -345,14 +345,14 @@ impl World {
         Ok(())
     }
 
-    /// What is quarantined has a reason, and what flips must have damaged is quarantined.
+    /// Checks that every quarantine has a cause and that every group hit by a flip is quarantined.
     fn check_quarantine(
         &self,
         flips: &Flips,
         quarantined: &[Quarantine],
         quarantined_groups: &[GroupId],
     ) -> Result<(), Problem> {
-        // A removal that was not answered, or is in a batch that damage may cost, need not be there.
+        // A removal may be lost if it was not acknowledged or its batch looks torn.
         let is_lifted = |batch: u64| (WAITING + 1..flips.first_lost().unwrap_or(FAILED)).contains(&batch);
         let expected = |id: &GroupId| {
             self.quarantined_groups.get(id).is_some_and(|lifted| !is_lifted(lifted.load(Ordering::Relaxed)))
@@ -369,7 +369,7 @@ impl World {
         if !explained {
             return Err(Problem::new(Kind::FalseAlarm, format!("{fresh:?} after {flips:?}: {}", quarantined[0])));
         }
-        // Behind a damaged roster nothing is told from what is missing, nor need it be.
+        // After a corrupt roster, frames are skipped, so a flip in them need not be detected.
         let missed = hit.iter().find(|id| !quarantined_groups.contains(id));
         match missed {
             Some(id) if !flips.confirmed.iter().any(|piece| piece.hit.of_roster()) => {
@@ -480,7 +480,7 @@ impl World {
         self.submit(log, Op::Purge(upto));
     }
 
-    /// What a full disk asks for: every group gives up what it can.
+    /// Purges every group completely, as callers do on a full disk.
     fn purge_everything(&mut self, walog: &Walog) {
         let lasts = self.groups.iter().filter_map(|(id, model)| Some((*id, model.held.last()?)));
         for (id, last) in lasts.collect::<Vec<_>>() {
@@ -496,11 +496,11 @@ impl World {
         }
     }
 
-    /// Reads are right at any time, durable or not.
+    /// Checks that reads match the model, whether or not the entries are durable.
     fn read_back(&self, log: &GroupLog) -> Result<(), Problem> {
         match log.read(0..0, 0) {
             Ok(_) => {}
-            // Its removal found no room.
+            // Its removal was rejected because the log is full.
             Err(LogError::Quarantined(_)) if self.quarantined_groups.contains_key(&log.id()) => return Ok(()),
             Err(LogError::Poisoned(reason)) => return Self::explained(reason),
             Err(error) => return Err(Problem::new(Kind::Misread, error.to_string())),

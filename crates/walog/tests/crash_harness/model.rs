@@ -1,4 +1,4 @@
-//! What one group should hold: the requests that were made, and which of them were answered.
+//! The model of one group: the submitted requests and which of them were acknowledged.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,9 +9,9 @@ use bytes::Bytes;
 
 use super::problem::{Kind, Problem};
 
-/// Not answered yet.
+/// Not completed yet.
 pub const WAITING: u64 = 0;
-/// Answered with an error.
+/// Completed with an error.
 pub const FAILED: u64 = u64::MAX;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,7 +52,7 @@ impl Held {
         }
     }
 
-    /// What the log says it holds, every entry read.
+    /// Reads the group's state and all its entries from the log.
     pub fn of(log: &GroupLog) -> Result<Self, Problem> {
         let state = log.state();
         let first = state.purged.map_or(0, |purged| purged.index + 1);
@@ -69,13 +69,13 @@ impl Held {
     }
 }
 
-/// A request and the batch with which it was answered.
+/// A request and the batch that acknowledged it.
 struct Request {
     op: Op,
     result_batch: Arc<AtomicU64>,
 }
 
-/// One group: what it held for certain, and what was asked since.
+/// One group's recovered state and the requests submitted since.
 #[derive(Default)]
 pub struct GroupModel {
     pub held: Held,
@@ -86,8 +86,8 @@ pub struct GroupModel {
 }
 
 impl GroupModel {
-    /// Notes a request; the caller stores the ordinal of the batch that was written last when it was
-    /// answered, or [`FAILED`], in what it gets.
+    /// Records a request. On completion, the caller stores the ordinal of the last written batch, or [`FAILED`], in the
+    /// returned cell.
     pub fn submit(&mut self, op: Op) -> Arc<AtomicU64> {
         self.held.apply(&op);
         let result_batch = Arc::new(AtomicU64::new(WAITING));
@@ -95,7 +95,7 @@ impl GroupModel {
         result_batch
     }
 
-    /// The last request was refused and changed nothing.
+    /// Undoes the last request, which the log rejected.
     pub fn rejected(&mut self) {
         self.requests.pop();
         self.held = self.confirmed.clone();
@@ -108,22 +108,22 @@ impl GroupModel {
         *self = Self { term: self.term, ..Self::default() };
     }
 
-    /// How many requests must have survived: all that were answered with a batch up to `upto`.
+    /// The number of requests that must survive: all up to the last one acknowledged by batch `upto`.
     fn owed(&self, upto: u64) -> usize {
         let acknowledged =
             |requests: &Request| (WAITING + 1..=upto).contains(&requests.result_batch.load(Ordering::Relaxed));
         self.requests.iter().rposition(acknowledged).map_or(0, |last| last + 1)
     }
 
-    /// Checks what was read back after a crash and goes on from there. Requests answered with a
-    /// batch up to `upto` are owed; those after it, and unanswered ones, may be there: in order.
+    /// Checks the state recovered after a crash and continues from it. Requests acknowledged by batch `upto` must be
+    /// present. Any prefix of the later ones may be.
     pub fn survived(&mut self, found: Held, upto: u64) -> Result<(), Problem> {
         let owed = self.owed(upto);
         let mut candidate = self.confirmed.clone();
         for requests in &self.requests[..owed] {
             candidate.apply(&requests.op);
         }
-        // An append may survive in part: its entries may lie in several batches.
+        // An append may survive in part, because its entries can span batches.
         let rest = self.requests[owed..].iter().flat_map(|requests| match &requests.op {
             Op::Append(entries) => entries.iter().map(|entry| Op::Append(vec![entry.clone()])).collect(),
             op @ (Op::Truncate(_) | Op::Purge(_) | Op::Vote(_)) => vec![op.clone()],

@@ -1,21 +1,21 @@
-//! What a seed can find wrong.
+//! The failures that a seed can report.
 
-/// The kinds of broken promises. A planted bug has to show as one that it can cause.
+/// The kinds of violation. A planted bug must show up as a kind that it can cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A group does not hold what was answered, or holds what was never asked for.
+    /// A group lacks acknowledged data or holds data that was never submitted.
     Lost,
-    /// A read failed, or returned something else than what the group holds.
+    /// A read failed or returned wrong data.
     Misread,
-    /// Something was quarantined that no damage can have touched.
+    /// A group was quarantined although no corruption affected it.
     FalseAlarm,
-    /// Damage was there and the log did not say so.
+    /// Corruption was not detected.
     Unnoticed,
-    /// The log would not open, or stopped, and no fault of the simulation was the reason.
+    /// The log failed to open or stopped without a simulated fault.
     Unexplained,
     /// An assertion failed.
     Panicked,
-    /// Nothing is wrong but that too little happened.
+    /// The seed exercised too little.
     TooLittleCoverage,
 }
 
@@ -30,7 +30,7 @@ impl Problem {
         Self { kind, what: what.into() }
     }
 
-    /// Says where it was.
+    /// Adds context to the message.
     pub fn at(self, place: impl std::fmt::Display) -> Self {
         Self { what: format!("{place}: {}", self.what), ..self }
     }

@@ -1,17 +1,17 @@
-//! What a seed did and saw.
+//! The statistics of a seed.
 
 use super::problem::{Kind, Problem};
 use super::sim_fs::FaultCounts;
 
-/// Entries that a seed makes durable, at least.
+/// The minimum number of entries that a seed must make durable.
 pub const APPENDS_MIN: u64 = 200;
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Report {
     pub faults: FaultCounts,
-    /// Entries that were answered as durable.
+    /// Entries acknowledged as durable.
     pub appends: u64,
-    /// Groups that took part, and those of them to which an entry was durably appended.
+    /// The number of groups, and how many of them got a durable entry.
     pub groups: usize,
     pub groups_appended: usize,
     /// Durable purges that removed something.
@@ -26,7 +26,7 @@ pub struct Report {
 }
 
 impl FaultCounts {
-    /// Each kind of fault by its name: every one has to strike often enough.
+    /// The count of each kind of fault, by name.
     pub fn named(&self) -> [(&'static str, u64); 9] {
         [
             ("power cuts", self.power_cuts),
@@ -69,7 +69,7 @@ impl Report {
         self.digest = self.digest.rotate_left(1) ^ other.digest;
     }
 
-    /// Whether enough happened for the seed to count.
+    /// Fails if the seed exercised too little.
     pub fn check_coverage(self) -> Result<Self, Problem> {
         let groups = self.groups >= 4 && self.groups_appended == self.groups;
         let requests = self.appends >= APPENDS_MIN && self.purges > 0 && self.segments_begun > 1;

@@ -1,7 +1,7 @@
-//! turmoil's simulated disk behind the log's file system trait, with the faults that turmoil does
-//! not have: a power cut between any two calls, writes torn in the middle and not only at the end,
-//! the death of the process alone, which leaves the page cache, syncs that fail and let the kernel
-//! forget what it had to write, and errors on chosen writes.
+//! Implements the log's file system trait on turmoil's simulated disk, and adds the faults that turmoil lacks.
+//!
+//! These are a power cut between any two calls, writes torn in the middle, a killed process that leaves the page cache
+//! intact, failed syncs that drop dirty pages, and failed writes.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,42 +15,42 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use turmoil::fs::shim::std::fs as disk;
 
-/// Every error that a fault causes begins so: no other error is excused.
+/// The prefix of every simulated error. Any other error fails the seed.
 pub const SIMULATED: &str = "simulated: ";
-/// The log writes whole pages only, so what one write leaves of a page is whole too.
+/// The log writes only whole pages, so a partial write also leaves whole pages.
 const PAGE_BYTES: usize = 4096;
 /// turmoil tears writes at multiples of this.
 const SECTOR_BYTES: usize = 512;
 
-/// How often each fault struck.
+/// How often each fault occurred.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct FaultCounts {
-    /// The power went in the middle of a life.
+    /// Power cuts during a life.
     pub power_cuts: u64,
-    /// The process died, or ended because of a fault, and the machine stayed on.
+    /// The process was killed or exited after a fault, while the machine stayed on.
     pub process_deaths: u64,
-    /// Writes under a power cut that survived in part: of what they were to change, some changed.
+    /// Writes of which a power cut kept some changed sectors and lost others.
     pub torn_writes: u64,
     pub failed_syncs: u64,
-    /// A process began and read pages of a segment that the kernel had forgotten to write.
+    /// Lives that started with segment pages in the cache that a failed sync had dropped.
     pub forgotten_pages_read: u64,
     pub failed_writes: u64,
-    /// Lives in which a write found no room.
+    /// Lives in which a write found the disk full.
     pub full_disk: u64,
-    /// Bits flipped in a live batch that a later one, or a later segment, proves.
+    /// Bits flipped in a confirmed batch.
     pub flips_in_confirmed_batches: u64,
     /// Bits flipped in the last batch.
     pub flips_in_last_batch: u64,
 }
 
-/// Pages of a file that differ from the disk; turmoil's file reads as the process wrote it, but for
-/// the forgotten pages, which it holds as the disk does.
+/// The cached pages of a file that differ from the disk. turmoil's file holds what the process wrote, except that it
+/// has the on-disk content for forgotten pages.
 #[derive(Default)]
 struct CachedFile {
-    /// Written since the last sync, and what the disk holds there.
+    /// Pages written since the last sync, with their previous content.
     dirty: BTreeMap<u64, Vec<u8>>,
-    /// Dropped by a failed sync: clean for the kernel, so no later sync writes them, and readable
-    /// until they are evicted or the power goes.
+    /// Pages that a failed sync marked clean. No later sync writes them, but they are readable until eviction or a
+    /// power cut.
     forgotten: BTreeMap<u64, Vec<u8>>,
 }
 
@@ -62,19 +62,19 @@ pub struct CutWrite {
     meant: Vec<u8>,
 }
 
-/// What is wrong with the disk now.
+/// The current faults of the disk.
 pub struct Faults {
     rng: StdRng,
-    /// Calls that change something, until the power goes or the process dies.
+    /// The number of mutating calls until the power is cut or the process is killed.
     pub alive_for: Option<u64>,
-    /// At the end of that the process dies, the power stays.
+    /// Kill the process instead of cutting the power.
     pub power_stays: bool,
     /// Syncs until one fails.
     pub sync_fails_in: Option<u64>,
     /// Writes until one fails.
     pub write_fails_in: Option<u64>,
     pub full: bool,
-    /// A write of this life found no room.
+    /// A write in this life found the disk full.
     was_full: bool,
     /// Every call fails from now on.
     pub is_dead: bool,
@@ -113,7 +113,7 @@ impl SimFs {
         self.faults.lock().expect("the mutex is not poisoned")
     }
 
-    /// A process begins, with a sound disk.
+    /// Starts a new process with a healthy disk.
     pub fn begin_life(&self, after_power_cut: bool) {
         let mut faults = self.faults();
         (faults.alive_for, faults.sync_fails_in, faults.write_fails_in) = (None, None, None);
@@ -132,12 +132,12 @@ fn simulated(what: &str) -> io::Error {
     io::Error::other(format!("{SIMULATED}{what}"))
 }
 
-/// turmoil reports a full disk as an error of no kind.
+/// turmoil reports a full disk without an error kind.
 fn with_kind(error: io::Error) -> io::Error {
     if error.to_string().contains("No space left") { io::Error::from(io::ErrorKind::StorageFull) } else { error }
 }
 
-/// Counts a countdown; true when it is over now.
+/// Decrements a countdown and returns true when it expires.
 fn strikes(countdown: &mut Option<u64>) -> bool {
     match countdown {
         Some(0) => {
@@ -157,7 +157,7 @@ fn is_segment(path: &Path) -> bool {
 }
 
 impl Faults {
-    /// Whether the power goes, or the process dies, during this call.
+    /// Whether the process dies during this call.
     fn dies_now(&mut self) -> io::Result<bool> {
         if self.is_dead {
             return Err(simulated("the process is dead"));
@@ -166,7 +166,8 @@ impl Faults {
         Ok(self.is_dead)
     }
 
-    /// A call that either happens or does not when it is the last one; says whether it did.
+    /// Runs an atomic call, which may or may not take effect if the process dies during it. Returns whether it did, and
+    /// its result.
     fn all_or_nothing(&mut self, call: impl FnOnce() -> io::Result<()>) -> (bool, io::Result<()>) {
         match self.dies_now() {
             Err(error) => (false, Err(error)),
@@ -186,7 +187,7 @@ impl Faults {
         self.was_full = true;
     }
 
-    /// The kernel may drop a clean page whenever it likes; what is on the disk is read again then.
+    /// The kernel may evict clean pages at any time. Reads then return the on-disk content.
     fn evict_some(&mut self) {
         let Self { rng, cache, counts, .. } = self;
         if rng.random_bool(0.2) {
@@ -196,8 +197,7 @@ impl Faults {
         counts.forgotten_pages_read += u64::from(reads_forgotten);
     }
 
-    /// Whether the write that the last power cut hit survived in part. Sectors that it did not
-    /// change, as where zeros overwrite zeros, say nothing.
+    /// Counts the write hit by the last power cut if it survived in part. Unchanged sectors are ignored.
     fn count_torn_write(&mut self) {
         let Some(CutWrite { path, position, before, meant }) = self.cut_write.take() else { return };
         let Ok(file) = disk::File::open(&path) else { return };
@@ -240,7 +240,7 @@ impl Fs for SimFs {
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         let mut faults = self.faults();
-        // turmoil would lay what is not synced of a removed file over the next one of that name.
+        // turmoil would apply a removed file's unsynced writes to the next file with that name.
         let flush_and_remove = || disk::File::open(path)?.sync_data().and_then(|()| disk::remove_file(path));
         let (happened, removed) = faults.all_or_nothing(flush_and_remove);
         if happened {
@@ -284,7 +284,7 @@ impl std::fmt::Debug for SimFs {
 }
 
 impl SimFile {
-    /// What turmoil's file holds, with zeros where it ends.
+    /// Reads turmoil's file, padding with zeros past its end.
     fn now(&self, position: u64, bytes: usize) -> io::Result<Vec<u8>> {
         let mut now = vec![0u8; bytes];
         let there = (self.byte_len()?.saturating_sub(position) as usize).min(bytes);
@@ -299,7 +299,7 @@ impl SimFile {
         }
     }
 
-    /// The kernel could not write, and takes the pages for clean. Some may have been written before.
+    /// Simulates a failed sync: dirty pages are marked clean, though some may have been written.
     fn forget_dirty_pages(&self, faults: &mut Faults) -> io::Result<()> {
         let Faults { rng, cache, .. } = faults;
         let cached = cache.entry(self.path.clone()).or_default();
@@ -343,7 +343,7 @@ impl File for SimFile {
         let fails = strikes(&mut faults.write_fails_in);
         faults.counts.failed_writes += u64::from(fails);
         let before = self.now(position, bytes.len())?;
-        // A power cut tears later, what turmoil holds back; here ends what the process gets done.
+        // A failed write or a killed process stops at a page boundary. turmoil tears writes later, at the power cut.
         let ends_early = fails || is_dead && faults.power_stays;
         let pages = if ends_early { faults.rng.random_range(0..=bytes.len() / PAGE_BYTES) } else { usize::MAX };
         let mut rest = &bytes[..pages.saturating_mul(PAGE_BYTES).min(bytes.len())];
@@ -352,7 +352,7 @@ impl File for SimFile {
             cached.forgotten.remove(&page);
             cached.dirty.entry(page).or_insert_with(|| before.to_vec());
         }
-        // turmoil keeps or loses each write by itself, so pieces of one write may survive in any mix.
+        // turmoil keeps or loses each write independently, so any subset of these pieces may survive.
         let mut at = position;
         while !rest.is_empty() {
             let sectors = faults.rng.random_range(1..6);
@@ -392,7 +392,7 @@ impl File for SimFile {
     }
 
     fn allocate(&self, bytes: u64) -> io::Result<()> {
-        // Not synced: the power may take the length back, in part or as a whole.
+        // Not synced, so a power cut may undo part or all of the extension.
         let from = self.byte_len()?;
         self.write_at(from, &vec![0u8; (bytes - from) as usize])
     }

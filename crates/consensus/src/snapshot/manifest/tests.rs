@@ -23,7 +23,7 @@ prop_compose! {
     }
 }
 
-/// `bytes` with the checksum that belongs to them.
+/// Appends the matching checksum to `bytes`.
 fn with_crc(mut bytes: Vec<u8>) -> Bytes {
     let crc = crc32c::crc32c(&bytes);
     bytes.extend_from_slice(&crc.to_le_bytes());
@@ -39,7 +39,7 @@ proptest! {
     }
 
     #[test]
-    fn a_flipped_byte_or_a_cut_is_refused(manifest in manifests(), at: prop::sample::Index, flip in 1u8..) {
+    fn a_flipped_byte_or_a_truncation_is_rejected(manifest in manifests(), at: prop::sample::Index, flip in 1u8..) {
         let good = manifest.encode();
         let at = at.index(good.len());
         let mut bad = good.to_vec();
@@ -49,14 +49,14 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_read_or_refused_without_panic(mut bytes: Vec<u8>) {
+    fn decoding_arbitrary_bytes_does_not_panic(mut bytes: Vec<u8>) {
         bytes.insert(0, VERSION);
         let _ = Manifest::decode(&bytes.clone().into());
         let _ = Manifest::decode(&with_crc(bytes));
     }
 
     #[test]
-    fn the_checksum_of_a_file_is_that_of_its_pieces_one_after_another(first: Vec<u8>, second: Vec<u8>) {
+    fn the_checksum_of_a_file_combines_those_of_its_pieces(first: Vec<u8>, second: Vec<u8>) {
         let mut whole = vec![7; PIECE_BYTES as usize - first.len()];
         whole.splice(0..0, first);
         whole.extend_from_slice(&second);
@@ -67,13 +67,13 @@ proptest! {
 }
 
 #[test]
-fn a_manifest_of_a_newer_build_is_refused_by_name() {
+fn a_newer_manifest_is_rejected_with_both_versions() {
     let error = Manifest::decode(&Bytes::from_static(&[9])).expect_err("version 9");
     assert_eq!(error.to_string(), "snapshot manifest has version 9, this build reads version 1");
 }
 
 #[test]
-fn a_name_that_leads_out_of_its_directory_is_refused() {
+fn a_name_that_escapes_its_directory_is_rejected() {
     for name in ["", ".", "..", "a/b", "../CURRENT", "/etc/passwd", "a\0b", "ä"] {
         assert!(!is_plain_name(name), "{name:?}");
     }

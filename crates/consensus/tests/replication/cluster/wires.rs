@@ -1,4 +1,4 @@
-//! A transport within one process, with switches: each direction between two replicas can be cut.
+//! An in-process transport with fault injection. Each direction between two replicas can be cut.
 
 use anabranch_consensus::{
     AppendMessage, AppendResponses, MessageKind, Peer, Replica, ReplicaError, Transport, TransportError,
@@ -14,27 +14,27 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// All replicas of one group and the ways between them.
+/// The replicas of one group and the links between them.
 #[derive(Default)]
 pub struct Wires {
     replicas: Mutex<HashMap<ReplicaId, Arc<dyn Replica>>>,
     links: Mutex<HashMap<(ReplicaId, ReplicaId), Link>>,
-    /// What is meant for the first arrives at the second.
+    /// Messages for the key are delivered to the value.
     misdirected: Mutex<HashMap<ReplicaId, ReplicaId>>,
     rejections: Mutex<Vec<String>>,
-    /// Who asked how often whether it would be elected, heard or not.
+    /// Pre-votes sent by each replica, delivered or not.
     pre_votes: Mutex<HashMap<ReplicaId, u64>>,
     pieces: Mutex<Pieces>,
     /// The newest offer to each replica.
     offers: Mutex<HashMap<ReplicaId, (Peer, Bytes)>>,
 }
 
-/// Pieces of snapshots on their way.
+/// Fault injection for snapshot pieces.
 struct Pieces {
     carried: u64,
-    /// How many more are carried before the next one waits.
+    /// How many more pieces pass before fetches hang.
     passing: u64,
-    /// The next one of at least so many bytes is damaged on its way.
+    /// Corrupts the next piece of at least this size.
     corrupt_from_bytes: Option<usize>,
 }
 
@@ -47,15 +47,15 @@ impl Default for Pieces {
 #[derive(Default, Clone, Copy)]
 struct Link {
     is_cut: bool,
-    /// What was under way at a cut is lost: streams opened before it are dead.
+    /// Counts cuts. Messages and streams from before a cut are lost.
     cuts: u64,
-    /// How often each message lets others go first.
+    /// How often each message yields to other tasks.
     yields: u32,
-    /// Answers to append streams wait here.
+    /// Holds back the responses of append streams.
     holds_responses: bool,
-    /// Messages of append streams that set out, arrived or not.
+    /// Append messages sent, delivered or not.
     appended: u64,
-    /// How many more of them arrive before the next one waits; all, when none.
+    /// How many more append messages pass before the next one waits. `None` means all.
     passing: Option<u64>,
 }
 
@@ -93,7 +93,7 @@ impl Wires {
         self.links.lock().entry((from, to)).or_default().yields = yields;
     }
 
-    /// Answers of `from` to append streams of `to` wait until they are let go.
+    /// Holds back the append responses from `from` to `to` until they are released.
     pub fn hold_responses(&self, from: ReplicaId, to: ReplicaId) {
         self.links.lock().entry((from, to)).or_default().holds_responses = true;
     }
@@ -102,12 +102,11 @@ impl Wires {
         self.links.lock().entry((from, to)).or_default().holds_responses = false;
     }
 
-    /// Carries `count` more messages of append streams from one to the other; the next one waits.
+    /// Lets `count` more append messages pass. The next one waits.
     pub fn pass_messages(&self, from: ReplicaId, to: ReplicaId, count: u64) {
         self.links.lock().entry((from, to)).or_default().passing = Some(count);
     }
 
-    /// Whether one more message of an append stream passes.
     fn admit_message(&self, from: ReplicaId, to: ReplicaId) -> bool {
         match &mut self.links.lock().entry((from, to)).or_default().passing {
             None => true,
@@ -119,18 +118,18 @@ impl Wires {
         }
     }
 
-    /// Messages of append streams that set out from one to the other.
+    /// The number of append messages sent from `from` to `to`.
     pub fn appended(&self, from: ReplicaId, to: ReplicaId) -> u64 {
         self.link(from, to).appended
     }
 
-    /// From now on what is for `meant` arrives at `actual`.
+    /// Delivers messages for `meant` to `actual` from now on.
     pub fn misdirect(&self, meant: ReplicaId, actual: ReplicaId) {
         self.misdirected.lock().insert(meant, actual);
         self.links.lock().values_mut().for_each(|link| link.cuts += 1);
     }
 
-    /// Every refusal so far.
+    /// The reasons of all rejections so far.
     pub fn rejections(&self) -> Vec<String> {
         self.rejections.lock().clone()
     }
@@ -139,12 +138,12 @@ impl Wires {
         self.pre_votes.lock().get(&candidate).copied().unwrap_or(0)
     }
 
-    /// Pieces of snapshots that were carried so far.
+    /// The number of snapshot pieces delivered so far.
     pub fn pieces_carried(&self) -> u64 {
         self.pieces.lock().carried
     }
 
-    /// Carries `count` more pieces, and the next one never.
+    /// Lets `count` more pieces pass. Later fetches hang.
     pub fn pass_pieces(&self, count: u64) {
         self.pieces.lock().passing = count;
     }
@@ -157,14 +156,13 @@ impl Wires {
         self.pieces.lock().corrupt_from_bytes.is_none()
     }
 
-    /// Says again what `to` was last offered, whatever has become of it since.
+    /// Repeats the last offer to `to`, even if it is stale.
     pub async fn repeat_offer(&self, to: ReplicaId) -> Result<Bytes, ReplicaError> {
         let (peer, offer) = self.offers.lock().get(&to).cloned().expect("it was offered something");
         let replica = self.replica(peer).expect("the replica is running");
         replica.handle(MessageKind::Offer, offer).await
     }
 
-    /// Whether one more piece passes.
     fn admit_piece(&self) -> bool {
         let mut pieces = self.pieces.lock();
         let passes = pieces.passing > 0;
@@ -202,7 +200,7 @@ impl Wires {
         self.replicas.lock().get(&actual).cloned().ok_or(not_connected)
     }
 
-    /// Ends when a message got through; never, when the way is cut or was since `cuts`.
+    /// Returns when a message is delivered. Hangs if the link is cut or its cut count differs from `cuts`.
     async fn pass(&self, from: ReplicaId, to: ReplicaId, cuts: u64) {
         for _ in 0..self.link(from, to).yields {
             tokio::task::yield_now().await;

@@ -1,15 +1,14 @@
-//! A stream of four shards under a load that is skewed as the words of a text are (Zipf): some keys
-//! have most of it. The real meters, budgets and rules, in steps of a tenth of a second.
+//! Simulates a stream of four shards under a Zipf load, with the real meters, budgets and rules, in steps of 100 ms.
 
 use super::*;
 use crate::{LoadMeter, ShardBudget, ShardLimits};
 
-/// Keys, of which the nth has 1/n of what the first has.
+/// The number of keys. The nth has 1/n of the first key's load.
 const KEYS: usize = 1_000;
-/// Records per second of all keys. The first one has 801 of them: no more than a shard takes.
+/// The total rate. The first key gets 801 records a second, which fits one shard.
 const RECORDS_PER_SECOND: f64 = 6_000.0;
 const TICK: Duration = Duration::from_millis(100);
-/// Nobody is refused for so long: throttling has ended.
+/// Throttling has ended after this long without a throttled record.
 const CALM: Duration = Duration::from_secs(20);
 const TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -28,16 +27,16 @@ impl Shard {
     }
 }
 
-/// What it took until nobody was refused any more.
+/// The cost of scaling until throttling ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Growth {
     seconds: u64,
-    /// Times that the map of shards changed.
+    /// The number of changes to the shard map.
     rounds: u32,
-    /// Open when it was over.
+    /// The open shards when throttling ended.
     shards: usize,
     throttled: u64,
-    /// Records that were refused in each second until then.
+    /// Throttled records in each second.
     throttled_by_second: Vec<u64>,
 }
 
@@ -48,7 +47,7 @@ fn hash_of(key: usize) -> HashKey {
     HashKey(mixed ^ (mixed >> 64))
 }
 
-/// Splits where `choose` says, of a shard's range and of what the rules say.
+/// Runs the simulation. `choose` picks the split point from a shard's range and the planned point.
 fn grow(choose: fn(HashKeyRange, HashKey) -> HashKey) -> Growth {
     let all: f64 = (1..=KEYS).map(|nth| 1.0 / nth as f64).sum();
     let mut due = vec![0.0f64; KEYS];
@@ -91,7 +90,7 @@ fn grow(choose: fn(HashKeyRange, HashKey) -> HashKey) -> Growth {
                 drop(shards.splice(place..=place, children));
                 next += 2;
             }
-            // What is opened later is for calm times.
+            // Shards opened after throttling ended do not count.
             if now - last_throttled <= Duration::from_secs(1) {
                 growth.shards = shards.len();
             }
