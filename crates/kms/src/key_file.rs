@@ -175,7 +175,7 @@ mod tests {
     async fn a_created_file_is_private_and_never_replaced() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let (first, second) = (key_file(scratch.path(), 1), key_file(scratch.path(), 2));
-        first.create_if_missing().expect("made");
+        first.create_if_missing().expect("created");
         let text = fs::read_to_string(first.path()).expect("there");
         assert_eq!(fs::metadata(first.path()).expect("there").permissions().mode() & 0o777, 0o600);
         second.create_if_missing().expect("found");
@@ -194,7 +194,7 @@ mod tests {
         let file = key_file(scratch.path(), 1);
         let missing = file.generate_data_key(&service_key(), STREAM).await;
         assert!(matches!(missing, Err(KmsError::NotFound { .. })), "{missing:?}");
-        file.create_if_missing().expect("made");
+        file.create_if_missing().expect("created");
         let wrapped = file.generate_data_key(&service_key(), STREAM).await.expect("a key of this name");
         let away = scratch.path().join("away");
         fs::rename(file.path(), &away).expect("moved");
@@ -238,7 +238,7 @@ mod tests {
     async fn an_invalid_line_is_a_retryable_error() {
         let scratch = tempfile::tempdir().expect("a temporary directory");
         let file = key_file(scratch.path(), 1);
-        file.create_if_missing().expect("made");
+        file.create_if_missing().expect("created");
         let wrapped = file.generate_data_key(&service_key(), STREAM).await.expect("a key of this name");
         fs::write(file.path(), "half a li").expect("written");
         let unavailable = file.unwrap_data_key(&wrapped, STREAM).await;

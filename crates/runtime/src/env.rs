@@ -94,7 +94,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn tasks_of_a_child_environment_stop_with_its_parent() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
-        let frontends = env.in_group("doors");
+        let frontends = env.in_group("frontends");
         let stopping = frontends.tasks.stopping();
         frontends.tasks.spawn("listener", OnFailure::ShutDown, async move { stopping.cancelled().await });
         assert_eq!(env.tasks.shutdown(Duration::from_secs(1)).await, Ok(()));

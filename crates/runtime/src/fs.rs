@@ -314,7 +314,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         std::fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).expect("the test owns it");
         let log = dir.path().join("log");
-        StdFs.create_dir_all(&log).expect("made");
+        StdFs.create_dir_all(&log).expect("created");
         StdFs.create_dir_all(&log).expect("it exists");
         let mode = std::fs::metadata(&log).expect("it exists").permissions().mode();
         assert_eq!(mode & 0o777, 0o700);

@@ -45,7 +45,7 @@ mod tests {
     fn missing_ancestors_are_created_and_existing_ones_kept() {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let dir = temporary.path().join("a/b/c");
-        create(&dir).expect("made");
+        create(&dir).expect("created");
         fs::write(dir.join("file"), "kept").expect("written");
         create(&dir).expect("it already exists");
         assert_eq!(fs::read_to_string(dir.join("file")).expect("readable"), "kept");
@@ -56,7 +56,7 @@ mod tests {
         let temporary = tempfile::tempdir().expect("temporary directory");
         fs::set_permissions(temporary.path(), Permissions::from_mode(0o755)).expect("the test owns it");
         let groups = temporary.path().join("groups");
-        create(&groups.join("00001")).expect("made");
+        create(&groups.join("00001")).expect("created");
         for dir in [groups.clone(), groups.join("00001")] {
             assert_eq!(fs::metadata(&dir).expect("it exists").permissions().mode() & 0o777, 0o700, "{dir:?}");
         }

@@ -145,20 +145,20 @@ mod tests {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let long = vec![5; PIECE_BYTES as usize + 10];
         let content = long.clone();
-        let made = create(temporary.path(), move |dir| {
+        let copy = create(temporary.path(), move |dir| {
             fs::write(dir.join("b.sst"), content).expect("written");
             fs::write(dir.join("a-empty"), []).expect("written");
         })
-        .expect("made");
-        assert_eq!(Manifest::decode(&made.manifest_bytes).expect("own"), (made.manifest.clone(), made.id));
-        assert_eq!(made.manifest.files.iter().map(|file| file.bytes).collect::<Vec<_>>(), [0, PIECE_BYTES + 10]);
-        assert_eq!(made.manifest.files[1].crc(), crc32c::crc32c(&long));
-        assert_eq!(made.read(Part::File(1), PIECE_BYTES, 10).expect("there"), [5; 10].as_slice());
-        assert_eq!(made.read(Part::Manifest, 0, 1).expect("there"), [1].as_slice());
+        .expect("created");
+        assert_eq!(Manifest::decode(&copy.manifest_bytes).expect("own"), (copy.manifest.clone(), copy.id));
+        assert_eq!(copy.manifest.files.iter().map(|file| file.bytes).collect::<Vec<_>>(), [0, PIECE_BYTES + 10]);
+        assert_eq!(copy.manifest.files[1].crc(), crc32c::crc32c(&long));
+        assert_eq!(copy.read(Part::File(1), PIECE_BYTES, 10).expect("there"), [5; 10].as_slice());
+        assert_eq!(copy.read(Part::Manifest, 0, 1).expect("there"), [1].as_slice());
         for (part, offset) in [(Part::File(1), PIECE_BYTES + 10), (Part::File(2), 0), (Part::Manifest, u64::MAX)] {
-            assert_eq!(made.read(part, offset, 1).expect_err("outside").kind(), io::ErrorKind::InvalidInput);
+            assert_eq!(copy.read(part, offset, 1).expect_err("outside").kind(), io::ErrorKind::InvalidInput);
         }
-        drop(made);
+        drop(copy);
         assert!(!temporary.path().join("copy").exists());
     }
 

@@ -57,7 +57,7 @@ mod tests {
         let options = SnapshotOptions::in_dir(scratch.path().to_owned());
         let snapshots = Snapshots::new(options, Env::simulated(Timestamp::EPOCH, 1));
         for name in ["00001.incoming", "00001.outgoing", "00002.incoming", "00001"] {
-            fs::create_dir(scratch.path().join(name)).expect("made");
+            fs::create_dir(scratch.path().join(name)).expect("created");
         }
         fs::write(scratch.path().join("00001.incoming/manifest"), "half a pull").expect("written");
         snapshots.remove(GroupId(1)).expect("removed");

@@ -247,12 +247,12 @@ mod tests {
         fn an_offer_reads_back_as_written(envelope in envelopes(), id in ids(), node: u64, total_bytes: u64) {
             let vote = RaftVote::new_committed(1 << 40, 3);
             let envelope = Envelope { from: id.origin, ..envelope };
-            let made = Offer { vote, id, node: NodeId(node), manifest_bytes: 77, total_bytes };
-            let bytes = offer(envelope, &made);
+            let original = Offer { vote, id, node: NodeId(node), manifest_bytes: 77, total_bytes };
+            let bytes = offer(envelope, &original);
             for cut in 0..bytes.len() {
                 prop_assert!(decode_offer(bytes.slice(..cut)).is_err());
             }
-            prop_assert_eq!(decode_offer(bytes), Ok((envelope, made)));
+            prop_assert_eq!(decode_offer(bytes), Ok((envelope, original)));
         }
 
         #[test]
@@ -265,12 +265,12 @@ mod tests {
             envelope in envelopes(), id in ids(), file: Option<u16>, offset: u64, bytes in 0..=PIECE_BYTES as u32,
         ) {
             let part = file.map_or(Part::Manifest, |number| Part::File(u32::from(number)));
-            let made = Fetch { id, part, offset, bytes };
-            let bytes = fetch(envelope, &made);
+            let original = Fetch { id, part, offset, bytes };
+            let bytes = fetch(envelope, &original);
             for cut in 0..bytes.len() {
                 prop_assert!(decode_fetch(bytes.slice(..cut)).is_err());
             }
-            prop_assert_eq!(decode_fetch(bytes), Ok((envelope, made)));
+            prop_assert_eq!(decode_fetch(bytes), Ok((envelope, original)));
         }
 
         #[test]
@@ -294,11 +294,11 @@ mod tests {
         let id = SnapshotId { origin: ReplicaId(1), last: LogId { term: 8, index: 1 }, manifest_crc: 0 };
         let envelope = Envelope { group: GroupId(1), from: ReplicaId(1), to: ReplicaId(2) };
         let vote = RaftVote::new_committed(7, 1);
-        let made = Offer { vote, id, node: NodeId(1), manifest_bytes: 9, total_bytes: 9 };
-        assert!(decode_offer(offer(envelope, &made)).is_err(), "an entry of term 8 under a leader of term 7");
-        let candidate = Offer { vote: RaftVote::new(9, 1), ..made };
+        let original = Offer { vote, id, node: NodeId(1), manifest_bytes: 9, total_bytes: 9 };
+        assert!(decode_offer(offer(envelope, &original)).is_err(), "an entry of term 8 under a leader of term 7");
+        let candidate = Offer { vote: RaftVote::new(9, 1), ..original };
         assert!(decode_offer(offer(envelope, &candidate)).is_err(), "a candidate cannot offer a snapshot");
-        let of_another = Offer { vote: RaftVote::new_committed(9, 1), ..made };
+        let of_another = Offer { vote: RaftVote::new_committed(9, 1), ..original };
         assert!(decode_offer(offer(envelope, &of_another)).is_ok());
         let envelope = Envelope { from: ReplicaId(3), ..envelope };
         assert!(decode_offer(offer(envelope, &of_another)).is_err(), "a replica offers only its own snapshot");

@@ -374,7 +374,7 @@ mod tests {
     async fn a_copy_is_in_use_while_its_receiver_pulls_and_not_while_it_waits() {
         let (temporary, env) = (tempfile::tempdir().expect("temporary directory"), Env::system());
         let (outgoing, walog) = start(temporary.path(), &env, |_| {});
-        let kept = outgoing.checkpoint(LAST).await.expect("made");
+        let kept = outgoing.checkpoint(LAST).await.expect("created");
         let vote = RaftVote::new_committed(1, 1);
         for (response, is_use) in [(OfferResponse::Waiting, false), (OfferResponse::Pulling { bytes: 0 }, true)] {
             let used = *kept.copy.used.lock();

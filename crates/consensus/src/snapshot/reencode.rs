@@ -5,7 +5,7 @@ use crate::message::MessageError;
 use bytes::Bytes;
 
 pub(crate) fn reencode_offer(bytes: &Bytes) -> Result<Bytes, MessageError> {
-    decode_offer(bytes.clone()).map(|(envelope, made)| offer(envelope, &made))
+    decode_offer(bytes.clone()).map(|(envelope, decoded)| offer(envelope, &decoded))
 }
 
 pub(crate) fn reencode_offer_response(bytes: &Bytes) -> Result<Bytes, MessageError> {
@@ -13,5 +13,5 @@ pub(crate) fn reencode_offer_response(bytes: &Bytes) -> Result<Bytes, MessageErr
 }
 
 pub(crate) fn reencode_fetch(bytes: &Bytes) -> Result<Bytes, MessageError> {
-    decode_fetch(bytes.clone()).map(|(envelope, made)| fetch(envelope, &made))
+    decode_fetch(bytes.clone()).map(|(envelope, decoded)| fetch(envelope, &decoded))
 }

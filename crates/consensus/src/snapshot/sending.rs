@@ -58,7 +58,7 @@ impl Client {
         let kept = outgoing.checkpoint(at_least).await.map_err(unreachable)?;
         let node = node_of(&kept, self.replica()).ok_or_else(|| unreachable(SendError::NoState(peer)))?;
         let copy = &kept.copy;
-        let made = Offer {
+        let offered = Offer {
             vote,
             id: copy.id,
             node,
@@ -67,14 +67,14 @@ impl Client {
         };
         let mut logged_at = Instant::now();
         while outgoing.keeps(&kept) {
-            let body = offer(self.envelope(), &made);
+            let body = offer(self.envelope(), &offered);
             let response = self.call_within(MessageKind::Offer, body, options.offer_timeout).await;
             let response = response.map_err(|transport_error: TransportError| {
                 self.rpc_error(RPCTypes::InstallSnapshot, transport_error)
             })?;
             match decode_offer_response(response).map_err(unreachable)? {
                 OfferResponse::Installed { vote } | OfferResponse::HigherVote { vote } => {
-                    tracing::info!(%peer, snapshot = %made.id, "snapshot transfer finished");
+                    tracing::info!(%peer, snapshot = %offered.id, "snapshot transfer finished");
                     return Ok(SnapshotResponse::new(vote));
                 }
                 OfferResponse::Failed { reason } => return Err(unreachable(SendError::Failed { peer, reason }).into()),
@@ -84,7 +84,7 @@ impl Client {
                     *copy.used.lock() = Instant::now();
                     if logged_at.elapsed() >= options.progress_every {
                         logged_at = Instant::now();
-                        let (snapshot, of) = (made.id, made.total_bytes);
+                        let (snapshot, of) = (offered.id, offered.total_bytes);
                         tracing::info!(%peer, %snapshot, bytes, of, "snapshot is being pulled");
                     }
                 }

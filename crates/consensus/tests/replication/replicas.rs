@@ -226,7 +226,7 @@ async fn a_leader_does_not_transfer_to_a_replica_that_receives_nothing_from_it()
     cluster.propose(&[leader], "the deaf one lacks this").await;
     let error = group.transfer_leader(replica(deaf), TIMEOUT).await.unwrap_err();
     assert_eq!(error, TransferError::Behind { replica: replica(deaf), lag_entries: 1 });
-    cluster.propose(&[leader], "nobody else was asked to lead").await;
+    cluster.propose(&[leader], "still the leader").await;
     assert_eq!((group.term(), cluster.group(other).term()), (term, term));
     cluster.stop().await;
 }

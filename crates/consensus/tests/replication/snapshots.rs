@@ -206,8 +206,8 @@ async fn a_killed_receiver_resumes_its_pull() {
 async fn a_pull_deletes_its_files_when_the_node_needs_the_space() {
     let (mut cluster, _, behind) = with_one_behind(BALLAST_BYTES).await;
     let needed = Arc::new(AtomicU64::new(0));
-    let asked = Arc::clone(&needed);
-    cluster.snapshots.reserved_space = ReservedSpace::new(move || asked.load(Ordering::Relaxed));
+    let reserved = Arc::clone(&needed);
+    cluster.snapshots.reserved_space = ReservedSpace::new(move || reserved.load(Ordering::Relaxed));
     // Held fetches must time out quickly.
     cluster.snapshots.fetch_timeout = Duration::from_secs(1);
     cluster.wires.pass_pieces(7);

@@ -133,7 +133,7 @@ async fn a_client_with_an_empty_charge_is_not_cancelled() {
     let budget = MemoryBudget::new(100);
     let _working = budget.charge(100).expect("it fits");
     let token = CancellationToken::new();
-    let _uncharged = budget.open().hold_for_client(Bytes::from_static(b"answer"), token.clone());
+    let _uncharged = budget.open().hold_for_client(Bytes::from_static(b"response"), token.clone());
     tokio::time::advance(SLOW_AFTER).await;
     assert!(budget.charge(1).is_err());
     assert!(!token.is_cancelled(), "there is nothing to gain");

@@ -69,7 +69,7 @@ async fn shutdown_waits_for_tasks_to_finish_their_work() {
 async fn tasks_that_outlast_the_deadline_are_named_and_aborted() {
     let root = TaskGroup::root("node");
     let (sender, receiver) = oneshot::channel::<()>();
-    root.child("doors").spawn("deaf", OnFailure::Log, async move {
+    root.child("frontends").spawn("deaf", OnFailure::Log, async move {
         std::future::pending::<()>().await;
         drop(sender);
     });
@@ -81,7 +81,7 @@ async fn tasks_that_outlast_the_deadline_are_named_and_aborted() {
 #[tokio::test(start_paused = true)]
 async fn a_child_stops_while_its_siblings_keep_running() {
     let root = TaskGroup::root("node");
-    let (frontends, storage) = (root.child("doors"), root.child("storage"));
+    let (frontends, storage) = (root.child("frontends"), root.child("storage"));
     for group in [&frontends, &storage] {
         let stopping = group.stopping();
         group.spawn("worker", OnFailure::ShutDown, async move { stopping.cancelled().await });
@@ -94,7 +94,7 @@ async fn a_child_stops_while_its_siblings_keep_running() {
 #[tokio::test(start_paused = true)]
 async fn a_stopping_group_starts_nothing_new() {
     let root = TaskGroup::root("node");
-    let child = root.child("doors");
+    let child = root.child("frontends");
     assert_eq!(root.shutdown(DEADLINE).await, Ok(()));
     let (sender, receiver) = oneshot::channel::<()>();
     child.spawn("late", OnFailure::ShutDown, async move { sender.send(()).unwrap_or(()) });
@@ -123,7 +123,7 @@ async fn tasks_that_start_while_the_group_stops_either_end_or_never_begin() {
         let root = TaskGroup::root("node");
         let (begun, ended) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
         let spawner = {
-            let (child, begun, ended) = (root.child("doors"), Arc::clone(&begun), Arc::clone(&ended));
+            let (child, begun, ended) = (root.child("frontends"), Arc::clone(&begun), Arc::clone(&ended));
             tokio::spawn(async move {
                 for _ in 0..50 {
                     let (begun, ended, stopping) = (Arc::clone(&begun), Arc::clone(&ended), child.stopping());

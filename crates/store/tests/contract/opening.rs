@@ -42,7 +42,7 @@ fn a_newer_format_is_rejected_with_both_versions_and_left_alone() {
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).put(b"format", 9_u32.to_be_bytes()).expect("put");
     let manifest = std::fs::read(temporary.path().join("CURRENT")).expect("readable");
-    let error = open(temporary.path()).err().expect("refused");
+    let error = open(temporary.path()).err().expect("rejected");
     assert!(matches!(error, OpenError::NewerFormat { found: 9, supported: 1, .. }), "{error}");
     assert!(error.to_string().contains("version 9") && error.to_string().contains("up to 1"), "{error}");
     assert_eq!(std::fs::read(temporary.path().join("CURRENT")).expect("readable"), manifest);
@@ -53,7 +53,7 @@ fn data_without_a_format_version_is_rejected() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).delete(b"format").expect("delete");
-    let error = open(temporary.path()).err().expect("refused");
+    let error = open(temporary.path()).err().expect("rejected");
     assert!(matches!(error, OpenError::MissingVersion { .. }), "{error}");
 }
 
@@ -64,7 +64,7 @@ fn a_column_family_with_data_but_no_record_is_rejected_and_kept() {
     let key = [b"family/".as_slice(), &1_u64.to_be_bytes()].concat();
     engine(temporary.path()).delete(&key).expect("delete");
     for _ in 0..2 {
-        let error = open(temporary.path()).err().expect("refused");
+        let error = open(temporary.path()).err().expect("rejected");
         assert!(matches!(&error, OpenError::StrayFamily { family, .. } if family == FIRST_FAMILY), "{error}");
     }
     engine(temporary.path()).put(&key, [1, 0, 0, 0, 1]).expect("put");
@@ -77,7 +77,7 @@ fn a_column_family_with_a_foreign_name_is_rejected() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).create_cf("strange", &Options::default()).expect("create");
-    let error = open(temporary.path()).err().expect("refused");
+    let error = open(temporary.path()).err().expect("rejected");
     assert!(matches!(&error, OpenError::StrayFamily { family, .. } if family == "strange"), "{error}");
 }
 
@@ -105,7 +105,7 @@ fn a_recorded_bucket_without_its_column_family_is_rejected() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).drop_cf(FIRST_FAMILY).expect("drop");
-    let error = open(temporary.path()).err().expect("refused");
+    let error = open(temporary.path()).err().expect("rejected");
     assert!(matches!(error, OpenError::MissingFamily { bucket: 1, .. }), "{error}");
 }
 
@@ -118,7 +118,7 @@ fn a_bucket_in_two_column_families_is_rejected() {
         engine.create_cf("f00000000000000ff", &Options::default()).expect("create");
         engine.put([b"family/".as_slice(), &255_u64.to_be_bytes()].concat(), [1, 0, 0, 0, 1]).expect("put");
     }
-    let error = open(temporary.path()).err().expect("refused");
+    let error = open(temporary.path()).err().expect("rejected");
     assert!(matches!(error, OpenError::CorruptRecord { .. }), "{error}");
 }
 
@@ -127,7 +127,7 @@ fn an_undecodable_record_is_rejected() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     engine(temporary.path()).put(b"unheard of", b"?").expect("put");
-    let error = open(temporary.path()).err().expect("refused");
+    let error = open(temporary.path()).err().expect("rejected");
     assert!(matches!(error, OpenError::CorruptRecord { .. }), "{error}");
 }
 
@@ -141,7 +141,7 @@ fn sst_files_without_a_manifest_are_rejected_and_kept() {
         files.filter(|file| file.as_ref().expect("readable").path().extension().is_some_and(|e| e == "sst")).count()
     };
     let before = tables();
-    let error = open(temporary.path()).err().expect("refused");
+    let error = open(temporary.path()).err().expect("rejected");
     assert!(matches!(error, OpenError::MissingManifest { .. }), "{error}");
     assert_eq!(tables(), before);
 }
@@ -181,7 +181,7 @@ fn an_interrupted_creation_starts_over() {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
-    drop(DBWithThreadMode::<MultiThreaded>::open_cf(&options, temporary.path(), ["meta"]).expect("made"));
+    drop(DBWithThreadMode::<MultiThreaded>::open_cf(&options, temporary.path(), ["meta"]).expect("created"));
     store_with_bucket_one(temporary.path());
     let store = open(temporary.path()).expect("opens");
     assert_eq!(store.buckets(), [1]);
@@ -191,7 +191,7 @@ fn an_interrupted_creation_starts_over() {
 fn a_store_cannot_be_opened_twice() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     let store = open(temporary.path()).expect("opens");
-    let error = open(temporary.path()).err().expect("refused");
+    let error = open(temporary.path()).err().expect("rejected");
     assert!(matches!(error, OpenError::Engine { .. }), "{error}");
     drop(store);
     drop(open(temporary.path()).expect("opens"));
@@ -398,7 +398,7 @@ fn a_missing_sst_file_is_rejected() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     store_with_bucket_one(temporary.path());
     std::fs::remove_file(largest_table(temporary.path())).expect("removed");
-    let error = open(temporary.path()).err().expect("refused");
+    let error = open(temporary.path()).err().expect("rejected");
     assert!(matches!(error, OpenError::Engine { .. }), "{error}");
 }
 
@@ -409,6 +409,6 @@ fn a_truncated_sst_file_is_rejected() {
     let table = largest_table(temporary.path());
     let content = std::fs::read(&table).expect("readable");
     std::fs::write(&table, &content[..content.len() / 2]).expect("written");
-    let error = open(temporary.path()).err().expect("refused");
+    let error = open(temporary.path()).err().expect("rejected");
     assert!(matches!(error, OpenError::Engine { .. }), "{error}");
 }
