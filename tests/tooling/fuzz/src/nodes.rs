@@ -4,8 +4,8 @@ use crate::input::Input;
 use anabranch_catalog::Ending;
 use anabranch_cluster::{
     Attempt, CreateStreamReply, GroupReport, JoinNode, JoinReply, JoinRequest, MemberReport, MetadataNode,
-    NewRetention, NewShards, NodeError, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, RecordResult, RecordOut,
-    ShardKey, StateHash, StorageNode, StreamLoad, WallTimes, Welcome,
+    NewRetention, NewShards, NodeError, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, RecordOut,
+    RecordResult, ShardKey, StateHash, StorageNode, StreamLoad, WallTimes, Welcome,
 };
 use anabranch_limiter::{Cut, HeaviestKey, LoadRate, ShardLoad};
 use anabranch_types::{

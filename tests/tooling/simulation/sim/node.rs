@@ -8,8 +8,8 @@ use crate::parts::{Directory, Identity, NodeFiles};
 use crate::plan::{Plan, START};
 use anabranch_catalog::{FEATURE_LEVEL, NodeAddresses, UpdateNode, Zone};
 use anabranch_cluster::{
-    KnownPeers, ClusterView, JoinNode, JoinReply, JoinRequest, MetadataNode, MetadataRouter, NodeIdentity,
-    PeerLinks, PeerOptions, PeerServer, Peers, Router, PeerServices, SharedSecret, StorageNode, ViewWatch, Writable, join,
+    ClusterView, JoinNode, JoinReply, JoinRequest, KnownPeers, MetadataNode, MetadataRouter, NodeIdentity, PeerLinks,
+    PeerOptions, PeerServer, PeerServices, Peers, Router, SharedSecret, StorageNode, ViewWatch, Writable, join,
     reconcile_members,
 };
 use anabranch_consensus::{Group, GroupOptions, InFlight, SnapshotOptions, Snapshots};

@@ -9,7 +9,7 @@ use anabranch_consensus::AppliedState;
 use anabranch_runtime::planted::{Bug, is_planted};
 use anabranch_shard::{GroupState, ROWS_FROM, ROWS_TO, Shard};
 use anabranch_storage::{FilesError, HostParts, ReplicaFiles, initial_members};
-use anabranch_store::{Direction, Family, ProviderError, MemoryStore, Store, StoreProvider};
+use anabranch_store::{Direction, Family, MemoryStore, ProviderError, Store, StoreProvider};
 use anabranch_types::{ClusterId, GroupId, Incarnation, NodeId, ReplicaId};
 use anabranch_walog::Walog;
 use bytes::Bytes;

@@ -52,7 +52,7 @@ pub fn run(plan: Plan, trace: &Trace, history: Option<Box<dyn Write + Send>>) ->
     let _in_place = BlockingInPlace::on_this_thread();
     tracing::info!(?plan, "begins");
     let random = Arc::new(SeededRandom::new(plan.seed_for("master key")));
-    KeyFile::new(PathBuf::from(KEY_FILE), random).make()?;
+    KeyFile::new(PathBuf::from(KEY_FILE), random).create_if_missing()?;
     let plan = Arc::new(plan);
     let mut cluster = Cluster::new(&plan, trace.clone(), history);
     let lived = live(&mut cluster, &plan);

@@ -6,10 +6,10 @@ use crate::nodes::{Heard, Nodes};
 use crate::time;
 use crate::wire::{Client, framed};
 use anabranch_cluster::{
-    JoinNode, MetadataNode, NodeError, NodeIdentity, PeerLinks, PeerOptions, PeerServer, Role, PeerServices, SharedSecret,
-    StorageNode, join,
+    JoinNode, MetadataNode, NodeError, NodeIdentity, PeerLinks, PeerOptions, PeerServer, PeerServices, Role,
+    SharedSecret, StorageNode, join,
 };
-use anabranch_consensus::{MessageKind, ReplicaError, Replica, ReplicaResponses};
+use anabranch_consensus::{MessageKind, Replica, ReplicaError, ReplicaResponses};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{GroupId, Incarnation, NodeId, ReplicaId, Timestamp};
 use bytes::Bytes;
