@@ -1,12 +1,12 @@
-//! Compiles `proto/` at the top of the repository, in Rust: no `protoc` has to be installed.
+//! Compiles the repository's `proto/` directory with protox, so that building does not need `protoc`.
 
 use std::error::Error;
 use std::path::PathBuf;
 
 const ROOT: &str = "../../proto";
-/// Between nodes.
+/// The peer protocol.
 const PEER: &[&str] = &["anabranch/peer/v1/peer.proto"];
-/// For clients. Their descriptors are part of the build, so that a node can be asked for them.
+/// The public API. Its descriptors are embedded in the binary for gRPC reflection.
 const PUBLIC: &[&str] = &[
     "anabranch/v1/common.proto",
     "anabranch/v1/streams.proto",
@@ -20,7 +20,7 @@ const PUBLIC: &[&str] = &[
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={ROOT}");
-    // Connections are the callers' business; bytes are slices of what came in.
+    // Callers bring their own transport. `bytes` fields become zero-copy slices of the input.
     let generator = || tonic_prost_build::configure().build_transport(false).bytes(".");
     generator().compile_fds(protox::compile(PEER, [ROOT])?)?;
     let mut compiler = protox::Compiler::new([ROOT])?;

@@ -1,12 +1,11 @@
-//! The messages and services in `proto/`, generated. By hand is only what gRPC says outside of
-//! messages: [`timeout`].
+//! The generated messages and services of `proto/`. Only [`timeout`] is written by hand.
 //!
-//! What a message means and whether it makes sense is checked where it is converted, in a file
-//! called `codec.rs`.
+//! This crate does not validate messages. Each user does so when it converts them to its own types. To learn the APIs,
+//! read the `.proto` files.
 
 pub mod timeout;
 
-/// How nodes talk to each other: `proto/anabranch/peer/v1/peer.proto`.
+/// The peer protocol: `proto/anabranch/peer/v1/peer.proto`.
 pub mod peer {
     #[allow(
         missing_docs,
@@ -48,5 +47,5 @@ pub mod health {
     }
 }
 
-/// The descriptors of what clients see, with their comments: a `google.protobuf.FileDescriptorSet`.
+/// The public API as an encoded `google.protobuf.FileDescriptorSet`, including comments.
 pub const PUBLIC_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public.bin"));

@@ -1,12 +1,12 @@
-//! The time that a caller grants: the header `grpc-timeout`.
+//! The `grpc-timeout` header.
 
 use std::time::Duration;
 
-/// The time that a caller grants, as [`read`] reads it.
+/// The header's name.
 pub const HEADER: &str = "grpc-timeout";
 
-/// What `text`, the header's value, says; none where it cannot be read. Source: gRPC over HTTP/2,
-/// `Timeout`: at most eight digits and a unit.
+/// Parses the header's value. Returns `None` if it is malformed. Source: gRPC over HTTP/2, `Timeout`: at most eight
+/// digits and a unit.
 pub fn read(text: &str) -> Option<Duration> {
     let unit = text.chars().last()?;
     let digits = text.strip_suffix(unit)?;
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timeouts_are_read_as_grpc_writes_them() {
+    fn timeouts_are_parsed_as_grpc_formats_them() {
         assert_eq!(read("5S"), Some(Duration::from_secs(5)));
         assert_eq!(read("250000u"), Some(Duration::from_millis(250)));
         assert_eq!(read("99999999H"), Some(Duration::from_secs(99_999_999 * 3600)));

@@ -1,5 +1,4 @@
-//! The house's rules for the public files of `proto/`: everything is documented, named in one way and versioned, and
-//! what clients were promised stays.
+//! Lints the public protos: everything is documented, consistently named and versioned, and nothing published changes.
 
 use anabranch_proto::PUBLIC_DESCRIPTORS;
 use prost::Message;
@@ -7,23 +6,23 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto, FileDescriptorSet};
 use std::collections::BTreeSet;
 
-/// What has been published: one line per method, field and value.
+/// The published API: one line per method, field and enum value.
 const PUBLISHED: &str = include_str!("../../../proto/anabranch/v1/PUBLISHED");
 
-/// The files that are ours.
+/// Returns the files of the `anabranch` packages.
 fn files() -> Vec<FileDescriptorProto> {
     let set = FileDescriptorSet::decode(PUBLIC_DESCRIPTORS).expect("the build wrote it");
     set.file.into_iter().filter(|file| file.package().starts_with("anabranch.")).collect()
 }
 
-/// The paths, in a file's source info, of what has a comment before it.
+/// Returns the source-info paths of the elements with a leading comment.
 fn documented(file: &FileDescriptorProto) -> BTreeSet<Vec<i32>> {
     let info = file.source_code_info.as_ref().expect("the build keeps comments");
     let commented = info.location.iter().filter(|location| !location.leading_comments().trim().is_empty());
     commented.map(|location| location.path.clone()).collect()
 }
 
-/// Every element of a file as its path and full name. Numbers are those of descriptor.proto's fields.
+/// Returns the path and full name of every element. The numbers are field numbers in descriptor.proto.
 fn elements(file: &FileDescriptorProto) -> Vec<(Vec<i32>, String)> {
     let mut all = Vec::new();
     for (at, service) in (0..).zip(&file.service) {
@@ -44,7 +43,7 @@ fn message_elements(path: Vec<i32>, message: &DescriptorProto, within: &str, all
     let name = format!("{within}{}", message.name());
     let below = |kind: i32, at: i32| [path.clone(), vec![kind, at]].concat();
     all.extend((0..).zip(&message.field).map(|(at, field)| (below(2, at), format!("{name}.{}", field.name()))));
-    // An `optional` field makes a oneof of its own, which nobody wrote and nobody documents.
+    // An `optional` field gets a synthetic oneof, which cannot have a comment.
     let written = (0..)
         .zip(&message.oneof_decl)
         .filter(|(at, _)| message.field.iter().any(|field| field.oneof_index == Some(*at) && !field.proto3_optional()));
@@ -75,7 +74,7 @@ fn everything_has_a_comment() {
 }
 
 #[test]
-fn packages_end_with_a_version_and_lie_in_a_folder_of_their_name() {
+fn packages_end_with_a_version_and_match_their_directory() {
     for file in files() {
         let version = file.package().rsplit('.').next().unwrap_or_default();
         let digits = version.strip_prefix('v').expect("a package ends with its version");
@@ -135,7 +134,7 @@ fn names_follow_one_style_and_a_method_owns_its_messages() {
 }
 
 /// `Message.field = number kind`, `Enum.VALUE = number` or `Service.Method(stream In) -> stream Out`.
-fn promises() -> BTreeSet<String> {
+fn api_surface() -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     for file in files() {
         for service in &file.service {
@@ -155,17 +154,17 @@ fn promises() -> BTreeSet<String> {
         for of in &file.enum_type {
             lines.extend(of.value.iter().map(|value| format!("{}.{} = {}", of.name(), value.name(), value.number())));
         }
-        file.message_type.iter().for_each(|message| promised_fields("", message, &mut lines));
+        file.message_type.iter().for_each(|message| surface_fields("", message, &mut lines));
     }
     lines
 }
 
-fn promised_fields(within: &str, message: &DescriptorProto, lines: &mut BTreeSet<String>) {
+fn surface_fields(within: &str, message: &DescriptorProto, lines: &mut BTreeSet<String>) {
     let name = format!("{within}{}", message.name());
     for field in &message.field {
         lines.insert(format!("{name}.{} = {} {}", field.name(), field.number(), kind(field)));
     }
-    message.nested_type.iter().for_each(|nested| promised_fields(&format!("{name}."), nested, lines));
+    message.nested_type.iter().for_each(|nested| surface_fields(&format!("{name}."), nested, lines));
 }
 
 fn kind(field: &FieldDescriptorProto) -> String {
@@ -182,9 +181,9 @@ fn kind(field: &FieldDescriptorProto) -> String {
 }
 
 #[test]
-fn what_was_published_stays_and_what_is_new_is_written_down() {
+fn the_published_api_is_unchanged_and_additions_are_recorded() {
     let published: BTreeSet<String> = PUBLISHED.lines().map(str::to_owned).collect();
-    let now = promises();
+    let now = api_surface();
     let gone: Vec<_> = published.difference(&now).collect();
     assert!(gone.is_empty(), "clients rely on these: {gone:#?}");
     let new: Vec<_> = now.difference(&published).map(String::as_str).collect();
