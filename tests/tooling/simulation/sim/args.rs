@@ -1,54 +1,54 @@
-//! What the simulation is asked to do.
+//! The simulator's command line.
 
 use crate::crashes::Role;
 use anabranch_runtime::planted::Bug;
 use anyhow::{Context, bail, ensure};
 use std::ops::RangeInclusive;
 
-/// What `--help` and a misused command print.
+/// Printed for `--help` and on a usage error.
 pub const USAGE: &str = "\
 usage: sim --seed N [--trace FILE] [--history FILE] [--plan] [--no-faults | --moves | --crashes ROLE]
            [--planted BUG]
        sim --seeds A..B
        sim [--full] [PART OF A CHECK'S NAME]";
 
-/// What to do.
+/// The mode to run in.
 #[derive(Debug)]
 pub enum Task {
-    /// A run in this process.
+    /// Run one seed in this process.
     One(OneRun),
-    /// A process for each of these seeds.
+    /// Run each seed in a child process.
     Many(RangeInclusive<u64>),
-    /// The checks of the fast or the full test tier whose names contain `filter`.
+    /// Run the checks of the fast or full test tier whose names contain `filter`.
     Checks { filter: String, full: bool },
 }
 
-/// A run in this process.
+/// The options for running one seed.
 #[derive(Debug, Default)]
 pub struct OneRun {
     pub seed: u64,
-    /// Where everything that happens is written.
+    /// The file for the full event trace.
     pub trace: Option<String>,
-    /// Where what clients saw is written, as `tests/checker` reads it.
+    /// The file for the client history, in the format of `tests/checker`.
     pub history: Option<String>,
-    /// The plan is printed, and nothing runs.
+    /// Print the plan and exit.
     pub only_plan: bool,
-    /// Nothing goes wrong.
+    /// Inject no faults.
     pub no_faults: bool,
-    /// Two nodes join while two others leave, whatever the seed draws.
+    /// Two nodes join and two others leave, regardless of the seed.
     pub moves: bool,
-    /// Nothing goes wrong, but that this role crashes at each step of a reshard.
+    /// Inject only crashes of this role, one at each step of a reshard.
     pub crashes: Option<Role>,
-    /// A mistake that is made on purpose.
+    /// A deliberate bug to enable.
     pub planted: Option<Bug>,
 }
 
 impl Task {
-    /// Reads the arguments. Words that are none of the simulation's own are of a command that starts every
-    /// test of the workspace with the same ones.
+    /// Parses the arguments. When running checks, unknown flags are ignored, because `cargo test` passes the same flags
+    /// to every test binary.
     ///
     /// # Errors
-    /// An option of the simulation is not understood.
+    /// An option is invalid.
     pub fn of(words: impl Iterator<Item = String>) -> anyhow::Result<Task> {
         let (mut one, mut is_one, mut filter) = (OneRun::default(), false, String::new());
         let (mut range, mut full, mut foreign) = (None, false, Vec::new());
@@ -78,7 +78,7 @@ impl Task {
         }
         let is_misspelt = |word: &String| word.starts_with("--seed");
         if let Some(word) = foreign.iter().find(|word| is_one || range.is_some() || is_misspelt(word)) {
-            bail!("{word:?} is not understood\n{USAGE}");
+            bail!("unexpected argument {word:?}\n{USAGE}");
         }
         match range {
             Some(_)
@@ -91,7 +91,7 @@ impl Task {
                     || one.trace.is_some()
                     || one.history.is_some() =>
             {
-                bail!("--seeds stands alone\n{USAGE}")
+                bail!("--seeds cannot be combined with other options\n{USAGE}")
             }
             Some(range) => Ok(Task::Many(range)),
             None if is_one => Ok(Task::One(one)),
@@ -102,20 +102,20 @@ impl Task {
 
 fn bug(name: &str) -> anyhow::Result<Bug> {
     let known = Bug::ALL.into_iter().find(|bug| format!("{bug:?}") == name);
-    known.with_context(|| format!("{name:?} is none of {:?}", Bug::ALL))
+    known.with_context(|| format!("{name:?} is not one of {:?}", Bug::ALL))
 }
 
 fn role(name: &str) -> anyhow::Result<Role> {
     let known = Role::ALL.into_iter().find(|role| format!("{role:?}") == name);
-    known.with_context(|| format!("{name:?} is none of {:?}", Role::ALL))
+    known.with_context(|| format!("{name:?} is not one of {:?}", Role::ALL))
 }
 
 fn seed(text: &str) -> anyhow::Result<u64> {
-    text.parse().with_context(|| format!("{text:?} is no seed"))
+    text.parse().with_context(|| format!("{text:?} is not a seed"))
 }
 
 fn seeds(text: &str) -> anyhow::Result<RangeInclusive<u64>> {
-    let (first, last) = text.split_once("..").with_context(|| format!("{text:?} is no range, as 1..500"))?;
+    let (first, last) = text.split_once("..").with_context(|| format!("{text:?} is not a range such as 1..500"))?;
     let range = seed(first)?..=seed(last)?;
     ensure!(!range.is_empty(), "{text} has no seeds");
     Ok(range)

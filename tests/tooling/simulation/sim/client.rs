@@ -1,7 +1,7 @@
-//! What clients do: they make a stream, write to it and read it, each call at whatever node. They live on a
-//! host of their own.
+//! Simulated producers, and the state that all clients share. Clients run on their own host and send each request to a
+//! random node.
 
-use crate::door::{Door, Unanswered};
+use crate::client_port::{ClientPort, NoResponse};
 use crate::history::{History, digest};
 use crate::node::Serving;
 use crate::plan::Plan;
@@ -19,28 +19,28 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// How long a client waits for an answer.
-pub const ANSWER_PATIENCE: Duration = Duration::from_secs(12);
-/// How long the node may take for it.
-pub const CALL_PATIENCE: Duration = Duration::from_secs(10);
+/// How long a client waits for a response.
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(12);
+/// The request's deadline on the node.
+pub const REQUEST_DEADLINE: Duration = Duration::from_secs(10);
 
-/// What every client knows.
+/// The state that all clients share.
 #[derive(Clone)]
 pub struct World {
     pub plan: Arc<Plan>,
-    pub doors: Vec<Door>,
+    pub ports: Vec<ClientPort>,
     pub history: History,
 }
 
-/// A record to be written. Its text begins with the number of its put.
+/// A record to write. Its text starts with its operation number.
 struct Record {
     op: u64,
     key: String,
     text: String,
 }
 
-/// What became of a record.
-enum Fate {
+/// The outcome of a put for one record.
+enum PutOutcome {
     /// Acknowledged.
     Stored { shard: ShardId, sequence: Sequence },
     /// It may be stored.
@@ -49,87 +49,87 @@ enum Fate {
     NotStored,
 }
 
-/// The one stream of a run.
+/// The run's only stream.
 pub fn stream() -> StreamSelector {
     StreamSelector::by_name(stream_name())
 }
 
-/// Its name.
+/// The stream's name.
 pub fn stream_name() -> StreamName {
     StreamName::new("orders").expect("a valid name")
 }
 
-/// A client's call at the node that serves it.
+/// Builds the context of a client request on `serving`.
 pub fn context(serving: &Serving, request: RequestId) -> RequestContext {
     RequestContext {
         request_id: request,
         principal: Principal::of_access_key("simulated"),
         account: AccountId::DEFAULT,
         region: Region::parse("eu-west-1").expect("a region"),
-        deadline: serving.env.clock.monotonic() + CALL_PATIENCE,
+        deadline: serving.env.clock.monotonic() + REQUEST_DEADLINE,
     }
 }
 
 impl World {
-    /// The door of a node, whichever.
-    pub fn any_door(&self, rng: &mut StdRng) -> &Door {
-        &self.doors[rng.random_range(0..self.doors.len())]
+    /// Picks a random node.
+    pub fn any_node(&self, rng: &mut StdRng) -> &ClientPort {
+        &self.ports[rng.random_range(0..self.ports.len())]
     }
 
-    /// Makes the stream, asking until it is there.
+    /// Creates the stream, retrying until it exists.
     pub async fn create_stream(&self) {
         let mut rng = self.plan.random_for("create stream");
         let shard_count = NonZeroU32::new(self.plan.shards).expect("one at least");
         loop {
             let request = RequestId(rng.random());
-            let created = self.any_door(&mut rng).call(ANSWER_PATIENCE, move |serving| async move {
+            let created = self.any_node(&mut rng).call(RESPONSE_TIMEOUT, move |serving| async move {
                 let request_context = context(&serving, request);
                 let create = CreateStream::provisioned(stream_name(), shard_count);
                 serving.gateway.create_stream(&request_context, create).await.map_err(|error| error.code)
             });
             match created.await {
                 Ok(Ok(()) | Err(ErrorCode::ResourceInUse)) => return,
-                other => tracing::info!(?other, "the stream is not made yet"),
+                other => tracing::info!(?other, "the stream does not exist yet"),
             }
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
     }
 
-    /// Writes until it is told to stop.
+    /// Writes records until `stop` is set.
     pub async fn produce(self, producer: usize, stop: Arc<AtomicBool>) {
         let mut rng = self.plan.random_for(&format!("producer {producer}"));
         while !stop.load(Ordering::Relaxed) {
-            let rest_ms = rng.random_range(1..=self.plan.rest_max.as_millis() as u64);
-            tokio::time::sleep(Duration::from_millis(rest_ms)).await;
+            let pause_ms = rng.random_range(1..=self.plan.pause_max.as_millis() as u64);
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
             let count = rng.random_range(1..=self.plan.records_max);
             let keys = (0..count).map(|_| format!("p{producer}-k{}", rng.random_range(0..self.plan.keys))).collect();
             self.put(&mut rng, producer, keys, None).await;
         }
     }
 
-    /// One call with a record for each of `keys`; whether all of it was acknowledged. `hash_key` routes all
-    /// records.
+    /// Puts one record per key in a single request. Returns whether all were acknowledged. `hash_key` overrides
+    /// routing.
     pub async fn put(&self, rng: &mut StdRng, producer: usize, keys: Vec<String>, hash_key: Option<HashKey>) -> bool {
         let request = RequestId(rng.random());
         let records: Vec<Record> = keys.into_iter().map(|key| self.record(rng, key)).collect();
         for Record { op, key, text } in &records {
             let (client, key, digest) = (producer as u64, key.clone(), digest(text.as_bytes()));
             let bytes = (key.len() + text.len()) as u64;
-            self.history.tell(Event::Put { op: *op, client, key, digest, bytes });
+            self.history.record(Event::Put { op: *op, client, key, digest, bytes });
         }
         let entries: Vec<PutEntry> = records.iter().map(|record| entry(record, hash_key)).collect();
-        let put = self.any_door(rng).call(ANSWER_PATIENCE, move |serving| async move {
+        let put = self.any_node(rng).call(RESPONSE_TIMEOUT, move |serving| async move {
             let request_context = context(&serving, request);
             serving.gateway.put_records(&request_context, PutRecords { stream: stream(), entries }).await
         });
-        let fates = fates(put.await, records.len());
-        tracing::debug!(producer, count = records.len(), fates = %summary(&fates), "put");
-        let all_stored = fates.iter().all(|fate| matches!(fate, Fate::Stored { .. }));
-        for (Record { op, .. }, fate) in records.into_iter().zip(fates) {
-            self.history.tell(match fate {
-                Fate::Stored { shard, sequence } => Event::Stored { op, shard: shard.0, sequence },
-                Fate::Unknown => Event::Unknown { op },
-                Fate::NotStored => Event::Refused { op },
+        let outcomes = outcomes(put.await, records.len());
+        tracing::debug!(producer, count = records.len(), outcomes = %summary(&outcomes), "put");
+        let all_stored = outcomes.iter().all(|outcome| matches!(outcome, PutOutcome::Stored { .. }));
+        for (Record { op, .. }, outcome) in records.into_iter().zip(outcomes) {
+            self.history.record(match outcome {
+                PutOutcome::Stored { shard, sequence } => Event::Stored { op, shard: shard.0, sequence },
+                PutOutcome::Unknown => Event::Unknown { op },
+                PutOutcome::NotStored => Event::Refused { op },
             });
         }
         all_stored
@@ -148,39 +148,39 @@ fn entry(record: &Record, explicit_hash_key: Option<HashKey>) -> PutEntry {
     PutEntry { data: Bytes::from(record.text.clone()), partition_key, explicit_hash_key }
 }
 
-/// As clients see it: a text of digits.
+/// Converts a sequence number to the checker's decimal form.
 pub fn sequence(number: SequenceNumber) -> Sequence {
     number.to_string().parse().expect("a decimal number")
 }
 
-fn fates(answer: Result<Result<PutRecordsOutput, ApiError>, Unanswered>, count: usize) -> Vec<Fate> {
-    match answer {
-        Err(Unanswered::NotSent) => (0..count).map(|_| Fate::NotStored).collect(),
-        Err(Unanswered::Unknown) | Ok(Err(_)) => (0..count).map(|_| Fate::Unknown).collect(),
+fn outcomes(response: Result<Result<PutRecordsOutput, ApiError>, NoResponse>, count: usize) -> Vec<PutOutcome> {
+    match response {
+        Err(NoResponse::NotSent) => (0..count).map(|_| PutOutcome::NotStored).collect(),
+        Err(NoResponse::Unknown) | Ok(Err(_)) => (0..count).map(|_| PutOutcome::Unknown).collect(),
         Ok(Ok(output)) => output
             .results
             .into_iter()
             .map(|result| match result {
-                Ok(stored) => Fate::Stored { shard: stored.shard, sequence: sequence(stored.sequence_number) },
-                // Certainly not written: by a shard's limit, or because nobody was there to do it.
+                Ok(stored) => PutOutcome::Stored { shard: stored.shard, sequence: sequence(stored.sequence_number) },
+                // Definitely not written: the record was throttled, or no leader was available.
                 Err(error)
                     if [ErrorCode::ProvisionedThroughputExceeded, ErrorCode::ServiceUnavailable]
                         .contains(&error.code) =>
                 {
-                    Fate::NotStored
+                    PutOutcome::NotStored
                 }
-                Err(_) => Fate::Unknown,
+                Err(_) => PutOutcome::Unknown,
             })
             .collect(),
     }
 }
 
-/// As many letters as records.
-fn summary(fates: &[Fate]) -> String {
-    let letter = |fate: &Fate| match fate {
-        Fate::Stored { .. } => 's',
-        Fate::Unknown => '?',
-        Fate::NotStored => '-',
+/// Formats one character per record.
+fn summary(outcomes: &[PutOutcome]) -> String {
+    let letter = |outcome: &PutOutcome| match outcome {
+        PutOutcome::Stored { .. } => 's',
+        PutOutcome::Unknown => '?',
+        PutOutcome::NotStored => '-',
     };
-    fates.iter().map(letter).collect()
+    outcomes.iter().map(letter).collect()
 }

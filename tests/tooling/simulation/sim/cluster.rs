@@ -1,15 +1,15 @@
-//! The simulated cluster: its hosts, its network, and what is done to them.
+//! The simulated cluster: its hosts and network, and the injection of faults.
 
 use crate::client::World;
-use crate::disk::{End, SimulatedDisk};
-use crate::door::Door;
+use crate::client_port::ClientPort;
+use crate::directory::Directory;
+use crate::disk::{CrashKind, SimulatedDisk};
 use crate::faults::{Fault, Kind};
 use crate::history::History;
-use crate::look::{self, Watched};
 use crate::network::{CLIENTS, host};
 use crate::node::SimulatedNode;
-use crate::operator::Wishes;
-use crate::parts::Directory;
+use crate::observe::{self, Observations};
+use crate::operator::DesiredStates;
 use crate::phases::{Phase, Progress, play};
 use crate::plan::{Plan, START};
 use crate::trace::Trace;
@@ -24,17 +24,17 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use turmoil::Sim;
 
-/// A node that is to end during a change of its disk ends anyway when it changes nothing for so long.
-const END_WAITS: Duration = Duration::from_millis(100);
+/// A node that should crash during a disk write crashes anyway if it writes nothing for this long.
+const CRASH_DEADLINE: Duration = Duration::from_millis(100);
 
-/// The same for one whose next sync is to fail: an idle log syncs a witness now and then.
-const SYNC_WAITS: Duration = Duration::from_secs(1);
-/// A disk stands still for so long before its node ends: a few calls come and go.
+/// The same for a failed sync. It is longer, because an idle log syncs only an occasional witness batch.
+const SYNC_FAILURE_DEADLINE: Duration = Duration::from_secs(1);
+/// How long a disk hangs before its node crashes. A few requests arrive in that time.
 const HANGS_FOR: Duration = Duration::from_millis(500);
-/// An operator has given a node an empty directory after this.
+/// How long the operator takes to give a node an empty directory.
 const REPLACED_AFTER: Duration = Duration::from_secs(1);
-/// How often replicas are compared and what clients saw is judged.
-const WATCHED_EVERY: Duration = Duration::from_millis(200);
+/// How often replicas are compared and the history is checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A cluster and its clients.
 pub struct Cluster {
@@ -45,26 +45,26 @@ pub struct Cluster {
     phase: watch::Sender<Phase>,
     progress: Arc<Mutex<Progress>>,
     trace: Trace,
-    mortality: BTreeMap<usize, Mortality>,
-    watched: Watched,
-    /// Nodes that run, or did: the first so many.
+    downtimes: BTreeMap<usize, Downtime>,
+    observations: Observations,
+    /// The number of nodes that have ever started. They are the first in `nodes`.
     begun: usize,
-    /// Those of them that are to leave.
+    /// The nodes that are being decommissioned.
     leaving: BTreeSet<usize>,
-    wishes: Wishes,
-    /// Faults that have not begun, the next one last.
-    to_come: Vec<Fault>,
-    /// Those that have.
+    desired_states: DesiredStates,
+    /// The faults that have not begun, in reverse order.
+    pending: Vec<Fault>,
+    /// The faults in effect.
     open: Vec<Fault>,
 }
 
-/// A node that ends, and comes back at a time since the beginning of the run.
+/// The state of a node that is down or about to crash. Times count from the start of the run.
 #[derive(Debug, Clone, Copy)]
-enum Mortality {
-    Doomed {
-        at_the_latest: Duration,
+enum Downtime {
+    Scheduled {
+        deadline: Duration,
         back_at: Duration,
-        then: Disk,
+        then: DiskOutcome,
     },
     Down {
         back_at: Duration,
@@ -73,30 +73,30 @@ enum Mortality {
     Gone,
 }
 
-/// What becomes of a disk when its node has ended.
+/// What happens to a node's disk when it crashes.
 #[derive(Debug, Clone, Copy)]
-enum Disk {
-    Stays,
-    IsLost,
-    /// Of what the log wrote, some is changed.
-    IsDamaged,
+enum DiskOutcome {
+    Intact,
+    Lost,
+    /// Some bytes of the log are changed.
+    Corrupted,
 }
 
 impl Cluster {
-    /// Nodes that have not begun to run.
+    /// Sets up the initial nodes and the clients. Nothing runs until the first step.
     pub fn new(plan: &Arc<Plan>, trace: Trace, history: Option<Box<dyn Write + Send>>) -> Self {
         let mut sim = simulation(plan);
         let nodes: Vec<SimulatedNode> = (1..=plan.nodes + plan.joiners).map(|number| node(number, plan)).collect();
         nodes[..plan.nodes].iter().for_each(|node| run_on(&mut sim, node));
         let (phase, phases) = watch::channel(Phase::Growing);
         let (history, progress) = (History::new(history), Arc::<Mutex<Progress>>::default());
-        let doors = nodes.iter().map(|node| node.door.clone()).collect();
-        let world = World { plan: Arc::clone(plan), doors, history: history.clone() };
-        let wishes = Wishes::default();
-        let play = play(world, Arc::clone(&wishes), phases, Arc::clone(&progress));
+        let ports = nodes.iter().map(|node| node.port.clone()).collect();
+        let world = World { plan: Arc::clone(plan), ports, history: history.clone() };
+        let desired_states = DesiredStates::default();
+        let play = play(world, Arc::clone(&desired_states), phases, Arc::clone(&progress));
         sim.client(CLIENTS, play.map(Ok));
-        let to_come = plan.faults.iter().rev().cloned().collect();
-        let (plan, mortality, watched) = (Arc::clone(plan), BTreeMap::new(), Watched::default());
+        let pending = plan.faults.iter().rev().cloned().collect();
+        let (plan, downtimes, observations) = (Arc::clone(plan), BTreeMap::new(), Observations::default());
         Cluster {
             sim,
             begun: plan.nodes,
@@ -106,65 +106,65 @@ impl Cluster {
             phase,
             progress,
             trace,
-            mortality,
-            watched,
+            downtimes,
+            observations,
             leaving: BTreeSet::new(),
-            wishes,
-            to_come,
+            desired_states,
+            pending,
             open: Vec::new(),
         }
     }
 
-    /// The nodes that are to be in the cluster in the end.
+    /// The started nodes that are not being decommissioned.
     pub fn staying(&self) -> impl Iterator<Item = &SimulatedNode> {
         self.nodes[..self.begun].iter().filter(|node| !self.leaving.contains(&node.number))
     }
 
-    /// Simulated time since the beginning.
+    /// The simulated time since the start.
     pub fn elapsed(&self) -> Duration {
         self.sim.elapsed()
     }
 
-    /// What clients saw.
+    /// The client history.
     pub fn history(&self) -> &History {
         &self.history
     }
 
-    /// How far they are.
+    /// The clients' progress.
     pub fn progress(&self) -> MutexGuard<'_, Progress> {
         self.progress.lock()
     }
 
-    /// Tells the clients how far the run is.
+    /// Moves the clients to `phase`.
     pub fn enter(&mut self, phase: Phase) {
-        tracing::info!(?phase, "the run goes on");
+        tracing::info!(?phase, "entering a phase");
         self.phase.send_replace(phase);
     }
 
-    /// Lets everybody run for a tick, and looks at the promises now and then.
+    /// Advances all hosts by one tick, and periodically checks the invariants.
     ///
     /// # Errors
-    /// A node stopped by itself, or a promise is broken.
+    /// A node exited unexpectedly, or an invariant is violated.
     pub fn step(&mut self) -> anyhow::Result<()> {
-        self.sim.step().map_err(|error| anyhow!("a node stopped by itself: {error}"))?;
+        self.sim.step().map_err(|error| anyhow!("a node exited unexpectedly: {error}"))?;
         self.trace.at(self.sim.elapsed());
-        self.replace_damaged();
-        self.let_nodes_end_and_come_back();
-        if self.elapsed() - self.watched.at >= WATCHED_EVERY {
-            self.watched.at = self.elapsed();
-            self.stop_those_that_left();
-            let mut findings = look::watch(&self.nodes, &mut self.watched, &self.history);
+        self.replace_corrupt_disks();
+        self.crash_and_restart_nodes();
+        if self.elapsed() - self.observations.at >= CHECK_INTERVAL {
+            self.observations.at = self.elapsed();
+            self.stop_removed_nodes();
+            let mut findings = observe::watch(&self.nodes, &mut self.observations, &self.history);
             findings.extend(self.history.findings());
             ensure!(findings.is_empty(), "{}", findings.join("\n"));
         }
         Ok(())
     }
 
-    /// What the plan says of this moment; its times count from `begun`.
+    /// Begins and ends the faults that are due. Their times count from `begun`.
     pub fn begin_and_end_faults(&mut self, begun: Duration) {
         let now = self.elapsed() - begun;
-        while let Some(fault) = self.to_come.pop_if(|fault| fault.from <= now) {
-            tracing::info!(?fault, "begins");
+        while let Some(fault) = self.pending.pop_if(|fault| fault.from <= now) {
+            tracing::info!(?fault, "fault begins");
             self.begin(&fault.kind, begun + fault.to);
             self.open.push(fault);
         }
@@ -172,50 +172,50 @@ impl Cluster {
         self.open = open;
         let over: Vec<Fault> = over;
         for fault in over {
-            tracing::info!(?fault, "is over");
+            tracing::info!(?fault, "fault ends");
             self.end(&fault.kind);
         }
     }
 
-    /// A fault that is in no plan, and that only [`Cluster::heal`] ends.
+    /// Injects an unplanned fault that lasts until [`Cluster::heal`].
     pub fn begin_until_healed(&mut self, kind: Kind) {
-        tracing::info!(?kind, "begins, and stays");
+        tracing::info!(?kind, "fault begins and lasts until healed");
         self.begin(&kind, Duration::MAX);
         self.open.push(Fault { from: Duration::ZERO, to: Duration::MAX, kind });
     }
 
-    /// Lets `clients` run on a host of their own, which no fault cuts off.
+    /// Runs `clients` on a new host, which no fault disconnects.
     pub fn add_clients(&mut self, host: &str, clients: impl Future<Output = ()> + 'static) {
         self.sim.client(host, clients.map(Ok));
     }
 
-    /// The node ends now, and comes back after `span`.
+    /// Crashes the node now and restarts it after `span`.
     pub fn crash(&mut self, number: usize, span: Duration) {
         let now = self.elapsed();
-        let doomed = Mortality::Doomed { at_the_latest: now, back_at: now + span, then: Disk::Stays };
-        self.mortality.insert(number, doomed);
-        self.let_nodes_end_and_come_back();
+        let scheduled = Downtime::Scheduled { deadline: now, back_at: now + span, then: DiskOutcome::Intact };
+        self.downtimes.insert(number, scheduled);
+        self.crash_and_restart_nodes();
     }
 
-    /// Whether links break now and then.
-    pub fn let_links_break(&mut self, so: bool) {
-        let rate = if so { f64::from(self.plan.broken_per_million) / 1e6 } else { 0.0 };
+    /// Enables or disables random link failures.
+    pub fn set_link_failures(&mut self, enabled: bool) {
+        let rate = if enabled { f64::from(self.plan.broken_per_million) / 1e6 } else { 0.0 };
         self.sim.set_fail_rate(rate);
     }
 
-    /// Nothing is wrong from now on; nodes that are down come back.
+    /// Ends all faults and restarts the nodes that are down.
     pub fn heal(&mut self) {
-        self.let_links_break(false);
+        self.set_link_failures(false);
         for fault in std::mem::take(&mut self.open) {
             self.end(&fault.kind);
         }
-        self.to_come.clear();
+        self.pending.clear();
         for one in 1..=self.begun {
             self.between(&[one], |sim, one, other| sim.repair(one, other));
             self.sim.repair(host(one), CLIENTS);
         }
-        for mortality in self.mortality.values_mut() {
-            if let Mortality::Down { back_at } | Mortality::Doomed { back_at, .. } = mortality {
+        for downtime in self.downtimes.values_mut() {
+            if let Downtime::Down { back_at } | Downtime::Scheduled { back_at, .. } = downtime {
                 *back_at = Duration::ZERO;
             }
         }
@@ -223,8 +223,8 @@ impl Cluster {
 
     fn begin(&mut self, kind: &Kind, until: Duration) {
         match kind {
-            Kind::Crash { node, end, calls } => self.doom(*node, *end, *calls, until),
-            Kind::CrashAll { end } => (1..=self.begun).for_each(|node| self.doom(node, *end, 0, until)),
+            Kind::Crash { node, end, calls } => self.schedule_crash(*node, *end, *calls, until),
+            Kind::CrashAll { end } => (1..=self.begun).for_each(|node| self.schedule_crash(node, *end, 0, until)),
             Kind::HangAll => (1..=self.begun).for_each(|node| self.hang(node, until)),
             Kind::Partition { apart } => self.between(apart, |sim, one, other| sim.partition(one, other)),
             Kind::FailedSync { node } => {
@@ -232,35 +232,35 @@ impl Cluster {
                     return;
                 }
                 self.nodes[*node - 1].directory.disk.fail_next_sync();
-                let at_the_latest = self.elapsed() + SYNC_WAITS;
-                let doomed = Mortality::Doomed { at_the_latest, back_at: until, then: Disk::Stays };
-                self.mortality.insert(*node, doomed);
+                let deadline = self.elapsed() + SYNC_FAILURE_DEADLINE;
+                let scheduled = Downtime::Scheduled { deadline, back_at: until, then: DiskOutcome::Intact };
+                self.downtimes.insert(*node, scheduled);
             }
-            Kind::LostDisk { node } => self.fail_disk(*node, Disk::IsLost, until),
-            Kind::DamagedLog { node } => self.fail_disk(*node, Disk::IsDamaged, until),
+            Kind::LostDisk { node } => self.fail_disk(*node, DiskOutcome::Lost, until),
+            Kind::CorruptLog { node } => self.fail_disk(*node, DiskOutcome::Corrupted, until),
             Kind::Bridge { sides } => self.across(sides, |sim, one, other| sim.partition(one, other)),
-            Kind::SlowDisk { node, latency } => self.nodes[*node - 1].trouble.lock().disk_latency = *latency,
-            Kind::HungDisk { node } => self.nodes[*node - 1].trouble.lock().is_paused = true,
+            Kind::SlowDisk { node, latency } => self.nodes[*node - 1].faults.lock().disk_latency = *latency,
+            Kind::HungDisk { node } => self.nodes[*node - 1].faults.lock().is_paused = true,
             Kind::FullDisk { node } => self.nodes[*node - 1].directory.disk.set_full(true),
-            Kind::ClockJump { node, by_ms } => self.nodes[*node - 1].trouble.lock().wall_ms += *by_ms,
+            Kind::ClockJump { node, by_ms } => self.nodes[*node - 1].faults.lock().wall_ms += *by_ms,
             Kind::Join { node } => {
                 self.begun = *node;
                 run_on(&mut self.sim, &self.nodes[*node - 1]);
             }
             Kind::Decommission { node } => {
                 self.leaving.insert(*node);
-                self.nodes[*node - 1].trouble.lock().leaves = true;
-                self.wishes.lock().insert(*node, NodeState::Decommissioning);
+                self.nodes[*node - 1].faults.lock().leaves = true;
+                self.desired_states.lock().insert(*node, NodeState::Decommissioning);
             }
-            Kind::Drain { node } => drop(self.wishes.lock().insert(*node, NodeState::Draining)),
+            Kind::Drain { node } => drop(self.desired_states.lock().insert(*node, NodeState::Draining)),
             Kind::OneWay { from, to } => self.sim.partition_oneway(host(*from), host(*to)),
             Kind::Pause { node } => {
-                self.nodes[*node - 1].trouble.lock().is_paused = true;
+                self.nodes[*node - 1].faults.lock().is_paused = true;
                 self.between(&[*node], |sim, one, other| sim.hold(one, other));
                 self.sim.hold(host(*node), CLIENTS);
             }
-            Kind::CutOff { node, only_answers: true } => self.sim.partition_oneway(host(*node), CLIENTS),
-            Kind::CutOff { node, only_answers: false } => self.sim.partition(host(*node), CLIENTS),
+            Kind::CutOff { node, only_responses: true } => self.sim.partition_oneway(host(*node), CLIENTS),
+            Kind::CutOff { node, only_responses: false } => self.sim.partition(host(*node), CLIENTS),
             Kind::Slow { one, other, latency } => self.sim.set_link_latency(host(*one), host(*other), *latency),
         }
     }
@@ -268,17 +268,17 @@ impl Cluster {
     fn end(&mut self, kind: &Kind) {
         match kind {
             Kind::Crash { .. } | Kind::CrashAll { .. } | Kind::HangAll | Kind::FailedSync { .. } => {}
-            Kind::LostDisk { .. } | Kind::DamagedLog { .. } | Kind::Join { .. } | Kind::Decommission { .. } => {}
+            Kind::LostDisk { .. } | Kind::CorruptLog { .. } | Kind::Join { .. } | Kind::Decommission { .. } => {}
             Kind::ClockJump { .. } => {}
-            Kind::Drain { node } => drop(self.wishes.lock().insert(*node, NodeState::Active)),
-            Kind::SlowDisk { node, .. } => self.nodes[*node - 1].trouble.lock().disk_latency = Duration::ZERO,
-            Kind::HungDisk { node } => self.nodes[*node - 1].trouble.lock().is_paused = false,
+            Kind::Drain { node } => drop(self.desired_states.lock().insert(*node, NodeState::Active)),
+            Kind::SlowDisk { node, .. } => self.nodes[*node - 1].faults.lock().disk_latency = Duration::ZERO,
+            Kind::HungDisk { node } => self.nodes[*node - 1].faults.lock().is_paused = false,
             Kind::FullDisk { node } => self.nodes[*node - 1].directory.disk.set_full(false),
             Kind::Bridge { sides } => self.across(sides, |sim, one, other| sim.repair(one, other)),
             Kind::Partition { apart } => self.between(apart, |sim, one, other| sim.repair(one, other)),
             Kind::OneWay { from, to } => self.sim.repair_oneway(host(*from), host(*to)),
             Kind::Pause { node } => {
-                self.nodes[*node - 1].trouble.lock().is_paused = false;
+                self.nodes[*node - 1].faults.lock().is_paused = false;
                 self.between(&[*node], |sim, one, other| sim.release(one, other));
                 self.sim.release(host(*node), CLIENTS);
             }
@@ -291,7 +291,7 @@ impl Cluster {
         }
     }
 
-    /// Does something to every link between `these` nodes and the others.
+    /// Applies `act` to every link between `these` nodes and the others.
     fn between(&self, these: &[usize], act: impl Fn(&Sim<'static>, String, String)) {
         for one in these {
             for other in (1..=self.begun).filter(|other| !these.contains(other)) {
@@ -300,101 +300,101 @@ impl Cluster {
         }
     }
 
-    /// Does something to every link between two sides.
+    /// Applies `act` to every link between two sides.
     fn across(&self, [these, those]: &[Vec<usize>; 2], act: impl Fn(&Sim<'static>, String, String)) {
         for one in these {
             those.iter().for_each(|other| act(&self.sim, host(*one), host(*other)));
         }
     }
 
-    /// The node is to end soon, within a call to its disk where there is one.
-    fn doom(&mut self, number: usize, end: End, calls: u32, back_at: Duration) {
+    /// Schedules a crash, if possible during a disk operation.
+    fn schedule_crash(&mut self, number: usize, end: CrashKind, calls: u32, back_at: Duration) {
         if self.is_down(number) {
             return;
         }
-        self.nodes[number - 1].directory.disk.end_after(end, calls);
-        let at_the_latest = self.elapsed() + END_WAITS;
-        self.mortality.insert(number, Mortality::Doomed { at_the_latest, back_at, then: Disk::Stays });
+        self.nodes[number - 1].directory.disk.crash_after(end, calls);
+        let deadline = self.elapsed() + CRASH_DEADLINE;
+        self.downtimes.insert(number, Downtime::Scheduled { deadline, back_at, then: DiskOutcome::Intact });
     }
 
-    /// The node's disk stands still, and the node ends soon.
+    /// Hangs the node's disk and schedules a crash.
     fn hang(&mut self, number: usize, back_at: Duration) {
         if self.is_down(number) {
             return;
         }
         self.nodes[number - 1].directory.disk.hang();
-        let at_the_latest = self.elapsed() + HANGS_FOR;
-        self.mortality.insert(number, Mortality::Doomed { at_the_latest, back_at, then: Disk::Stays });
+        let deadline = self.elapsed() + HANGS_FOR;
+        self.downtimes.insert(number, Downtime::Scheduled { deadline, back_at, then: DiskOutcome::Intact });
     }
 
-    /// The node ends, and this becomes of its disk.
-    fn fail_disk(&mut self, number: usize, what: Disk, back_at: Duration) {
-        self.doom(number, End::PowerCut, 0, back_at);
-        if let Some(Mortality::Doomed { then, .. }) = self.mortality.get_mut(&number) {
+    /// Schedules a power cut that also loses or corrupts the disk.
+    fn fail_disk(&mut self, number: usize, what: DiskOutcome, back_at: Duration) {
+        self.schedule_crash(number, CrashKind::PowerCut, 0, back_at);
+        if let Some(Downtime::Scheduled { then, .. }) = self.downtimes.get_mut(&number) {
             *then = what;
         }
     }
 
-    /// Whether the node does not run, or is about to end.
+    /// Whether the node is not running or is about to crash.
     fn is_down(&self, number: usize) -> bool {
-        number > self.begun || self.mortality.contains_key(&number)
+        number > self.begun || self.downtimes.contains_key(&number)
     }
 
-    /// Nodes that the cluster has let go end for good.
-    fn stop_those_that_left(&mut self) {
+    /// Permanently stops the nodes that the cluster has removed.
+    fn stop_removed_nodes(&mut self) {
         for number in self.leaving.clone() {
-            let is_gone = matches!(self.mortality.get(&number), Some(Mortality::Gone));
-            if !is_gone && self.has_let_go(number) {
+            let is_gone = matches!(self.downtimes.get(&number), Some(Downtime::Gone));
+            if !is_gone && self.has_removed(number) {
                 tracing::info!(node = number, "has left the cluster");
                 let node = &self.nodes[number - 1];
                 *node.serving.lock() = None;
                 self.sim.crash(host(number));
-                self.mortality.insert(number, Mortality::Gone);
+                self.downtimes.insert(number, Downtime::Gone);
             }
         }
     }
 
-    /// Nodes that find their log damaged get empty directories.
-    fn replace_damaged(&mut self) {
+    /// Gives an empty directory to each node that found its log corrupt.
+    fn replace_corrupt_disks(&mut self) {
         let back_at = self.elapsed() + REPLACED_AFTER;
-        for node in self.nodes.iter().filter(|node| std::mem::take(&mut node.trouble.lock().refuses)) {
-            tracing::info!(node = node.number, "is given an empty directory");
+        for node in self.nodes.iter().filter(|node| std::mem::take(&mut node.faults.lock().cannot_start)) {
+            tracing::info!(node = node.number, "gets an empty directory");
             self.sim.crash(host(node.number));
             node.directory.lose();
-            self.mortality.insert(node.number, Mortality::Down { back_at });
+            self.downtimes.insert(node.number, Downtime::Down { back_at });
         }
     }
 
-    fn let_nodes_end_and_come_back(&mut self) {
+    fn crash_and_restart_nodes(&mut self) {
         let now = self.elapsed();
-        for (number, mortality) in self.mortality.clone() {
+        for (number, downtime) in self.downtimes.clone() {
             let node = &self.nodes[number - 1];
-            match mortality {
-                Mortality::Doomed { at_the_latest, back_at, then } => {
-                    let in_call = node.directory.disk.is_lost_to_its_node();
-                    if in_call || at_the_latest <= now {
-                        tracing::info!(node = number, in_call, disk = ?then, "ends");
+            match downtime {
+                Downtime::Scheduled { deadline, back_at, then } => {
+                    let in_call = node.directory.disk.is_failed();
+                    if in_call || deadline <= now {
+                        tracing::info!(node = number, in_call, disk = ?then, "crashes");
                         *node.serving.lock() = None;
                         self.sim.crash(host(number));
                         match then {
-                            Disk::Stays => {}
-                            Disk::IsLost => node.directory.lose(),
-                            Disk::IsDamaged => node.directory.disk.damage_log(),
+                            DiskOutcome::Intact => {}
+                            DiskOutcome::Lost => node.directory.lose(),
+                            DiskOutcome::Corrupted => node.directory.disk.corrupt_log(),
                         }
-                        self.mortality.insert(number, Mortality::Down { back_at });
+                        self.downtimes.insert(number, Downtime::Down { back_at });
                     }
                 }
-                Mortality::Down { back_at } if back_at <= now => {
-                    self.mortality.remove(&number);
-                    // A node cannot tell that its clock was off before it began. The others overrule one such
-                    // clock; two may be most of those that say what expires.
+                Downtime::Down { back_at } if back_at <= now => {
+                    self.downtimes.remove(&number);
+                    // A node cannot detect that its clock was already wrong at startup. The cluster outvotes one such
+                    // clock, but two could be a majority of those that decide retention.
                     let mut others = self.nodes.iter().filter(|other| other.number != number);
                     if node.has_far_clock() && others.any(SimulatedNode::has_far_clock) {
-                        node.trouble.lock().wall_ms = 0;
+                        node.faults.lock().wall_ms = 0;
                     }
                     self.sim.bounce(host(number));
                 }
-                Mortality::Down { .. } | Mortality::Gone => {}
+                Downtime::Down { .. } | Downtime::Gone => {}
             }
         }
     }
@@ -416,7 +416,7 @@ fn simulation(plan: &Plan) -> Sim<'static> {
     builder.build()
 }
 
-/// Lets a node begin to run.
+/// Starts a node on its host.
 fn run_on(sim: &mut Sim<'static>, node: &SimulatedNode) {
     let of_host = node.clone();
     sim.host(host(node.number), move || {
@@ -431,8 +431,8 @@ fn node(number: usize, plan: &Arc<Plan>) -> SimulatedNode {
         number,
         plan: Arc::clone(plan),
         directory: Directory::new(disk),
-        door: Door::new(number),
+        port: ClientPort::new(number),
         serving: Arc::default(),
-        trouble: Arc::default(),
+        faults: Arc::default(),
     }
 }

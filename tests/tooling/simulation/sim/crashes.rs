@@ -1,7 +1,7 @@
-//! A crash of each role at each step of a reshard (docs/internals/adr/0010-resharding.md): a run goes through all steps with one
-//! role, reshard after reshard, while clients write and read.
+//! Crashes one role at each step of successive reshards, while clients write and read
+//! (docs/internals/adr/0010-resharding.md).
 //!
-//! A node ends between two ticks: what led to the step has happened, and what follows it takes several ticks.
+//! A node crashes between two ticks. By then the step has been reached, and the next one is several ticks away.
 
 use crate::client::stream_name;
 use crate::cluster::Cluster;
@@ -14,56 +14,55 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A node that crashes is away for so long: others take over first.
+/// How long a crashed node stays down: long enough for others to take over.
 const DOWN_FOR: Duration = Duration::from_secs(2);
-/// Reshards come all the time, and one of them to each step.
-const COMES_WITHIN: Duration = Duration::from_secs(30);
-/// A node that has no other role in the reshard is waited for so long; then any will do.
-const ALONE_WITHIN: Duration = Duration::from_secs(3);
-/// Before a controller would give up the preparation.
-const CARRIED_OUT_WITHIN: Duration = Duration::from_secs(20);
+/// Reshards run continuously, so one reaches each step within this time.
+const STEP_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long to wait for a node that has only the wanted role in a reshard. After that, any node with it will do.
+const SINGLE_ROLE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Shorter than the time after which the controller aborts a preparation.
+const COMPLETION_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Who has a part in a reshard.
+/// A role in a reshard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// Carries it out, beside the leader of the catalog.
+    /// Drives the reshard. It runs on the catalog's leader.
     Controller,
     /// Leads the group of a parent.
     ParentLeader,
     /// Leads the group of a child.
     ChildLeader,
-    /// Was asked for it by a client.
+    /// Received the client's request.
     Gateway,
 }
 
 impl Role {
-    /// All of them.
     pub const ALL: [Role; 4] = [Role::Controller, Role::ParentLeader, Role::ChildLeader, Role::Gateway];
 }
 
-/// How far a reshard is.
+/// The steps of a reshard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
-    /// The catalog has it. Not every child is in its group.
+    /// The catalog has recorded it, but not every child exists in its group.
     Recorded,
-    /// Every child is in its group.
-    ChildrenMade,
-    /// The catalog has it that parents may be sealed. Not all of them are.
+    /// Every child exists in its group.
+    ChildrenCreated,
+    /// The catalog allows sealing, but not every parent is sealed.
     Sealing,
     /// Every parent is sealed.
     ParentsSealed,
-    /// The catalog has the parents closed and the children open.
+    /// The catalog has closed the parents and opened the children.
     Committed,
 }
 
 impl Step {
-    const ALL: [Step; 5] = [Step::Recorded, Step::ChildrenMade, Step::Sealing, Step::ParentsSealed, Step::Committed];
+    const ALL: [Step; 5] = [Step::Recorded, Step::ChildrenCreated, Step::Sealing, Step::ParentsSealed, Step::Committed];
 }
 
-/// Lets the node that has `role` crash at each step.
+/// Crashes the node that has `role`, once at each step.
 ///
 /// # Errors
-/// A reshard was not carried out, or a promise was broken; says at which step.
+/// A reshard did not complete or an invariant was violated. The error names the step.
 pub fn crash_at_each_step(cluster: &mut Cluster, role: Role) -> anyhow::Result<()> {
     for step in Step::ALL {
         crash_at(cluster, role, step).with_context(|| format!("{role:?} crashed at the step {step:?} of a reshard"))?;
@@ -75,26 +74,26 @@ fn crash_at(cluster: &mut Cluster, role: Role, step: Step) -> anyhow::Result<()>
     let (round, number) = reach(cluster, role, step)?;
     tracing::info!(node = number, ?role, ?step, round = ?round.id, "crashes");
     cluster.crash(number, DOWN_FOR);
-    until(cluster, "the reshard is carried out", CARRIED_OUT_WITHIN, |cluster| cluster.has_carried_out(&round))?;
-    until(cluster, "the node serves again", CARRIED_OUT_WITHIN, |cluster| cluster.leaders().is_some())
+    until(cluster, "the reshard completes", COMPLETION_TIMEOUT, |cluster| cluster.has_completed(&round))?;
+    until(cluster, "the node serves again", COMPLETION_TIMEOUT, |cluster| cluster.leaders().is_some())
 }
 
-/// The next round that comes to `step`, at that moment, and the node that has `role` in it.
+/// Runs until a round reaches `step`. Returns the round and the node that has `role` in it.
 fn reach(cluster: &mut Cluster, role: Role, step: Step) -> anyhow::Result<(Arc<Round>, usize)> {
     let begun = cluster.elapsed();
     let mut before: Option<Arc<Round>> = None;
-    while cluster.elapsed() - begun <= COMES_WITHIN {
+    while cluster.elapsed() - begun <= STEP_TIMEOUT {
         cluster.step()?;
         let Some(map) = cluster.stream() else { continue };
         let now = map.round().cloned();
         let is_over = now.is_none();
-        // Of a round that has just been committed the catalog knows no more.
+        // The catalog drops a round when it commits, so use the one from the previous tick.
         let ended = std::mem::replace(&mut before, now.clone());
         let Some(round) = now.or(ended) else { continue };
         let node_with = |role: Role| cluster.node_with(role, &map, &round);
         let Some(number) = node_with(role) else { continue };
         let is_alone = Role::ALL.into_iter().filter(|other| node_with(*other) == Some(number)).count() == 1;
-        if !is_alone && cluster.elapsed() - begun < ALONE_WITHIN {
+        if !is_alone && cluster.elapsed() - begun < SINGLE_ROLE_TIMEOUT {
             continue;
         }
         let reached = if is_over { Step::Committed } else { cluster.step_of(&map, &round) };
@@ -102,16 +101,16 @@ fn reach(cluster: &mut Cluster, role: Role, step: Step) -> anyhow::Result<(Arc<R
             return Ok((round, number));
         }
     }
-    bail!("no reshard came to it within {COMES_WITHIN:?}\n{}", cluster.state())
+    bail!("no reshard reached it within {STEP_TIMEOUT:?}\n{}", cluster.state())
 }
 
-/// Nothing is left of reshards: every replica has the shards that the catalog names, sealed where they are closed, and
-/// no others.
+/// Checks that reshards left nothing behind. Every replica must have exactly the catalog's shards, with the closed ones
+/// sealed.
 ///
 /// # Errors
-/// Says what is left, and where; or a group is not led in time.
+/// There are leftovers, or the groups did not converge in time.
 pub fn check_nothing_is_left(cluster: &mut Cluster) -> anyhow::Result<()> {
-    until(cluster, "every group is led, and its replicas are alike", CARRIED_OUT_WITHIN, Cluster::has_converged)?;
+    until(cluster, "every group has converged", COMPLETION_TIMEOUT, Cluster::has_converged)?;
     let map = cluster.newest_map().context("no node serves")?;
     let stream = map.stream_named(AccountId::DEFAULT, &stream_name()).context("the stream is gone")?;
     ensure!(stream.round().is_none(), "a reshard is left: {:?}", stream.round());
@@ -123,7 +122,10 @@ pub fn check_nothing_is_left(cluster: &mut Cluster) -> anyhow::Result<()> {
             let stored = stored.map(|shard| (shard.epoch.shard, shard.state == ShardState::Open));
             let stored: BTreeMap<ShardId, bool> = stored.collect();
             let number = node.number;
-            ensure!(stored == named, "group {group} at node {number} has open shards {stored:?}, named are {named:?}");
+            ensure!(
+                stored == named,
+                "group {group} at node {number} has open shards {stored:?}, but the catalog has {named:?}"
+            );
         }
     }
     Ok(())
@@ -131,7 +133,7 @@ pub fn check_nothing_is_left(cluster: &mut Cluster) -> anyhow::Result<()> {
 
 impl Cluster {
     fn step_of(&self, map: &StreamMap, round: &Round) -> Step {
-        // By whichever replicas have applied it: the leader is the first.
+        // Look at all replicas. The leader applies a change first.
         let states = |shard: &Shard| -> Vec<ShardState> {
             let stored = self.nodes.iter().flat_map(|node| node.directory.shards(shard.group));
             stored.filter(|stored| stored.epoch == shard.epoch()).map(|stored| stored.state).collect()
@@ -142,27 +144,27 @@ impl Cluster {
         };
         match round.stage {
             RoundStage::Preparing if round.children.iter().any(|child| states(child).is_empty()) => Step::Recorded,
-            RoundStage::Preparing => Step::ChildrenMade,
+            RoundStage::Preparing => Step::ChildrenCreated,
             RoundStage::Sealing if round.parents().into_iter().all(is_sealed) => Step::ParentsSealed,
             RoundStage::Sealing => Step::Sealing,
         }
     }
 
-    /// The node that has a role in a round; none while one does not serve.
+    /// Returns the node that has `role` in `round`, or `None` while any node is down.
     fn node_with(&self, role: Role, map: &StreamMap, round: &Round) -> Option<usize> {
         let leaders = self.leaders()?;
         let group = match role {
             Role::Controller => GroupId::METADATA,
             Role::ParentLeader => map.shard(*round.parents().first()?)?.group,
             Role::ChildLeader => round.children.last()?.group,
-            Role::Gateway => return self.number_of(|serving| serving.asked.lock().contains(&round.request)),
+            Role::Gateway => return self.number_of(|serving| serving.reshard_requests.lock().contains(&round.request)),
         };
         let leader = *leaders.get(&group)?;
         self.number_of(|serving| serving.node == leader)
     }
 
-    /// Whether the parents are closed and the children took their place; they may have had children since.
-    fn has_carried_out(&self, round: &Round) -> bool {
+    /// Whether the parents are closed and the children exist. The children may have been resharded since.
+    fn has_completed(&self, round: &Round) -> bool {
         let Some(map) = self.stream() else { return false };
         let is_closed = |parent: ShardId| map.shard(parent).is_some_and(|shard| !shard.is_open());
         round.children.iter().all(|child| map.shard(child.id).is_some()) && round.parents().into_iter().all(is_closed)

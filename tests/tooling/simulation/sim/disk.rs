@@ -1,7 +1,8 @@
-//! turmoil's simulated disk behind the log's file system trait, which goes dark between any two calls: the
-//! power is cut, which loses what is not synced and tears what was being written, or the process dies,
-//! which loses nothing that was written. It may be full, a sync may fail, and what the log wrote may be
-//! damaged when it is opened next.
+//! The log's file system, on turmoil's simulated disk.
+//!
+//! The node can crash at any operation. A power cut loses unsynced data and tears the write in progress. A process
+//! death loses nothing that was written. The disk can also be full, fail a sync, or corrupt the log before it is
+//! opened.
 
 use anabranch_runtime::fs::{File, Fs};
 use parking_lot::Mutex;
@@ -14,39 +15,39 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use turmoil::fs::shim::std::fs as disk;
 
-/// The log begins each batch at a page of its own.
+/// The log starts each batch on a page boundary.
 const PAGE_BYTES: usize = 4096;
 const SECTOR_BYTES: usize = 512;
 
-/// How a node ends.
+/// How a node crashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum End {
-    /// The page cache outlives it.
+pub enum CrashKind {
+    /// The page cache survives.
     ProcessDeath,
-    /// What was not synced may be lost, in part or as a whole.
+    /// Unsynced data may be partly or completely lost.
     PowerCut,
 }
 
-/// How syncs go.
+/// The state of an injected sync failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sync {
     Works,
     /// The next one fails.
     WillFail,
-    /// One has failed: what was to be synced may be lost, and the node has to end.
+    /// A sync has failed. Its data may be lost, and the node must exit.
     Failed,
 }
 
-/// Whether the log is as it was written.
+/// The state of injected log corruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Damage {
+enum Corruption {
     None,
-    /// It will not be when it is opened.
+    /// The log will be corrupted when it is next opened.
     Due,
     Done,
 }
 
-/// A batch in a segment of the log; docs/internals/formats/walog.md has its bytes.
+/// A batch in a log segment. See docs/internals/formats/walog.md.
 struct Batch {
     ordinal: u64,
     segment: PathBuf,
@@ -54,22 +55,22 @@ struct Batch {
     bytes: usize,
 }
 
-/// The disk of one node, over all its lives. Clones are the same disk.
+/// One node's disk, which survives restarts. Clones share it.
 #[derive(Clone)]
 pub struct SimulatedDisk(Arc<Mutex<State>>);
 
 struct State {
     rng: StdRng,
-    /// How the present life ends, and after how many more calls that change something.
-    ends: Option<(End, u32)>,
-    /// Every call fails from now on.
-    dark: bool,
-    /// No file grows.
+    /// The scheduled crash, and the number of modifying operations before it.
+    ends: Option<(CrashKind, u32)>,
+    /// The crash has happened, so every operation fails.
+    crashed: bool,
+    /// Files cannot grow.
     full: bool,
-    /// Nothing is written.
+    /// Writes do not complete.
     hangs: bool,
     sync: Sync,
-    damage: Damage,
+    corruption: Corruption,
     /// Directories that hold files.
     dirs: Vec<PathBuf>,
 }
@@ -80,92 +81,92 @@ impl SimulatedDisk {
         SimulatedDisk(Arc::new(Mutex::new(State {
             rng,
             ends: None,
-            dark: false,
+            crashed: false,
             full: false,
             hangs: false,
             sync: Sync::Works,
-            damage: Damage::None,
+            corruption: Corruption::None,
             dirs: Vec::new(),
         })))
     }
 
-    /// The present life ends after so many more calls that change something.
-    pub fn end_after(&self, end: End, calls: u32) {
+    /// Schedules a crash after `calls` more modifying operations.
+    pub fn crash_after(&self, end: CrashKind, calls: u32) {
         self.0.lock().ends = Some((end, calls));
     }
 
-    /// Whether the end has come.
-    pub fn is_dark(&self) -> bool {
-        self.0.lock().dark
+    /// Whether the scheduled crash has happened.
+    pub fn has_crashed(&self) -> bool {
+        self.0.lock().crashed
     }
 
-    /// Whether the node can do nothing but end: its power is gone, or a sync has failed.
-    pub fn is_lost_to_its_node(&self) -> bool {
+    /// Whether the node must exit, because it crashed or a sync failed.
+    pub fn is_failed(&self) -> bool {
         let state = self.0.lock();
-        state.dark || state.sync == Sync::Failed
+        state.crashed || state.sync == Sync::Failed
     }
 
-    /// The next sync fails.
+    /// Makes the next sync fail.
     pub fn fail_next_sync(&self) {
         self.0.lock().sync = Sync::WillFail;
     }
 
-    /// No file grows, or files do again.
+    /// Sets whether files are prevented from growing.
     pub fn set_full(&self, full: bool) {
         self.0.lock().full = full;
     }
 
-    /// Nothing is written for the rest of the present life.
+    /// Blocks writes until the node restarts.
     pub fn hang(&self) {
         self.0.lock().hangs = true;
     }
 
-    /// Whether nothing is written: who writes has to wait.
+    /// Whether writers have to wait.
     pub fn hangs(&self) -> bool {
         self.0.lock().hangs
     }
 
-    /// What the log wrote is damaged when it is opened next.
-    pub fn damage_log(&self) {
-        self.0.lock().damage = Damage::Due;
+    /// Corrupts the log when it is next opened.
+    pub fn corrupt_log(&self) {
+        self.0.lock().corruption = Corruption::Due;
     }
 
-    /// Another disk is in its place.
+    /// Replaces the disk, which cancels any corruption.
     pub fn replace(&self) {
-        self.0.lock().damage = Damage::None;
+        self.0.lock().corruption = Corruption::None;
     }
 
-    /// Whether something was damaged that the log in `dir` has written; it is damaged now if that was due.
+    /// Applies any pending corruption to the log in `dir`, and returns whether that log is corrupt.
     ///
-    /// Its last batch is spared: damage there looks like a write that the power cut.
+    /// The last batch is spared, because corruption there looks like a torn write.
     ///
     /// # Errors
-    /// The disk fails.
-    pub fn is_damaged(&self, dir: &Path) -> io::Result<bool> {
+    /// An I/O error.
+    pub fn is_corrupt(&self, dir: &Path) -> io::Result<bool> {
         let mut state = self.0.lock();
-        if state.damage == Damage::Due && state.dirs.iter().any(|known| known == dir) {
+        if state.corruption == Corruption::Due && state.dirs.iter().any(|known| known == dir) {
             let batches = batches(dir)?;
             let last = batches.iter().map(|batch| batch.ordinal).max().unwrap_or_default();
             let proven: Vec<Batch> = batches.into_iter().filter(|batch| batch.ordinal < last).collect();
-            state.damage = Damage::None;
+            state.corruption = Corruption::None;
             if !proven.is_empty() {
                 let nth = state.rng.random_range(0..proven.len());
-                state.damage_batch(&proven[nth])?;
-                state.damage = Damage::Done;
+                state.corrupt_batch(&proven[nth])?;
+                state.corruption = Corruption::Done;
             }
         }
-        Ok(state.damage == Damage::Done)
+        Ok(state.corruption == Corruption::Done)
     }
 
-    /// A new life begins, on what is left.
-    pub fn begin_life(&self) {
+    /// Resets the disk's state for a restart. The files remain.
+    pub fn restart(&self) {
         let mut state = self.0.lock();
-        (state.ends, state.dark, state.hangs, state.sync) = (None, false, false, Sync::Works);
+        (state.ends, state.crashed, state.hangs, state.sync) = (None, false, false, Sync::Works);
     }
 }
 
-fn the_end() -> io::Error {
-    io::Error::other("simulated: the end")
+fn crashed() -> io::Error {
+    io::Error::other("simulated crash")
 }
 
 fn is_full() -> io::Error {
@@ -173,17 +174,17 @@ fn is_full() -> io::Error {
 }
 
 impl State {
-    /// How the life ends during this call, if it does.
+    /// Counts an operation and returns the crash if it is due now.
     ///
     /// # Errors
-    /// It has ended before.
-    fn ends_now(&mut self) -> io::Result<Option<End>> {
-        if self.dark {
-            return Err(the_end());
+    /// The node has already crashed.
+    fn crash_if_due(&mut self) -> io::Result<Option<CrashKind>> {
+        if self.crashed {
+            return Err(crashed());
         }
         match &mut self.ends {
             Some((end, 0)) => {
-                self.dark = true;
+                self.crashed = true;
                 Ok(Some(*end))
             }
             Some((_, left)) => {
@@ -194,8 +195,8 @@ impl State {
         }
     }
 
-    /// A few bits of it change, or a page of it is zeros.
-    fn damage_batch(&mut self, batch: &Batch) -> io::Result<()> {
+    /// Flips a few bits of the batch, and sometimes zeroes a page.
+    fn corrupt_batch(&mut self, batch: &Batch) -> io::Result<()> {
         let file = disk::OpenOptions::new().read(true).write(true).open(&batch.segment)?;
         if self.rng.random_bool(0.3) {
             let page = self.rng.random_range(0..batch.bytes.div_ceil(PAGE_BYTES));
@@ -207,22 +208,22 @@ impl State {
             file.read_exact_at(&mut byte, at)?;
             file.write_all_at(&[byte[0] ^ (1 << self.rng.random_range(0..8))], at)?;
         }
-        tracing::info!(segment = %batch.segment.display(), ordinal = batch.ordinal, "a batch is damaged");
+        tracing::info!(segment = %batch.segment.display(), ordinal = batch.ordinal, "corrupted a batch");
         file.sync_all()
     }
 
-    /// A call that either happens or does not when it is the last one.
+    /// Runs an atomic operation. If the crash is due, it takes effect with probability 0.5.
     fn all_or_nothing(&mut self, call: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-        let Some(end) = self.ends_now()? else { return call() };
+        let Some(end) = self.crash_if_due()? else { return call() };
         if self.rng.random_bool(0.5) {
             call()?;
         }
         self.after_last_call(end)
     }
 
-    /// What the kernel had of a process that died comes to the disk later, whatever the disk does.
-    fn after_last_call(&self, end: End) -> io::Result<()> {
-        if end == End::ProcessDeath {
+    /// Completes a crash. After a process death the kernel still flushes the page cache.
+    fn after_last_call(&self, end: CrashKind) -> io::Result<()> {
+        if end == CrashKind::ProcessDeath {
             for dir in &self.dirs {
                 for entry in disk::read_dir(dir)?.collect::<io::Result<Vec<_>>>()? {
                     disk::File::open(entry.path())?.sync_all()?;
@@ -230,11 +231,11 @@ impl State {
                 disk::sync_dir(dir)?;
             }
         }
-        Err(the_end())
+        Err(crashed())
     }
 }
 
-/// Every batch that can be told from its first bytes, those of recycled segments too.
+/// Finds the batches by their magic bytes, including those in recycled segments.
 fn batches(dir: &Path) -> io::Result<Vec<Batch>> {
     let mut batches = Vec::new();
     for segment in disk::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()? {
@@ -260,8 +261,8 @@ impl Fs for SimulatedDisk {
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>> {
-        if self.is_dark() {
-            return Err(the_end());
+        if self.has_crashed() {
+            return Err(crashed());
         }
         let inner = disk::OpenOptions::new().read(true).write(true).open(path)?;
         Ok(Arc::new(SimulatedFile { inner, path: path.to_owned(), disk: self.clone() }))
@@ -272,7 +273,7 @@ impl Fs for SimulatedDisk {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        // turmoil would lay what is not synced of a removed file over the next one of that name.
+        // Otherwise turmoil would apply a removed file's unsynced writes to the next file with that name.
         let flush_and_remove = || disk::File::open(path)?.sync_data().and_then(|()| disk::remove_file(path));
         self.0.lock().all_or_nothing(flush_and_remove)
     }
@@ -317,8 +318,8 @@ impl fmt::Debug for SimulatedFile {
 
 impl File for SimulatedFile {
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<()> {
-        if self.disk.is_dark() {
-            return Err(the_end());
+        if self.disk.has_crashed() {
+            return Err(crashed());
         }
         self.inner.read_exact_at(buffer, position)
     }
@@ -328,15 +329,15 @@ impl File for SimulatedFile {
         if state.full && position + bytes.len() as u64 > self.inner.metadata()?.len() {
             return Err(is_full());
         }
-        let end = state.ends_now()?;
-        // A process that dies gets whole pages done. What a power cut hits is torn by turmoil.
+        let end = state.crash_if_due()?;
+        // A dying process completes whole pages. After a power cut, turmoil tears the write.
         let pages = bytes.len() / PAGE_BYTES;
-        let pages = if end == Some(End::ProcessDeath) { state.rng.random_range(0..=pages) } else { pages };
+        let pages = if end == Some(CrashKind::ProcessDeath) { state.rng.random_range(0..=pages) } else { pages };
         let (mut rest, mut at) = (&bytes[..(pages * PAGE_BYTES).min(bytes.len())], position);
         if end.is_none() {
             rest = bytes;
         }
-        // turmoil keeps or loses each write by itself, so pieces of one write may survive in any mix.
+        // turmoil keeps or drops each write independently, so any subset of these pieces may survive.
         while !rest.is_empty() {
             let sectors = state.rng.random_range(1..6);
             let piece = if end.is_none() { rest.len() } else { SECTOR_BYTES * sectors };
@@ -352,7 +353,7 @@ impl File for SimulatedFile {
         let mut state = self.disk.0.lock();
         if state.sync == Sync::WillFail {
             state.sync = Sync::Failed;
-            return Err(io::Error::other("simulated: a failed sync"));
+            return Err(io::Error::other("simulated sync failure"));
         }
         state.all_or_nothing(|| self.inner.sync_data())
     }
@@ -363,7 +364,7 @@ impl File for SimulatedFile {
         if state.full && bytes > from {
             return Err(is_full());
         }
-        // Not synced: the power may take the length back.
+        // Not synced, so a power cut may undo the growth.
         state.all_or_nothing(|| self.inner.write_all_at(&vec![0u8; bytes.saturating_sub(from) as usize], from))
     }
 

@@ -1,14 +1,13 @@
-//! Everything random in the process follows the seed.
+//! Makes all randomness in the process follow the seed.
 //!
-//! What is ours takes its randomness handed in (D12), and turmoil seeds tokio's. The rest asks the C
-//! library: the keys of hash maps, whose order decides which of two tasks is woken first, and the election
-//! timeouts of consensus. Here that call answers from a seeded generator, once and for all: libraries keep
-//! what they got in statics, so that only the first run of a process follows its seed.
+//! Our code has its randomness injected (D12), and turmoil seeds tokio. The rest calls the C library: hash map keys,
+//! whose order decides which task wakes first, and Raft election timeouts. This module serves those calls from a seeded
+//! generator. Libraries cache the results in statics, so only the first run in a process is reproducible.
 
 use rand_0_10::SeedableRng;
 use rand_0_10::rngs::StdRng;
 
-/// To be called once, before anything in the process is random.
-pub fn close(seed: u64) {
+/// Call once, before anything in the process uses randomness.
+pub fn seed(seed: u64) {
     mad_turmoil::rand::set_rng(StdRng::seed_from_u64(seed));
 }

@@ -1,94 +1,89 @@
-//! What goes wrong, and when.
+//! The kinds of faults, and their random schedule.
 
-use crate::disk::End;
+use crate::disk::CrashKind;
 use rand::Rng;
 use rand::rngs::StdRng;
 use std::time::Duration;
 
-/// Nothing goes wrong before this: what has just been made may be looked at for a while.
+/// The fault-free time at the start.
 const QUIET_FIRST: Duration = Duration::from_millis(500);
 
-/// One thing that goes wrong. Times count from the beginning of the faults.
+/// A scheduled fault. Times count from the start of the fault phase.
 #[derive(Debug, Clone)]
 pub struct Fault {
-    /// When it begins.
     pub from: Duration,
-    /// When it is over.
     pub to: Duration,
-    /// What it is.
     pub kind: Kind,
 }
 
-/// What can go wrong. Nodes count from 1.
+/// A kind of fault. Nodes are numbered from 1.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Kind {
-    /// A node ends, at the latest after so many changes of its disk, and comes back.
-    Crash { node: usize, end: End, calls: u32 },
-    /// All nodes end at once, and come back.
-    CrashAll { end: End },
-    /// All disks stand still until all nodes end at once, and come back: what they took meanwhile is on none of them.
+    /// A node crashes after at most `calls` disk operations, and restarts.
+    Crash { node: usize, end: CrashKind, calls: u32 },
+    /// All nodes crash at once, and restart.
+    CrashAll { end: CrashKind },
+    /// All disks hang, then all nodes crash and restart. Nothing accepted during the hang is on any disk.
     HangAll,
-    /// A node's next sync fails, for which it ends itself, and comes back.
+    /// A node's next sync fails, so it exits. It restarts.
     FailedSync { node: usize },
-    /// A node ends and its disk is gone: what comes back joins as a new node.
+    /// A node crashes and loses its disk. It rejoins as a new node.
     LostDisk { node: usize },
-    /// A node ends and bits of its log change: what comes back refuses to open it, and joins as a new node
-    /// once it is given an empty directory.
-    DamagedLog { node: usize },
-    /// These nodes hear nothing of the others, nor these of them.
+    /// A node crashes and its log is corrupted. It fails to start, gets an empty directory, and rejoins as a new node.
+    CorruptLog { node: usize },
+    /// These nodes are disconnected from the others in both directions.
     Partition { apart: Vec<usize> },
-    /// The nodes of two sides hear nothing of each other; one in the middle hears both.
+    /// Two sides are disconnected from each other, but one node reaches both.
     Bridge { sides: [Vec<usize>; 2] },
-    /// What the first node says does not reach the second one.
+    /// Messages are dropped in one direction.
     OneWay { from: usize, to: usize },
-    /// Nothing of a node moves: its disk and its messages stand still, and go on where they were.
+    /// A node's disk and messages are paused, and later resume.
     Pause { node: usize },
-    /// Clients and a node hear nothing of each other, or only the clients do not hear the node.
-    CutOff { node: usize, only_answers: bool },
-    /// Messages between two nodes take so much longer.
+    /// A node is disconnected from the clients, or only its responses are dropped.
+    CutOff { node: usize, only_responses: bool },
+    /// Messages between two nodes have this latency.
     Slow { one: usize, other: usize, latency: Duration },
-    /// Each write of a node takes so much longer.
+    /// Each disk write of a node has this extra latency.
     SlowDisk { node: usize, latency: Duration },
-    /// A node's log is written no more, without an error, and all else of it goes on.
+    /// A node's log writes block without an error. The rest of the node keeps running.
     HungDisk { node: usize },
-    /// No file of a node grows.
+    /// A node's files cannot grow.
     FullDisk { node: usize },
-    /// A node's wall clock jumps, and stays where it is.
+    /// A node's wall clock jumps permanently.
     ClockJump { node: usize, by_ms: i64 },
-    /// A new node joins, and stays.
+    /// A new node joins permanently.
     Join { node: usize },
-    /// An operator decommissions a node, which is stopped when the cluster has let it go.
+    /// An operator decommissions a node, and stops it once the cluster has removed it.
     Decommission { node: usize },
-    /// An operator drains a node, and takes it back.
+    /// An operator drains a node and later undrains it.
     Drain { node: usize },
 }
 
 impl Fault {
-    /// What goes wrong within `span`: a row of ends, beside it one of the network's faults, and one of what
-    /// befalls single nodes.
+    /// Draws the faults for `span` as overlapping sequences: crashes, network faults, and disk or clock faults.
     pub fn draw_all(rng: &mut StdRng, nodes: usize, span: Duration) -> Vec<Fault> {
-        let mut all = Fault::draw_row(rng, span, |rng| of_process(rng, nodes));
-        // Not both: a group that is made when a node joins has a single copy for a moment.
+        let mut all = Fault::draw_sequence(rng, span, |rng| of_process(rng, nodes));
+        // Not both: a group that is created when a node joins briefly has a single replica.
         match rng.random_range(0..10) {
             0..4 => fail_a_disk(rng, nodes, &mut all),
             4..8 => all.extend(of_membership(rng, nodes, span, 0)),
             _ => {}
         }
-        all.extend(Fault::draw_row(rng, span, |rng| of_network(rng, nodes)));
+        all.extend(Fault::draw_sequence(rng, span, |rng| of_network(rng, nodes)));
         if rng.random_bool(0.5) {
-            all.extend(Fault::draw_row(rng, span, |rng| of_node(rng, nodes)));
+            all.extend(Fault::draw_sequence(rng, span, |rng| of_node(rng, nodes)));
         }
         all.sort_by_key(|fault| fault.from);
         all
     }
 
-    /// `drawn`, but for what befalls disks and members: two nodes join while two others leave.
+    /// Replaces the disk losses and membership changes in `drawn`: two nodes join and two others leave.
     pub fn with_moves(rng: &mut StdRng, nodes: usize, span: Duration, mut drawn: Vec<Fault>) -> Vec<Fault> {
         drawn.retain(|fault| {
             let is_replaced = matches!(
                 fault.kind,
                 Kind::LostDisk { .. }
-                    | Kind::DamagedLog { .. }
+                    | Kind::CorruptLog { .. }
                     | Kind::Join { .. }
                     | Kind::Decommission { .. }
                     | Kind::Drain { .. }
@@ -100,8 +95,8 @@ impl Fault {
         drawn
     }
 
-    /// Faults of which one is over before the next begins.
-    fn draw_row(rng: &mut StdRng, span: Duration, draw: impl Fn(&mut StdRng) -> Kind) -> Vec<Fault> {
+    /// Draws a sequence of faults that do not overlap.
+    fn draw_sequence(rng: &mut StdRng, span: Duration, draw: impl Fn(&mut StdRng) -> Kind) -> Vec<Fault> {
         let mut row = Vec::new();
         let pause_max = rng.random_range(1_000..=10_000);
         let mut at = QUIET_FIRST;
@@ -117,8 +112,8 @@ impl Fault {
     }
 }
 
-fn end(rng: &mut StdRng) -> End {
-    if rng.random_bool(0.5) { End::ProcessDeath } else { End::PowerCut }
+fn end(rng: &mut StdRng) -> CrashKind {
+    if rng.random_bool(0.5) { CrashKind::ProcessDeath } else { CrashKind::PowerCut }
 }
 
 fn of_process(rng: &mut StdRng, nodes: usize) -> Kind {
@@ -131,17 +126,18 @@ fn of_process(rng: &mut StdRng, nodes: usize) -> Kind {
     }
 }
 
-/// One of the ends becomes that of a disk, one in a run: what is acknowledged is on two disks of three.
+/// Turns one crash into a disk failure. One per run is the limit, because an acknowledged record is on two of three
+/// disks.
 fn fail_a_disk(rng: &mut StdRng, nodes: usize, ends: &mut [Fault]) {
     if !ends.is_empty() {
         let nth = rng.random_range(0..ends.len());
         let node = rng.random_range(1..=nodes);
-        ends[nth].kind = if rng.random_bool(0.5) { Kind::LostDisk { node } } else { Kind::DamagedLog { node } };
+        ends[nth].kind = if rng.random_bool(0.5) { Kind::LostDisk { node } } else { Kind::CorruptLog { node } };
     }
 }
 
-/// One or two nodes join, as many may leave, and one may be drained for a while, whatever else goes on. At least
-/// `least` join and leave.
+/// Draws membership changes. One or two nodes join, up to as many leave, and one may be drained temporarily. At least
+/// `least` nodes join and leave.
 fn of_membership(rng: &mut StdRng, nodes: usize, span: Duration, least: usize) -> Vec<Fault> {
     let mut row = Vec::new();
     let moment = |rng: &mut StdRng| QUIET_FIRST + span.mul_f64(rng.random_range(0.0..0.9));
@@ -177,9 +173,9 @@ fn of_network(rng: &mut StdRng, nodes: usize) -> Kind {
         }
         1 => Kind::OneWay { from: one, to: other },
         2 => Kind::Pause { node: one },
-        4 => Kind::CutOff { node: one, only_answers: rng.random_bool(0.5) },
+        4 => Kind::CutOff { node: one, only_responses: rng.random_bool(0.5) },
         3 => {
-            // In a circle, the one in the middle left out.
+            // All nodes except the bridge, in circular order.
             let others: Vec<usize> = (0..nodes - 1).map(|step| (one + step) % nodes + 1).collect();
             let (left, right) = others.split_at(rng.random_range(1..others.len()));
             Kind::Bridge { sides: [left.to_vec(), right.to_vec()] }
@@ -194,7 +190,7 @@ fn of_node(rng: &mut StdRng, nodes: usize) -> Kind {
         0 => Kind::SlowDisk { node, latency: Duration::from_millis(rng.random_range(20..=400)) },
         1 => Kind::FullDisk { node },
         _ => {
-            // Now and then further than any record is kept.
+            // Sometimes jump further than the retention period.
             let span_ms = if rng.random_bool(0.2) { 30 * 3_600_000 } else { 7_200_000 };
             Kind::ClockJump { node, by_ms: rng.random_range(-span_ms / 10..=span_ms) }
         }

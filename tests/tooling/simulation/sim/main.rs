@@ -1,27 +1,28 @@
-//! Whole clusters in one thread, under simulated time, disks and networks.
+//! A deterministic simulator: it runs a whole cluster on one thread, with simulated time, disks and network.
 //!
-//! A seed draws the cluster, its clients and what befalls it, and decides everything that happens: the
-//! same seed gives the same run, byte for byte. One process runs one seed (`entropy.rs` says why).
-//! `cargo xtask sim` runs many.
-#![allow(clippy::disallowed_methods, reason = "the simulated clock, randomness and tasks are made here")]
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command speaks to its terminal")]
+//! A seed determines the cluster, its clients, the faults and every scheduling decision. The same seed gives the same
+//! run, byte for byte. A process runs one seed (see `entropy.rs`), and `cargo xtask sim` runs many. The API frontends
+//! and RocksDB are not simulated.
+//!
+//! Start reading at `plan.rs` for what a seed draws, and at `run.rs` for the phases of a run.
+#![allow(clippy::disallowed_methods, reason = "this crate provides the simulated clock, randomness and tasks")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command-line program")]
 
 mod args;
 mod client;
+mod client_port;
 mod cluster;
 mod crashes;
+mod directory;
 mod disk;
-mod door;
 mod entropy;
 mod faults;
 mod history;
-mod look;
 mod network;
 mod node;
+mod observe;
 mod operator;
 mod outage;
-mod owner;
-mod parts;
 mod phases;
 mod plan;
 mod processes;
@@ -29,6 +30,7 @@ mod reader;
 mod replicas;
 mod resharder;
 mod run;
+mod settings;
 mod subscriber;
 mod trace;
 
@@ -57,9 +59,9 @@ fn main() -> ExitCode {
     }
 }
 
-/// Whether the run came to a good end.
+/// Runs one seed and returns whether it passed.
 fn simulate(one: &OneRun) -> anyhow::Result<bool> {
-    entropy::close(one.seed);
+    entropy::seed(one.seed);
     one.planted.into_iter().for_each(anabranch_runtime::planted::plant);
     let mut plan = Plan::draw(one.seed);
     if one.no_faults {
@@ -77,9 +79,9 @@ fn simulate(one: &OneRun) -> anyhow::Result<bool> {
     }
     let panicked = note_panics();
     let (trace, history) = (trace::install(file(one.trace.as_deref())?), file(one.history.as_deref())?);
-    // Paths below it are the same in every run.
-    let room = tempfile::tempdir().context("make a directory for the run")?;
-    std::env::set_current_dir(room.path()).context("go to the directory of the run")?;
+    // Relative paths are the same in every run.
+    let scratch = tempfile::tempdir().context("create a directory for the run")?;
+    std::env::set_current_dir(scratch.path()).context("enter the directory of the run")?;
     let ended = run::run(plan, &trace, history);
     trace.flush();
     let panic = panicked.lock().take();
@@ -96,8 +98,8 @@ fn simulate(one: &OneRun) -> anyhow::Result<bool> {
     }
 }
 
-/// Keeps the first panic of the run. A task that panics ends alone, as on a node, and its client would take it for
-/// an answer that was lost.
+/// Captures the run's first panic. A panic ends only its task, as on a real node, so clients would see just a lost
+/// response.
 fn note_panics() -> Arc<Mutex<Option<String>>> {
     let first = Arc::new(Mutex::new(None));
     let (noted, print) = (Arc::clone(&first), std::panic::take_hook());
@@ -110,6 +112,6 @@ fn note_panics() -> Arc<Mutex<Option<String>>> {
 
 fn file(path: Option<&str>) -> anyhow::Result<Option<Box<dyn Write + Send>>> {
     let Some(path) = path else { return Ok(None) };
-    let file = File::create(path).with_context(|| format!("make {path}"))?;
+    let file = File::create(path).with_context(|| format!("create {path}"))?;
     Ok(Some(Box::new(BufWriter::new(file))))
 }

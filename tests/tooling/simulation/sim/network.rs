@@ -1,4 +1,4 @@
-//! Connections between simulated nodes, as the peer wire wants them.
+//! Implements the peer transport on turmoil's network.
 
 use anabranch_cluster::{PeerListener, PeerNetwork, PeerStream};
 use futures::FutureExt;
@@ -7,10 +7,10 @@ use std::io;
 use std::net::SocketAddr;
 use turmoil::net::{TcpListener, TcpStream};
 
-/// The port at which nodes listen for each other.
+/// The port for other nodes.
 pub const PEER_PORT: u16 = 4600;
 
-/// The port at which they listen for clients.
+/// The port for clients.
 pub const CLIENT_PORT: u16 = 4567;
 
 /// The host of all clients.
@@ -21,7 +21,7 @@ pub fn host(node: usize) -> String {
     format!("node-{node}")
 }
 
-/// Where a node listens for the others.
+/// The peer address of a node.
 pub fn peer_address(node: usize) -> String {
     format!("{}:{PEER_PORT}", host(node))
 }
@@ -33,7 +33,7 @@ pub struct SimulatedNetwork;
 impl PeerNetwork for SimulatedNetwork {
     fn resolve(&self, address: String) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
         async move {
-            let unknown = || io::Error::new(io::ErrorKind::NotFound, format!("{address} is no host and port"));
+            let unknown = || io::Error::new(io::ErrorKind::NotFound, format!("{address} is not HOST:PORT"));
             let (host, port) = address.split_once(':').ok_or_else(unknown)?;
             let port = port.parse().map_err(|_| unknown())?;
             Ok(vec![SocketAddr::new(turmoil::lookup(host), port)])

@@ -1,10 +1,10 @@
-//! One life of a node: its roles put together as the server does, on a simulated world.
+//! A simulated node. It wires its roles together as the server does.
 //!
-//! No protocols: clients call the gateway. No configuration, no pages, no watch over a disk that fills up.
+//! Clients call the gateway directly. There are no API frontends, configuration, health endpoints or disk space watch.
 
-use crate::door::Door;
+use crate::client_port::ClientPort;
+use crate::directory::{Directory, Identity, NodeFiles};
 use crate::network::{CLIENT_PORT, PEER_PORT, SimulatedListener, SimulatedNetwork, host, peer_address};
-use crate::parts::{Directory, Identity, NodeFiles};
 use crate::plan::{Plan, START};
 use anabranch_catalog::{FEATURE_LEVEL, NodeAddresses, UpdateNode, Zone};
 use anabranch_cluster::{
@@ -30,85 +30,85 @@ use std::sync::Arc;
 use std::time::Duration;
 use turmoil::net::TcpListener;
 
-/// Data groups that the first node makes; more come with the nodes.
+/// The data groups at bootstrap. More are created as nodes join.
 const FIRST_GROUPS: u32 = 1;
 const SEGMENT_BYTES: u64 = 256 << 10;
-const JOIN_PATIENCE: Duration = Duration::from_secs(10);
-const READY_PATIENCE: Duration = Duration::from_secs(60);
-/// The master keys of encrypted streams, in the directory of the run.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The master key file, in the run's directory.
 pub const KEY_FILE: &str = "keys";
 const SUBSCRIPTION_DURATION: Duration = Duration::from_secs(2);
-/// How long records are kept at least.
+/// The minimum retention period.
 const RETENTION: Duration = Duration::from_secs(24 * 3600);
-/// A wall clock that jumps is noticed within this.
-const CLOCK_LOOKED_AT_EVERY: Duration = Duration::from_millis(20);
-/// What the broker says of a node that is no member.
+/// How often a scheduled clock jump is checked for.
+const CLOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Part of the error that a removed node gets.
 const NOT_A_MEMBER: &str = "the cluster does not take this node";
-/// A disk that has had nothing to do for so long is given what waits for that.
+/// After this long without writes, the log does its idle work.
 const DISK_IDLE_AFTER: Duration = Duration::from_millis(50);
 
-/// A node over all its lives. Clones are the same node.
+/// A node across its restarts. Clones share it.
 #[derive(Clone)]
 pub struct SimulatedNode {
-    /// Counts from 1. The catalog numbers nodes in the order in which they join.
+    /// Counts from 1. The node ID may differ, because the catalog assigns IDs in join order.
     pub number: usize,
     pub plan: Arc<Plan>,
     pub directory: Directory,
-    pub door: Door,
-    /// What the present life serves with.
+    pub port: ClientPort,
+    /// The components of the running process, if it is serving.
     pub serving: Arc<Mutex<Option<Arc<Serving>>>>,
-    pub trouble: Arc<Mutex<Trouble>>,
+    pub faults: Arc<Mutex<NodeFaults>>,
 }
 
-/// What befalls a node beside its end.
+/// The faults of a node other than crashes.
 #[derive(Debug, Default)]
-pub struct Trouble {
-    /// The disk stands still.
+pub struct NodeFaults {
+    /// Log writes are paused.
     pub is_paused: bool,
-    /// Each write takes so much longer.
+    /// The extra latency of each write.
     pub disk_latency: Duration,
-    /// The node has found its log damaged and does not start.
-    pub refuses: bool,
-    /// The node is to leave the cluster.
+    /// The node found its log corrupt and cannot start.
+    pub cannot_start: bool,
+    /// The node is being decommissioned.
     pub leaves: bool,
-    /// How far the wall clock is from where it began, in milliseconds.
+    /// The sum of the wall clock's jumps.
     pub wall_ms: i64,
 }
 
-/// A node that serves.
+/// The components of a serving node.
 pub struct Serving {
     pub env: Env,
     pub node: NodeId,
     pub gateway: Gateway,
     pub metadata: Metadata,
-    /// The catalog, wherever it is led.
+    /// Routes to the catalog's leader.
     pub catalog: MetadataRouter,
     pub storage: Arc<Storage>,
-    /// Calls by which clients asked it to split or merge.
-    pub asked: Mutex<BTreeSet<RequestId>>,
+    /// The split and merge requests that this node received.
+    pub reshard_requests: Mutex<BTreeSet<RequestId>>,
 }
 
 impl SimulatedNode {
-    /// Runs until the process ends: by a failure of its own, or cut short by the simulation.
+    /// Runs one process of the node, until it fails or the simulator crashes it.
     ///
     /// # Errors
-    /// Why it cannot go on. A disk that has failed is no reason: the simulation ends the life.
+    /// An unexpected failure. After an injected disk failure it waits for the simulator to crash it.
     pub async fn live(self) -> anyhow::Result<()> {
-        let life = self.directory.begin_life();
-        tracing::info!(node = self.number, life, "a process begins");
+        let life = self.directory.restart();
+        tracing::info!(node = self.number, life, "process starts");
         let (env, clock) = self.world(life);
-        self.keep_time(clock, &env);
+        self.apply_clock_jumps(clock, &env);
         let ended = tokio::select! {
             started = self.start(&env) => match started {
-                Ok((listener, serving)) => self.door.clone().serve(listener, serving).await.map_err(Into::into),
+                Ok((listener, serving)) => self.port.clone().serve(listener, serving).await.map_err(Into::into),
                 Err(error) => Err(error),
             },
             failure = env.tasks.failure() => Err(failure.into()),
         };
-        // One that comes back after the cluster has let it go is told so.
-        let is_let_go = |error: &anyhow::Error| self.trouble.lock().leaves && error.to_string().contains(NOT_A_MEMBER);
-        let is_expected = ended.as_ref().is_err_and(is_let_go) || self.trouble.lock().refuses;
-        if self.directory.disk.is_lost_to_its_node() || is_expected {
+        // A removed node that restarts is rejected by the cluster.
+        let is_removed = |error: &anyhow::Error| self.faults.lock().leaves && error.to_string().contains(NOT_A_MEMBER);
+        let is_expected = ended.as_ref().is_err_and(is_removed) || self.faults.lock().cannot_start;
+        if self.directory.disk.is_failed() || is_expected {
             std::future::pending::<()>().await;
         }
         ended
@@ -122,25 +122,25 @@ impl SimulatedNode {
         (env.with_fs(Arc::new(self.directory.disk.clone())), clock)
     }
 
-    /// What the wall clock shows, of which a process knows no more than this.
+    /// The time on this node's wall clock.
     fn wall(&self) -> Timestamp {
         let ahead = self.plan.wall_ahead[self.number - 1];
         let steady = START.plus(turmoil::sim_elapsed().unwrap_or_default() + ahead);
-        Timestamp::from_millis(steady.as_millis().saturating_add_signed(self.trouble.lock().wall_ms))
+        Timestamp::from_millis(steady.as_millis().saturating_add_signed(self.faults.lock().wall_ms))
     }
 
-    /// Whether the wall clock is so far off that records would expire by it.
+    /// Whether the wall clock is so far off that it would expire records.
     pub fn has_far_clock(&self) -> bool {
-        self.trouble.lock().wall_ms.unsigned_abs() > RETENTION.as_millis() as u64 / 2
+        self.faults.lock().wall_ms.unsigned_abs() > RETENTION.as_millis() as u64 / 2
     }
 
-    /// Lets the wall clock jump when it is to.
-    fn keep_time(&self, clock: Arc<SimulatedClock>, env: &Env) {
-        let (node, of_task, mut known_ms) = (self.clone(), env.clone(), self.trouble.lock().wall_ms);
+    /// Applies injected clock jumps.
+    fn apply_clock_jumps(&self, clock: Arc<SimulatedClock>, env: &Env) {
+        let (node, task_env, mut known_ms) = (self.clone(), env.clone(), self.faults.lock().wall_ms);
         env.tasks.spawn("wall clock", OnFailure::ShutDown, async move {
-            while !of_task.tasks.stopping().is_cancelled() {
-                of_task.sleep(CLOCK_LOOKED_AT_EVERY).await;
-                let wall_ms = node.trouble.lock().wall_ms;
+            while !task_env.tasks.stopping().is_cancelled() {
+                task_env.sleep(CLOCK_POLL_INTERVAL).await;
+                let wall_ms = node.faults.lock().wall_ms;
                 if wall_ms != known_ms {
                     known_ms = wall_ms;
                     clock.set_wall(node.wall());
@@ -151,12 +151,12 @@ impl SimulatedNode {
 
     async fn start(&self, env: &Env) -> anyhow::Result<(TcpListener, Arc<Serving>)> {
         let work = env.in_group("work");
-        let identity = self.enter(env).await?;
+        let identity = self.identity(env).await?;
         let log = self.open_log(env)?;
         let (store, home) = self.directory.store(GroupId::METADATA);
         let machine = CatalogMachine::open(store, Some(home))?;
         let view = machine.view();
-        let (links, served) = self.talk(&identity, view.clone(), env).await?;
+        let (links, served) = self.start_peers(&identity, view.clone(), env).await?;
         let options = self.group_options(&links, &work);
 
         let group = start_metadata_group(&identity, machine, &log, &options).await?;
@@ -196,7 +196,7 @@ impl SimulatedNode {
         metadata.start_controllers(&service).await;
         let gateway = Gateway::new(view, router, catalog, work.clone(), gateway_options(env));
         let (env, node, catalog) = (env.clone(), identity.node, router_of_catalog);
-        let serving = Serving { env, node, gateway, metadata, catalog, storage, asked: Mutex::default() };
+        let serving = Serving { env, node, gateway, metadata, catalog, storage, reshard_requests: Mutex::default() };
         let serving = Arc::new(serving);
         *self.serving.lock() = Some(Arc::clone(&serving));
         let listener = TcpListener::bind(("0.0.0.0", CLIENT_PORT)).await?;
@@ -204,8 +204,8 @@ impl SimulatedNode {
         Ok((listener, serving))
     }
 
-    /// Who the node is: the first one founds the cluster, the others ask to join.
-    async fn enter(&self, env: &Env) -> anyhow::Result<Identity> {
+    /// Returns the node's identity. Without one, the first node bootstraps the cluster and the others join it.
+    async fn identity(&self, env: &Env) -> anyhow::Result<Identity> {
         if let Some(identity) = self.directory.identity() {
             return Ok(identity);
         }
@@ -220,24 +220,24 @@ impl SimulatedNode {
             let mut others = others.cycle();
             loop {
                 let member = peer_address(others.next().expect("a cluster of several"));
-                match join(&member, &request, self.peer_options()?, env, JOIN_PATIENCE).await {
+                match join(&member, &request, self.peer_options()?, env, JOIN_TIMEOUT).await {
                     Ok(JoinReply::Welcome(welcome)) => {
                         let (cluster, node, metadata_replica) =
                             (welcome.cluster, welcome.node, welcome.metadata_replica);
                         break Identity { cluster, node, incarnation, metadata_replica };
                     }
-                    Ok(JoinReply::Rejected { reason }) => bail!("refused: {reason}"),
+                    Ok(JoinReply::Rejected { reason }) => bail!("join rejected: {reason}"),
                     Ok(JoinReply::NoCluster) => {}
-                    Err(error) => tracing::info!(%error, "no answer yet from a member of the cluster"),
+                    Err(error) => tracing::info!(%error, "no response from a cluster member; retrying"),
                 }
                 env.sleep(Duration::from_secs(1)).await;
             }
         };
-        self.directory.become_of(identity);
+        self.directory.set_identity(identity);
         Ok(identity)
     }
 
-    /// Whether it makes the cluster: the first node, on its first disk.
+    /// Whether this is the first node on its first disk.
     fn is_founder(&self) -> bool {
         self.number == 1 && self.directory.number() == 0
     }
@@ -252,7 +252,7 @@ impl SimulatedNode {
         Ok(PeerOptions { secret, listens_at, network: Arc::new(SimulatedNetwork), ..PeerOptions::default() })
     }
 
-    /// Of the disk that it has now.
+    /// The directory on the current disk.
     fn dir(&self) -> PathBuf {
         PathBuf::from(format!("/disk-{}", self.directory.number()))
     }
@@ -268,30 +268,30 @@ impl SimulatedNode {
             on_poison: Some(OnPoison::new(|reason| tracing::info!(reason, "the log failed"))),
             ..Options::default()
         };
-        // No log opens on a full disk: whoever starts a node has made room.
+        // A log cannot open on a full disk. Assume that the operator freed space before the restart.
         self.directory.disk.set_full(false);
         let dir = self.dir().join("log");
-        let is_damaged = self.directory.disk.is_damaged(&dir)?;
+        let is_corrupt = self.directory.disk.is_corrupt(&dir)?;
         let opened = Walog::open_driven(Arc::clone(&env.fs), &dir, options).map_err(anyhow::Error::from);
         let opened = opened.and_then(|(log, driver)| match log.quarantined().first() {
-            Some(quarantine) => bail!("the log is damaged: {quarantine}"),
+            Some(quarantine) => bail!("the log is corrupt: {quarantine}"),
             None => Ok((log, driver)),
         });
-        self.trouble.lock().refuses = is_damaged && opened.is_err();
+        self.faults.lock().cannot_start = is_corrupt && opened.is_err();
         let (log, driver) = opened?;
-        let (node, of_task) = (self.clone(), env.clone());
-        env.tasks.spawn("log", OnFailure::ShutDown, async move { node.drive_log(driver, &of_task).await });
+        let (node, task_env) = (self.clone(), env.clone());
+        env.tasks.spawn("log", OnFailure::ShutDown, async move { node.drive_log(driver, &task_env).await });
         Ok(log)
     }
 
-    /// Writes what waits, now and then, as a disk that takes its time would let it.
+    /// Drives the log's writer with simulated disk latency.
     async fn drive_log(self, mut driver: Driver, env: &Env) -> io::Result<()> {
         let latency_max_ms = self.plan.disk_latency_max.as_millis() as u64;
         let mut worked_at = env.clock.monotonic();
         loop {
-            let latency = self.trouble.lock().disk_latency;
+            let latency = self.faults.lock().disk_latency;
             env.sleep(latency + Duration::from_millis(1 + env.random.u64() % latency_max_ms)).await;
-            if self.trouble.lock().is_paused || self.directory.disk.hangs() {
+            if self.faults.lock().is_paused || self.directory.disk.hangs() {
                 continue;
             }
             let now = env.clock.monotonic();
@@ -306,8 +306,13 @@ impl SimulatedNode {
         }
     }
 
-    /// Listens for the other nodes, and makes the ways to them.
-    async fn talk(&self, identity: &Identity, view: ViewWatch, env: &Env) -> anyhow::Result<(PeerLinks, PeerServices)> {
+    /// Starts the peer server and creates the links to the other nodes.
+    async fn start_peers(
+        &self,
+        identity: &Identity,
+        view: ViewWatch,
+        env: &Env,
+    ) -> anyhow::Result<(PeerLinks, PeerServices)> {
         let env = env.in_group("peers");
         let Identity { cluster, node, incarnation, .. } = *identity;
         let this = NodeIdentity { cluster, node, incarnation };
@@ -322,7 +327,7 @@ impl SimulatedNode {
 
     fn group_options(&self, links: &PeerLinks, env: &Env) -> GroupOptions {
         let heartbeat = self.plan.heartbeat;
-        // Real files, below the directory of the run: copies are not lost with the power.
+        // Snapshots are real files in the run's directory, so a power cut does not affect them.
         let snapshots = PathBuf::from(format!("{}-{}", host(self.number), self.directory.number())).join("groups");
         let snapshots = SnapshotOptions::in_dir(snapshots);
         GroupOptions {
@@ -352,7 +357,7 @@ impl SimulatedNode {
         Ok(metadata.bootstrap(FirstNode { cluster, node, incarnation, addresses, feature_level, data_groups }).await?)
     }
 
-    /// Waits until the node is in its own view of the catalog: the catalog's leader brings it.
+    /// Waits until the node appears in its own replica of the catalog.
     async fn wait_for_catalog(&self, identity: &Identity, view: &ViewWatch, env: &Env) -> anyhow::Result<()> {
         let own = identity.node;
         let is_there = |view: &ClusterView| view.map.node(own).is_some();
@@ -362,7 +367,7 @@ impl SimulatedNode {
         Ok(())
     }
 
-    /// Tells the catalog that the node is there.
+    /// Records the node's addresses in the catalog.
     async fn announce(
         &self,
         identity: &Identity,
@@ -372,8 +377,8 @@ impl SimulatedNode {
     ) -> anyhow::Result<()> {
         let Identity { node, incarnation, .. } = *identity;
         let update = UpdateNode { node, incarnation, addresses: self.addresses()?, feature_level: FEATURE_LEVEL };
-        let (zone, of_task) = (Zone::new("")?, env.clone());
-        let announcing = async move { announce(&leader, update, zone, &of_task).await };
+        let (zone, task_env) = (Zone::new("")?, env.clone());
+        let announcing = async move { announce(&leader, update, zone, &task_env).await };
         if metadata.group().is_alone().await {
             return Ok(announcing.await?);
         }
@@ -382,7 +387,7 @@ impl SimulatedNode {
     }
 }
 
-/// The nodes of a run read one key file. Subscriptions end soon, so that consumers go on at other nodes.
+/// All nodes share one key file. Subscriptions are short, so that consumers often resume on another node.
 fn gateway_options(env: &Env) -> GatewayOptions {
     let kms = Arc::new(KeyFile::new(PathBuf::from(KEY_FILE), Arc::clone(&env.random)));
     GatewayOptions { kms, subscription_duration: SUBSCRIPTION_DURATION, ..GatewayOptions::default() }
@@ -408,7 +413,7 @@ async fn start_metadata_group(
         group.bootstrap(&[(replica, identity.node)]).await?;
     }
     if group.is_alone().await {
-        group.wait_ready(READY_PATIENCE).await?;
+        group.wait_ready(READY_TIMEOUT).await?;
     }
     Ok(group)
 }

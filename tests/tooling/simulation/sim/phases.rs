@@ -1,8 +1,8 @@
 //! What clients do in each phase of a run.
 
-use crate::client::{ANSWER_PATIENCE, CALL_PATIENCE, World};
-use crate::operator::Wishes;
-use crate::reader::Way;
+use crate::client::{REQUEST_DEADLINE, RESPONSE_TIMEOUT, World};
+use crate::operator::DesiredStates;
+use crate::reader::ReadMode;
 use anabranch_catalog::StreamMap;
 use anabranch_checker::Event;
 use anabranch_cluster::{StateHash, StorageNode};
@@ -15,43 +15,48 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 const READERS: usize = 2;
-/// Those who write once more to every shard at the end.
+/// The first client number for the final writes to every shard.
 const FIRST_OF_LAST_PRODUCERS: usize = 1_000;
-/// Those who read everything once more.
+/// The first client number for the final scans.
 const FIRST_OF_LAST_READERS: usize = 1_000;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// How far a run is.
+/// The phases of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     /// Nodes join.
     Growing,
-    /// Things go wrong.
+    /// Faults are injected.
     Safety,
-    /// Nothing does any more.
+    /// All faults have ended.
     Healed,
-    /// Every group is led.
+    /// Every group has a leader.
     Converged,
 }
 
-/// How far the clients are.
+/// The clients' progress.
 #[derive(Default)]
 pub struct Progress {
-    /// The stream takes records.
+    /// The stream exists.
     pub serves: bool,
-    /// Nobody writes any more.
+    /// All writers have stopped.
     pub is_quiet: bool,
-    /// All of it was read once more, and every group's replicas came to the same entry.
+    /// The final scan is complete, and each group's replicas are at the same index.
     pub is_done: bool,
 }
 
-/// All clients of a run, from its beginning to its end.
-pub async fn play(world: World, wishes: Wishes, mut phase: watch::Receiver<Phase>, progress: Arc<Mutex<Progress>>) {
+/// Runs all clients from the start of a run to its end.
+pub async fn play(
+    world: World,
+    desired_states: DesiredStates,
+    mut phase: watch::Receiver<Phase>,
+    progress: Arc<Mutex<Progress>>,
+) {
     reach(&mut phase, Phase::Safety).await;
     world.create_stream().await;
     progress.lock().serves = true;
     // It ends with the run.
-    drop(tokio::task::spawn_local(world.clone().operate(wishes)));
+    drop(tokio::task::spawn_local(world.clone().operate(desired_states)));
     let stop = Arc::new(AtomicBool::new(false));
     let mut clients = JoinSet::new();
     for producer in 0..world.plan.producers {
@@ -59,33 +64,34 @@ pub async fn play(world: World, wishes: Wishes, mut phase: watch::Receiver<Phase
     }
     let mut followers = JoinSet::new();
     for reader in 0..READERS {
-        followers.spawn_local(world.clone().follow(reader, Way::Polls, Arc::clone(&stop)));
+        followers.spawn_local(world.clone().follow(reader, ReadMode::Polls, Arc::clone(&stop)));
     }
-    let subscribes = if world.plan.subscribes { Some(Way::Subscribes(world.register_consumer().await)) } else { None };
-    if let Some(way) = &subscribes {
-        followers.spawn_local(world.clone().follow(READERS, way.clone(), Arc::clone(&stop)));
+    let subscribes =
+        if world.plan.subscribes { Some(ReadMode::Subscribes(world.register_consumer().await)) } else { None };
+    if let Some(mode) = &subscribes {
+        followers.spawn_local(world.clone().follow(READERS, mode.clone(), Arc::clone(&stop)));
     }
     let resharded = Arc::new(AtomicU32::new(0));
     if world.plan.reshards {
         clients.spawn_local(world.clone().reshard(Arc::clone(&stop), Arc::clone(&resharded)));
     }
-    let mut owners = JoinSet::new();
+    let mut settings_clients = JoinSet::new();
     if world.plan.changes_settings {
-        owners.spawn_local(world.clone().change_settings(Arc::clone(&stop)));
+        settings_clients.spawn_local(world.clone().change_settings(Arc::clone(&stop)));
     }
     reach(&mut phase, Phase::Healed).await;
     stop.store(true, Ordering::Relaxed);
     while let Some(ended) = clients.join_next().await {
         ended.expect("a client does not panic");
     }
-    let (followers, asked) = (followers.join_all().await, owners.join_all().await.concat());
-    // What a client has given up a node may still carry out.
-    let late_calls = tokio::time::sleep(CALL_PATIENCE);
+    let (followers, attempts) = (followers.join_all().await, settings_clients.join_all().await.concat());
+    // A node may still run a request that its client has given up on.
+    let late_calls = tokio::time::sleep(REQUEST_DEADLINE);
     progress.lock().is_quiet = true;
     reach(&mut phase, Phase::Converged).await;
     if world.plan.changes_settings {
         late_calls.await;
-        world.change_settings_once_more(&asked).await;
+        world.change_settings_once_more(&attempts).await;
     }
     let map = if world.plan.reshards {
         world.reshard_once_more(resharded.load(Ordering::Relaxed)).await
@@ -93,17 +99,18 @@ pub async fn play(world: World, wishes: Wishes, mut phase: watch::Receiver<Phase
         world.settled_stream().await
     };
     world.write_to_every_shard(&map).await;
-    let shards = world.tell_shards(&map);
-    // Those who have read all along miss no shard, and are refused nothing that they were given to go on with.
-    let arrivals = futures::future::join_all(followers.into_iter().map(|follower| world.arrive(follower, &map))).await;
+    let shards = world.record_shards(&map);
+    // Long-running readers must find every shard, and their iterators and continuations must still work.
+    let arrivals =
+        futures::future::join_all(followers.into_iter().map(|follower| world.catch_up(follower, &map))).await;
     for known in arrivals {
-        assert!(known.iter().eq(&shards), "a reader came to {known:?}, and there are {shards:?}");
+        assert!(known.iter().eq(&shards), "a reader found the shards {known:?} instead of {shards:?}");
     }
-    world.history.tell(Event::Final);
-    // Side by side: there may be fifty shards, and every other call goes to a node that has left.
+    world.history.record(Event::Final);
+    // Scan concurrently: there may be fifty shards, and half of the requests may go to a node that has left.
     let scans = shards.into_iter().map(|shard| {
-        let way = subscribes.as_ref().filter(|_| shard.0.is_multiple_of(2)).unwrap_or(&Way::Polls);
-        world.scan(FIRST_OF_LAST_READERS + shard.0 as usize, way, shard)
+        let mode = subscribes.as_ref().filter(|_| shard.0.is_multiple_of(2)).unwrap_or(&ReadMode::Polls);
+        world.scan(FIRST_OF_LAST_READERS + shard.0 as usize, mode, shard)
     });
     futures::future::join_all(scans).await;
     world.wait_for_equal_replicas().await;
@@ -116,7 +123,7 @@ async fn reach(phase: &mut watch::Receiver<Phase>, wanted: Phase) {
 }
 
 impl World {
-    /// Until each has acknowledged one more record.
+    /// Writes one more acknowledged record to each open shard.
     async fn write_to_every_shard(&self, map: &StreamMap) {
         let mut rng = self.plan.random_for("last writes");
         for (nth, shard) in map.open_shards().enumerate() {
@@ -127,13 +134,13 @@ impl World {
         }
     }
 
-    /// I9: waits until the replicas of every group have applied the same, and tells their hashes.
+    /// Waits until each group's replicas are at the same index, and records their hashes (I9).
     async fn wait_for_equal_replicas(&self) {
         for group in self.groups().await {
             loop {
                 let hashes = self.hashes(group).await;
                 for StateHash { applied, hash } in &hashes {
-                    self.history.tell(Event::Replica { group: group.0, applied: *applied, hash: *hash });
+                    self.history.record(Event::Replica { group: group.0, applied: *applied, hash: *hash });
                 }
                 if hashes.len() >= 3 && hashes.iter().all(|hash| hash.applied == hashes[0].applied) {
                     break;
@@ -144,8 +151,8 @@ impl World {
     }
 
     async fn groups(&self) -> Vec<GroupId> {
-        for door in self.doors.iter().cycle() {
-            let groups = door.call(ANSWER_PATIENCE, |serving| async move {
+        for port in self.ports.iter().cycle() {
+            let groups = port.call(RESPONSE_TIMEOUT, |serving| async move {
                 let view = serving.metadata.view().load();
                 view.map.groups().map(|group| group.id).filter(|id| *id != GroupId::METADATA).collect()
             });
@@ -158,8 +165,8 @@ impl World {
     }
 
     async fn hashes(&self, group: GroupId) -> Vec<StateHash> {
-        let hashes = self.doors.iter().map(|door| {
-            door.call(ANSWER_PATIENCE, move |serving| async move { serving.storage.state_hash(group).await })
+        let hashes = self.ports.iter().map(|port| {
+            port.call(RESPONSE_TIMEOUT, move |serving| async move { serving.storage.state_hash(group).await })
         });
         let hashes = futures::future::join_all(hashes).await;
         hashes.into_iter().filter_map(|hash| hash.ok().and_then(Result::ok)).collect()

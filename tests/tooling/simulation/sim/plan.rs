@@ -1,4 +1,4 @@
-//! What a seed draws: the cluster, its clients and what befalls it.
+//! The plan that a seed determines: the cluster, its clients and the faults.
 
 use crate::crashes::Role;
 use crate::faults::{Fault, Kind};
@@ -8,73 +8,72 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::time::Duration;
 
-/// The wall clock's time when a run begins.
+/// The wall-clock time at the start of a run.
 pub const START: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 
-/// The next reshard comes within this, where one at each step is waited for.
+/// The maximum pause between reshards when a role is crashed at each step.
 const RESHARDS_WITHIN: Duration = Duration::from_millis(500);
-/// More than a group is given of a stream, so that parents and children have leaders of their own.
+/// More shards than one group gets of a stream, so that parents and children have different leaders.
 const SHARDS_OF_TWO_GROUPS: u32 = 5;
 
-/// One run.
+/// The parameters of one run.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// All else follows from it.
     pub seed: u64,
-    /// Nodes that make the cluster.
+    /// The initial cluster size.
     pub nodes: usize,
-    /// Nodes that join later, numbered after them.
+    /// The number of nodes that join later. They are numbered after the initial ones.
     pub joiners: usize,
     /// How far the wall clock of each node is ahead.
     pub wall_ahead: Vec<Duration>,
-    /// How long hosts run without hearing of each other.
+    /// The length of a simulation step.
     pub tick: Duration,
-    /// How long a message takes at the most, when nothing is wrong.
+    /// The maximum network latency without faults.
     pub latency_max: Duration,
-    /// How often a leader shows that it lives; elections follow from it.
+    /// The Raft heartbeat interval. Election timeouts are multiples of it.
     pub heartbeat: Duration,
-    /// How long the log's writer gathers what it writes, at the most.
+    /// The maximum latency of a log write without faults.
     pub disk_latency_max: Duration,
-    /// When state is flushed: unflushed bytes.
+    /// State is flushed after this many bytes.
     pub flush_after_bytes: u64,
-    /// When state is flushed: time since the last flush.
+    /// State is also flushed at this interval.
     pub flush_every: Duration,
-    /// Flushed entries that the log keeps for followers that lag; those that lag more get a snapshot.
+    /// Flushed entries that the log retains for lagging followers. A follower that lags more gets a snapshot.
     pub kept_entries: u64,
-    /// Shards of the stream.
+    /// The initial shard count.
     pub shards: u32,
     /// Whether shards are split and merged.
     pub reshards: bool,
-    /// How long it takes until the next one is, at the most.
+    /// The maximum pause between reshards.
     pub reshards_within: Duration,
-    /// Whether how long records are kept changes, and whether they are encrypted.
+    /// Whether retention and encryption are changed.
     pub changes_settings: bool,
     /// Whether a registered consumer is subscribed to the shards.
     pub subscribes: bool,
-    /// Clients that write.
+    /// The number of producers.
     pub producers: usize,
-    /// Partition keys of each.
+    /// Partition keys per producer.
     pub keys: usize,
-    /// Records of one call at the most.
+    /// The maximum records per request.
     pub records_max: usize,
-    /// Bytes of a record at the most.
+    /// The maximum record size.
     pub record_bytes_max: usize,
-    /// How long a producer rests between two calls, at the most.
-    pub rest_max: Duration,
-    /// How long faults may come.
+    /// The maximum pause between a producer's requests.
+    pub pause_max: Duration,
+    /// The length of the fault phase.
     pub safety: Duration,
-    /// How long the healed cluster may take for everything.
+    /// The time limit for each recovery step after the faults end.
     pub liveness: Duration,
-    /// How many messages out of a million break their link for a while, before the cluster is healed.
+    /// Per million messages, how many break their link temporarily during the fault phase.
     pub broken_per_million: u32,
-    /// In the order of their beginnings.
+    /// Ordered by start time.
     pub faults: Vec<Fault>,
-    /// Who crashes at each step of a reshard, in place of the faults.
+    /// The role to crash at each step of a reshard, instead of the faults.
     pub crashes: Option<Role>,
 }
 
 impl Plan {
-    /// What `seed` draws.
+    /// Draws the plan for `seed`.
     pub fn draw(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let millis =
@@ -109,7 +108,7 @@ impl Plan {
             keys: rng.random_range(1..=4),
             records_max: rng.random_range(1..=10),
             record_bytes_max: rng.random_range(40..=2_000),
-            rest_max: millis(&mut rng, 5..=200),
+            pause_max: millis(&mut rng, 5..=200),
             safety,
             liveness: Duration::from_secs(90),
             broken_per_million,
@@ -118,12 +117,12 @@ impl Plan {
         }
     }
 
-    /// The same, in which nothing is wrong.
+    /// Removes all faults.
     pub fn without_faults(self) -> Self {
         Plan { faults: Vec::new(), broken_per_million: 0, ..self }
     }
 
-    /// The same, in which two nodes join while two others leave, and no disk is lost.
+    /// Makes two nodes join and two others leave, and removes disk losses.
     pub fn with_moves(mut self) -> Self {
         self.faults = Fault::with_moves(&mut self.random_for("moves"), self.nodes, self.safety, self.faults);
         self.joiners = joiners(&self.faults);
@@ -131,20 +130,19 @@ impl Plan {
         self
     }
 
-    /// The same for three nodes whose shards are split and merged all the time, in which nothing is wrong but that
-    /// `role` crashes at each step of a reshard.
+    /// Uses three nodes and continuous reshards. The only faults are crashes of `role` at each step of a reshard.
     pub fn with_crashes(self, role: Role) -> Self {
         let (reshards, reshards_within, crashes) = (true, RESHARDS_WITHIN, Some(role));
         let shards = SHARDS_OF_TWO_GROUPS;
         Plan { nodes: 3, joiners: 0, shards, reshards, reshards_within, crashes, ..self.without_faults() }
     }
 
-    /// A generator for one purpose, so that what one part draws does not move another's.
+    /// Returns a separate generator for `purpose`, so that one component's draws do not shift another's.
     pub fn random_for(&self, purpose: &str) -> StdRng {
         StdRng::seed_from_u64(self.seed_for(purpose))
     }
 
-    /// The seed of that generator.
+    /// Returns the seed for `purpose`. Renaming a purpose changes the run of every seed.
     pub fn seed_for(&self, purpose: &str) -> u64 {
         // FNV-1a.
         let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);

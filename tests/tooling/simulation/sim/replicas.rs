@@ -1,9 +1,9 @@
-//! Replicas that have applied the same have stored the same, down to the bytes of each record (I9).
+//! Checks that replicas at the same log index have identical state, including every record's bytes (I9).
 //!
-//! The hashes that nodes answer leave the records out; `look.rs` compares them all the time.
+//! The hashes that nodes report omit the records. `observe.rs` compares those throughout the run.
 
+use crate::directory::Directory;
 use crate::disk::SimulatedDisk;
-use crate::parts::Directory;
 use anabranch_cluster::StateHash;
 use anabranch_consensus::AppliedState;
 use anabranch_store::{Batch, Family};
@@ -12,8 +12,7 @@ use anabranch_walog::LogId;
 use anyhow::ensure;
 use std::collections::BTreeMap;
 
-/// Says which replicas have applied the same entry and have not stored the same. Each directory comes with the number
-/// of its node.
+/// Reports replicas that are at the same index but have different state. Takes pairs of node number and directory.
 pub fn differences<'a>(directories: impl IntoIterator<Item = (usize, &'a Directory)>) -> Vec<String> {
     let mut first = BTreeMap::new();
     let mut findings = Vec::new();
@@ -29,20 +28,20 @@ pub fn differences<'a>(directories: impl IntoIterator<Item = (usize, &'a Directo
     findings
 }
 
-/// A replica that lacks a record, and one in which a record has changed, are told from one that is whole.
+/// Tests that [`differences`] detects a missing record and a changed record.
 ///
 /// # Errors
-/// One of them is not.
-pub fn other_records_are_found() -> anyhow::Result<()> {
+/// It missed one, or reported identical replicas.
+pub fn different_records_are_detected() -> anyhow::Result<()> {
     let [whole, alike, changed, lacking] = [Some("record"), Some("record"), Some("recorD"), None].map(directory_with);
-    ensure!(differences([(1, &whole), (2, &alike)]).is_empty(), "replicas with the same records are told apart");
+    ensure!(differences([(1, &whole), (2, &alike)]).is_empty(), "identical replicas were reported as different");
     for other in [&changed, &lacking] {
-        ensure!(differences([(1, &whole), (2, other)]).len() == 1, "replicas with other records are taken for alike");
+        ensure!(differences([(1, &whole), (2, other)]).len() == 1, "a difference in records was not reported");
     }
     Ok(())
 }
 
-/// With a replica that has applied one entry.
+/// Returns a directory with a replica that has applied one entry.
 fn directory_with(record: Option<&str>) -> Directory {
     let applied = AppliedState { last: Some(LogId { term: 1, index: 1 }), membership: None };
     let mut batch = Batch::new();
@@ -53,6 +52,6 @@ fn directory_with(record: Option<&str>) -> Directory {
     }
     let directory = Directory::new(SimulatedDisk::new(0));
     let (store, _) = directory.store(GroupId(1));
-    store.write(batch).expect("memory takes it");
+    store.write(batch).expect("a memory store cannot fail");
     directory
 }

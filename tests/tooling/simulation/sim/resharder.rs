@@ -1,6 +1,6 @@
-//! What the owner of the stream does in every other run: splits and merges its shards (D7), at whatever node.
+//! A client that splits and merges shards (D7) through random nodes, in every second run.
 
-use crate::client::{ANSWER_PATIENCE, World, context, stream, stream_name};
+use crate::client::{RESPONSE_TIMEOUT, World, context, stream, stream_name};
 use crate::node::Serving;
 use anabranch_api::{Kinesis, MergeShards, SplitShard};
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
@@ -12,35 +12,35 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-/// More open shards are merged only.
+/// With this many open shards, the client only merges.
 const OPEN_MAX: usize = 8;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The stream as a node knows it.
+/// Returns the stream according to a node's catalog.
 pub fn known(serving: &Serving) -> Option<Arc<StreamMap>> {
     serving.metadata.view().load().map.stream_named(AccountId::DEFAULT, &stream_name()).cloned()
 }
 
 impl World {
-    /// Splits and merges until it is told to stop, and counts the shards that it was promised.
+    /// Splits and merges until `stop` is set, and counts the new shards that were acknowledged.
     pub async fn reshard(self, stop: Arc<AtomicBool>, acknowledged: Arc<AtomicU32>) {
         let mut rng = self.plan.random_for("resharder");
         while !stop.load(Ordering::Relaxed) {
-            let rest_ms = rng.random_range(1..=self.plan.reshards_within.as_millis() as u64);
-            tokio::time::sleep(Duration::from_millis(rest_ms)).await;
+            let pause_ms = rng.random_range(1..=self.plan.reshards_within.as_millis() as u64);
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
             acknowledged.fetch_add(self.reshard_once(&mut rng).await, Ordering::Relaxed);
         }
     }
 
-    /// The stream after one more reshard, which a healed cluster has to carry out. None of the shards that were
-    /// `acknowledged` may be missing: each has used up an id.
+    /// Checks by the next shard ID that no `acknowledged` shard was lost. Then completes one more reshard, which a
+    /// healed cluster must be able to do, and returns the stream.
     pub async fn reshard_once_more(&self, acknowledged: u32) -> Arc<StreamMap> {
         let mut rng = self.plan.random_for("last reshard");
         let next = self.settled_stream().await.stream.next_shard;
         let expected = self.plan.shards + acknowledged;
         assert!(
             next.0 >= expected,
-            "a reshard was acknowledged and lost: {next} comes next, after {expected} at least"
+            "a reshard was acknowledged and lost: the next shard is {next}, expected at least {expected}"
         );
         loop {
             self.reshard_once(&mut rng).await;
@@ -51,16 +51,15 @@ impl World {
         }
     }
 
-    /// Begins one, where the node that is asked knows the stream; it may be refused. How many new shards were
-    /// acknowledged.
+    /// Requests one split or merge, which may be rejected. Returns the number of new shards that were acknowledged.
     async fn reshard_once(&self, rng: &mut StdRng) -> u32 {
         let (request, draw, history) = (RequestId(rng.random()), rng.random::<u128>(), self.history.clone());
-        let asked = self.any_door(rng).call(ANSWER_PATIENCE, move |serving| async move {
+        let outcome = self.any_node(rng).call(RESPONSE_TIMEOUT, move |serving| async move {
             let map = known(&serving)?;
             let shards: Vec<Shard> = map.open_shards().copied().collect();
-            history.tell(Event::Open { shards: shards.iter().map(told).collect() });
+            history.record(Event::Open { shards: shards.iter().map(to_checker_shard).collect() });
             let call = context(&serving, request);
-            serving.asked.lock().insert(request);
+            serving.reshard_requests.lock().insert(request);
             Some(if shards.len() > 1 && (shards.len() >= OPEN_MAX || draw.is_multiple_of(2)) {
                 let nth = (draw >> 8) as usize % (shards.len() - 1);
                 let (shard, adjacent) = (shards[nth].id.to_string(), shards[nth + 1].id.to_string());
@@ -74,16 +73,17 @@ impl World {
                 serving.gateway.split_shard(&call, split).await.map(|()| 2).map_err(|error| error.code)
             })
         });
-        let asked = asked.await;
-        tracing::debug!(?asked, "a reshard was asked for");
-        if let Ok(Some(Ok(shards))) = asked { shards } else { 0 }
+        let outcome = outcome.await;
+        tracing::debug!(?outcome, "requested a reshard");
+        if let Ok(Some(Ok(shards))) = outcome { shards } else { 0 }
     }
 
-    /// The stream once no reshard is under way, as three nodes know it: one that has left knows less.
+    /// Waits until the stream is active and three nodes agree on its newest version. A removed node may have an older
+    /// one.
     pub async fn settled_stream(&self) -> Arc<StreamMap> {
         loop {
             let maps =
-                self.doors.iter().map(|door| door.call(ANSWER_PATIENCE, |serving| async move { known(&serving) }));
+                self.ports.iter().map(|port| port.call(RESPONSE_TIMEOUT, |serving| async move { known(&serving) }));
             let maps = futures::future::join_all(maps).await;
             let maps: Vec<_> = maps.into_iter().filter_map(|map| map.ok().flatten()).collect();
             let newest = maps.iter().max_by_key(|map| map.stream.version);
@@ -99,13 +99,13 @@ impl World {
         }
     }
 
-    /// Tells which shards are open in the end, and names all, closed ones as well.
-    pub fn tell_shards(&self, map: &StreamMap) -> Vec<ShardId> {
-        self.history.tell(Event::Open { shards: map.open_shards().map(told).collect() });
+    /// Records the final open shards in the history. Returns the IDs of all shards, including closed ones.
+    pub fn record_shards(&self, map: &StreamMap) -> Vec<ShardId> {
+        self.history.record(Event::Open { shards: map.open_shards().map(to_checker_shard).collect() });
         map.shards().iter().map(|shard| shard.id).collect()
     }
 }
 
-fn told(shard: &Shard) -> OpenShard {
+fn to_checker_shard(shard: &Shard) -> OpenShard {
     OpenShard { shard: shard.id.0, start: shard.range.start().0, end: shard.range.end().0 }
 }

@@ -1,5 +1,5 @@
-//! A run from its beginning to its verdict: the cluster grows, is written to and read while things go
-//! wrong, is healed, and then has to serve again within a bounded time, without one of its nodes and with all.
+//! The phases of a run. The cluster grows, serves clients under faults, and is healed. It must then serve within a time
+//! limit, first without one node and then with all.
 
 use crate::cluster::Cluster;
 use crate::crashes::{check_nothing_is_left, crash_at_each_step};
@@ -20,17 +20,17 @@ use std::time::Duration;
 
 /// How long a cluster may take to grow to its size.
 const GROWTH_MAX: Duration = Duration::from_secs(120);
-/// What is asked of a cluster is asked again after so long.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How often [`until`] evaluates its condition.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What a run came to.
+/// The statistics of a successful run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
     /// Records that were acknowledged.
     pub stored: u64,
-    /// Records that readers were answered.
+    /// Records that readers received.
     pub read: u64,
-    /// How long the last shard took to serve without one node.
+    /// How long the slowest shard took to recover from the outage of one node.
     pub outage_ms: u64,
     /// Simulated time.
     pub elapsed: Duration,
@@ -43,14 +43,14 @@ impl fmt::Display for Report {
     }
 }
 
-/// Runs `plan`; what clients see goes to `history` as well. The entropy of the process must be closed, and
-/// this be its first run.
+/// Runs `plan` and copies the client history to `history`. This must be the process's first run, and its entropy must
+/// be seeded.
 ///
 /// # Errors
-/// A promise was broken, a node stopped by itself, or the cluster did not come to where it should be in time.
+/// An invariant was violated, a node exited unexpectedly, or the cluster did not recover in time.
 pub fn run(plan: Plan, trace: &Trace, history: Option<Box<dyn Write + Send>>) -> anyhow::Result<Report> {
     let _in_place = BlockingInPlace::on_this_thread();
-    tracing::info!(?plan, "begins");
+    tracing::info!(?plan, "run begins");
     let random = Arc::new(SeededRandom::new(plan.seed_for("master key")));
     KeyFile::new(PathBuf::from(KEY_FILE), random).create_if_missing()?;
     let plan = Arc::new(plan);
@@ -59,7 +59,7 @@ pub fn run(plan: Plan, trace: &Trace, history: Option<Box<dyn Write + Send>>) ->
     let report = cluster.history().finish();
     lived?;
     let mut findings: Vec<String> = report.findings.violations.iter().map(ToString::to_string).collect();
-    // Nobody writes any more, so that replicas have applied the same.
+    // Writes have stopped, so the replicas are at the same index.
     findings.extend(differences(cluster.staying().map(|node| (node.number, &node.directory))));
     ensure!(findings.is_empty(), "{}", findings.join("\n"));
     Ok(Report {
@@ -71,11 +71,11 @@ pub fn run(plan: Plan, trace: &Trace, history: Option<Box<dyn Write + Send>>) ->
 }
 
 fn live(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
-    until(cluster, "the cluster has grown", GROWTH_MAX, Cluster::is_whole)?;
+    until(cluster, "the cluster has grown", GROWTH_MAX, Cluster::is_healthy)?;
     cluster.enter(Phase::Safety);
-    until(cluster, "the stream is made", GROWTH_MAX, |cluster| cluster.progress().serves)?;
+    until(cluster, "the stream is created", GROWTH_MAX, |cluster| cluster.progress().serves)?;
     let begun = cluster.elapsed();
-    cluster.let_links_break(true);
+    cluster.set_link_failures(true);
     if let Some(role) = plan.crashes {
         crash_at_each_step(cluster, role)?;
     } else {
@@ -86,23 +86,23 @@ fn live(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
     }
     cluster.heal();
     cluster.enter(Phase::Healed);
-    until(cluster, "the nodes that stay have all replicas, led and alike", plan.liveness, |cluster| {
-        cluster.progress().is_quiet && cluster.is_whole()
+    until(cluster, "the staying nodes are fully replicated and have converged", plan.liveness, |cluster| {
+        cluster.progress().is_quiet && cluster.is_healthy()
     })?;
     serve_without_one_node(cluster, plan)?;
     cluster.heal();
-    until(cluster, "the node that failed has caught up", plan.liveness, Cluster::is_whole)?;
+    until(cluster, "the node that failed has caught up", plan.liveness, Cluster::is_healthy)?;
     cluster.enter(Phase::Converged);
-    let all = "every shard is written to and read, and replicas are alike";
+    let all = "every shard is written to and read, and the replicas are identical";
     until(cluster, all, plan.liveness, |cluster| cluster.progress().is_done)?;
-    // A reshard that is given up may leave children behind; without faults none is.
+    // An aborted reshard may leave children behind. None is aborted in a run with only these crashes.
     if plan.crashes.is_some() { check_nothing_is_left(cluster) } else { Ok(()) }
 }
 
-/// Lets time pass until it is `reached`, at most `within`.
+/// Steps the simulation until `reached` holds, for at most `within`.
 ///
 /// # Errors
-/// It was not, or what [`Cluster::step`] finds.
+/// The time ran out, or [`Cluster::step`] failed.
 pub fn until(
     cluster: &mut Cluster,
     what: &str,
@@ -110,11 +110,11 @@ pub fn until(
     reached: impl Fn(&mut Cluster) -> bool,
 ) -> anyhow::Result<()> {
     let begun = cluster.elapsed();
-    let mut looked_at = begun;
+    let mut checked_at = begun;
     while cluster.elapsed() - begun <= within {
         cluster.step()?;
-        if cluster.elapsed() - looked_at >= LOOK_EVERY {
-            looked_at = cluster.elapsed();
+        if cluster.elapsed() - checked_at >= POLL_INTERVAL {
+            checked_at = cluster.elapsed();
             if reached(cluster) {
                 tracing::info!(what, "reached");
                 return Ok(());

@@ -1,8 +1,8 @@
-//! How the consumer of a run comes to its records: it is subscribed to a shard, by whatever node, and what it is
-//! told within a while is one answer. Nothing may be missing between two subscriptions.
+//! A reader that uses SubscribeToShard through random nodes. The events of one subscription count as one read. No
+//! record may be missing between two subscriptions.
 
-use crate::client::{ANSWER_PATIENCE, World, context, sequence, stream_name};
-use crate::reader::{AtTip, Place};
+use crate::client::{RESPONSE_TIMEOUT, World, context, sequence, stream_name};
+use crate::reader::{AtTip, Position};
 use anabranch_api::{
     ApiError, ConsumerSelector, DescribeStreamConsumer, ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer,
     SubscribeToShard, SubscribeToShardEvent,
@@ -13,12 +13,12 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use std::time::Duration;
 
-/// How long it listens to a subscription at the most.
+/// How long the reader keeps a subscription open.
 const LISTENS_MS: std::ops::RangeInclusive<u64> = 100..=3_000;
 const PAUSE: Duration = Duration::from_millis(200);
 
 impl World {
-    /// Registers the run's consumer, asking until it is there.
+    /// Registers the run's consumer, retrying until it exists.
     pub async fn register_consumer(&self) -> ConsumerArn {
         let mut rng = self.plan.random_for("consumer");
         let region = Region::parse("eu-west-1").expect("a region");
@@ -26,11 +26,11 @@ impl World {
         let name = ConsumerName::new("listener").expect("a valid name");
         loop {
             let (request, stream, name) = (RequestId(rng.random()), stream.clone(), name.clone());
-            let registered = self.any_door(&mut rng).call(ANSWER_PATIENCE, move |serving| async move {
+            let registered = self.any_node(&mut rng).call(RESPONSE_TIMEOUT, move |serving| async move {
                 let call = context(&serving, request);
                 let register = RegisterStreamConsumer { stream: stream.clone(), name: name.clone(), tags: Tags::new() };
                 match serving.gateway.register_stream_consumer(&call, register).await {
-                    // An earlier call did so, whose answer was lost.
+                    // An earlier attempt succeeded, but its response was lost.
                     Err(error) if error.code == ErrorCode::ResourceInUse => {
                         let consumer = ConsumerSelector { arn: None, stream: Some(stream), name: Some(name) };
                         serving.gateway.describe_stream_consumer(&call, DescribeStreamConsumer { consumer }).await
@@ -45,21 +45,25 @@ impl World {
         }
     }
 
-    /// Subscribes `consumer` and listens for a while; whether it came to the newest record, none when it was told
-    /// nothing.
+    /// Subscribes `consumer` for a while. Returns whether it reached the tip, or `None` if it got no events.
     pub async fn listen(
         &self,
         rng: &mut StdRng,
         reader: usize,
         consumer: &ConsumerArn,
-        place: &mut Place,
+        position: &mut Position,
     ) -> Option<AtTip> {
-        let (op, shard) = (self.history.next_op(), place.shard);
-        self.history.tell(Event::Read { op, reader: reader as u64, shard: shard.0, after: place.last.map(sequence) });
+        let (op, shard) = (self.history.next_op(), position.shard);
+        self.history.record(Event::Read {
+            op,
+            reader: reader as u64,
+            shard: shard.0,
+            after: position.last.map(sequence),
+        });
         let (request, within) = (RequestId(rng.random()), Duration::from_millis(rng.random_range(LISTENS_MS)));
-        let start = place.continuation.map_or(IteratorStart::TrimHorizon, IteratorStart::AfterSequenceNumber);
+        let start = position.continuation.map_or(IteratorStart::TrimHorizon, IteratorStart::AfterSequenceNumber);
         let subscribe = SubscribeToShard { consumer: consumer.clone(), shard: shard.to_string(), start };
-        let heard = self.any_door(rng).call(ANSWER_PATIENCE, move |serving| async move {
+        let received = self.any_node(rng).call(RESPONSE_TIMEOUT, move |serving| async move {
             let mut events: Vec<SubscribeToShardEvent> = Vec::new();
             let listening = async {
                 let mut subscription =
@@ -73,15 +77,15 @@ impl World {
             tracing::debug!(?ended, events = events.len(), "a subscription ended");
             events
         });
-        let events = heard.await.ok()?;
+        let events = received.await.ok()?;
         let newest = events.last()?;
         let (tip, ended) = (newest.millis_behind_latest == 0, newest.continuation.is_none());
-        place.continuation = newest.continuation;
+        position.continuation = newest.continuation;
         if ended {
-            place.end(&newest.child_shards);
+            position.end(&newest.child_shards);
         }
-        let records = events.iter().flat_map(|event| place.advance(&event.records)).collect();
-        self.history.tell(Event::Seen { op, records, tip, ended });
+        let records = events.iter().flat_map(|event| position.advance(&event.records)).collect();
+        self.history.record(Event::Seen { op, records, tip, ended });
         Some(if tip { AtTip::Yes } else { AtTip::No })
     }
 }

@@ -1,7 +1,7 @@
-//! What happens in a run, a line for each event: simulated time, node, and what its code told.
+//! The trace of a run: one line per event, with the simulated time, the node and the message.
 //!
-//! Our crates tell what they do, turmoil tells of each message. Nothing of it is real time, so that two
-//! runs of a seed tell the same.
+//! It contains our log events and turmoil's network events. It uses no real time, so two runs of a seed give the same
+//! trace.
 
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -14,10 +14,10 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
-/// Lines that are kept for the report of a failure.
+/// The lines kept for a failure report.
 const KEPT_LINES: usize = 400;
 
-/// The trace of the process. Clones are the same trace.
+/// The trace of this process. Clones share it.
 #[derive(Clone)]
 pub struct Trace(Arc<Inner>);
 
@@ -30,25 +30,25 @@ struct Inner {
 struct State {
     out: Option<Box<dyn Write + Send>>,
     last: VecDeque<String>,
-    /// Names of the nodes whose spans were made, by id; turmoil makes one at each tick.
+    /// The node that is running. turmoil enters a span with its name on each tick.
     node: String,
     entered: Vec<(u64, String)>,
 }
 
-/// Takes what the process tells from now on; all of it goes to `out`, or the most important of it is kept.
+/// Installs the global tracing subscriber. It writes all events to `out`, and keeps the latest INFO events in memory.
 ///
 /// # Panics
-/// When somebody listens already.
+/// If a subscriber is already installed.
 pub fn install(out: Option<Box<dyn Write + Send>>) -> Trace {
     let state = State { out, last: VecDeque::new(), node: String::new(), entered: Vec::new() };
     let inner = Inner { elapsed_us: AtomicU64::new(0), spans: AtomicU64::new(1), state: Mutex::new(state) };
     let trace = Trace(Arc::new(inner));
-    tracing::subscriber::set_global_default(Listener(trace.clone())).expect("nobody listens yet");
+    tracing::subscriber::set_global_default(Listener(trace.clone())).expect("no subscriber is installed yet");
     trace
 }
 
 impl Trace {
-    /// The simulated time from now on.
+    /// Sets the simulated time for later events.
     pub fn at(&self, elapsed: Duration) {
         self.0.elapsed_us.store(elapsed.as_micros() as u64, Ordering::Relaxed);
     }
@@ -58,21 +58,21 @@ impl Trace {
         self.0.state.lock().last.iter().cloned().collect()
     }
 
-    /// Everything that was told is written.
+    /// Flushes the trace file.
     pub fn flush(&self) {
         if let Some(out) = &mut self.0.state.lock().out {
-            // Who reads the trace sees that it ends early.
+            // A failure shows as a truncated trace.
             drop(out.flush());
         }
     }
 }
 
-/// The broker's own lines and the simulation's: faults, puts and what became of them.
+/// Whether an event comes from the broker or the simulator.
 fn is_ours(target: &str) -> bool {
     target.starts_with("anabranch") || target.starts_with(env!("CARGO_CRATE_NAME"))
 }
 
-/// tracing's view of a trace.
+/// The tracing subscriber that writes a [`Trace`].
 struct Listener(Trace);
 
 impl Listener {
@@ -87,11 +87,11 @@ impl Subscriber for Listener {
         if metadata.is_span() {
             return target.starts_with("turmoil");
         }
-        let is_whole = self.inner().state.lock().out.is_some();
+        let is_full = self.inner().state.lock().out.is_some();
         if is_ours(target) {
-            return level <= if is_whole { Level::DEBUG } else { Level::INFO };
+            return level <= if is_full { Level::DEBUG } else { Level::INFO };
         }
-        target.starts_with("turmoil") && is_whole
+        target.starts_with("turmoil") && is_full
     }
 
     fn new_span(&self, span: &Attributes<'_>) -> Id {
@@ -142,7 +142,7 @@ impl Subscriber for Listener {
     }
 }
 
-/// The fields of an event in their order, and the name of a node.
+/// The formatted fields of an event, and the node name if it has one.
 #[derive(Default)]
 struct Line {
     text: String,

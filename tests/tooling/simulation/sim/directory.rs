@@ -1,5 +1,4 @@
-//! What of a node outlives its process: its disk, and beside the simulated files who it is and what its
-//! stores have flushed.
+//! The state of a node that survives a crash: its simulated disk, its identity and what its stores have flushed.
 
 use crate::disk::SimulatedDisk;
 use crate::history::digest;
@@ -23,10 +22,10 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// Above the key of every row.
+/// Greater than every row key.
 const ALL_ROWS: &[u8] = &[0xff; 16];
 
-/// Who a directory is.
+/// The identity of a data directory.
 #[derive(Debug, Clone, Copy)]
 pub struct Identity {
     pub cluster: ClusterId,
@@ -35,7 +34,7 @@ pub struct Identity {
     pub metadata_replica: ReplicaId,
 }
 
-/// The data directory of a node. Clones are the same directory.
+/// A node's data directory. Clones share it.
 #[derive(Clone)]
 pub struct Directory {
     pub disk: SimulatedDisk,
@@ -48,7 +47,7 @@ struct State {
     identity: Option<Identity>,
     stores: BTreeMap<GroupId, Arc<MemoryStore>>,
     lives: u64,
-    /// Disks that were lost before this one.
+    /// The number of disks that the node has lost.
     lost: u64,
 }
 
@@ -57,16 +56,16 @@ impl Directory {
         Directory { disk, state: Arc::default() }
     }
 
-    /// A process begins on what is left, and may write; answers how many there were before it.
-    pub fn begin_life(&self) -> u64 {
-        self.disk.begin_life();
+    /// Discards unflushed state for a restart. Returns the number of earlier processes.
+    pub fn restart(&self) -> u64 {
+        self.disk.restart();
         let mut state = self.state.lock();
         state.stores.values_mut().for_each(|store| *store = Arc::new(store.crash()));
         state.lives += 1;
         state.lives - 1
     }
 
-    /// The disk is gone, with all that was on it; an empty one is in its place.
+    /// Replaces the disk with an empty one.
     pub fn lose(&self) {
         self.disk.replace();
         let mut state = self.state.lock();
@@ -76,12 +75,12 @@ impl Directory {
         *state = State { lives, lost, identity, incarnation, ..State::default() };
     }
 
-    /// Which of a node's disks it is, from 0 on. Files of an earlier one are elsewhere.
+    /// The index of the current disk, from 0. Each disk has its own path.
     pub fn number(&self) -> u64 {
         self.state.lock().lost
     }
 
-    /// Of this very directory, made when it is first asked for.
+    /// Returns the directory's incarnation, which is generated on first use.
     pub fn incarnation(&self, make: impl FnOnce() -> u128) -> Incarnation {
         *self.state.lock().incarnation.get_or_insert_with(|| Incarnation(make()))
     }
@@ -90,7 +89,7 @@ impl Directory {
         self.state.lock().identity
     }
 
-    pub fn become_of(&self, identity: Identity) {
+    pub fn set_identity(&self, identity: Identity) {
         self.state.lock().identity = Some(identity);
     }
 
@@ -99,7 +98,7 @@ impl Directory {
         self.state.lock().stores.keys().copied().collect()
     }
 
-    /// What a group's replica has stored: the newest entry that it applied, and a hash of all its rows and records.
+    /// Returns a replica's last applied index, and a hash of all its rows and records.
     pub fn stored(&self, group: GroupId) -> Option<StateHash> {
         let store = self.state.lock().stores.get(&group).cloned()?;
         let applied = store.get(Family::Meta, AppliedState::ROW_KEY).ok()??;
@@ -118,7 +117,7 @@ impl Directory {
         Some(StateHash { applied, hash: digest(&rows) })
     }
 
-    /// The shards of a data group, as its replica here has stored them; none without a replica.
+    /// Returns the shards that this replica of a data group has stored. Empty without a replica.
     pub fn shards(&self, group: GroupId) -> Vec<Shard> {
         let Some(store) = self.state.lock().stores.get(&group).cloned() else { return Vec::new() };
         let mut rows = Vec::new();
@@ -126,20 +125,20 @@ impl Directory {
             rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
             ControlFlow::Continue(())
         });
-        scanned.expect("a store in memory is read");
-        // Their newest records are not asked for.
-        let state = GroupState::load(rows, |_, _| Ok::<_, Infallible>(None)).expect("rows that a replica goes by");
+        scanned.expect("a memory store cannot fail");
+        // The shards' newest records are not needed.
+        let state = GroupState::load(rows, |_, _| Ok::<_, Infallible>(None)).expect("a replica's rows are valid");
         state.shards().cloned().collect()
     }
 
-    /// The store of a group, a new one for a group that has none.
+    /// Returns a group's store, and creates it if needed.
     pub fn store(&self, group: GroupId) -> (Arc<dyn Store>, Arc<dyn StoreProvider>) {
         let store = Arc::clone(self.state.lock().stores.entry(group).or_default());
         (store, Arc::new(Home { directory: self.clone(), group, taken_in: Mutex::default() }))
     }
 }
 
-/// Where a group's store comes from.
+/// Replaces a group's store with a snapshot.
 struct Home {
     directory: Directory,
     group: GroupId,
@@ -161,7 +160,7 @@ impl StoreProvider for Home {
     }
 }
 
-/// Where the data groups of a node keep their replicas.
+/// Opens and deletes a node's data group replicas.
 pub struct NodeFiles {
     pub directory: Directory,
     pub log: Walog,

@@ -1,4 +1,4 @@
-//! What can be seen of a cluster from outside, between two ticks.
+//! Inspects the cluster from outside, between two ticks.
 
 use crate::client::stream_name;
 use crate::cluster::Cluster;
@@ -15,16 +15,16 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What was seen of the replicas so far.
+/// What has been observed of the replicas so far.
 #[derive(Debug, Default)]
-pub struct Watched {
-    /// When, since the beginning of the run.
+pub struct Observations {
+    /// The time of the last observation.
     pub at: Duration,
-    /// Who led, by group and term.
+    /// The leader of each group and term.
     leaders: BTreeMap<(GroupId, u64), ReplicaId>,
 }
 
-/// A shard that takes records.
+/// An open shard and its leader.
 #[derive(Debug, Clone, Copy)]
 pub struct OpenShard {
     /// Its lowest hash key.
@@ -33,22 +33,22 @@ pub struct OpenShard {
     pub leader: usize,
 }
 
-/// Tells `history` what each replica has applied (I9), and answers what is wrong with who leads.
-pub fn watch(nodes: &[SimulatedNode], watched: &mut Watched, history: &History) -> Vec<String> {
+/// Records each replica's applied state in `history` (I9), and reports any term with two leaders.
+pub fn watch(nodes: &[SimulatedNode], observations: &mut Observations, history: &History) -> Vec<String> {
     let mut findings = Vec::new();
     for node in nodes {
         let Some(serving) = node.serving.lock().clone() else { continue };
         if let Some(StateHash { applied, hash }) = node.directory.stored(GroupId::METADATA) {
-            history.tell(Event::Replica { group: GroupId::METADATA.0, applied, hash });
+            history.record(Event::Replica { group: GroupId::METADATA.0, applied, hash });
         }
         for report in std::iter::once(serving.metadata.report()).chain(serving.storage.reports()) {
             let GroupReport { group, term, leader, .. } = report;
-            // It works in place, so that it has its answer at once.
+            // Blocking work runs inline in the simulator, so the future is ready immediately.
             if let Some(Ok(hash)) = serving.storage.state_hash(group).now_or_never() {
-                history.tell(Event::Replica { group: group.0, applied: hash.applied, hash: hash.hash });
+                history.record(Event::Replica { group: group.0, applied: hash.applied, hash: hash.hash });
             }
             let Some(leader) = leader else { continue };
-            let first = *watched.leaders.entry((group, term)).or_insert(leader);
+            let first = *observations.leaders.entry((group, term)).or_insert(leader);
             if first != leader {
                 findings.push(format!("two leaders of group {group} in term {term}: replicas {first} and {leader}"));
             }
@@ -58,31 +58,31 @@ pub fn watch(nodes: &[SimulatedNode], watched: &mut Watched, history: &History) 
 }
 
 impl Cluster {
-    /// The nodes that are to stay; none when one of them does not serve.
+    /// Returns the staying nodes, or `None` if one is not serving.
     fn all_serving(&self) -> Option<Vec<Arc<Serving>>> {
         self.staying().map(|node| node.serving.lock().clone()).collect()
     }
 
-    /// Who leads each group; none while a node does not serve.
+    /// Returns each group's leader, or `None` if a node is not serving.
     pub fn leaders(&self) -> Option<BTreeMap<GroupId, NodeId>> {
         let reports = reports(&self.all_serving()?);
         let leaders = leaders_of(&reports).into_iter().map(|(group, (node, _))| (group, node)).collect();
         Some(leaders)
     }
 
-    /// The stream, by the newest catalog that can be seen.
+    /// Returns the stream according to the newest catalog.
     pub fn stream(&self) -> Option<Arc<StreamMap>> {
         self.newest_map()?.stream_named(AccountId::DEFAULT, &stream_name()).cloned()
     }
 
-    /// The newest catalog that can be seen.
+    /// Returns the newest catalog on any serving node.
     pub fn newest_map(&self) -> Option<Arc<ShardMap>> {
         let serving = self.nodes.iter().filter_map(|node| node.serving.lock().clone());
         let maps = serving.map(|node| Arc::clone(&node.metadata.view().load().map));
         maps.max_by_key(|map| map.version())
     }
 
-    /// The number of a node that serves and is `wanted`.
+    /// Returns the number of a serving node that matches `wanted`.
     pub fn number_of(&self, wanted: impl Fn(&Serving) -> bool) -> Option<usize> {
         let is_wanted = |node: &&SimulatedNode| {
             let serving = node.serving.lock().clone();
@@ -91,7 +91,7 @@ impl Cluster {
         self.nodes.iter().find(is_wanted).map(|node| node.number)
     }
 
-    /// The open shards of the stream; none while a node does not serve or one of them has no leader.
+    /// Returns the open shards, or `None` if a node is not serving or a shard has no leader.
     pub fn open_shards(&self) -> Option<Vec<OpenShard>> {
         let (stream, leaders) = (self.stream()?, self.leaders()?);
         let shards = stream.open_shards().map(|shard| {
@@ -101,29 +101,30 @@ impl Cluster {
         shards.collect()
     }
 
-    /// Whether the cluster has let a node go, as the newest catalog says of those that can be seen.
-    pub fn has_let_go(&self, number: usize) -> bool {
+    /// Whether the newest catalog on the staying nodes no longer contains the node.
+    pub fn has_removed(&self, number: usize) -> bool {
         let serving = self.staying().filter_map(|node| node.serving.lock().clone());
         let maps = serving.map(|node| Arc::clone(&node.metadata.view().load().map));
         maps.max_by_key(|map| map.version()).is_some_and(|map| member_at(&map, number).is_none())
     }
 
-    /// Whether the nodes that are to stay are the cluster, and every group has all its replicas.
-    pub fn is_whole(&mut self) -> bool {
+    /// Whether the cluster consists of exactly the staying nodes, and every group is fully replicated and has
+    /// converged.
+    pub fn is_healthy(&mut self) -> bool {
         let Some(serving) = self.all_serving() else { return false };
         let maps: Vec<Arc<ShardMap>> =
             serving.iter().map(|node| Arc::clone(&node.metadata.view().load().map)).collect();
-        let is_whole = |map: &Arc<ShardMap>| {
+        let is_healthy = |map: &Arc<ShardMap>| {
             let steps = plan(map, &PlacementOptions::default(), &BTreeMap::new());
-            // Of the catalog every node has a replica, and some of them vote.
+            // The catalog is different: every node has a replica, and only some vote.
             let mut data_groups = map.groups().filter(|group| group.id != GroupId::METADATA);
             let all_are_members = data_groups.all(|group| group.members().count() == 3 && group.replicas.len() == 3);
             map.nodes().count() == serving.len() && steps.is_empty() && all_are_members
         };
-        maps.iter().all(is_whole) && self.has_converged()
+        maps.iter().all(is_healthy) && self.has_converged()
     }
 
-    /// Whether every group is led, and every replica has applied what its leader has.
+    /// Whether every group has a leader, and every replica has applied as much as its leader.
     pub fn has_converged(&mut self) -> bool {
         let Some(serving) = self.all_serving() else { return false };
         let reports = reports(&serving);
@@ -142,7 +143,7 @@ impl Cluster {
         })
     }
 
-    /// How every replica is, for people.
+    /// Describes every replica, for a failure report.
     pub fn state(&self) -> String {
         let mut text = String::new();
         for node in &self.nodes {
@@ -160,7 +161,7 @@ impl Cluster {
                 let _written = writeln!(
                     text,
                     "node {}: group {group} replica {replica} leader {leader:?} term {term} applied {applied:?} \
-                     flushed {flushed:?} members {members:?} failure {failure:?} refuses writes {refuses_writes}",
+                     flushed {flushed:?} members {members:?} failure {failure:?} rejects writes {refuses_writes}",
                     serving.node
                 );
             }

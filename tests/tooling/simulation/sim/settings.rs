@@ -1,8 +1,8 @@
-//! What the owner of the stream changes in some runs, at whatever node: how long records are kept, and whether they
-//! are encrypted. No reader may miss a record by it, and no change that was acknowledged is lost.
+//! A client that changes the stream's retention and encryption in some runs. Readers must not miss a record because of
+//! it, and no acknowledged change may be lost.
 
-use crate::client::{ANSWER_PATIENCE, CALL_PATIENCE, World, context, stream};
-use crate::door::Unanswered;
+use crate::client::{REQUEST_DEADLINE, RESPONSE_TIMEOUT, World, context, stream};
+use crate::client_port::NoResponse;
 use crate::node::Serving;
 use crate::resharder::known;
 use anabranch_api::{
@@ -18,56 +18,56 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What records may be kept for: none of a run is old enough to expire.
+/// The retention periods to choose from. No record of a run is old enough to expire.
 const HOURS: std::ops::RangeInclusive<i64> = 24..=8_760;
-const REST_MS: std::ops::RangeInclusive<u64> = 1_000..=4_000;
+const PAUSE_MS: std::ops::RangeInclusive<u64> = 1_000..=4_000;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A change that was asked for.
+/// A requested change and its outcome.
 #[derive(Debug, Clone)]
-pub struct Asked {
+pub struct Attempt {
     change: Change,
     begun: Instant,
     ended: Instant,
-    /// None when nobody knows.
-    is_made: Option<bool>,
+    /// `None` if the outcome is unknown.
+    applied: Option<bool>,
 }
 
 /// One change of the stream.
 #[derive(Debug, Clone, Copy)]
 enum Change {
-    /// Records are kept for so many hours.
+    /// Sets the retention period in hours.
     Retention(i64),
-    /// Whether they are encrypted from now on.
+    /// Turns encryption on or off.
     Encryption(bool),
 }
 
 impl World {
-    /// Changes the stream until it is told to stop. What it has asked for.
-    pub async fn change_settings(self, stop: Arc<AtomicBool>) -> Vec<Asked> {
-        let mut asked = Vec::new();
+    /// Changes settings until `stop` is set, and returns the attempts.
+    pub async fn change_settings(self, stop: Arc<AtomicBool>) -> Vec<Attempt> {
+        let mut attempts = Vec::new();
         let mut rng = self.plan.random_for("owner");
         while !stop.load(Ordering::Relaxed) {
-            tokio::time::sleep(Duration::from_millis(rng.random_range(REST_MS))).await;
+            tokio::time::sleep(Duration::from_millis(rng.random_range(PAUSE_MS))).await;
             let change = if rng.random() {
                 Change::Retention(rng.random_range(HOURS))
             } else {
                 Change::Encryption(rng.random())
             };
             let begun = Instant::now();
-            let is_made = self.change(&mut rng, change).await;
-            asked.push(Asked { change, begun, ended: Instant::now(), is_made });
+            let applied = self.change(&mut rng, change).await;
+            attempts.push(Attempt { change, begun, ended: Instant::now(), applied });
         }
-        asked
+        attempts
     }
 
-    /// Looks for what was acknowledged of what was `asked` for, then makes one more change of each kind, which a healed
-    /// cluster has to take, and looks for both. To be called once no earlier call can take effect any more.
-    pub async fn change_settings_once_more(&self, asked: &[Asked]) {
+    /// Checks that the last acknowledged changes are in effect. Then makes one more change of each kind, which a healed
+    /// cluster must accept, and checks it. Call this once no earlier request can still take effect.
+    pub async fn change_settings_once_more(&self, attempts: &[Attempt]) {
         let map = self.settled_stream().await;
         let is_retention = |change: Change| matches!(change, Change::Retention(_));
-        for change in [last_made(asked, is_retention), last_made(asked, |change| !is_retention(change))] {
-            change.into_iter().for_each(|change| check_in_force(change, &map));
+        for change in [last_applied(attempts, is_retention), last_applied(attempts, |change| !is_retention(change))] {
+            change.into_iter().for_each(|change| check_in_effect(change, &map));
         }
         let mut rng = self.plan.random_for("last changes");
         let (hours, is_encrypted) = (rng.random_range(HOURS), rng.random());
@@ -75,45 +75,45 @@ impl World {
             while self.change(&mut rng, change).await != Some(true) {
                 tokio::time::sleep(PAUSE).await;
             }
-            check_in_force(change, &*self.settled_stream().await);
+            check_in_effect(change, &*self.settled_stream().await);
         }
     }
 
-    /// Whether it was made; none when it may still be.
+    /// Returns whether the change was applied, or `None` if it still may be.
     async fn change(&self, rng: &mut StdRng, change: Change) -> Option<bool> {
         let request = RequestId(rng.random());
-        let made = self.any_door(rng).call(ANSWER_PATIENCE, move |serving| carry_out(serving, request, change)).await;
-        tracing::debug!(?change, ?made, "a change was asked for");
-        match made {
+        let result = self.any_node(rng).call(RESPONSE_TIMEOUT, move |serving| execute(serving, request, change)).await;
+        tracing::debug!(?change, ?result, "requested a change");
+        match result {
             Ok(Ok(())) => Some(true),
-            Ok(Err(ErrorCode::ServiceUnavailable | ErrorCode::InternalFailure)) | Err(Unanswered::Unknown) => None,
-            Ok(Err(_)) | Err(Unanswered::NotSent) => Some(false),
+            Ok(Err(ErrorCode::ServiceUnavailable | ErrorCode::InternalFailure)) | Err(NoResponse::Unknown) => None,
+            Ok(Err(_)) | Err(NoResponse::NotSent) => Some(false),
         }
     }
 }
 
-/// The last change of its kind that was acknowledged, unless another one may have been made after it.
-fn last_made(asked: &[Asked], is_of_kind: impl Fn(Change) -> bool) -> Option<Change> {
-    let of_kind = || asked.iter().filter(|asked| is_of_kind(asked.change));
-    let last = of_kind().rfind(|asked| asked.is_made == Some(true))?;
-    let is_over = |other: &Asked| other.ended + CALL_PATIENCE <= last.begun;
-    of_kind().all(|other| other.is_made.is_some() || is_over(other)).then_some(last.change)
+/// Returns the last acknowledged change of a kind, unless one with an unknown outcome may have followed it.
+fn last_applied(attempts: &[Attempt], is_of_kind: impl Fn(Change) -> bool) -> Option<Change> {
+    let of_kind = || attempts.iter().filter(|attempt| is_of_kind(attempt.change));
+    let last = of_kind().rfind(|attempt| attempt.applied == Some(true))?;
+    let is_over = |other: &Attempt| other.ended + REQUEST_DEADLINE <= last.begun;
+    of_kind().all(|other| other.applied.is_some() || is_over(other)).then_some(last.change)
 }
 
-fn check_in_force(change: Change, map: &StreamMap) {
+fn check_in_effect(change: Change, map: &StreamMap) {
     match change {
         Change::Retention(hours) => {
             let kept = map.stream.retention.as_secs() as i64 / 3_600;
-            assert_eq!(kept, hours, "the hours in force, and those that were acknowledged");
+            assert_eq!(kept, hours, "a retention change was acknowledged and lost");
         }
         Change::Encryption(is_encrypted) => {
-            let is_sealed = map.active_key().is_some();
-            assert_eq!(is_sealed, is_encrypted, "a change of the encryption was acknowledged and lost");
+            let has_key = map.active_key().is_some();
+            assert_eq!(has_key, is_encrypted, "a change of the encryption was acknowledged and lost");
         }
     }
 }
 
-async fn carry_out(serving: Arc<Serving>, request: RequestId, change: Change) -> Result<(), ErrorCode> {
+async fn execute(serving: Arc<Serving>, request: RequestId, change: Change) -> Result<(), ErrorCode> {
     let (call, gateway) = (context(&serving, request), &serving.gateway);
     let code = |error: ApiError| error.code;
     match change {
@@ -135,7 +135,7 @@ async fn carry_out(serving: Arc<Serving>, request: RequestId, change: Change) ->
             let key = KmsKeyId::new("alias/aws/kinesis").expect("a name");
             let stop = StopStreamEncryption { stream: stream(), key };
             match gateway.stop_stream_encryption(&call, stop).await.map_err(code) {
-                // A stream that is not encrypted is as it is to be.
+                // The stream was already unencrypted.
                 Err(ErrorCode::InvalidArgument) => Ok(()),
                 stopped => stopped,
             }
