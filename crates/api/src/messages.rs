@@ -96,8 +96,9 @@ pub fn split_hash_key(
     range: (HashKey, HashKey),
 ) -> ApiError {
     let message = format!(
-        "NewStartingHashKey {requested} used in SplitShard() on shard {shard} in stream {stream} under account {account} is \
-         not both greater than one plus the shard's StartingHashKey {} and less than the shard's EndingHashKey {}.",
+        "NewStartingHashKey {requested} used in SplitShard() on shard {shard} in stream {stream} under account \
+         {account} is not both greater than one plus the shard's StartingHashKey {} and less than the shard's \
+         EndingHashKey {}.",
         range.0, range.1
     );
     ApiError::new(ErrorCode::InvalidArgument, message)

@@ -247,7 +247,7 @@ impl Subscription {
         let now = gateway.env.clock.monotonic();
         let since = *self.failing_since.get_or_insert(now);
         if now.saturating_sub(since) >= FAILING_MAX {
-            tracing::debug!(%error, shard = %self.target.shard.id, "ending a subscription because its shard is unavailable");
+            tracing::debug!(%error, shard = %self.target.shard.id, "ending a subscription: shard unavailable");
             self.is_over = true;
             return Ok(None);
         }

@@ -86,11 +86,11 @@ impl DataKeys {
             }
             // The key was not revoked, so an unavailable key service must not stop the stream.
             (Err(error @ KmsError::Unavailable { .. }), Some(open)) => {
-                tracing::warn!(%stream, key = %key.id, %error, "key service unavailable: still using an expired cached data key");
+                tracing::warn!(%stream, key = %key.id, %error, "key service unavailable: using a stale data key");
                 (Ok(open), now + STALE_KEY_TTL)
             }
             (Err(error), _) => {
-                tracing::warn!(%stream, key = %key.id, %error, "cannot unwrap a data key: reads and writes that need it fail");
+                tracing::warn!(%stream, key = %key.id, %error, "cannot unwrap a data key: calls that need it fail");
                 (Err(error), now + ERROR_TTL)
             }
         };

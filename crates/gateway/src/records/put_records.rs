@@ -126,7 +126,12 @@ async fn write(gateway: &Gateway, request: &Arc<PutRequest>, deadline: Duration)
     // The router tries the node that just responded first.
     let request_times = |node: Arc<dyn StorageNode>| async move { node.wall_times().await };
     let Ok(times) = gateway.router.call(request.group, deadline, request_times).await else { return Ok(reply) };
-    tracing::debug!(group = %request.group, issued = %request.issued, leader = %times.stamped, "put rejected for clock skew: resending with the leader's time");
+    tracing::debug!(
+        group = %request.group,
+        issued = %request.issued,
+        leader = %times.stamped,
+        "put rejected for clock skew: resending with the leader's time"
+    );
     let request_id = RequestId(gateway.env.random.u128());
     let reissued = PutRequest { request_id, issued: times.stamped, ..PutRequest::clone(request) };
     put_by_leader(gateway, &Arc::new(reissued), deadline).await.map(|(reply, _)| reply)
