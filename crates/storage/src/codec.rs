@@ -1,4 +1,4 @@
-//! From the data state machine's words to the store's, and from the catalog's to both.
+//! Converts shard mutations to store batches, and catalog types to shard commands.
 
 use anabranch_catalog::{Parents as CatalogParents, Shard};
 use anabranch_cluster::NewShards;
@@ -24,7 +24,7 @@ pub(crate) fn write_mutations(mutations: Vec<Mutation>, batch: &mut Batch) {
     }
 }
 
-/// The command that makes `new` known to a group.
+/// The command that creates `new` in a group.
 pub(crate) fn create_shards(new: &NewShards) -> CreateShards {
     CreateShards {
         stream: new.stream,

@@ -1,4 +1,4 @@
-//! What a storage node decides by itself, with units.
+//! Options of the storage role.
 
 use anabranch_limiter::ShardLimits;
 use anabranch_runtime::MemoryBudget;
@@ -7,31 +7,30 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// More do not make a node faster: a scan is work for a processor, or waits for the one disk.
+/// More concurrent scans do not help: a scan either uses a CPU or waits for the single disk.
 const SCANS_MAX: usize = 8;
 
 /// Options of the storage role.
 #[derive(Debug, Clone)]
 pub struct StorageOptions {
-    /// What every shard may carry; none lifts all limits (`--no-limits`).
+    /// Per-shard throughput limits. `None` disables them (`--no-limits`).
     pub limits: Option<ShardLimits>,
-    /// When all groups together hold this many unflushed bytes, the one that holds most is flushed;
-    /// bounds replay.
+    /// The group with the most unflushed bytes is flushed when all groups together reach this. Bounds log replay.
     pub flush_after_bytes: u64,
-    /// A group's state is flushed this long after the last flush if anything is unflushed.
+    /// Maximum time between flushes of a group that has unflushed state.
     pub flush_every: Duration,
-    /// How often unflushed bytes are looked at, at least.
+    /// Maximum time between checks of the unflushed bytes.
     pub flush_check_interval: Duration,
-    /// How often a leader looks whether anything has expired (D5: at most 10 s).
+    /// How often a leader checks for expired records (D5: at most 10 s).
     pub tick_every: Duration,
-    /// What a new group is told: bucket sizes and the request-id window.
+    /// Bucket sizes and deduplication window of new groups.
     pub policy: Policy,
-    /// What records on their way to readers are charged to (D16).
+    /// The budget that read responses are charged to (D16).
     pub memory: MemoryBudget,
-    /// Lets so many reads and searches of all groups look into the store at a time. Each holds a block of the store,
-    /// as large as the largest put, before what it copies is charged.
+    /// Limits concurrent store scans across all groups. Each scan holds a store block, up to the size of the largest
+    /// put, before its copy is charged.
     pub scans: Arc<Semaphore>,
-    /// Lets so many more reads do so that are at the tip: they do not wait for those that are far behind.
+    /// Separate permits for reads at the tip, so that they do not queue behind lagging readers.
     pub tip_scans: Arc<Semaphore>,
 }
 

@@ -6,11 +6,11 @@ use anabranch_cluster::{NewShards, NodeError};
 use anabranch_shard::Outcome;
 
 pub(crate) async fn create_shards(host: &HostedGroup, new: &NewShards) -> Result<(), NodeError> {
-    // First: who does not lead cannot say whether there is room, and the search for the leader would end here.
+    // Check leadership first. A follower's full disk would otherwise end the caller's search for the leader.
     host.check_leader()?;
     host.check_writable()?;
     match host.propose(codec::create_shards(new).encode()).await? {
         Outcome::Created { .. } => Ok(()),
-        other => Err(NodeError::Unavailable { reason: format!("shards not created: {other:?}") }),
+        other => Err(NodeError::Unavailable { reason: format!("failed to create shards: {other:?}") }),
     }
 }

@@ -14,6 +14,6 @@ pub(crate) async fn drop_stream(host: &HostedGroup, stream: StreamUid) -> Result
             host.subscriptions.retain(|no| state.shard_by_no(no).is_some());
             Ok(())
         }
-        other => Err(NodeError::Unavailable { reason: format!("stream not dropped: {other:?}") }),
+        other => Err(NodeError::Unavailable { reason: format!("failed to drop stream: {other:?}") }),
     }
 }

@@ -1,4 +1,4 @@
-//! What stops a storage node, or keeps a group from opening.
+//! Errors of the storage role, and the mapping of store failures to [`NodeError`].
 
 use anabranch_cluster::NodeError;
 use anabranch_consensus::{AppliedRowError, StartError};
@@ -6,23 +6,23 @@ use anabranch_store::{ProviderError, StoreError};
 use anabranch_types::GroupId;
 use tokio::task::JoinError;
 
-/// A group's state on disk cannot be read. Its files stay as they are.
+/// A group's state on disk cannot be read. Its files are left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Its applied row is damaged or of a newer build.
+    /// The applied row is corrupt or from a newer version.
     #[error(transparent)]
     Applied(#[from] AppliedRowError),
-    /// Its rows are damaged, missing or of a newer build.
-    #[error("state rows: {0}")]
+    /// The state rows are corrupt, missing or from a newer version.
+    #[error("cannot load state rows: {0}")]
     Rows(String),
-    /// A snapshot of another replica cannot be opened or put in place.
+    /// A snapshot cannot be opened or installed.
     #[error(transparent)]
     Home(#[from] ProviderError),
-    /// The node is not set up to take snapshots of other replicas.
-    #[error("this replica takes no snapshots")]
+    /// The replica has no store provider to install snapshots into.
+    #[error("this replica cannot install snapshots")]
     NoHome,
 }
 
@@ -34,18 +34,18 @@ pub enum HostError {
     Open {
         /// The group.
         group: GroupId,
-        /// Why.
+        /// The cause.
         source: OpenError,
     },
     /// Its replica could not be started.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// It could not be told its policy.
+    /// Its policy could not be set.
     #[error("group {group} could not be initialised: {reason}")]
     Init {
         /// The group.
         group: GroupId,
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }
@@ -56,12 +56,12 @@ pub enum HostError {
 pub(crate) struct GroupStopped {
     /// The group.
     pub group: GroupId,
-    /// Why.
+    /// The cause.
     pub reason: String,
 }
 
-/// Only what the engine has proven is damage: for want of a descriptor, or by a disk that was away for a moment, good
-/// data cannot be read either.
+/// Reports corruption only if the engine detected it. Intact data is also unreadable when the process is out of file
+/// descriptors or the disk is briefly unavailable.
 pub(crate) fn store_failed(error: StoreError) -> NodeError {
     let reason = error.to_string();
     match error {
@@ -73,7 +73,8 @@ pub(crate) fn store_failed(error: StoreError) -> NodeError {
     }
 }
 
-/// Of a look into the store that did not come to its end: what made it panic is still there for the next one.
+/// Maps a store read that did not finish. A panic counts as corruption, because the next read would hit its cause
+/// again.
 pub(crate) fn join_failed(error: &JoinError) -> NodeError {
     let reason = error.to_string();
     if error.is_panic() { NodeError::Corrupt { reason } } else { NodeError::Unknown { reason } }
@@ -85,7 +86,7 @@ mod tests {
     use tokio::task::JoinSet;
 
     #[tokio::test]
-    async fn what_is_proven_is_damage_and_the_rest_may_be_asked_again() {
+    async fn only_detected_corruption_is_final_and_other_failures_are_retryable() {
         let reason = || "it broke".to_owned();
         for (error, is_corrupt) in [
             (StoreError::Corrupt { operation: "scan", reason: reason() }, true),
@@ -97,12 +98,12 @@ mod tests {
             let mapped = store_failed(error);
             assert_eq!(matches!(mapped, NodeError::Corrupt { .. }), is_corrupt, "{mapped}");
         }
-        let panicked = anabranch_runtime::blocking::<(), _>(|| panic!("a row that nobody expects")).await;
+        let panicked = anabranch_runtime::blocking::<(), _>(|| panic!("unexpected row")).await;
         assert!(matches!(join_failed(&panicked.expect_err("it panicked")), NodeError::Corrupt { .. }));
-        let mut cut_short = JoinSet::new();
-        cut_short.spawn(std::future::pending::<()>());
-        cut_short.abort_all();
-        let cut_short = cut_short.join_next().await.expect("one task").expect_err("it was cut short");
-        assert!(matches!(join_failed(&cut_short), NodeError::Unknown { .. }));
+        let mut aborted = JoinSet::new();
+        aborted.spawn(std::future::pending::<()>());
+        aborted.abort_all();
+        let aborted = aborted.join_next().await.expect("one task").expect_err("it was aborted");
+        assert!(matches!(join_failed(&aborted), NodeError::Unknown { .. }));
     }
 }

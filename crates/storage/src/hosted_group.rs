@@ -1,4 +1,4 @@
-//! One replica of a data group on this node: its state, its budgets, its part of the log.
+//! One replica of a data group on this node, with its state, budgets and share of the log.
 
 use crate::config::StorageOptions;
 use crate::coordination::Coordination;
@@ -25,9 +25,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How long a replica may take to apply again what it lost and to find its leader.
+/// How long a replica may take to replay its log and find its leader.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long the next leader may take to lead.
+/// How long a leadership transfer may take.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A hosted replica.
@@ -42,18 +42,18 @@ pub struct HostedGroup {
     /// Set only in the coordination group.
     pub(crate) coordination: OnceLock<Coordination>,
     pub(crate) writable: Writable,
-    /// Whether the disk of the log hung when it was last looked at.
+    /// Whether the log's disk was stalled at the last check.
     pub(crate) log_hangs: AtomicBool,
     pub(crate) env: Env,
     pub(crate) options: StorageOptions,
 }
 
-/// What a replica is made of.
+/// The inputs for starting a replica.
 pub struct HostParts {
     /// The group.
     pub group: GroupId,
-    /// For a new group: its first members, this one included. A replica of a group that exists has
-    /// none: it learns of the others from them.
+    /// The first members of a new group, including this replica. Empty when joining an existing group, whose leader
+    /// sends the membership.
     pub initial_members: Vec<(ReplicaId, NodeId)>,
     /// This replica.
     pub replica: ReplicaId,
@@ -61,18 +61,19 @@ pub struct HostParts {
     pub log: GroupLog,
     /// Its applied state.
     pub store: Arc<dyn Store>,
-    /// Where the store comes from; none where no snapshots of other replicas come.
+    /// Where snapshots are installed. `None` if the replica never receives any.
     pub home: Option<Arc<dyn StoreProvider>>,
-    /// Whether the node takes writes.
+    /// Whether the node accepts writes.
     pub writable: Writable,
 }
 
 impl HostedGroup {
-    /// Opens and starts the replica and tells a new group its policy. A group of one is waited for
-    /// until it serves; others may need replicas that are not there yet.
+    /// Opens and starts the replica, and sets the policy of a new group.
+    ///
+    /// Waits until a single-replica group is ready. A larger group may need replicas that have not started yet.
     ///
     /// # Errors
-    /// [`HostError`] when its state cannot be read or its group does not come up.
+    /// [`HostError`] if the state cannot be read or the group does not start.
     pub(crate) async fn start(
         parts: HostParts,
         env: Env,
@@ -84,7 +85,7 @@ impl HostedGroup {
         let opened = opened.map_err(|error| HostError::Init { group: id, reason: error.to_string() })?;
         let machine = opened.map_err(|source| HostError::Open { group: id, source })?;
         let current = machine.current();
-        // What the log brings from here on is new.
+        // Everything applied from here on is at the tip.
         let tip = Tip::new(current.now().published());
         let group = Group::start(id, replica, log, machine, group_options).await?;
         if !initial_members.is_empty() {
@@ -113,7 +114,7 @@ impl HostedGroup {
         Ok(host)
     }
 
-    /// The first command of a new group; a group that has one keeps it.
+    /// Proposes `Init`, unless the group already has a policy.
     async fn init(&self) -> Result<(), HostError> {
         let known = self.current.now().state.read().policy().is_some();
         if known || !self.group.is_leader() {
@@ -131,15 +132,15 @@ impl HostedGroup {
         self.group.id()
     }
 
-    /// Refuses what would take space while there is none. Ticks and drops do not ask: they are
-    /// what frees space (D3).
+    /// Rejects commands that need disk space while there is none. Ticks and drops skip this check, because they free
+    /// space (D3).
     pub(crate) fn check_writable(&self) -> Result<(), NodeError> {
         self.writable.check()?;
         self.group.check_space().map_err(|error| NodeError::Unavailable { reason: error.to_string() })
     }
 
-    /// Shards that this replica meets for the first time as their leader go on with what they took
-    /// lately, whoever led then (I8). Before their first put and their first read alike.
+    /// Rebuilds the missing budgets of `keys` from their recent writes, including those accepted by earlier leaders
+    /// (I8). Call it before every put and read.
     pub(crate) async fn ensure_budgets(&self, keys: &[ShardKey]) -> Result<(), NodeError> {
         let known = |shared: &SharedState| -> Vec<ShardNo> {
             let state = shared.state.read();
@@ -149,7 +150,7 @@ impl HostedGroup {
         if shards.len() == keys.len() && self.budgets.missing(self.group.term(), shards).is_empty() {
             return Ok(());
         }
-        // A new leader may still have to apply what the last one took in, and shards that it created.
+        // A new leader may not have applied its predecessor's puts and new shards yet.
         self.read_barrier().await?;
         let guard = self.budgets.rebuild_lock().await;
         let (term, now, begun) = (self.group.term(), self.env.now(), self.env.clock.monotonic());
@@ -159,7 +160,7 @@ impl HostedGroup {
             missing.into_iter().partition(|no| consumption::is_recent(&shared, *no, now));
         idle.into_iter().for_each(|no| budgets.init(term, no, Vec::new(), begun));
         let Some(limits) = self.options.limits.filter(|_| !recent.is_empty()) else { return Ok(()) };
-        // Goes on when this caller leaves, and then nobody has to do it again.
+        // The rebuild continues if the caller is cancelled, so it never has to be repeated.
         let state = Arc::clone(&shared);
         let read = self.read_store(&shared, move || {
             let _guard = guard;
@@ -171,7 +172,7 @@ impl HostedGroup {
         read.await
     }
 
-    /// Proposes a command other than Put: one that frees space, or that was asked for room before.
+    /// Proposes a command other than Put. It must either free space or have passed `check_writable`.
     pub(crate) async fn propose(&self, command: Bytes) -> Result<Outcome, NodeError> {
         let proposed = self.group.propose_freeing(command).await.map_err(|error| self.propose_failed(error))?;
         Outcome::decode(&proposed.outcome).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
@@ -185,7 +186,7 @@ impl HostedGroup {
         }
     }
 
-    /// Refuses early what a follower could only pass on.
+    /// Fails fast on a follower.
     pub(crate) fn check_leader(&self) -> Result<(), NodeError> {
         if self.group.is_leader() { Ok(()) } else { Err(self.not_leader(self.group.status().leader)) }
     }
@@ -207,12 +208,13 @@ impl HostedGroup {
         })
     }
 
-    /// What `read_store` finds in the store of `shared`, where it may block. A disk may need far longer than any caller waits
-    /// before it says that it cannot read: so a task of the replica follows `read_store` to its end and does what is to be
-    /// done then, and the caller, who may leave, waits for its answer only. A replica that stops waits for none.
+    /// Runs the blocking `read` against the store of `shared`.
+    ///
+    /// A failing disk may report its error long after the caller has timed out. A separate task therefore awaits `read`
+    /// and handles the failure, even if the caller is cancelled. A stopping replica does not wait for that task.
     ///
     /// # Errors
-    /// Those of `read_store`; [`NodeError::Corrupt`] when the store cannot be read and nobody else leads.
+    /// The errors of `read`. [`NodeError::Corrupt`] if the store cannot be read and no other replica takes over.
     pub(crate) async fn read_store<T, L>(&self, shared: &Arc<SharedState>, read: L) -> Result<T, NodeError>
     where
         T: Send + 'static,
@@ -220,29 +222,29 @@ impl HostedGroup {
     {
         let (reply, receiver) = oneshot::channel();
         let (group, shared, stopping) = (self.group.clone(), Arc::clone(shared), self.env.tasks.stopping());
-        self.env.tasks.spawn("look", OnFailure::ShutDown, async move {
+        self.env.tasks.spawn("store_read", OnFailure::ShutDown, async move {
             tokio::select! {
                 () = stopping.cancelled() => {}
                 found = read_or_hand_over(&group, &shared, read) => {
-                    // The caller may have left.
+                    // The caller may have been cancelled.
                     let _ = reply.send(found);
                 }
             }
         });
         let found =
-            receiver.await.unwrap_or_else(|_| Err(NodeError::Unknown { reason: "the replica stops".to_owned() }));
+            receiver.await.unwrap_or_else(|_| Err(NodeError::Unknown { reason: "the replica is stopping".to_owned() }));
         if matches!(found, Err(NodeError::Corrupt { .. })) {
             self.check_leader()?;
         }
         found
     }
 
-    /// The replica's part in its group.
+    /// The replica's Raft handle.
     pub fn group(&self) -> &Group<ShardMachine> {
         &self.group
     }
 
-    /// For tasks that are to end when the replica is stopped.
+    /// The environment for tasks that must end with the replica.
     pub fn env(&self) -> &Env {
         &self.env
     }
@@ -255,19 +257,19 @@ impl HostedGroup {
     pub(crate) fn report(&self) -> GroupReport {
         let mut report = GroupReport::from(self.group.status());
         let shared = self.current.now();
-        let earlier = shared.was_corrupt.then_some("its tables cannot be merged");
+        let earlier = shared.was_corrupt.then_some("its tables cannot be compacted");
         let corruption =
-            shared.corruption.get().map(String::as_str).or(earlier).map(|reason| format!("damaged: {reason}"));
+            shared.corruption.get().map(String::as_str).or(earlier).map(|reason| format!("corrupt: {reason}"));
         report.failure = report.failure.or(corruption).or_else(|| shared.checkpoint_failure.get().cloned());
         report.refuses_writes = self.check_writable().is_err() || self.log_hangs.load(Ordering::Relaxed);
         report
     }
 }
 
-/// When the store of `shared` cannot be read others have good copies (I2), so one of them is to lead, and the caller to
-/// ask it. For damage leadership is offered once: from then on this state is reported as damaged, and the cluster keeps
-/// leadership away from it where it can. Any other failure may be over the next time, as when the process was out of
-/// descriptors: nothing is remembered of it.
+/// Runs `read`, and hands over leadership if it fails, so that the caller can retry on an intact replica (I2).
+///
+/// Corruption triggers one handover and is then reported permanently, which keeps leadership away from this replica.
+/// Other failures, such as running out of file descriptors, may be transient and are not recorded.
 async fn read_or_hand_over<T, L>(group: &Group<ShardMachine>, shared: &SharedState, read: L) -> Result<T, NodeError>
 where
     T: Send + 'static,
@@ -281,7 +283,7 @@ where
     };
     let offer = || async {
         let (id, replica) = (group.id(), group.replica_id());
-        tracing::error!(group = %id, %replica, reason, "stored records cannot be read: others are to lead");
+        tracing::error!(group = %id, %replica, reason, "cannot read stored records; handing over leadership");
         group.hand_over(HANDOVER_TIMEOUT).await;
         reason.clone()
     };

@@ -1,7 +1,7 @@
-//! Starts and deletes replicas on this node as the catalog says.
+//! Starts and deletes this node's replicas to match the catalog.
 //!
-//! A replica is started when the catalog places it here, and its data deleted only when the catalog
-//! says that it is retired (D8): what the catalog does not mention stays as it is.
+//! A replica starts when the catalog places it here. Its data is deleted only when the catalog marks it retired (D8).
+//! Data that the catalog does not mention is left alone.
 
 use crate::error::HostError;
 use crate::hosted_group::HostParts;
@@ -15,23 +15,22 @@ use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often what could not be started or deleted is tried again.
+/// How often a failed start or deletion is retried.
 const RETRY_EVERY: Duration = Duration::from_secs(2);
 
 /// Where replicas keep their log and their state.
 pub trait ReplicaFiles: Send + Sync + 'static {
-    /// Opens what the replica `own` of `group` is made of, or makes it anew for one that is new.
+    /// Opens the log and state of replica `own`, creating them if the replica is new.
     fn open(&self, group: &GroupRow, own: Replica, map: &ShardMap) -> BoxFuture<'_, Result<HostParts, FilesError>>;
 
-    /// Deletes what is kept of `group`, for good. Repeating it does no harm.
+    /// Permanently deletes the data of `group`. Idempotent.
     fn delete(&self, group: GroupId) -> BoxFuture<'_, Result<(), FilesError>>;
 }
 
 /// Files of a replica could not be opened or deleted.
 pub type FilesError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The replica is a member of its group and has neither log nor state. What lost everything is not begun
-/// anew under its old name (D8).
+/// A group member has neither log nor state. It must not restart empty under its old replica id (D8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("replica {replica} of group {group} has lost its log and its state")]
 pub struct ReplicaLost {
@@ -41,11 +40,11 @@ pub struct ReplicaLost {
     pub replica: ReplicaId,
 }
 
-/// The first members of `group`, for [`HostParts::initial_members`], as its replica `own` finds them with its part
-/// of the log: a group of one begins with its first start, every other replica gets all from the others.
+/// Computes [`HostParts::initial_members`] for replica `own`. A single-member group bootstraps itself. Every other
+/// replica gets its membership from the leader.
 ///
 /// # Errors
-/// [`ReplicaLost`] when the replica has lost what it had.
+/// [`ReplicaLost`] if the replica has lost its data.
 pub fn initial_members(
     group: &GroupRow,
     own: Replica,
@@ -70,37 +69,37 @@ pub enum HostingError {
     /// Its files are not usable.
     #[error(transparent)]
     Files(FilesError),
-    /// It does not come up.
+    /// It failed to start.
     #[error(transparent)]
     Host(#[from] HostError),
 }
 
-/// Keeps the replicas of one node as the catalog says.
+/// Reconciles one node's replicas with the catalog.
 #[derive(Clone)]
 pub struct Hosting {
     /// This node.
     pub node: NodeId,
     /// Hosts the replicas.
     pub storage: Arc<Storage>,
-    /// Where other nodes find them.
+    /// Makes the replicas reachable for other nodes.
     pub replicas: Replicas,
-    /// What the catalog says.
+    /// This node's view of the catalog.
     pub view: ViewWatch,
-    /// Is told what is done.
+    /// Receives reports of completed steps.
     pub metadata: Arc<dyn MetadataNode>,
-    /// The storage nodes, which are asked for the time.
+    /// Used to query the clocks of other nodes.
     pub router: Router,
-    /// Where they keep their data.
+    /// Opens and deletes replica data.
     pub files: Arc<dyn ReplicaFiles>,
-    /// The node's world.
+    /// The node's clock, randomness and tasks.
     pub env: Env,
 }
 
 impl Hosting {
-    /// Starts every replica that the catalog places here, side by side.
+    /// Concurrently starts every replica that the catalog places here.
     ///
     /// # Errors
-    /// The first [`HostingError`]; what has started runs on.
+    /// The first [`HostingError`]. Replicas that have started keep running.
     pub async fn start_all(&self) -> Result<(), HostingError> {
         let view = self.view.load();
         let rows = self.missing(&view.map);
@@ -108,7 +107,7 @@ impl Hosting {
         Ok(())
     }
 
-    /// Follows the catalog until the node stops. What fails is tried again.
+    /// Follows the catalog until the node stops, retrying failed steps.
     pub async fn follow(self) {
         let stopping = self.env.tasks.stopping();
         let mut changes = self.view.changes();
@@ -131,18 +130,22 @@ impl Hosting {
         for (row, own) in self.missing(&view.map) {
             match self.start(&row, own, &view.map).await {
                 Ok(()) => tracing::info!(group = %row.id, replica = %own.id, "replica started"),
-                Err(error) => tracing::warn!(group = %row.id, replica = %own.id, %error, "replica not started yet"),
+                Err(error) => {
+                    tracing::warn!(group = %row.id, replica = %own.id, %error, "failed to start replica; will retry")
+                }
             }
         }
         for (group, own) in self.retired(&view.map) {
             match self.delete(group, own).await {
-                Ok(()) => tracing::info!(%group, replica = %own.id, "data of a retired replica deleted"),
-                Err(error) => tracing::warn!(%group, replica = %own.id, %error, "retired replica not deleted yet"),
+                Ok(()) => tracing::info!(%group, replica = %own.id, "deleted the data of a retired replica"),
+                Err(error) => {
+                    tracing::warn!(%group, replica = %own.id, %error, "failed to delete retired replica; will retry")
+                }
             }
         }
     }
 
-    /// Data groups that have a replica here which does not run.
+    /// The data groups whose replica on this node is not running.
     fn missing(&self, map: &ShardMap) -> Vec<(GroupRow, Replica)> {
         let placed = hosted_groups(map).filter_map(|row| Some((row.clone(), *row.replica_on(self.node)?)));
         placed.filter(|(row, _)| self.storage.hosted(row.id).is_none()).collect()

@@ -1,6 +1,10 @@
-//! The storage role: hosts replication groups and serves their shards.
+//! The storage role: hosts the replicas of data groups and serves puts and reads for their shards.
 //!
-//! Routing and the texts of errors are the gateway's; which groups exist is the catalog's.
+//! It does not route requests or word client errors (the gateway does), and it does not decide which groups exist (the
+//! catalog does).
+//!
+//! Start with [`Storage`], which dispatches each call to a [`HostedGroup`]. `put.rs` and `read.rs` hold the two main
+//! paths. [`Hosting`] starts and deletes replicas as the catalog changes.
 
 mod codec;
 mod config;

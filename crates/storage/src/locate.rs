@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 pub(crate) async fn locate(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<Counter, NodeError> {
     let no_such_shard = || NodeError::NoSuchShard { group: host.id() };
-    // LATEST is bound now: after everything acknowledged before this call.
+    // LATEST must lie after everything acknowledged before this call.
     host.read_barrier().await?;
     let shared = host.current.now();
     let published = shared.published();
@@ -29,6 +29,6 @@ pub(crate) async fn locate(host: &HostedGroup, shard: ShardKey, start: ReadStart
         run_search(&*store, search)
     };
     let found = host.read_store(&shared, scan).await?;
-    // A record that is being applied right now may have been looked for in vain: it stays ahead.
+    // The search may have missed a record that is being applied. Do not skip past it.
     Ok(found.min(published))
 }

@@ -1,4 +1,4 @@
-//! The data state machine as its group applies it: effects into the store, atomically.
+//! Applies committed entries to a data group's state and writes their effects to the store atomically.
 
 use crate::codec::write_mutations;
 use crate::coordination::CoordinationState;
@@ -17,16 +17,15 @@ use std::sync::Arc;
 pub struct ShardMachine {
     current: Arc<CurrentState>,
     applied: AppliedState,
-    /// None where no snapshots of other replicas come.
+    /// `None` if the replica never receives snapshots.
     home: Option<Arc<dyn StoreProvider>>,
 }
 
 impl ShardMachine {
-    /// The state as `store` holds it. `home` is where the store comes from, for a replica that takes
-    /// the snapshots of others.
+    /// Loads the state from `store`. `home` is where snapshots are installed.
     ///
     /// # Errors
-    /// [`OpenError`] when what is stored cannot be read.
+    /// [`OpenError`] if the stored state cannot be read.
     pub fn open(store: Arc<dyn Store>, home: Option<Arc<dyn StoreProvider>>) -> Result<Self, OpenError> {
         let (state, applied) = load(store)?;
         Ok(ShardMachine { current: Arc::new(CurrentState::new(state)), applied, home })
@@ -38,7 +37,7 @@ impl ShardMachine {
 
     fn install_snapshot(&mut self, dir: &Path) -> Result<(), OpenError> {
         let home = self.home.as_ref().ok_or(OpenError::NoHome)?;
-        // Read before it counts: one that this build cannot read leaves the state as it is (D15).
+        // Load before committing, so that an unreadable snapshot leaves the state unchanged (D15).
         let store = home.import(dir)?;
         #[cfg(feature = "planted-bugs")]
         planted::spoil(&*store)?;
@@ -65,7 +64,7 @@ fn load(store: Arc<dyn Store>) -> Result<(SharedState, AppliedState), OpenError>
     Ok((SharedState::new(state, CoordinationState::load(&*store)?, store), applied))
 }
 
-/// The last chunk key of a shard, or of the next lower one that is there, within a bucket.
+/// The last chunk key in `bucket` that belongs to `shard` or a lower-numbered shard.
 fn newest_chunk(store: &dyn Store, bucket: BucketId, shard: ShardNo) -> Result<Option<Vec<u8>>, StoreError> {
     let (from, to) = (ChunkKey::seek(ShardNo(0), Counter::ZERO), ChunkKey::end_of(shard));
     let mut newest = None;
@@ -112,7 +111,7 @@ impl Machine for ShardMachine {
         write_mutations(effects.take_mutations(), &mut batch);
         batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
         shared.store.write(batch).map_err(|error| MachineError(error.to_string()))?;
-        // Only now: a flush tells openraft what may be purged by it.
+        // Advance only after the write: a flush reports this position, and the log is purged up to it.
         self.applied = applied;
         shared.publish(latest);
         Ok(outcomes)
@@ -143,7 +142,7 @@ impl Machine for ShardMachine {
             let row = shared.store.checkpoint(&dir, AppliedState::ROW_KEY, is_wanted);
             let row = row.map_err(|error| {
                 let reason = error.to_string();
-                // One that was given up tells nothing of the store.
+                // A cancelled checkpoint is not a store failure.
                 if is_wanted() {
                     *shared.checkpoint_error.lock() = Some(error);
                 }
@@ -165,7 +164,7 @@ mod planted {
     use anabranch_store::{Batch, Direction, Family, Store, StoreError};
     use std::ops::ControlFlow;
 
-    /// Takes from a snapshot what is to be missing in it.
+    /// Removes data from a snapshot, as the planted bugs require.
     pub fn spoil(store: &dyn Store) -> Result<(), StoreError> {
         let mut batch = Batch::new();
         if is_planted(Bug::SnapshotForgetsRequests) {

@@ -1,4 +1,4 @@
-//! What a hosted group does beside serving: flushes, gives way to who can copy its state, and tells itself the time.
+//! Background tasks of a replica: flushing, expiry ticks, and handing over after a failed checkpoint.
 
 pub(crate) mod flush_largest;
 pub(crate) mod trimming;
@@ -13,12 +13,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// How old the time that most nodes agreed on may become before they are asked again, whether it is needed or not:
-/// at boot, many clocks may be wrong.
+/// The agreed time is refreshed at this age even if nothing is due, because many clocks may be wrong at boot.
 const AGREED_TIME_AGE_MAX: Duration = Duration::from_secs(3600);
 
-/// Flushes, while the disk has room, when enough time has passed or the log is full: what is flushed
-/// is purged, which makes room. Looks as well whether the disk hangs, and moves the tip on. Until the node stops.
+/// Flushes when the interval has passed or the log is full, provided the disk has space. A flush lets the log be
+/// purged. Also detects a stalled disk and advances the tip. Runs until the node stops.
 pub(crate) async fn flush(host: Arc<HostedGroup>) {
     let stopping = host.env.tasks.stopping();
     let mut flushed_at = host.env.clock.monotonic();
@@ -31,7 +30,7 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
         host.log_hangs.store(host.group.log_hangs(now), Ordering::Relaxed);
         host.tip.advance(host.current.now().published(), now);
         metrics::unflushed(host.id(), flush_largest::unflushed_bytes(&host));
-        // By the log, not by bytes: an entry that leaves no bytes pins the log all the same.
+        // Compare indexes, not bytes: an entry that writes no bytes still pins the log.
         let status = host.group.status();
         let pinning = status.applied_index > status.flushed_index;
         let due = now.saturating_sub(flushed_at) >= host.options.flush_every;
@@ -45,19 +44,19 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
     }
 }
 
-/// After a copy for a replica that lacks purged entries has failed: who can make one is to lead.
+/// If this replica failed to create a snapshot for a follower, lets another replica lead and try.
 async fn hand_over_after_failed_checkpoint(host: &HostedGroup) {
     let shared = host.current.now();
     let Some(error) = shared.checkpoint_error.lock().take() else { return };
-    shared.checkpoint_failure.get_or_init(|| format!("not copied for another replica: {error}"));
-    // As after a read that failed; here nobody waits for the answer.
+    shared.checkpoint_failure.get_or_init(|| format!("failed to create a snapshot for another replica: {error}"));
+    // Handle it like a failed read. No caller needs the result.
     let _: Result<(), NodeError> = host.read_store(&shared, move || Err(store_failed(error))).await;
 }
 
-/// Lets the group expire what is due, until the node stops.
+/// Expires due records periodically, until the node stops.
 pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
     let stopping = host.env.tasks.stopping();
-    // The wall clock is trusted as it is now, and not as it may have been set before the first look.
+    // Take the baseline for clock jump detection now, not at the first tick.
     host.env.now();
     let mut agreed = None;
     loop {
@@ -69,11 +68,11 @@ pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
     }
 }
 
-/// Tells the group the time, when it leads and something is due: not its own, which may be wrong and would
-/// delete on every replica, but the one on which most nodes agree (D5).
+/// Proposes a tick if this replica leads and something is due. The tick carries the time that a majority agrees on,
+/// because one wrong clock would delete data on every replica (D5).
 ///
-/// `agreed` is what they said last, and when that was by the monotonic clock. While too few answer, it goes on from
-/// there. So replicas that do not lead ask as well: when one comes to lead, most others may be gone.
+/// `agreed` holds the last agreed time and the monotonic time of that reading. It is extrapolated while too few nodes
+/// respond. Followers refresh it too, because most nodes may be down by the time they lead.
 async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timestamp, Duration)>) {
     let is_due = |now: Timestamp| trimming::is_due(&host.current.now().state.read(), now);
     let since = |at: Duration| host.env.clock.monotonic().saturating_sub(at);
@@ -89,10 +88,10 @@ async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timest
         return;
     }
     let Some((time, at)) = *agreed else {
-        tracing::warn!(group = %host.id(), "nothing expires until most nodes tell the time");
+        tracing::warn!(group = %host.id(), "retention is paused: no clock reading from a majority of nodes");
         return;
     };
-    // Of two times the earlier one: clocks may have been set right since.
+    // Use the earlier time: the clocks may have been corrected since.
     let now = time.plus(since(at)).min(own);
     if !is_due(now) {
         return;
@@ -102,6 +101,6 @@ async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timest
             tracing::info!(group = %host.id(), dropped_buckets, "expired buckets dropped");
         }
         Ok(_) => {}
-        Err(error) => tracing::warn!(group = %host.id(), %error, "time tick not applied"),
+        Err(error) => tracing::warn!(group = %host.id(), %error, "failed to apply retention tick"),
     }
 }

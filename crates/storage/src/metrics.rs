@@ -1,4 +1,4 @@
-//! What the storage role counts; docs/reference/metrics.md lists them.
+//! Metrics of the storage role, listed in docs/reference/metrics.md.
 
 use anabranch_cluster::{PutReply, RecordResult};
 use anabranch_types::GroupId;
@@ -13,16 +13,16 @@ const READ_BYTES: &str = "anabranch_storage_read_bytes_total";
 const READS_THROTTLED: &str = "anabranch_storage_reads_throttled_total";
 const UNFLUSHED: &str = "anabranch_storage_unflushed_bytes";
 
-/// Names and units, once at start.
+/// Registers the metrics' units and help texts. Call it once at startup.
 pub fn describe() {
-    describe_counter!(PUT_ENTRIES, Unit::Count, "put commands that were applied, of one call or several");
+    describe_counter!(PUT_ENTRIES, Unit::Count, "put commands applied; one command may hold several calls");
     describe_counter!(PUT_BYTES, Unit::Bytes, "bytes of put commands that were applied");
     describe_counter!(RECORDS_STORED, Unit::Count, "records acknowledged");
     describe_counter!(RECORDS_REFUSED, Unit::Count, "records not written, by reason");
-    describe_counter!(RECORDS_READ, Unit::Count, "records answered to readers");
-    describe_counter!(READ_BYTES, Unit::Bytes, "data and key bytes answered to readers");
-    describe_counter!(READS_THROTTLED, Unit::Count, "read calls refused by a shard's limits or a busy disk");
-    describe_gauge!(UNFLUSHED, Unit::Bytes, "applied bytes that only the log holds, by group");
+    describe_counter!(RECORDS_READ, Unit::Count, "records returned to readers");
+    describe_counter!(READ_BYTES, Unit::Bytes, "data and key bytes returned to readers");
+    describe_counter!(READS_THROTTLED, Unit::Count, "read calls throttled by shard limits or a busy disk");
+    describe_gauge!(UNFLUSHED, Unit::Bytes, "applied bytes not yet flushed to the store, by group");
 }
 
 pub(crate) fn entry_applied(bytes: usize) {

@@ -1,4 +1,4 @@
-//! Writes records: admission, an entry of the log, and each record's fate.
+//! The put path: admits records, proposes them, and derives each record's result.
 
 pub(crate) mod admission;
 pub(crate) mod batches;
@@ -17,7 +17,7 @@ pub(crate) async fn put(
     request: Arc<PutRequest>,
     attempt: Attempt,
 ) -> Result<PutReply, NodeError> {
-    // Of a repetition too: the tries before it were not answered.
+    // Count retries too: their earlier attempts got no response.
     let reply = PutReply { results: write(host, request, attempt).await? };
     metrics::put_results(&reply);
     Ok(reply)
@@ -29,7 +29,7 @@ async fn write(
     attempt: Attempt,
 ) -> Result<Vec<Vec<RecordResult>>, NodeError> {
     host.check_leader()?;
-    // Before anything that refuses: what was written is not to be called refused.
+    // Deduplicate before any check can reject: a written record must not be reported as rejected.
     let recorded = host.current.now().state.read().recorded(request.request_id);
     if let Some(outcome) = recorded {
         return Ok(results_from_recorded(&request, &outcome));
@@ -38,7 +38,7 @@ async fn write(
     batches::check_not_stalled(host)?;
     let shards: Vec<_> = request.items.iter().map(|item| item.shard).collect();
     host.ensure_budgets(&shards).await?;
-    // What this took is given back when nothing is written.
+    // Dropping this refunds the budget if nothing is written.
     let admitted = Arc::new(admission::admit(host, request, attempt));
     if attempt == Attempt::Retry
         && admitted.has_closed_shard()
@@ -69,19 +69,19 @@ async fn write(
             Ok(all_too_old(&admitted))
         }
         RequestOutcome::Items(_) => {
-            Err(NodeError::Corrupt { reason: "the outcome does not fit the request".to_owned() })
+            Err(NodeError::Corrupt { reason: "the put outcome does not match its request".to_owned() })
         }
     }
 }
 
-/// What became of the records of a repetition that finds a shard closed, unless they were certainly not
-/// written. An earlier try that was on its way when this one began went into the log before the shard was
-/// closed, or never will: it is applied by now, and remembered or forgotten. "Closed" would send its records
-/// elsewhere a second time (I12).
+/// The results of a retry that finds a shard closed. `None` if its records were certainly not written.
+///
+/// An earlier attempt either entered the log before the seal or never will, so it has been applied by now. Returning
+/// `Closed` for it would write its records to a child shard a second time (I12).
 fn results_of_earlier_attempt(host: &HostedGroup, admitted: &AdmittedPut) -> Option<Vec<Vec<RecordResult>>> {
     let request = &admitted.request;
     let shared = host.current.now();
-    // One look at both: what is forgotten in between would be missed.
+    // Read both under one lock, or an eviction in between would go unnoticed.
     let (recorded, requests_from) = {
         let state = shared.state.read();
         (state.recorded(request.request_id), state.requests_from())
@@ -93,15 +93,17 @@ fn results_of_earlier_attempt(host: &HostedGroup, admitted: &AdmittedPut) -> Opt
     }
 }
 
-/// Whether an earlier try was applied and this one, at `index`, only heard its answer.
+/// Whether the entry at `index` only returned the outcome of an earlier attempt.
 fn is_duplicate(outcome: &RequestOutcome, index: u64) -> bool {
     let RequestOutcome::Items(items) = outcome else { return false };
     items.iter().any(|item| matches!(item, ItemOutcome::Accepted { first, .. } if first.log_index() != index))
 }
 
-/// The fates of the try that was applied. Its admission is forgotten, but of each shard it took
-/// the first so many records: a budget that is used up stays so to the end of a call. When a shard
-/// was left out altogether, nobody knows which; then nothing is claimed of any record (I12).
+/// Reconstructs the results of the attempt that was applied.
+///
+/// Its admission is not stored, but it admitted a prefix of each shard's records, because an exhausted budget stays
+/// exhausted for the rest of a call. If it omitted a whole shard, there is no way to know which one, and every record
+/// gets `TooOld` (I12).
 fn results_from_recorded(request: &PutRequest, outcome: &RequestOutcome) -> Vec<Vec<RecordResult>> {
     let outcomes = match outcome {
         RequestOutcome::Items(items) if items.len() == request.items.len() => items.as_slice(),
@@ -126,7 +128,7 @@ fn stored(first: Counter, nth: u64, arrival: Timestamp) -> RecordResult {
     RecordResult::Stored { counter, arrival }
 }
 
-/// Fills in the fates of the records that were proposed.
+/// Fills in the results of the proposed records.
 fn merge_results(admitted: &AdmittedPut, outcomes: &[ItemOutcome]) -> Vec<Vec<RecordResult>> {
     let mut results = admitted.results.clone();
     for (item, outcome) in admitted.items.iter().zip(outcomes) {
@@ -139,12 +141,12 @@ fn merge_results(admitted: &AdmittedPut, outcomes: &[ItemOutcome]) -> Vec<Vec<Re
             });
         }
     }
-    let decided = |result: Option<RecordResult>| result.expect("every record was refused or is in the command");
+    let decided = |result: Option<RecordResult>| result.expect("every record was rejected or proposed");
     results.into_iter().map(|item| item.into_iter().map(decided).collect()).collect()
 }
 
-/// The fates of a try that is older than what is remembered. What an earlier one found open may have been
-/// closed since, so that "closed" says nothing of its records.
+/// The results of an attempt older than the deduplication window. `Closed` also becomes `TooOld`, because the shard may
+/// have been open for an earlier attempt.
 fn all_too_old(admitted: &AdmittedPut) -> Vec<Vec<RecordResult>> {
     let final_result = |result: &Option<RecordResult>| match result {
         Some(RecordResult::Closed) | None => RecordResult::TooOld,

@@ -1,4 +1,4 @@
-//! Reads a shard on from a position: committed records only (I5), visible ones only (I11).
+//! The read path. Returns only records that are committed (I5) and not expired (I11).
 
 pub(crate) mod scan_permits;
 pub(crate) mod tip;
@@ -19,12 +19,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 
-/// How long a read looks for memory before it is refused. It does not queue for it: what becomes free
-/// is for puts first.
+/// How long a read polls for memory before it is rejected. Reads do not queue for memory, so that puts get it first.
 const MEMORY_WAIT_MAX: Duration = Duration::from_millis(500);
-/// Between two looks: about what an answer takes to go out.
+/// Pause between polls for memory: roughly the time it takes to send a response.
 const MEMORY_PAUSE: Duration = Duration::from_millis(20);
-/// After so long a scan ends with what it has found: others wait for its turn.
+/// After this long a scan returns what it has, to free its permit.
 const SCAN_MAX: Duration = Duration::from_millis(500);
 
 #[tracing::instrument(name = "storage.read", skip_all, fields(group = %host.id(), shard = %request.shard.shard))]
@@ -60,13 +59,13 @@ pub(crate) async fn read(host: &HostedGroup, request: ReadRequest) -> Result<Rea
     Ok(reply)
 }
 
-/// Whose budget a read takes from.
+/// The budget that a read is charged to.
 enum ReadBudget {
-    /// The shard's, with a read call.
+    /// The shard's read bytes and read calls.
     Polling,
-    /// The shard's, without a read call.
+    /// The shard's read bytes only.
     LongPoll,
-    /// The registered consumer's.
+    /// The registered consumer's own bytes.
     Subscription(SubscriptionRead),
 }
 
@@ -79,8 +78,10 @@ impl ReadBudget {
         }
     }
 
-    /// What is to be there before the read: the shard's budget, or the consumer's place. A subscription that begins
-    /// takes the place only once it has read, or is to wait for its bytes: until then the one before it goes on.
+    /// Ensures that the shard has a budget, or that the subscription holds its consumer's slot.
+    ///
+    /// A new subscription claims the slot only once its first read succeeds or is throttled. Until then the previous
+    /// subscription continues.
     async fn begin(&self, host: &HostedGroup, no: ShardNo, request: &ReadRequest) -> Result<(), NodeError> {
         match self {
             ReadBudget::Polling | ReadBudget::LongPoll => host.ensure_budgets(&[request.shard]).await,
@@ -101,8 +102,8 @@ impl ReadBudget {
         admitted.map_err(|throttle| self.reject(host, no, throttle))
     }
 
-    /// What a read is told that is throttled. A subscription waits then and reads on: it has its consumer's place, or
-    /// hears that it has not.
+    /// The error for a throttled read. A throttled subscription waits and continues, so it claims its slot here, or
+    /// fails if it cannot.
     fn reject(&self, host: &HostedGroup, no: ShardNo, throttle: NodeError) -> NodeError {
         if let ReadBudget::Subscription(subscription) = self
             && let Err(error) = claim(host, no, subscription)
@@ -113,13 +114,13 @@ impl ReadBudget {
         throttle
     }
 
-    /// Before what was read is answered.
+    /// Charges the bytes of a reply before it is returned.
     fn charge(&self, host: &HostedGroup, no: ShardNo, bytes: u64) -> Result<(), NodeError> {
         let now = host.env.clock.monotonic();
         match self {
             ReadBudget::Polling | ReadBudget::LongPoll => host.budgets.charge_read(no, bytes, now),
             ReadBudget::Subscription(subscription) => {
-                // Another one may have taken over while this one waited.
+                // Another subscription may have taken over while this one waited.
                 claim(host, no, subscription)?;
                 host.subscriptions.charge(no, subscription.consumer, bytes, now);
             }
@@ -137,7 +138,7 @@ fn claim(host: &HostedGroup, no: ShardNo, subscription: &SubscriptionRead) -> Re
     host.subscriptions.claim(term, no, subscription, now, host.env.now())
 }
 
-/// Waits for a turn and for memory, but for neither too long.
+/// Scans, waiting a bounded time for a permit and for memory.
 async fn scan_with_retry(
     host: &HostedGroup,
     shared: &Arc<SharedState>,
@@ -150,12 +151,12 @@ async fn scan_with_retry(
     let retry_until = host.env.clock.monotonic() + MEMORY_WAIT_MAX;
     loop {
         let Some(permit) = scan_permits::next(permits).await else {
-            // The disk gives no more, as if the shard gave no more: every client knows what to do then.
+            // Report a saturated disk as throttling, which every client knows how to handle.
             let busy = NodeError::Throttled { bucket: Bucket::ReadBytes, retry_after: scan_permits::WAIT_MAX };
             return Err(budget.reject(host, no, busy));
         };
         match scan_with_permit(host, shared, no, request, now, permit).await {
-            // No memory for a single record: other answers are about to give theirs back.
+            // Not even one record fits in memory. Other responses will free some soon.
             Err(NodeError::Unavailable { .. }) if host.env.clock.monotonic() < retry_until => {
                 host.env.sleep(MEMORY_PAUSE).await;
             }
@@ -173,7 +174,7 @@ async fn scan_with_permit(
     permit: OwnedSemaphorePermit,
 ) -> Result<Option<ReadReply>, NodeError> {
     let (state, memory, clock) = (Arc::clone(shared), host.options.memory.clone(), Arc::clone(&host.env.clock));
-    // Dropped with this future: the scan goes on by itself.
+    // Dropped with this future, which signals the detached scan to stop.
     let caller = Arc::new(());
     let waiting = Arc::downgrade(&caller);
     let scanned = host.read_store(shared, move || {
@@ -184,9 +185,10 @@ async fn scan_with_permit(
     scanned.await
 }
 
-/// Holds a follower's read until its shard has more, or its time is over. It costs neither a thread
-/// nor a budget, and ends with this replica's leadership as soon as the next leader's first entry
-/// is here. Answers where to read on: who waits stays at the tip.
+/// Holds a long-poll read until its shard has new records or `wait_max` passes. Waiting uses no thread and no budget.
+/// It fails once a new leader's first entry is applied here.
+///
+/// Returns the position to read from, advanced so that a waiting reader stays at the tip.
 async fn wait_for_more(
     host: &HostedGroup,
     shared: &SharedState,
@@ -210,10 +212,10 @@ async fn wait_for_more(
     Ok(from)
 }
 
-/// The answer to who has seen all records of the shard, which takes no look into the store; none when there are some
-/// at or above `from`, or the shard is gone.
+/// The reply for a reader that has seen every record, built without reading the store. `None` if there are records at
+/// or above `from`, or the shard is gone.
 fn empty_reply(shared: &SharedState, no: ShardNo, from: Counter) -> Option<ReadReply> {
-    // First, as in a scan: of what lies at or above it nothing can be read yet.
+    // Read this first, as a scan does. Records at or above it are not readable yet.
     let published = shared.published();
     let state = shared.state.read();
     let shard = state.shard_by_no(no)?;
@@ -224,34 +226,34 @@ fn empty_reply(shared: &SharedState, no: ShardNo, from: Counter) -> Option<ReadR
     Some(ReadReply { records: Vec::new(), next, millis_behind_latest: 0, ended })
 }
 
-/// Whether the shard takes no more records, and has none at or above `published`.
+/// Whether the shard is sealed and has no records at or above `published`.
 fn ends_below(shard: &Shard, published: Counter) -> bool {
     matches!(shard.state, ShardState::Sealed { .. }) && shard.newest.is_none_or(|newest| newest.last < published)
 }
 
-/// How long a scan goes on.
+/// The conditions that end a scan early.
 struct ScanLimit {
     clock: Arc<dyn Clock>,
-    /// By `clock`.
+    /// Monotonic deadline.
     until: Duration,
-    /// Gone when nobody waits for the answer any more.
+    /// Dead once the caller is cancelled.
     caller: Weak<()>,
 }
 
-/// What a scan has found so far.
 struct ScanProgress<'a> {
     memory: &'a MemoryBudget,
     limit: &'a ScanLimit,
     records: Vec<RecordOut>,
     bytes: u64,
-    /// Bytes of chunks that were copied for them.
+    /// Bytes of the chunks copied so far.
     held: usize,
-    /// Why it ended before the shard's end.
+    /// Why the scan stopped before the end of the shard.
     stopped: Option<Stopped>,
 }
 
 impl ScanProgress<'_> {
-    /// Whether it is to end here. With nothing found it goes on, since the next one would begin at the same place.
+    /// Whether to stop now. A scan without records ignores its deadline, because the next one would start at the same
+    /// position.
     fn is_late(&self) -> bool {
         let ScanLimit { clock, until, caller } = self.limit;
         caller.strong_count() == 0 || (!self.records.is_empty() && clock.monotonic() >= *until)
@@ -266,7 +268,7 @@ enum Stopped {
     Corrupt(String),
 }
 
-/// Reads at most what `request` allows and there is memory and time for; none when the shard is gone.
+/// Reads within the limits of `request`, memory and time. `None` if the shard is gone.
 fn scan(
     shared: &SharedState,
     no: ShardNo,
@@ -275,10 +277,10 @@ fn scan(
     memory: &MemoryBudget,
     limit: &ScanLimit,
 ) -> Result<Option<ReadReply>, NodeError> {
-    // Taken before the store is read: everything below is in the store by then.
+    // Read before the store, so that everything below it is already stored.
     let published = shared.published();
-    // The state may be ahead of the store, and a batch may land between two of the scans below:
-    // what is at or above `published` is left for the next read, so that nothing is skipped (I5).
+    // The state may be ahead of the store, and a batch may land between two of the scans below. Leave everything at or
+    // above `published` to the next read, so that nothing is skipped (I5).
     let from = first_visible(shared, no, request.from)?.min(published).max(request.from);
     let (plan, sealed) = {
         let state = shared.state.read();
@@ -292,7 +294,7 @@ fn scan(
             collect_chunk(&plan, &request, published, key, value, &mut found)
         });
         match scanned {
-            // Dropped since the plan was made, or about to be created: nothing visible in it.
+            // An unknown bucket was just dropped or is about to be created. It has no visible records.
             Ok(()) | Err(StoreError::UnknownBucket { .. }) => {}
             Err(error) if found.records.is_empty() => return Err(store_failed(error)),
             Err(error) => found.stopped = Some(Stopped::Corrupt(error.to_string())),
@@ -303,7 +305,7 @@ fn scan(
     }
     let after_last = found.records.last().map(|record| record.counter.next());
     match found.stopped {
-        // What was found before is good: it is answered, and the next read begins with the damage.
+        // Records before the corruption are returned. The next read starts at it and fails.
         Some(Stopped::Corrupt(reason)) if found.records.is_empty() => Err(NodeError::Corrupt { reason }),
         Some(Stopped::NoMemory(spent)) if found.records.is_empty() => {
             Err(NodeError::Unavailable { reason: spent.to_string() })
@@ -311,7 +313,7 @@ fn scan(
         Some(Stopped::Full | Stopped::Late | Stopped::NoMemory(_) | Stopped::Corrupt(_)) => {
             let next = after_last.unwrap_or(from).max(request.from);
             let behind = found.records.last().map_or(0, |record| now.millis_since(record.arrival));
-            // A reply that ends early is behind, however young its last record is.
+            // A truncated reply is behind, however recent its last record is.
             let millis_behind_latest = behind.max(1);
             Ok(Some(ReadReply { records: found.records, next, millis_behind_latest, ended: false }))
         }
@@ -372,7 +374,7 @@ fn collect_chunk(
         found.bytes += bytes;
         found.records.push(out);
     }
-    // Before the store reads the next one.
+    // Check before the store reads the next chunk.
     if found.is_late() {
         found.stopped = Some(Stopped::Late);
         return ControlFlow::Break(());
@@ -380,7 +382,7 @@ fn collect_chunk(
     ControlFlow::Continue(())
 }
 
-/// Skips what has expired without reading it: the counter to scan from.
+/// The counter to scan from, skipping expired records without reading them.
 fn first_visible(shared: &SharedState, no: ShardNo, from: Counter) -> Result<Counter, NodeError> {
     let (plan, search) = {
         let state = shared.state.read();
@@ -393,7 +395,8 @@ fn first_visible(shared: &SharedState, no: ShardNo, from: Counter) -> Result<Cou
         let search = state.time_search(no, visible_from);
         state.read_plan(no, from).zip(search).expect("the shard was found above")
     };
-    // A stream that keeps its records longer keeps those of others in the group's buckets. Few reads meet them.
+    // Another stream's longer retention keeps expired records in the buckets. Few reads start among them, so check the
+    // first key before searching.
     let first = plan.steps.iter().find_map(|step| first_key(&*shared.store, step).transpose()).transpose()?;
     let first = first.map(|key| ChunkKey::decode(&key)).transpose();
     let first = first.map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
@@ -403,7 +406,7 @@ fn first_visible(shared: &SharedState, no: ShardNo, from: Counter) -> Result<Cou
     Ok(run_search(&*shared.store, search)?.max(from))
 }
 
-/// The first key of a range; none also when its bucket was dropped or is about to be created.
+/// The first key of a range. `None` if the range is empty or its bucket does not exist.
 fn first_key(store: &dyn Store, step: &ReadStep) -> Result<Option<Vec<u8>>, NodeError> {
     let mut first = None;
     let scanned =
@@ -417,7 +420,7 @@ fn first_key(store: &dyn Store, step: &ReadStep) -> Result<Option<Vec<u8>>, Node
     }
 }
 
-/// Answers a time search from the store.
+/// Runs a time search against the store.
 pub(crate) fn run_search(store: &dyn Store, mut search: TimeSearch) -> Result<Counter, NodeError> {
     while let Some(step) = search.probe() {
         let first = first_key(store, &step)?;

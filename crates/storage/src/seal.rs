@@ -1,4 +1,4 @@
-//! Closes shards of a stream in a group: the pause of a reshard begins here, for these shards.
+//! Seals shards of a stream. A reshard pauses writes to them from this point.
 
 use crate::hosted_group::HostedGroup;
 use anabranch_catalog::Ending;
@@ -6,7 +6,7 @@ use anabranch_cluster::NodeError;
 use anabranch_shard::{Outcome, Seal};
 use anabranch_types::{ShardId, StreamUid};
 
-/// Works on a full disk as well: a round that is past its point of no return has to end.
+/// Also works on a full disk: a reshard round past its point of no return must finish.
 pub(crate) async fn seal(host: &HostedGroup, stream: StreamUid, shards: &[ShardId]) -> Result<Vec<Ending>, NodeError> {
     host.check_leader()?;
     let closed = host.env.now();
@@ -16,7 +16,7 @@ pub(crate) async fn seal(host: &HostedGroup, stream: StreamUid, shards: &[ShardI
                 tracing::info!(group = %host.id(), stream_uid = %stream, %shard, "shard is sealed");
                 Ok(Ending { epoch, closed })
             }
-            other => Err(NodeError::Unavailable { reason: format!("{shard} not sealed: {other:?}") }),
+            other => Err(NodeError::Unavailable { reason: format!("failed to seal {shard}: {other:?}") }),
         }
     });
     futures::future::try_join_all(seals).await

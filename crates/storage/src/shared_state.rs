@@ -1,4 +1,4 @@
-//! A group's applied state as its machine writes it and its readers see it.
+//! A group's applied state, shared between its state machine and its readers.
 
 use crate::coordination::CoordinationState;
 use anabranch_shard::GroupState;
@@ -9,7 +9,7 @@ use parking_lot::{Mutex, RwLock};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{OnceCell, watch};
 
-/// The state there is now. A snapshot of another replica replaces it as a whole.
+/// The current state. Installing a snapshot replaces it as a whole.
 pub(crate) struct CurrentState(ArcSwap<SharedState>);
 
 impl CurrentState {
@@ -17,36 +17,36 @@ impl CurrentState {
         CurrentState(ArcSwap::from_pointee(state))
     }
 
-    /// The state of this moment. What belongs together is read of one: a later call may answer
-    /// another state, in which an earlier one's buckets are gone.
+    /// The current state. Read related values from one result: a later call may return a state with different buckets.
     pub fn now(&self) -> Arc<SharedState> {
         self.0.load_full()
     }
 
-    /// Readers that come from now on see `state` and nothing of the one before.
+    /// Replaces the state for all later readers.
     pub fn replace(&self, state: SharedState) {
         self.0.store(Arc::new(state));
     }
 }
 
-/// Written by the group's machine alone, but for `corruption`, `checkpoint_error` and `checkpoint_failure`.
+/// Only the group's state machine writes it, except for the failure fields.
 ///
-/// `published <= state.latest()`: the state runs ahead of the store for the span of one write,
-/// so readers take `published` before they look into the store.
+/// `published <= state.latest()`: the state is ahead of the store during a write, so readers read `published` before
+/// they read the store.
 pub(crate) struct SharedState {
     pub state: RwLock<GroupState>,
     pub coordination: CoordinationState,
     pub store: Arc<dyn Store>,
-    /// Bits of a counter. Sent on each write, also on one that leaves it as it is: it may have
-    /// sealed a shard, or begun a new leader's term.
+    /// The bits of a counter. Sent after every write even if unchanged, because the write may have sealed a shard or
+    /// started a new term.
     published: watch::Sender<u64>,
-    /// What a reader found damaged in the store, once leadership was offered to others for it.
+    /// Corruption found by a read. Set after leadership was offered to other replicas.
     pub corruption: OnceCell<String>,
-    /// Whether the store had stopped at damage before it was opened. Others are to lead, as after a reader's find.
+    /// Whether the store had recorded corruption before it was opened. Such a replica should not lead.
     pub was_corrupt: bool,
-    /// Why the store could not be copied for another replica, until others are asked to lead for it.
+    /// The error of a failed checkpoint, until maintenance has handed over leadership.
     pub checkpoint_error: Mutex<Option<StoreError>>,
-    /// The first such reason. Others are to lead from then on: the next copy would likely fail as well.
+    /// The first checkpoint failure. The replica should no longer lead, because the next checkpoint would likely fail
+    /// too.
     pub checkpoint_failure: OnceLock<String>,
 }
 
@@ -67,17 +67,17 @@ impl SharedState {
         }
     }
 
-    /// Every record below this counter that was ever applied is in the store.
+    /// Every applied record below this counter is in the store.
     pub fn published(&self) -> Counter {
         Counter::from_bits(*self.published.borrow()).expect("a counter was stored")
     }
 
-    /// Wakes whenever something was applied and is in the store.
+    /// Notifies after each applied batch reaches the store.
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.published.subscribe()
     }
 
-    /// To be called after the store holds everything below `latest`.
+    /// Call after the store holds everything below `latest`.
     pub fn publish(&self, latest: Counter) {
         self.published.send_replace(latest.bits());
     }

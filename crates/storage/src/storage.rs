@@ -23,15 +23,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// How long the tasks of a replica that is let go may take to end.
+/// How long the tasks of a removed replica may take to stop.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Every data group this node hosts; they come and go.
+/// The data groups that this node hosts.
 pub struct Storage {
     groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>,
     options: StorageOptions,
     group_options: GroupOptions,
-    /// Whether leadership has been handed over because the node stops.
+    /// Set once leadership has been handed over for shutdown.
     is_stopping: AtomicBool,
     env: Env,
 }
@@ -42,15 +42,15 @@ impl Storage {
         let groups = Arc::default();
         let (after, check_interval) = (options.flush_after_bytes, options.flush_check_interval);
         let flusher = flush_largest::run(Arc::clone(&groups), env.clone(), after, check_interval);
-        env.tasks.spawn("flush_turns", OnFailure::ShutDown, flusher);
+        env.tasks.spawn("flush_largest", OnFailure::ShutDown, flusher);
         Storage { groups, options, group_options, is_stopping: AtomicBool::new(false), env }
     }
 
-    /// Opens and starts a replica, and serves it from now on. By `router` it asks other nodes for the
-    /// time. The tasks of the answer's `env` end when it is stopped.
+    /// Opens and starts a replica, and begins serving it. `router` is used to query other nodes' clocks. Tasks spawned
+    /// in the result's `env` end with the replica.
     ///
     /// # Errors
-    /// [`HostError`] when it does not come up.
+    /// [`HostError`] if the replica does not start.
     pub async fn host(&self, parts: HostParts, router: Router) -> Result<Arc<HostedGroup>, HostError> {
         let env = self.env.in_group("replica");
         let host = Arc::new(HostedGroup::start(parts, env.clone(), self.options.clone(), &self.group_options).await?);
@@ -62,22 +62,22 @@ impl Storage {
         Ok(host)
     }
 
-    /// The replica that this node hosts of `group`.
+    /// This node's replica of `group`.
     pub fn hosted(&self, group: GroupId) -> Option<Arc<HostedGroup>> {
         self.groups.read().get(&group).cloned()
     }
 
-    /// Stops the replica for good: its group goes on without it. Nothing is flushed.
+    /// Stops the replica permanently, without a flush. Its group continues without it.
     pub async fn remove(&self, group: GroupId) {
         let Some(host) = self.groups.write().remove(&group) else { return };
         if let Err(left) = host.env.tasks.shutdown(REMOVE_TIMEOUT).await {
-            tracing::warn!(%group, %left, "tasks of a replica that is let go were cut off");
+            tracing::warn!(%group, %left, "aborted tasks of a removed replica that did not stop in time");
         }
         metrics::unflushed(group, 0);
         host.group.shutdown().await;
     }
 
-    /// Its replicas, for status.
+    /// Reports the status of every hosted replica.
     pub fn reports(&self) -> Vec<GroupReport> {
         self.groups.read().values().map(|host| host.report()).collect()
     }
@@ -91,16 +91,17 @@ impl Storage {
             let flushed = anabranch_runtime::blocking(move || shared.store.flush()).await;
             match flushed {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!(group = %host.id(), %error, "state not flushed at stop"),
-                Err(error) => tracing::warn!(group = %host.id(), %error, "state not flushed at stop"),
+                Ok(Err(error)) => tracing::warn!(group = %host.id(), %error, "failed to flush state at shutdown"),
+                Err(error) => tracing::warn!(group = %host.id(), %error, "failed to flush state at shutdown"),
             }
         });
         futures::future::join_all(stops).await;
     }
 
-    /// Before the node stops: hands the leadership of every group that is led here to the voter that has
-    /// most of its log. Returns when all are handed over, or after `timeout`: then the others elect. Other
-    /// nodes are told nothing of its replicas any more, so that it is given no leadership back while it drains.
+    /// Prepares for shutdown by transferring each leadership to the most up-to-date voter. Returns when done or after
+    /// `timeout`, in which case the others hold an election.
+    ///
+    /// From now on `report` fails, so that the node gets no leadership back while it drains.
     pub async fn hand_over(&self, timeout: Duration) {
         self.is_stopping.store(true, Ordering::Relaxed);
         let hosts: Vec<_> = self.groups.read().values().cloned().collect();
@@ -112,7 +113,7 @@ impl Storage {
     }
 }
 
-/// A group that stops by itself takes the node down: its log or state failed.
+/// Shuts the node down if the group stops by itself, which means that its log or state failed.
 async fn watch(host: &HostedGroup) -> Result<(), GroupStopped> {
     let stopping = host.env.tasks.stopping();
     tokio::select! {
@@ -158,7 +159,7 @@ impl StorageNode for Storage {
     fn loads(&self, group: GroupId, streams: Arc<[StreamUid]>) -> BoxFuture<'_, Result<Vec<StreamLoad>, NodeError>> {
         Box::pin(async move {
             let host = self.host_of(group)?;
-            // In proportion to shards.
+            // Takes time proportional to the number of shards.
             let reported = anabranch_runtime::blocking(move || loads::loads(&host, &streams));
             reported.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })?
         })
@@ -194,7 +195,7 @@ impl StorageNode for Storage {
     fn state_hash(&self, group: GroupId) -> BoxFuture<'_, Result<StateHash, NodeError>> {
         Box::pin(async move {
             let current = self.host_of(group)?.current.now();
-            // In proportion to shards and remembered requests.
+            // Takes time proportional to the number of shards and recorded requests.
             let hashed = anabranch_runtime::blocking(move || {
                 let (state, coordination) = (current.state.read(), current.coordination.read());
                 StateHash {

@@ -1,6 +1,6 @@
-//! A replica whose stored records are damaged: another one answers, where there is one.
+//! Corrupt or unreadable records on one replica: another replica serves the read if there is one.
 
-#![allow(clippy::unwrap_used, reason = "tests say what they expect bluntly")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use anabranch_catalog::{Parents, Shard};
 use anabranch_cluster::{
@@ -37,32 +37,32 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tempfile::TempDir;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const GROUP: GroupId = GroupId(1);
 const SHARD: ShardKey = ShardKey { stream: StreamUid(7), shard: ShardId(0) };
 
-/// The ways between the replicas of one process.
+/// An in-process transport between replicas.
 #[derive(Clone, Default)]
-struct Wires(Arc<Mutex<BTreeMap<ReplicaId, Arc<dyn Replica>>>>);
+struct LocalTransport(Arc<Mutex<BTreeMap<ReplicaId, Arc<dyn Replica>>>>);
 
-impl Wires {
+impl LocalTransport {
     fn replica(&self, peer: Peer) -> Result<Arc<dyn Replica>, TransportError> {
         let no_link = TransportError::NotConnected { peer, reason: "it is not running".to_owned() };
         self.0.lock().get(&peer.replica).cloned().ok_or(no_link)
     }
 }
 
-impl fmt::Debug for Wires {
+impl fmt::Debug for LocalTransport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("wires")
+        f.write_str("LocalTransport")
     }
 }
 
-fn refused(peer: Peer, refused: &ReplicaError) -> TransportError {
-    TransportError::Rejected { peer, reason: refused.to_string() }
+fn rejected(peer: Peer, rejected: &ReplicaError) -> TransportError {
+    TransportError::Rejected { peer, reason: rejected.to_string() }
 }
 
-impl Transport for Wires {
+impl Transport for LocalTransport {
     fn request(
         &self,
         to: Peer,
@@ -71,7 +71,7 @@ impl Transport for Wires {
         _: Duration,
     ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let replica = self.replica(to);
-        async move { replica?.handle(kind, body).await.map_err(|error| refused(to, &error)) }.boxed()
+        async move { replica?.handle(kind, body).await.map_err(|error| rejected(to, &error)) }.boxed()
     }
 
     fn append(
@@ -82,30 +82,30 @@ impl Transport for Wires {
     ) -> BoxFuture<'static, Result<AppendResponses, TransportError>> {
         let replica = self.replica(to);
         async move {
-            let answers = replica?.append(messages.map(AppendMessage::into_bytes).boxed());
-            Ok(answers.map(move |answer| answer.map_err(|error| refused(to, &error))).boxed())
+            let replies = replica?.append(messages.map(AppendMessage::into_bytes).boxed());
+            Ok(replies.map(move |reply| reply.map_err(|error| rejected(to, &error))).boxed())
         }
         .boxed()
     }
 
     fn fetch(&self, from: Peer, request: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let replica = self.replica(from);
-        async move { replica?.fetch(request).await.map_err(|error| refused(from, &error)) }.boxed()
+        async move { replica?.fetch(request).await.map_err(|error| rejected(from, &error)) }.boxed()
     }
 }
 
-/// State on a disk that can be away.
+/// A store with injectable disk failures.
 struct Disk {
     store: Arc<dyn Store>,
-    is_away: AtomicBool,
-    /// The next scan meets a bad sector, and hears of it when the other end is dropped.
+    is_failing: AtomicBool,
+    /// If set, the next scan blocks until the sender is dropped and then reports corruption.
     bad_sector: Mutex<Option<mpsc::Receiver<()>>>,
 }
 
 impl Disk {
-    fn reach(&self, operation: &'static str) -> Result<(), StoreError> {
-        let away = || StoreError::Engine { operation, reason: "the disk took too long".to_owned() };
-        if self.is_away.load(Ordering::Relaxed) { Err(away()) } else { Ok(()) }
+    fn check(&self, operation: &'static str) -> Result<(), StoreError> {
+        let failure = || StoreError::Engine { operation, reason: "the disk took too long".to_owned() };
+        if self.is_failing.load(Ordering::Relaxed) { Err(failure()) } else { Ok(()) }
     }
 }
 
@@ -130,10 +130,10 @@ impl Store for Disk {
         direction: Direction,
         visit: &mut Visitor<'_>,
     ) -> Result<(), StoreError> {
-        self.reach("scan")?;
+        self.check("scan")?;
         let bad_sector = self.bad_sector.lock().take();
-        if let Some(told) = bad_sector {
-            let _ = told.recv();
+        if let Some(receiver) = bad_sector {
+            let _ = receiver.recv();
             return Err(StoreError::Corrupt { operation: "scan", reason: "a bad sector".to_owned() });
         }
         self.store.scan(family, from, to, direction, visit)
@@ -148,7 +148,7 @@ impl Store for Disk {
     }
 
     fn checkpoint(&self, dir: &Path, row: &[u8], is_wanted: &dyn Fn() -> bool) -> Result<Option<Bytes>, StoreError> {
-        self.reach("checkpoint")?;
+        self.check("checkpoint")?;
         self.store.checkpoint(dir, row, is_wanted)
     }
 
@@ -165,17 +165,17 @@ struct Node {
 }
 
 impl Node {
-    async fn start(dir: &Path, id: u64, wires: &Wires) -> Node {
+    async fn start(dir: &Path, id: u64, transport: &LocalTransport) -> Node {
         let env = Env::system();
         let segments = Options { segment_bytes: 4 << 20, entry_bytes_max: 2 << 20, ..Options::default() };
         let log = Walog::open(Arc::new(StdFs), &dir.join("log"), segments).unwrap();
         let groups = dir.join("groups");
-        // No election comes between the steps of a test, on a machine with much else to do.
+        // Long timeouts prevent elections between test steps on a busy machine.
         let options = GroupOptions {
             election_min: Duration::from_secs(7),
             election_max: Duration::from_secs(8),
-            append_timeout: PATIENCE,
-            transport: Arc::new(wires.clone()),
+            append_timeout: TIMEOUT,
+            transport: Arc::new(transport.clone()),
             snapshots: Some(Snapshots::new(SnapshotOptions::in_dir(groups.clone()), env.clone())),
             ..GroupOptions::default()
         };
@@ -183,8 +183,8 @@ impl Node {
         let shared = Arc::new(SharedResources::new(&SharedOptions::default()).unwrap());
         let uncompressed = StoreOptions { compress: false, ..StoreOptions::default() };
         let home = RocksProvider::new(StateDirs::new(&groups, "00001"), uncompressed, shared);
-        let (store, is_away, bad_sector) = (home.open().unwrap(), AtomicBool::new(false), Mutex::default());
-        let store = Arc::new(Disk { store, is_away, bad_sector });
+        let (store, is_failing, bad_sector) = (home.open().unwrap(), AtomicBool::new(false), Mutex::default());
+        let store = Arc::new(Disk { store, is_failing, bad_sector });
         let replica = ReplicaId(id);
         let parts = HostParts {
             group: GROUP,
@@ -195,9 +195,9 @@ impl Node {
             home: Some(Arc::new(home)),
             writable: Writable::new(),
         };
-        let nobody: BTreeMap<NodeId, Arc<dyn StorageNode>> = BTreeMap::new();
-        let host = storage.host(parts, Router::new(nobody, env.clone())).await.unwrap();
-        wires.0.lock().insert(replica, Arc::new(host.group().clone()));
+        let no_nodes: BTreeMap<NodeId, Arc<dyn StorageNode>> = BTreeMap::new();
+        let host = storage.host(parts, Router::new(no_nodes, env.clone())).await.unwrap();
+        transport.0.lock().insert(replica, Arc::new(host.group().clone()));
         Node { storage, store, log, env }
     }
 
@@ -205,7 +205,7 @@ impl Node {
         self.storage.hosted(GROUP).unwrap().group().clone()
     }
 
-    /// Flushes until the log begins behind `index`.
+    /// Flushes until the log is purged through `index`.
     async fn purge(&self, index: Option<u64>) {
         let (group, log) = (self.group(), self.log.group(GROUP));
         let purged = async {
@@ -214,27 +214,27 @@ impl Node {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(PATIENCE, purged).await.expect("it is purged");
+        tokio::time::timeout(TIMEOUT, purged).await.expect("it is purged");
     }
 
-    /// Reads until the disk meets a bad sector, and leaves. The disk tries on until what this answers is dropped.
-    async fn read_in_vain(&self) -> mpsc::Sender<()> {
-        let (tells, told) = mpsc::channel();
-        *self.store.bad_sector.lock() = Some(told);
-        let met = async {
+    /// Starts a read that blocks on a bad sector, and cancels it. The scan stays blocked until the result is dropped.
+    async fn abandon_blocked_read(&self) -> mpsc::Sender<()> {
+        let (sender, receiver) = mpsc::channel();
+        *self.store.bad_sector.lock() = Some(receiver);
+        let hit = async {
             while self.store.bad_sector.lock().is_some() {
                 tokio::task::yield_now().await;
             }
         };
         tokio::select! {
-            answer = self.storage.read(from_the_beginning()) => panic!("the disk has not answered: {answer:?}"),
-            () = met => {}
+            result = self.storage.read(from_the_beginning()) => panic!("the read should be blocked: {result:?}"),
+            () = hit => {}
         }
-        tells
+        sender
     }
 
     /// Flips a bit in each chunk of records, as a bad disk does.
-    fn damage(&self) {
+    fn corrupt(&self) {
         let mut batch = Batch::new();
         for family in self.store.buckets().into_iter().map(Family::Bucket) {
             let flip = &mut |key: &[u8], value: &[u8]| {
@@ -270,47 +270,48 @@ fn from_the_beginning() -> ReadRequest {
 /// A group that node 1 leads.
 struct Cluster {
     nodes: Vec<Node>,
-    wires: Wires,
+    transport: LocalTransport,
     dir: TempDir,
 }
 
 impl Cluster {
     async fn start(count: u64) -> Cluster {
-        let mut cluster = Cluster { nodes: Vec::new(), wires: Wires::default(), dir: tempfile::tempdir().unwrap() };
+        let mut cluster =
+            Cluster { nodes: Vec::new(), transport: LocalTransport::default(), dir: tempfile::tempdir().unwrap() };
         for _ in 0..count {
             cluster.join().await;
         }
         cluster
     }
 
-    /// One more node, which votes once it has caught up.
+    /// Adds a node and waits until it votes.
     async fn join(&mut self) {
         let id = self.nodes.len() as u64 + 1;
-        self.nodes.push(Node::start(&self.dir.path().join(id.to_string()), id, &self.wires).await);
+        self.nodes.push(Node::start(&self.dir.path().join(id.to_string()), id, &self.transport).await);
         if id == 1 {
             return;
         }
-        self.by_the_leader(async |group| group.add_learner(ReplicaId(id), NodeId(id)).await.is_ok()).await;
+        self.on_leader(async |group| group.add_learner(ReplicaId(id), NodeId(id)).await.is_ok()).await;
         let voters: Vec<ReplicaId> = (1..=id).map(ReplicaId).collect();
-        self.by_the_leader(async |group| group.change_voters(&voters).await.is_ok()).await;
+        self.on_leader(async |group| group.change_voters(&voters).await.is_ok()).await;
     }
 
-    /// Asks each replica in turn until one has done it.
-    async fn by_the_leader(&self, ask: impl AsyncFn(&Group<ShardMachine>) -> bool) {
-        let asked = async {
+    /// Tries `action` on each replica in turn until it succeeds.
+    async fn on_leader(&self, action: impl AsyncFn(&Group<ShardMachine>) -> bool) {
+        let attempts = async {
             loop {
                 for node in &self.nodes {
-                    if ask(&node.group()).await {
+                    if action(&node.group()).await {
                         return;
                     }
                 }
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(PATIENCE, asked).await.expect("somebody leads and does it");
+        tokio::time::timeout(TIMEOUT, attempts).await.expect("the leader completes the action");
     }
 
-    /// Makes the shard and puts records into it, one by one.
+    /// Creates the shard and puts each record in a separate call.
     async fn put(&self, texts: &[&str]) {
         let Node { storage, env, .. } = &self.nodes[0];
         let now = env.now();
@@ -338,7 +339,7 @@ impl Cluster {
     /// Reads as a gateway does, wherever the leader is.
     async fn read(&self) -> Result<ReadReply, NodeError> {
         let request = from_the_beginning();
-        let deadline = self.nodes[0].env.clock.monotonic() + PATIENCE;
+        let deadline = self.nodes[0].env.clock.monotonic() + TIMEOUT;
         let roles =
             (1..).zip(&self.nodes).map(|(id, node)| (NodeId(id), Arc::clone(&node.storage) as Arc<dyn StorageNode>));
         let router = Router::new(roles.collect::<BTreeMap<_, _>>(), self.nodes[0].env.clone());
@@ -348,29 +349,29 @@ impl Cluster {
     async fn stop(self) {
         for Node { storage, log, env, .. } in self.nodes {
             storage.shutdown().await;
-            env.tasks.shutdown(PATIENCE).await.unwrap();
+            env.tasks.shutdown(TIMEOUT).await.unwrap();
             log.close();
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn i2_what_is_damaged_at_its_leader_is_read_from_another_replica() {
+async fn i2_a_record_corrupt_at_the_leader_is_read_from_another_replica() {
     let cluster = Cluster::start(3).await;
     cluster.put(&["whole"]).await;
-    cluster.nodes[0].damage();
+    cluster.nodes[0].corrupt();
     let found = cluster.read().await.unwrap();
     assert_eq!(found.records[0].data, "whole");
     let report = cluster.nodes[0].storage.reports().remove(0);
-    assert!(report.failure.is_some() && !report.leads(), "it is not to lead again: {report:?}");
+    assert!(report.failure.is_some() && !report.leads(), "it must not lead again: {report:?}");
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn i2_what_a_leader_cannot_read_is_read_from_another_replica_and_passes_for_no_damage() {
+async fn i2_a_read_error_at_the_leader_fails_over_and_is_not_reported_as_corruption() {
     let cluster = Cluster::start(3).await;
     cluster.put(&["whole"]).await;
-    cluster.nodes[0].store.is_away.store(true, Ordering::Relaxed);
+    cluster.nodes[0].store.is_failing.store(true, Ordering::Relaxed);
     let found = cluster.read().await.unwrap();
     assert_eq!(found.records[0].data, "whole");
     let report = cluster.nodes[0].storage.reports().remove(0);
@@ -379,46 +380,46 @@ async fn i2_what_a_leader_cannot_read_is_read_from_another_replica_and_passes_fo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn i2_damage_that_a_disk_tells_when_its_reader_has_left_is_remembered_and_others_lead() {
+async fn i2_corruption_found_after_the_reader_left_is_reported_and_moves_leadership() {
     let cluster = Cluster::start(3).await;
     cluster.put(&["whole"]).await;
     let storage = &cluster.nodes[0].storage;
-    drop(cluster.nodes[0].read_in_vain().await);
-    let remembered = async {
+    drop(cluster.nodes[0].abandon_blocked_read().await);
+    let reported = async {
         while storage.reports()[0].failure.is_none() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, remembered).await.expect("it is remembered");
-    assert!(!storage.reports()[0].leads(), "it is not to lead again");
+    tokio::time::timeout(TIMEOUT, reported).await.expect("the corruption is reported");
+    assert!(!storage.reports()[0].leads(), "it must not lead again");
     assert_eq!(cluster.read().await.unwrap().records[0].data, "whole");
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_stops_while_its_disk_still_tries_to_read_what_nobody_waits_for() {
+async fn a_node_stops_while_an_abandoned_read_is_blocked_on_its_disk() {
     let cluster = Cluster::start(1).await;
     cluster.put(&["whole"]).await;
-    let tries = cluster.nodes[0].read_in_vain().await;
+    let blocked = cluster.nodes[0].abandon_blocked_read().await;
     cluster.stop().await;
-    drop(tries);
+    drop(blocked);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn i2_damage_in_the_only_replica_is_told_to_the_reader() {
+async fn i2_corruption_in_the_only_replica_is_returned_to_the_reader() {
     let cluster = Cluster::start(1).await;
     cluster.put(&["gone"]).await;
-    cluster.nodes[0].damage();
-    let refused = cluster.read().await;
-    assert!(matches!(refused, Err(NodeError::Corrupt { .. })), "{refused:?}");
+    cluster.nodes[0].corrupt();
+    let result = cluster.read().await;
+    assert!(matches!(result, Err(NodeError::Corrupt { .. })), "{result:?}");
     assert!(cluster.nodes[0].storage.reports()[0].leads());
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn i2_damage_that_nobody_has_read_does_not_reach_a_replica_that_needs_a_snapshot() {
+async fn i2_undetected_corruption_does_not_spread_through_a_snapshot() {
     let mut cluster = Cluster::start(2).await;
-    // In a block of its own: who installs a snapshot reads the newest record only.
+    // Large enough for a block of its own. Installing a snapshot reads only the newest record.
     let old = "whole".repeat(8 << 10);
     cluster.put(&[old.as_str(), "newer"]).await;
     let applied = cluster.nodes[0].group().status().applied_index;
@@ -428,25 +429,25 @@ async fn i2_damage_that_nobody_has_read_does_not_reach_a_replica_that_needs_a_sn
     flip_a_bit(&cluster.dir.path().join("1/groups/00001"));
 
     cluster.join().await;
-    cluster.by_the_leader(async |group| group.transfer_leader(ReplicaId(3), PATIENCE).await.is_ok()).await;
+    cluster.on_leader(async |group| group.transfer_leader(ReplicaId(3), TIMEOUT).await.is_ok()).await;
     let found = cluster.read().await.unwrap();
     assert!(found.records[0].data == old, "it is another record");
     let report = cluster.nodes[2].storage.reports().remove(0);
-    assert!(report.failure.is_none() && report.leads(), "it has answered itself: {report:?}");
+    assert!(report.failure.is_none() && report.leads(), "the new replica served the read: {report:?}");
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_could_not_be_copied_for_another_one_is_not_to_lead_again() {
+async fn a_replica_that_failed_to_create_a_snapshot_does_not_lead_again() {
     let mut cluster = Cluster::start(2).await;
     cluster.put(&["whole"]).await;
     let applied = cluster.nodes[0].group().status().applied_index;
     for node in &cluster.nodes {
         node.purge(applied).await;
     }
-    cluster.nodes[0].store.is_away.store(true, Ordering::Relaxed);
+    cluster.nodes[0].store.is_failing.store(true, Ordering::Relaxed);
     cluster.join().await;
     let report = cluster.nodes[0].storage.reports().remove(0);
-    assert!(report.failure.is_some() && !report.leads(), "it is not to lead again: {report:?}");
+    assert!(report.failure.is_some() && !report.leads(), "it must not lead again: {report:?}");
     cluster.stop().await;
 }

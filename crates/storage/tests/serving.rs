@@ -1,10 +1,9 @@
-//! A storage node over a log on disk and state in memory, under a clock that moves when told to.
+//! Tests of one storage node with its log on disk, its state in memory and a paused clock.
 //!
-//! The log is driven by a task of the same thread, so that the runtime is never idle and its paused
-//! time does not race ahead while the disk works: it goes on by a millisecond at a time, and by leaps
-//! in [`World::pass`].
+//! A task on the test's thread drives the log, so the runtime is never idle and paused time does not jump while the
+//! disk works. Time advances a millisecond at a time, or in leaps with `World::pass`.
 
-#![allow(clippy::unwrap_used, reason = "tests say what they expect bluntly")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use anabranch_catalog::{Parents, Shard};
 use anabranch_cluster::{
@@ -51,29 +50,29 @@ struct World {
     /// The clock of `env`.
     clock: Arc<SimulatedClock>,
     storage: Arc<Storage>,
-    /// The nodes that are asked for the time.
+    /// Reaches the nodes whose clocks are queried.
     router: Router,
-    /// Whether all of them but this one are down.
+    /// Whether all other nodes are down.
     others_down: Arc<AtomicBool>,
     store: Arc<dyn Store>,
-    /// `store`, where it is in memory.
+    /// The same as `store`, if that is in memory.
     memory: Option<Arc<MemoryStore>>,
     log: Walog,
-    /// Whether nothing gets to the log's disk.
+    /// Whether the log's disk is stalled.
     hangs: Arc<AtomicBool>,
     writable: Writable,
-    /// What records on their way to readers are charged to.
+    /// The budget that read responses are charged to.
     budget: MemoryBudget,
-    /// The turns of reads that may have to wait for the disk.
+    /// The scan permits of reads behind the tip.
     scans: Arc<Semaphore>,
-    /// What blocks is done in place: the log passes time as it works, and waits for no other thread.
+    /// Runs blocking work inline, because the log task advances time without waiting for other threads.
     _in_place: BlockingInPlace,
 }
 
-/// The nodes of a cluster, of which the first has the only replica of each group.
+/// A cluster in which node 1 has the only replica of each group.
 struct Cluster {
     nodes: BTreeMap<NodeId, Arc<dyn StorageNode>>,
-    /// All but the first.
+    /// Whether all nodes except node 1 are down.
     others_down: Arc<AtomicBool>,
 }
 
@@ -122,11 +121,11 @@ impl World {
     }
 
     async fn start_in(env: Env, dir: &Path, store: Arc<dyn Store>, limits: Option<ShardLimits>, log: Options) -> World {
-        World::start_beside(&[], env, dir, store, limits, log).await
+        World::start_with_peers(&[], env, dir, store, limits, log).await
     }
 
-    /// The only replica, in a cluster in which other nodes tell the time too.
-    async fn start_beside(
+    /// Starts the only replica, in a cluster whose `others` only report their clocks.
+    async fn start_with_peers(
         others: &[Env],
         env: Env,
         dir: &Path,
@@ -206,7 +205,7 @@ impl World {
         self
     }
 
-    /// Stops without a flush; what a new process would find in state.
+    /// Simulates a crash. Returns the flushed state and the wall time.
     async fn crash(self) -> (MemoryStore, Timestamp) {
         let left = self.memory.as_ref().map(|memory| memory.crash()).unwrap_or_default();
         let now = self.env.clock.wall();
@@ -221,7 +220,7 @@ impl World {
         self.settle().await;
     }
 
-    /// Lets timers that are due do their work, and the leader show that it lives.
+    /// Lets due timers and heartbeats run.
     async fn settle(&self) {
         self.env.sleep(Duration::from_secs(1)).await;
     }
@@ -239,7 +238,7 @@ impl World {
         self.storage.read(read_of(shard, from)).await.unwrap()
     }
 
-    /// A follower's read.
+    /// A long-poll read.
     async fn follow(&self, shard: ShardKey, from: Counter, wait_max: Duration) -> Result<ReadReply, NodeError> {
         self.storage.read(ReadRequest { wait_max, ..read_of(shard, from) }).await
     }
@@ -249,14 +248,14 @@ impl World {
     }
 }
 
-/// Counts how often it is looked into, and how much is seen there.
+/// A store that counts scans and visited keys.
 #[derive(Default)]
 struct CountedStore {
     store: MemoryStore,
-    /// By which it takes a second to read a key.
+    /// If set, each visited key advances this clock by a second.
     slow_by: Option<Arc<ManualClock>>,
-    looks: AtomicUsize,
-    seen: AtomicUsize,
+    scan_count: AtomicUsize,
+    visited: AtomicUsize,
 }
 
 impl CountedStore {
@@ -264,14 +263,14 @@ impl CountedStore {
         Arc::new(CountedStore { store, ..CountedStore::default() })
     }
 
-    /// Since this was last asked.
-    fn looks(&self) -> usize {
-        self.looks.swap(0, Ordering::Relaxed)
+    /// Scans since the last call.
+    fn scan_count(&self) -> usize {
+        self.scan_count.swap(0, Ordering::Relaxed)
     }
 
-    /// Keys, since this was last asked.
-    fn seen(&self) -> usize {
-        self.seen.swap(0, Ordering::Relaxed)
+    /// Keys visited since the last call.
+    fn visited(&self) -> usize {
+        self.visited.swap(0, Ordering::Relaxed)
     }
 }
 
@@ -296,9 +295,9 @@ impl Store for CountedStore {
         direction: Direction,
         visit: &mut Visitor<'_>,
     ) -> Result<(), StoreError> {
-        self.looks.fetch_add(1, Ordering::Relaxed);
+        self.scan_count.fetch_add(1, Ordering::Relaxed);
         self.store.scan(family, from, to, direction, &mut |key, value| {
-            self.seen.fetch_add(1, Ordering::Relaxed);
+            self.visited.fetch_add(1, Ordering::Relaxed);
             if let Some(clock) = &self.slow_by {
                 clock.advance(Duration::from_secs(1));
             }
@@ -323,16 +322,16 @@ impl Store for CountedStore {
     }
 }
 
-/// What was told as metrics.
+/// Records two metrics.
 #[derive(Default)]
-struct Told {
+struct TestRecorder {
     /// Records that were not written.
-    refused: Arc<AtomicU64>,
-    /// Unflushed bytes, as the bits of a float: 0 for none.
+    rejected: Arc<AtomicU64>,
+    /// Unflushed bytes, as the bits of a float.
     unflushed: Arc<AtomicU64>,
 }
 
-impl Recorder for Told {
+impl Recorder for TestRecorder {
     fn describe_counter(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
 
     fn describe_gauge(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
@@ -341,7 +340,7 @@ impl Recorder for Told {
 
     fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> metrics::Counter {
         if key.name() == "anabranch_storage_records_refused_total" {
-            metrics::Counter::from_arc(Arc::clone(&self.refused))
+            metrics::Counter::from_arc(Arc::clone(&self.rejected))
         } else {
             metrics::Counter::noop()
         }
@@ -450,29 +449,29 @@ async fn records_are_read_as_written_at_the_numbers_that_were_acknowledged() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn sealed_records_are_read_as_they_came_and_count_without_their_seals() {
+async fn encrypted_records_are_read_unchanged_and_their_overhead_is_not_counted() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
-    let sealed = |byte: u8| Bytes::from(vec![byte; ENCRYPTION_OVERHEAD_BYTES + 100]);
+    let encrypted = |byte: u8| Bytes::from(vec![byte; ENCRYPTION_OVERHEAD_BYTES + 100]);
     let mut items = vec![item(FIRST, &["a", "b", "c"])];
     for (record, byte) in items[0].records.iter_mut().skip(1).zip([1, 2]) {
-        (record.partition_key, record.data) = (None, sealed(byte));
+        (record.partition_key, record.data) = (None, encrypted(byte));
     }
     let results = one_item(world.storage.put(world.request(1, items), Attempt::First).await.unwrap());
     assert_eq!(stored(&results).len(), 3);
-    let room_for = async |bytes_max| {
+    let read_up_to = async |bytes_max| {
         let read = ReadRequest { bytes_max, ..read_of(FIRST, Counter::ZERO) };
         let records = world.storage.read(read).await.unwrap().records;
         records.into_iter().map(|record| (record.partition_key, record.data)).collect::<Vec<_>>()
     };
     let plain = (Some(Bytes::from_static(b"key")), Bytes::from_static(b"a"));
-    assert_eq!(room_for(4 + 2 * 100).await, [plain.clone(), (None, sealed(1)), (None, sealed(2))]);
-    assert_eq!(room_for(4 + 2 * 100 - 1).await, [plain, (None, sealed(1))]);
+    assert_eq!(read_up_to(4 + 2 * 100).await, [plain.clone(), (None, encrypted(1)), (None, encrypted(2))]);
+    assert_eq!(read_up_to(4 + 2 * 100 - 1).await, [plain, (None, encrypted(1))]);
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_read_finds_what_there_is_memory_for_and_gives_it_back_with_the_last_record() {
+async fn a_read_returns_what_fits_in_memory_and_frees_it_with_the_last_record() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     for (id, text) in ["a", "b", "c"].into_iter().enumerate() {
@@ -482,8 +481,8 @@ async fn a_read_finds_what_there_is_memory_for_and_gives_it_back_with_the_last_r
     let first = world.read(FIRST, Counter::ZERO).await;
     assert_eq!(texts(&first), ["a".repeat(1_000)]);
     assert!(first.millis_behind_latest > 0, "there is more");
-    let refused = world.storage.read(read_of(FIRST, first.next)).await;
-    assert!(matches!(refused, Err(NodeError::Unavailable { .. })), "{refused:?}");
+    let rejected = world.storage.read(read_of(FIRST, first.next)).await;
+    assert!(matches!(rejected, Err(NodeError::Unavailable { .. })), "{rejected:?}");
     let next = first.next;
     drop(first);
     assert_eq!(texts(&world.read(FIRST, next).await), ["b".repeat(1_000)]);
@@ -494,7 +493,7 @@ async fn a_read_finds_what_there_is_memory_for_and_gives_it_back_with_the_last_r
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_read_that_waits_in_vain_for_the_disk_is_throttled_and_one_at_the_tip_does_not_wait_for_it() {
+async fn a_read_without_a_scan_permit_is_throttled_unless_it_is_at_the_tip() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let old = stored(&world.put(1, FIRST, &["old"]).await)[0];
@@ -502,28 +501,28 @@ async fn a_read_that_waits_in_vain_for_the_disk_is_throttled_and_one_at_the_tip_
         world.pass(Duration::from_secs(20)).await;
     }
     let tip = stored(&world.put(2, FIRST, &["new"]).await)[0];
-    // Time for a flush: what is at the tip need not be in memory.
+    // Wait for a flush: records at the tip need not be in memory.
     world.pass(Duration::from_secs(20)).await;
     assert_eq!(world.store.unflushed_bytes(), 0);
     let taken = world.scans.forget_permits(world.scans.available_permits());
-    let refused = timeout(Duration::from_secs(1), world.storage.read(read_of(FIRST, old))).await;
-    let refused = refused.expect("its caller has not left yet");
-    assert!(matches!(refused, Err(NodeError::Throttled { bucket: Bucket::ReadBytes, .. })), "{refused:?}");
+    let rejected = timeout(Duration::from_secs(1), world.storage.read(read_of(FIRST, old))).await;
+    let rejected = rejected.expect("it is throttled before its caller times out");
+    assert!(matches!(rejected, Err(NodeError::Throttled { bucket: Bucket::ReadBytes, .. })), "{rejected:?}");
     let at_tip = timeout(Duration::from_secs(1), world.read(FIRST, tip)).await;
-    assert_eq!(texts(&at_tip.expect("it has a turn")), ["new"]);
+    assert_eq!(texts(&at_tip.expect("it gets a permit")), ["new"]);
     world.scans.add_permits(taken);
     assert_eq!(world.texts(FIRST).await, ["old", "new"]);
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_that_has_waited_for_long_is_at_the_tip() {
+async fn a_long_poll_stays_at_the_tip_while_it_waits() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let latest = world.storage.locate(GROUP, FIRST, ReadStart::Latest).await.unwrap();
     world.scans.forget_permits(world.scans.available_permits());
     let (woken, ()) = tokio::join!(world.follow(FIRST, latest, Duration::from_secs(3_600)), async {
-        // The log goes on without its shard.
+        // The log advances through writes to another shard.
         world.put(1, SECOND, &["other"]).await;
         for _ in 0..2 {
             world.pass(Duration::from_secs(20)).await;
@@ -535,24 +534,24 @@ async fn a_follower_that_has_waited_for_long_is_at_the_tip() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_has_seen_all_of_a_shard_is_answered_without_a_look_into_the_store() {
+async fn a_caught_up_reader_causes_no_store_scan() {
     let dir = tempfile::tempdir().unwrap();
     let store = CountedStore::new(MemoryStore::new());
     let world = World::start_on(dir.path(), Arc::clone(&store) as _, START, None, log_options()).await;
     let world = world.with_shards().await;
     world.put(1, FIRST, &["x"]).await;
-    let seen = world.read(FIRST, Counter::ZERO).await;
-    assert_eq!(texts(&seen), ["x"]);
-    store.looks();
-    assert!(!world.read(FIRST, seen.next).await.ended);
+    let page = world.read(FIRST, Counter::ZERO).await;
+    assert_eq!(texts(&page), ["x"]);
+    store.scan_count();
+    assert!(!world.read(FIRST, page.next).await.ended);
     world.storage.seal(GROUP, STREAM, Arc::new([FIRST.shard])).await.unwrap();
-    assert!(world.read(FIRST, seen.next).await.ended);
-    assert_eq!(store.looks(), 0);
+    assert!(world.read(FIRST, page.next).await.ended);
+    assert_eq!(store.scan_count(), 0);
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_scan_that_takes_long_ends_after_a_record_at_the_least_and_the_next_one_goes_on() {
+async fn a_slow_scan_returns_at_least_one_record_and_the_next_one_continues() {
     let dir = tempfile::tempdir().unwrap();
     let clock = Arc::new(ManualClock::starting_at(START));
     let env = Env { clock: Arc::clone(&clock) as _, ..Env::simulated(START, 1) };
@@ -574,7 +573,7 @@ async fn a_scan_that_takes_long_ends_after_a_record_at_the_least_and_the_next_on
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_scan_whose_caller_has_left_gives_its_turn_to_others() {
+async fn a_cancelled_scan_releases_its_permit() {
     let dir = tempfile::tempdir().unwrap();
     let store = CountedStore::new(MemoryStore::new());
     let world = World::start_on(dir.path(), Arc::clone(&store) as _, START, None, log_options()).await;
@@ -582,22 +581,22 @@ async fn a_scan_whose_caller_has_left_gives_its_turn_to_others() {
     for id in 0..20 {
         world.put(id, FIRST, &["a"]).await;
     }
-    store.seen();
-    let turns = world.scans.available_permits();
+    store.visited();
+    let permits = world.scans.available_permits();
     let mut read = world.storage.read(read_of(FIRST, Counter::ZERO));
-    while futures::poll!(&mut read).is_pending() && world.scans.available_permits() == turns {
+    while futures::poll!(&mut read).is_pending() && world.scans.available_permits() == permits {
         tokio::task::yield_now().await;
     }
     drop(read);
-    while world.scans.available_permits() < turns {
+    while world.scans.available_permits() < permits {
         tokio::task::yield_now().await;
     }
-    assert_eq!(store.seen(), 1);
+    assert_eq!(store.visited(), 1);
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_lies_before_damage_is_read_and_the_damage_is_told_when_it_comes_first() {
+async fn records_before_corruption_are_returned_and_the_next_read_fails() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["good"]).await;
@@ -608,38 +607,38 @@ async fn what_lies_before_damage_is_read_and_the_damage_is_told_when_it_comes_fi
         ControlFlow::Break(())
     });
     scanned.unwrap();
-    let mut damage = Batch::new();
-    damage.put(bucket, &newest, b"no chunk");
-    world.store.write(damage).unwrap();
+    let mut corruption = Batch::new();
+    corruption.put(bucket, &newest, b"no chunk");
+    world.store.write(corruption).unwrap();
     let before = world.read(FIRST, Counter::ZERO).await;
     assert_eq!(texts(&before), ["good"]);
     assert!(before.millis_behind_latest > 0, "there is more");
-    let told = world.storage.read(read_of(FIRST, before.next)).await;
-    assert!(matches!(told, Err(NodeError::Corrupt { .. })), "{told:?}");
+    let reported = world.storage.read(read_of(FIRST, before.next)).await;
+    assert!(matches!(reported, Err(NodeError::Corrupt { .. })), "{reported:?}");
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_read_without_memory_waits_for_what_other_answers_give_back() {
+async fn a_read_waits_for_memory_that_other_responses_release() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["a"]).await;
     let others = world.budget.charge(READ_MEMORY_BYTES).unwrap();
-    let given_back = async {
+    let released = async {
         world.env.sleep(Duration::from_millis(300)).await;
         drop(others);
     };
-    let (texts, ()) = tokio::join!(world.texts(FIRST), given_back);
+    let (texts, ()) = tokio::join!(world.texts(FIRST), released);
     assert_eq!(texts, ["a"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_followers_read_waits_at_the_tip_until_its_shard_has_more() {
+async fn a_long_poll_waits_until_its_shard_has_new_records() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["before"]).await;
     let old = world.follow(FIRST, Counter::ZERO, Duration::from_secs(60)).await.unwrap();
-    assert_eq!(texts(&old), ["before"], "what is there is answered at once");
+    assert_eq!(texts(&old), ["before"], "existing records are returned at once");
 
     let begun = world.env.clock.monotonic();
     let nothing = world.follow(FIRST, old.next, Duration::from_secs(20)).await.unwrap();
@@ -649,7 +648,7 @@ async fn a_followers_read_waits_at_the_tip_until_its_shard_has_more() {
 
     let begun = world.env.clock.monotonic();
     let (woken, ()) = tokio::join!(world.follow(FIRST, old.next, Duration::from_secs(3_600)), async {
-        // A write to its neighbour in the group is none to it.
+        // A write to another shard of the group does not wake it.
         world.put(2, SECOND, &["other"]).await;
         world.settle().await;
         world.put(3, FIRST, &["after"]).await;
@@ -661,7 +660,7 @@ async fn a_followers_read_waits_at_the_tip_until_its_shard_has_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sealed_shard_takes_no_more_and_its_readers_come_to_its_end() {
+async fn a_sealed_shard_rejects_puts_and_its_readers_reach_its_end() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["last"]).await;
@@ -670,12 +669,12 @@ async fn a_sealed_shard_takes_no_more_and_its_readers_come_to_its_end() {
         world.settle().await;
         world.storage.seal(GROUP, STREAM, Arc::new([FIRST.shard])).await.unwrap()
     });
-    assert!(woken.unwrap().ended, "a follower hears of it at once");
+    assert!(woken.unwrap().ended, "the seal wakes a long poll");
     assert_eq!(put_one(&world, 2, "late").await, [RecordResult::Closed]);
     let both = world.request(3, vec![item(FIRST, &["late"]), item(SECOND, &["in time"])]);
     let results = world.storage.put(both, Attempt::First).await.unwrap().results;
     assert_eq!(results[0], [RecordResult::Closed]);
-    assert_eq!(stored(&results[1]).len(), 1, "its neighbour takes records");
+    assert_eq!(stored(&results[1]).len(), 1, "the other shard accepts records");
     let end = world.read(FIRST, Counter::ZERO).await;
     assert_eq!((texts(&end), end.ended), (vec!["last".to_owned()], true));
     assert!(endings[0].closed >= end.records[0].arrival, "the end is not before the last record");
@@ -683,13 +682,13 @@ async fn a_sealed_shard_takes_no_more_and_its_readers_come_to_its_end() {
     world.pass(Duration::from_secs(60)).await;
     let all = world.storage.seal(GROUP, STREAM, Arc::new([SECOND.shard, FIRST.shard])).await.unwrap();
     assert_eq!(all.iter().map(|ending| ending.epoch.shard).collect::<Vec<_>>(), [SECOND.shard, FIRST.shard]);
-    assert_eq!(all[1], endings[0], "a repetition hears when it closed the first time");
+    assert_eq!(all[1], endings[0], "a repeated seal returns the original ending");
     assert!(all[0].closed > all[1].closed);
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repeated_put_hears_what_became_of_it_before_its_shard_was_sealed() {
+async fn a_retry_after_a_seal_returns_the_original_result() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let before = put_one(&world, 1, "in time").await;
@@ -702,7 +701,7 @@ async fn a_repeated_put_hears_what_became_of_it_before_its_shard_was_sealed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn i12_a_repeated_put_that_was_forgotten_is_not_sent_to_the_children_of_its_shard() {
+async fn i12_a_retry_outside_the_deduplication_window_is_not_sent_to_child_shards() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let of_one = world.request(1, vec![item(FIRST, &["once"])]);
@@ -710,7 +709,7 @@ async fn i12_a_repeated_put_that_was_forgotten_is_not_sent_to_the_children_of_it
     for request in [&of_one, &of_both] {
         world.storage.put(Arc::clone(request), Attempt::First).await.unwrap();
     }
-    // Time for them to be forgotten by the next.
+    // Long enough for the next put to evict them from the deduplication table.
     world.pass(Duration::from_secs(400)).await;
     world.put(3, SECOND, &["later"]).await;
     let young = world.request(4, vec![item(FIRST, &["late"]), item(SECOND, &["in time"])]);
@@ -718,21 +717,21 @@ async fn i12_a_repeated_put_that_was_forgotten_is_not_sent_to_the_children_of_it
     for request in [of_one, of_both] {
         let again = world.storage.put(request, Attempt::Retry).await.unwrap();
         let is_too_old = |record_result: &RecordResult| *record_result == RecordResult::TooOld;
-        assert!(again.results.iter().flatten().all(is_too_old), "nobody knows: {again:?}");
+        assert!(again.results.iter().flatten().all(is_too_old), "the outcome is unknown: {again:?}");
     }
     let results = world.storage.put(young, Attempt::Retry).await.unwrap().results;
-    assert_eq!(results[0], [RecordResult::Closed], "it would be remembered");
+    assert_eq!(results[0], [RecordResult::Closed], "an earlier attempt would have been recorded");
     assert_eq!(stored(&results[1]).len(), 1);
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn i12_a_repeated_put_that_its_first_try_overtakes_is_not_told_that_its_shard_is_closed() {
+async fn i12_a_retry_overtaken_by_its_first_attempt_does_not_report_a_closed_shard() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::limited(dir.path(), Some(ShardLimits::default())).await;
     let request = world.request(1, vec![item(FIRST, &["once"])]);
     let mut again = Box::pin(world.storage.put(Arc::clone(&request), Attempt::Retry));
-    // It has looked in vain for an earlier try, and waits for the shard's budget.
+    // The retry has found no earlier attempt and waits for the shard's budget.
     assert!(futures::poll!(&mut again).is_pending());
     let first = one_item(world.storage.put(request, Attempt::First).await.unwrap());
     assert_eq!(stored(&first).len(), 1);
@@ -745,13 +744,13 @@ async fn i12_a_repeated_put_that_its_first_try_overtakes_is_not_told_that_its_sh
 async fn a_shard_that_the_group_does_not_have_is_not_sealed() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
-    let refused = world.storage.seal(GROUP, STREAM, Arc::new([FIRST.shard, ShardId(77)])).await;
-    assert!(matches!(refused, Err(NodeError::Unavailable { .. })), "{refused:?}");
+    let rejected = world.storage.seal(GROUP, STREAM, Arc::new([FIRST.shard, ShardId(77)])).await;
+    assert!(matches!(rejected, Err(NodeError::Unavailable { .. })), "{rejected:?}");
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn shards_are_sealed_on_a_disk_that_takes_no_puts() {
+async fn shards_can_be_sealed_on_a_full_disk() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.writable.reject("the disk is full".to_owned());
@@ -761,7 +760,7 @@ async fn shards_are_sealed_on_a_disk_that_takes_no_puts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_followers_read_of_a_stream_that_is_dropped_ends() {
+async fn a_long_poll_ends_when_its_stream_is_dropped() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let tip = world.storage.locate(GROUP, FIRST, ReadStart::Latest).await.unwrap();
@@ -774,7 +773,7 @@ async fn a_followers_read_of_a_stream_that_is_dropped_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn followers_share_the_bytes_of_a_shard_and_leave_its_calls_alone() {
+async fn long_polls_use_the_read_bytes_of_a_shard_but_not_its_read_calls() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::limited(dir.path(), Some(ShardLimits::default())).await;
     world.put(1, FIRST, &["x"]).await;
@@ -790,16 +789,16 @@ async fn followers_share_the_bytes_of_a_shard_and_leave_its_calls_alone() {
         world.put(10 + id, FIRST, &[&large]).await;
     }
     world.follow(FIRST, Counter::ZERO, Duration::from_secs(1)).await.unwrap();
-    let refused = world.follow(FIRST, Counter::ZERO, Duration::from_secs(1)).await;
-    assert!(matches!(refused, Err(NodeError::Throttled { bucket: Bucket::ReadBytes, .. })), "{refused:?}");
+    let rejected = world.follow(FIRST, Counter::ZERO, Duration::from_secs(1)).await;
+    assert!(matches!(rejected, Err(NodeError::Throttled { bucket: Bucket::ReadBytes, .. })), "{rejected:?}");
     let again = ReadRequest { attempt: Attempt::Retry, ..read_of(FIRST, Counter::ZERO) };
-    let answer = world.storage.read(again).await.expect("what was used up for it never came to its reader");
-    assert_eq!(answer.records.len(), 4);
+    let reply = world.storage.read(again).await.expect("a retry is not throttled for a reply that was lost");
+    assert_eq!(reply.records.len(), 4);
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_consumer_has_bytes_of_its_own_and_one_subscription_that_reads_them() {
+async fn a_consumer_has_its_own_read_budget_and_one_subscription() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::limited(dir.path(), Some(ShardLimits::default())).await;
     let read = async |id: u128, begins| {
@@ -826,14 +825,14 @@ async fn a_consumer_has_bytes_of_its_own_and_one_subscription_that_reads_them() 
         world.put(10 + id, FIRST, &[&large]).await;
     }
     assert_eq!(read(2, false).await.unwrap().records.len(), 4);
-    let refused = read(2, false).await;
-    assert!(matches!(refused, Err(NodeError::Throttled { bucket: Bucket::ReadBytes, .. })), "{refused:?}");
+    let rejected = read(2, false).await;
+    assert!(matches!(rejected, Err(NodeError::Throttled { bucket: Bucket::ReadBytes, .. })), "{rejected:?}");
     world.follow(FIRST, Counter::ZERO, Duration::from_secs(1)).await.unwrap();
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscription_that_there_was_no_memory_for_can_begin_again_at_once() {
+async fn a_subscription_that_failed_for_lack_of_memory_can_restart_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["x"]).await;
@@ -846,16 +845,16 @@ async fn a_subscription_that_there_was_no_memory_for_can_begin_again_at_once() {
     assert_eq!(texts(&read(1, true).await.unwrap()), ["x"]);
     world.pass(Duration::from_secs(5)).await;
     let others = world.budget.charge(READ_MEMORY_BYTES).unwrap();
-    let refused = read(2, true).await;
-    assert!(matches!(refused, Err(NodeError::Unavailable { .. })), "{refused:?}");
+    let rejected = read(2, true).await;
+    assert!(matches!(rejected, Err(NodeError::Unavailable { .. })), "{rejected:?}");
     drop(others);
-    assert_eq!(texts(&read(1, false).await.unwrap()), ["x"], "the one before it goes on");
+    assert_eq!(texts(&read(1, false).await.unwrap()), ["x"], "the previous subscription continues");
     assert_eq!(texts(&read(3, true).await.unwrap()), ["x"]);
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn latest_is_bound_when_it_is_asked_for_and_a_time_finds_its_first_record() {
+async fn latest_is_fixed_at_the_call_and_a_timestamp_finds_its_first_record() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["before"]).await;
@@ -868,20 +867,20 @@ async fn latest_is_bound_when_it_is_asked_for_and_a_time_finds_its_first_record(
     assert_eq!(texts(&world.read(FIRST, found).await), ["after"]);
     let start = world.storage.locate(GROUP, FIRST, ReadStart::AtTimestamp(START)).await.unwrap();
     assert_eq!(texts(&world.read(FIRST, start).await), ["before", "after"]);
-    let nobody = ShardKey { stream: StreamUid(8), shard: ShardId(0) };
-    let refusal = world.storage.locate(GROUP, nobody, ReadStart::Latest).await;
-    assert!(matches!(refusal, Err(NodeError::NoSuchShard { .. })), "{refusal:?}");
+    let unknown = ShardKey { stream: StreamUid(8), shard: ShardId(0) };
+    let error = world.storage.locate(GROUP, unknown, ReadStart::Latest).await;
+    assert!(matches!(error, Err(NodeError::NoSuchShard { .. })), "{error:?}");
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_start_by_time_takes_a_turn_to_read_and_is_refused_when_there_is_none() {
+async fn a_timestamp_search_is_rejected_without_a_scan_permit() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["x"]).await;
     let taken = world.scans.forget_permits(world.scans.available_permits());
-    let refused = world.storage.locate(GROUP, FIRST, ReadStart::AtTimestamp(START)).await;
-    assert!(matches!(refused, Err(NodeError::Unavailable { .. })), "{refused:?}");
+    let rejected = world.storage.locate(GROUP, FIRST, ReadStart::AtTimestamp(START)).await;
+    assert!(matches!(rejected, Err(NodeError::Unavailable { .. })), "{rejected:?}");
     world.storage.locate(GROUP, FIRST, ReadStart::Latest).await.unwrap();
     world.scans.add_permits(taken);
     world.storage.locate(GROUP, FIRST, ReadStart::AtTimestamp(START)).await.unwrap();
@@ -889,7 +888,7 @@ async fn a_start_by_time_takes_a_turn_to_read_and_is_refused_when_there_is_none(
 }
 
 #[tokio::test(start_paused = true)]
-async fn i8_records_beyond_the_budget_are_refused_one_by_one_until_it_refills() {
+async fn i8_records_beyond_the_budget_are_throttled_individually_until_it_refills() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::limited(dir.path(), Some(writes_per_second(2))).await;
     let results = world.put(1, FIRST, &["a", "b", "c"]).await;
@@ -905,23 +904,23 @@ async fn i8_records_beyond_the_budget_are_refused_one_by_one_until_it_refills() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn behind_a_refused_record_of_a_shard_none_is_written_by_the_same_call() {
+async fn no_record_after_a_throttled_one_is_written_to_its_shard_by_the_same_call() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::limited(dir.path(), Some(ShardLimits::default())).await;
     let large = "x".repeat(1 << 20);
     let results = world.put(1, FIRST, &["first", &large, &large, "", "last"]).await;
-    let refused = results.iter().skip_while(|record_result| matches!(record_result, RecordResult::Stored { .. }));
+    let rejected = results.iter().skip_while(|record_result| matches!(record_result, RecordResult::Stored { .. }));
     assert_eq!(stored(&results[..2]).len(), 2, "{results:?}");
     assert!(
-        refused.clone().all(|record_result| matches!(record_result, RecordResult::Throttled { .. })),
+        rejected.clone().all(|record_result| matches!(record_result, RecordResult::Throttled { .. })),
         "{results:?}"
     );
-    assert_eq!(refused.count(), 3, "not even the empty one");
+    assert_eq!(rejected.count(), 3, "not even the empty one");
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn puts_that_wait_for_a_group_share_an_entry_and_each_has_its_own_answer() {
+async fn queued_puts_share_an_entry_and_get_separate_results() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let before = world.storage.state_hash(GROUP).await.unwrap().applied;
@@ -936,7 +935,7 @@ async fn puts_that_wait_for_a_group_share_an_entry_and_each_has_its_own_answer()
 }
 
 #[tokio::test(start_paused = true)]
-async fn large_puts_wait_for_no_others() {
+async fn large_puts_are_not_batched() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let before = world.storage.state_hash(GROUP).await.unwrap().applied;
@@ -948,7 +947,7 @@ async fn large_puts_wait_for_no_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn small_puts_that_have_gathered_go_before_an_entry_is_done() {
+async fn a_full_batch_is_sent_without_waiting_for_an_entry_to_complete() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let before = world.storage.state_hash(GROUP).await.unwrap().applied;
@@ -961,7 +960,7 @@ async fn small_puts_that_have_gathered_go_before_an_entry_is_done() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn i12_repetitions_that_wait_side_by_side_are_applied_once_and_answered_alike() {
+async fn i12_a_request_queued_with_its_retry_is_applied_once_with_the_same_result() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::limited(dir.path(), Some(writes_per_second(4))).await;
     let ahead = [world.put(1, SECOND, &["x"]), world.put(2, SECOND, &["y"])];
@@ -977,12 +976,12 @@ async fn i12_repetitions_that_wait_side_by_side_are_applied_once_and_answered_al
     let first = one_item(first.unwrap());
     assert_eq!(first, one_item(again.unwrap()));
     assert_eq!(stored(&first).len(), 3);
-    assert!(matches!(one_item(other.unwrap())[..], [RecordResult::Throttled { .. }]), "the repetition was charged");
+    assert!(matches!(one_item(other.unwrap())[..], [RecordResult::Throttled { .. }]), "the retry was charged");
     assert_eq!(world.texts(FIRST).await, ["a", "b", "c"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_caller_that_leaves_takes_its_waiting_put_with_it_and_nobody_elses() {
+async fn a_cancelled_caller_drops_only_its_own_queued_put() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::limited(dir.path(), Some(writes_per_second(3))).await;
     let ahead = futures::future::join_all([world.put(1, SECOND, &["x"]), world.put(2, SECOND, &["y"])]);
@@ -999,12 +998,12 @@ async fn a_caller_that_leaves_takes_its_waiting_put_with_it_and_nobody_elses() {
     );
     assert_eq!(stored(&stays).len(), 1);
     let after = world.put(5, FIRST, &["a", "b", "c"]).await;
-    assert_eq!(stored(&after).len(), 3, "what the put that left had taken was given back");
+    assert_eq!(stored(&after).len(), 3, "the cancelled put was refunded");
     assert_eq!(world.texts(FIRST).await, ["a", "b", "c"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn puts_to_a_log_that_stands_still_go_with_their_callers_and_beyond_so_many_look_for_another_leader() {
+async fn a_stalled_log_drops_cancelled_puts_and_redirects_new_ones() {
     const PUT_BYTES: u64 = 64 << 10;
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
@@ -1018,30 +1017,30 @@ async fn puts_to_a_log_that_stands_still_go_with_their_callers_and_beyond_so_man
     }
     world.settle().await;
     let more = world.request(101, vec![item(FIRST, &["x"])]);
-    let refused = futures::poll!(send(&more));
-    assert!(matches!(refused, Poll::Ready(Err(NodeError::NotLeader { leader: None, .. }))), "{refused:?}");
+    let rejected = futures::poll!(send(&more));
+    assert!(matches!(rejected, Poll::Ready(Err(NodeError::NotLeader { leader: None, .. }))), "{rejected:?}");
     let deadline = world.env.clock.monotonic() + Duration::from_secs(1);
     let search = world.router.call(GROUP, deadline, |node| {
         let more = Arc::clone(&more);
         async move { node.put(more, Attempt::First).await }
     });
-    let refused = search.await;
-    assert!(matches!(refused, Err(NodeError::NotLeader { .. })), "there is no other one: {refused:?}");
+    let rejected = search.await;
+    assert!(matches!(rejected, Err(NodeError::NotLeader { .. })), "there is no other leader: {rejected:?}");
     assert!(world.env.clock.monotonic() <= deadline);
     drop(puts);
-    assert!(requests.iter().all(|request| Arc::strong_count(request) == 1), "somebody keeps them");
+    assert!(requests.iter().all(|request| Arc::strong_count(request) == 1), "cancelled puts are still referenced");
 
     world.hangs.store(false, Ordering::Relaxed);
     world.settle().await;
     let written = world.read(FIRST, Counter::ZERO).await.records.len() as u64;
     let in_flight_bytes = u64::from(InFlight::bytes_for_segments(log_options().segment_bytes));
-    assert!(written * PUT_BYTES <= in_flight_bytes, "{written} puts were written that nobody waited for any more");
+    assert!(written * PUT_BYTES <= in_flight_bytes, "{written} cancelled puts were written");
     assert_eq!(stored(&put_one(&world, 102, "after").await).len(), 1);
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn i12_a_repeated_request_is_applied_once_and_answered_as_before() {
+async fn i12_a_retried_request_is_applied_once_with_the_same_result() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let request = world.request(1, vec![item(FIRST, &["a", "b"]), item(SECOND, &["x"])]);
@@ -1062,7 +1061,7 @@ async fn i12_a_repeated_request_is_applied_once_and_answered_as_before() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn i12_a_repetition_claims_no_record_that_the_first_try_had_refused() {
+async fn i12_a_retry_does_not_claim_records_that_the_first_attempt_throttled() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::limited(dir.path(), Some(writes_per_second(2))).await;
     let request = world.request(1, vec![item(FIRST, &["a", "b", "c"])]);
@@ -1091,7 +1090,7 @@ async fn i11_records_vanish_soon_after_their_retention_and_not_before() {
     assert_eq!(world.texts(FIRST).await, ["young"]);
     assert!(vanished_at >= put_at.plus(RETENTION), "it vanished early");
     assert!(vanished_at <= put_at.plus(RETENTION + Duration::from_secs(60)), "it was served too long");
-    assert!(world.read(FIRST, old).await.next > old, "a reader of expired data goes on");
+    assert!(world.read(FIRST, old).await.next > old, "a reader of expired data advances");
     world.pass(Duration::from_secs(3600)).await;
     world.pass(Duration::from_secs(10)).await;
     let empty = world.read(FIRST, Counter::ZERO).await;
@@ -1112,7 +1111,7 @@ async fn i1_a_restart_keeps_every_acknowledged_record_at_its_number() {
             let id = run * 100 + number;
             acknowledged.extend(stored(&world.put(id, FIRST, &[&id.to_string()]).await));
             if run == 1 && number == 5 {
-                // Time for a flush: only a part is applied again.
+                // Wait for a flush, so that only part of the log is replayed.
                 world.pass(Duration::from_secs(61)).await;
             }
         }
@@ -1122,34 +1121,34 @@ async fn i1_a_restart_keeps_every_acknowledged_record_at_its_number() {
         let counters: Vec<Counter> = reply.records.iter().map(|record| record.counter).collect();
         assert_eq!(counters, acknowledged, "after run {run}");
         let again = world.put(run * 100 + 9, FIRST, &["again"]).await;
-        assert_eq!(stored(&again), acknowledged[acknowledged.len() - 1..], "remembered over the restart");
+        assert_eq!(stored(&again), acknowledged[acknowledged.len() - 1..], "deduplicated across the restart");
     }
     assert!(acknowledged.is_sorted_by(|earlier, later| earlier < later), "I3");
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_log_refuses_puts_and_lets_streams_be_dropped() {
+async fn a_full_log_rejects_puts_and_lets_streams_be_dropped() {
     let dir = tempfile::tempdir().unwrap();
     let log = Options { segment_bytes: 1 << 20, entry_bytes_max: 256 << 10, quota_bytes: 6 << 20, ..log_options() };
     let world = World::start(dir.path(), MemoryStore::new(), START, None, log).await;
     world.storage.create_shards(GROUP, Arc::new(new_shards())).await.unwrap();
     let big = "x".repeat(200 << 10);
     let mut kept = 0;
-    let refusal = loop {
+    let error = loop {
         match world.storage.put(world.request(kept, vec![item(FIRST, &[&big])]), Attempt::First).await {
             Ok(_) => kept += 1,
-            Err(refusal) => break refusal,
+            Err(error) => break error,
         }
     };
-    assert!(matches!(refusal, NodeError::Unavailable { .. }), "{refusal}");
+    assert!(matches!(error, NodeError::Unavailable { .. }), "{error}");
     assert_eq!(world.read(FIRST, Counter::ZERO).await.records.len() as u128, kept, "what was acknowledged is there");
     world.storage.drop_stream(GROUP, STREAM).await.unwrap();
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_largest_record_that_a_stream_can_take_is_kept_over_a_crash_and_read_alone() {
+async fn the_largest_record_survives_a_crash_and_is_read_alone() {
     let dir = tempfile::tempdir().unwrap();
     let log = Options { quota_bytes: 256 << 20, ..Options::default() };
     let mut world = World::start(dir.path(), MemoryStore::new(), START, None, log.clone()).await.with_shards().await;
@@ -1172,13 +1171,13 @@ async fn a_node_that_has_handed_over_does_not_offer_itself_as_a_leader_again() {
     let world = World::fresh(dir.path()).await;
     assert_eq!(world.storage.report().await.unwrap().len(), 1);
     world.storage.hand_over(Duration::from_secs(1)).await;
-    let told = world.storage.report().await;
-    assert!(matches!(told, Err(NodeError::Unavailable { .. })), "{told:?}");
+    let reported = world.storage.report().await;
+    assert!(matches!(reported, Err(NodeError::Unavailable { .. })), "{reported:?}");
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_refuses_writes_tells_so_to_those_who_choose_leaders() {
+async fn a_node_reports_that_it_rejects_writes() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     assert!(!world.storage.report().await.unwrap()[0].refuses_writes);
@@ -1190,19 +1189,19 @@ async fn a_node_that_refuses_writes_tells_so_to_those_who_choose_leaders() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_whose_disk_hangs_tells_so_to_those_who_choose_leaders() {
+async fn a_node_with_a_stalled_disk_reports_that_it_rejects_writes() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.hangs.store(true, Ordering::Relaxed);
-    let told_meanwhile = async {
+    let report_meanwhile = async {
         for _ in 0..3 {
             world.settle().await;
         }
-        let told = world.storage.report().await.unwrap();
+        let reported = world.storage.report().await.unwrap();
         world.hangs.store(false, Ordering::Relaxed);
-        told[0].refuses_writes
+        reported[0].refuses_writes
     };
-    let (results, refuses_writes) = tokio::join!(put_one(&world, 1, "late"), told_meanwhile);
+    let (results, refuses_writes) = tokio::join!(put_one(&world, 1, "late"), report_meanwhile);
     assert_eq!((stored(&results).len(), refuses_writes), (1, true));
     world.settle().await;
     assert!(!world.storage.report().await.unwrap()[0].refuses_writes);
@@ -1210,13 +1209,13 @@ async fn a_node_whose_disk_hangs_tells_so_to_those_who_choose_leaders() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_refuses_writes_still_expires_and_drops() {
+async fn a_node_that_rejects_writes_still_expires_and_drops() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["old"]).await;
     world.writable.reject("the disk is nearly full".to_owned());
-    let refusal = world.storage.put(world.request(2, vec![item(FIRST, &["more"])]), Attempt::First).await;
-    assert!(matches!(refusal, Err(NodeError::Unavailable { .. })), "{refusal:?}");
+    let error = world.storage.put(world.request(2, vec![item(FIRST, &["more"])]), Attempt::First).await;
+    assert!(matches!(error, Err(NodeError::Unavailable { .. })), "{error:?}");
     world.pass(RETENTION + Duration::from_secs(30)).await;
     world.pass(Duration::from_secs(10)).await;
     assert_eq!(world.texts(FIRST).await, Vec::<String>::new());
@@ -1225,10 +1224,10 @@ async fn a_node_that_refuses_writes_still_expires_and_drops() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_on_a_full_disk_that_is_asked_for_shards_says_that_it_does_not_lead() {
+async fn creating_shards_on_a_follower_with_a_full_disk_returns_not_leader() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
-    // It has yet to hear of the others of its group.
+    // This replica has not heard from its group yet.
     let (group, replica) = (GroupId(2), ReplicaId(2));
     let follower = HostParts {
         group,
@@ -1241,15 +1240,15 @@ async fn a_follower_on_a_full_disk_that_is_asked_for_shards_says_that_it_does_no
     };
     world.storage.host(follower, world.router.clone()).await.unwrap();
     world.writable.reject("the disk is full".to_owned());
-    let refused = world.storage.create_shards(group, Arc::new(new_shards())).await;
-    assert!(matches!(refused, Err(NodeError::NotLeader { .. })), "{refused:?}");
-    let refused = world.storage.create_shards(GROUP, Arc::new(new_shards())).await;
-    assert!(matches!(refused, Err(NodeError::Unavailable { .. })), "{refused:?}");
+    let rejected = world.storage.create_shards(group, Arc::new(new_shards())).await;
+    assert!(matches!(rejected, Err(NodeError::NotLeader { .. })), "{rejected:?}");
+    let rejected = world.storage.create_shards(GROUP, Arc::new(new_shards())).await;
+    assert!(matches!(rejected, Err(NodeError::Unavailable { .. })), "{rejected:?}");
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_longer_retention_keeps_what_was_written_before_also_over_a_crash_and_a_full_disk() {
+async fn a_longer_retention_keeps_earlier_records_across_a_crash_and_a_full_disk() {
     let dir = tempfile::tempdir().unwrap();
     let mut world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["old"]).await;
@@ -1273,7 +1272,7 @@ async fn a_longer_retention_keeps_what_was_written_before_also_over_a_crash_and_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_shorter_retention_hides_records_at_once_and_is_nothing_to_a_group_without_the_stream() {
+async fn a_shorter_retention_hides_records_at_once_and_other_groups_ignore_it() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let new = |retention, change| NewRetention { stream: STREAM, retention, change: MapVersion(change) };
@@ -1311,16 +1310,16 @@ async fn a_read_that_meets_no_expired_record_does_not_search_for_their_end() {
         world.put(id, FIRST, &["new"]).await;
     }
     assert_eq!(world.store.buckets().len(), 1);
-    store.looks();
+    store.scan_count();
     let new = world.read(FIRST, tip).await;
-    assert_eq!((new.records.len(), store.looks()), (20, 2));
-    assert_eq!((world.read(FIRST, new.next).await.records.len(), store.looks()), (0, 0));
-    assert_eq!(world.texts(FIRST).await, ["new"; 20], "who comes from the beginning meets them, and sees none");
+    assert_eq!((new.records.len(), store.scan_count()), (20, 2));
+    assert_eq!((world.read(FIRST, new.next).await.records.len(), store.scan_count()), (0, 0));
+    assert_eq!(world.texts(FIRST).await, ["new"; 20], "a read from the start skips the expired records");
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_group_is_not_told_the_time_for_what_one_of_its_streams_keeps_longer() {
+async fn an_idle_group_does_not_tick_for_buckets_kept_by_a_longer_retention() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let long = StreamUid(STREAM.0 + 1);
@@ -1397,20 +1396,20 @@ async fn i11_expired_buckets_leave_the_disk() {
     assert_eq!(world.texts(FIRST).await, Vec::<String>::new());
     while world.store.stats().pending_drops > 0 {
         world.pass(Duration::from_secs(10)).await;
-        assert!(world.env.clock.wall() < START.plus(2 * RETENTION), "the family is never removed");
+        assert!(world.env.clock.wall() < START.plus(2 * RETENTION), "the column family is never removed");
     }
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn i11_what_expired_while_the_node_was_down_vanishes_seconds_after_its_start() {
+async fn i11_records_that_expired_during_downtime_vanish_seconds_after_the_start() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["old"]).await;
     let (left, now) = world.crash().await;
     let later = now.plus(RETENTION + Duration::from_secs(3600));
     let world = World::start(dir.path(), left, later, None, log_options()).await;
-    // Not at once: a clock that is wrong at boot would delete for good what has not expired.
+    // Expiry is not immediate: a wrong clock at boot would permanently delete live records.
     world.settle().await;
     world.pass(Duration::from_secs(10)).await;
     assert_eq!(world.texts(FIRST).await, Vec::<String>::new());
@@ -1433,7 +1432,7 @@ async fn i11_a_clock_that_jumps_right_after_the_start_expires_nothing() {
     world.crash().await;
 }
 
-/// On a leader whose clock is a day ahead, beside so many nodes whose clocks are right.
+/// Checks expiry on a leader whose clock is a day ahead, with `count` other nodes whose clocks are correct.
 async fn expires_by_the_clocks_of(count: u64) {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
@@ -1442,7 +1441,7 @@ async fn expires_by_the_clocks_of(count: u64) {
     let ahead = now.plus(RETENTION + Duration::from_secs(3600));
     let (env, others) = (Env::simulated(ahead, 1), (0..count).map(|nth| Env::simulated(now, 2 + nth)));
     let others: Vec<Env> = others.collect();
-    let world = World::start_beside(&others, env, dir.path(), Arc::new(left), None, log_options()).await;
+    let world = World::start_with_peers(&others, env, dir.path(), Arc::new(left), None, log_options()).await;
     for _ in 0..60 {
         world.settle().await;
     }
@@ -1464,16 +1463,16 @@ async fn i11_on_two_nodes_a_clock_that_is_a_day_ahead_expires_nothing_by_itself(
 }
 
 #[tokio::test(start_paused = true)]
-async fn i11_while_most_nodes_are_down_data_expires_by_the_time_that_they_told_last() {
+async fn i11_while_most_nodes_are_down_data_expires_by_the_last_agreed_time() {
     let dir = tempfile::tempdir().unwrap();
     let [env, others @ ..] = [1, 2, 3].map(|seed| Env::simulated(START, seed));
     let store = Arc::new(MemoryStore::new());
-    let world = World::start_beside(&others, env, dir.path(), store, None, log_options()).await.with_shards().await;
+    let world = World::start_with_peers(&others, env, dir.path(), store, None, log_options()).await.with_shards().await;
     world.others_down.store(true, Ordering::Relaxed);
     world.put(1, FIRST, &["old"]).await;
     world.pass(RETENTION + Duration::from_secs(30)).await;
     world.pass(Duration::from_secs(10)).await;
-    assert_eq!(world.texts(FIRST).await, ["old"], "they have not told any time yet");
+    assert_eq!(world.texts(FIRST).await, ["old"], "no time has been agreed yet");
     world.others_down.store(false, Ordering::Relaxed);
     world.pass(Duration::from_secs(10)).await;
     assert_eq!(world.texts(FIRST).await, Vec::<String>::new());
@@ -1495,14 +1494,14 @@ async fn i8_a_restart_gives_no_second_burst() {
     let results = world.put(1, FIRST, &["a", "b"]).await;
     let RecordResult::Stored { arrival, .. } = results[1] else { panic!("{results:?}") };
     let (left, now) = world.crash().await;
-    // Half a second later, and no later while the node starts.
+    // The clock is frozen half a second after the put.
     let clock = Arc::new(ManualClock::starting_at(arrival.plus(Duration::from_millis(500))));
     let env = Env { clock, ..Env::simulated(now, 2) };
     let world = World::start_in(env, dir.path(), Arc::new(left), limits, log_options()).await;
     world.read(FIRST, Counter::ZERO).await;
     let results = world.put(2, FIRST, &["c", "d"]).await;
     assert_eq!(stored(&results).len(), 1, "also when it is read first: {results:?}");
-    assert_eq!(stored(&world.put(3, SECOND, &["x", "y"]).await).len(), 2, "a shard that took nothing has its burst");
+    assert_eq!(stored(&world.put(3, SECOND, &["x", "y"]).await).len(), 2, "an idle shard has its burst");
     world.crash().await;
 }
 
@@ -1520,15 +1519,15 @@ async fn i8_after_a_clock_was_ahead_a_new_leader_reads_back_one_burst_and_gives_
     let store = CountedStore::new(left);
     let env = Env::simulated(START, 2);
     let world = World::start_in(env, dir.path(), Arc::clone(&store) as _, limits, log_options()).await;
-    store.seen();
+    store.visited();
     let results = world.put(10, FIRST, &["b", "c"]).await;
-    assert_eq!(store.seen(), 2);
+    assert_eq!(store.visited(), 2);
     assert!(stored(&results).len() < 2, "{results:?}");
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn calls_that_come_together_after_a_restart_read_back_once_what_each_shard_took() {
+async fn concurrent_calls_after_a_restart_rebuild_each_budget_once() {
     let dir = tempfile::tempdir().unwrap();
     let limits = Some(ShardLimits::default());
     let world = World::limited(dir.path(), limits).await;
@@ -1540,17 +1539,17 @@ async fn calls_that_come_together_after_a_restart_read_back_once_what_each_shard
     let env = Env { clock: Arc::new(ManualClock::starting_at(now)), ..Env::simulated(now, 2) };
     let store = CountedStore::new(left);
     let world = World::start_in(env, dir.path(), Arc::clone(&store) as _, limits, log_options()).await;
-    store.looks();
+    store.scan_count();
     let puts = (10..15).map(|id| world.storage.put(both(&world, id), Attempt::First));
     for reply in futures::future::join_all(puts).await {
         assert_eq!(stored(&reply.unwrap().results.concat()).len(), 2);
     }
-    assert_eq!(store.looks(), 2);
+    assert_eq!(store.scan_count(), 2);
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn i12_a_repetition_is_not_refused_for_what_the_first_try_used_up() {
+async fn i12_a_retry_is_charged_but_not_throttled() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::limited(dir.path(), Some(writes_per_second(1))).await;
     world.put(1, FIRST, &["a"]).await;
@@ -1563,7 +1562,7 @@ async fn i12_a_repetition_is_not_refused_for_what_the_first_try_used_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn i12_what_was_written_is_not_called_refused_once_the_disk_is_full() {
+async fn i12_a_retry_of_a_written_put_succeeds_on_a_full_disk() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let request = world.request(1, vec![item(FIRST, &["a"])]);
@@ -1575,39 +1574,39 @@ async fn i12_what_was_written_is_not_called_refused_once_the_disk_is_full() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn records_of_a_gateway_whose_clock_is_wrong_are_counted_as_refused() {
-    let told = Told::default();
-    let _listens = metrics::set_default_local_recorder(&told);
+async fn records_from_a_gateway_with_a_wrong_clock_are_counted_as_rejected() {
+    let reported = TestRecorder::default();
+    let _guard = metrics::set_default_local_recorder(&reported);
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let (issued, items) = (world.env.now().plus(Duration::from_secs(60)), vec![item(FIRST, &["a", "b"])]);
     let request = PutRequest { group: GROUP, request_id: RequestId(1), issued, items };
     let reply = world.storage.put(Arc::new(request), Attempt::First).await.unwrap();
     assert_eq!(one_item(reply), [RecordResult::TooOld; 2]);
-    assert_eq!(told.refused.load(Ordering::Relaxed), 2);
+    assert_eq!(reported.rejected.load(Ordering::Relaxed), 2);
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_that_is_let_go_has_no_unflushed_bytes_any_more() {
-    let told = Told::default();
-    let _listens = metrics::set_default_local_recorder(&told);
+async fn a_removed_replica_reports_no_unflushed_bytes() {
+    let reported = TestRecorder::default();
+    let _guard = metrics::set_default_local_recorder(&reported);
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["a"]).await;
     world.settle().await;
-    assert_ne!(told.unflushed.load(Ordering::Relaxed), 0);
+    assert_ne!(reported.unflushed.load(Ordering::Relaxed), 0);
     world.storage.remove(GROUP).await;
-    assert_eq!(told.unflushed.load(Ordering::Relaxed), 0);
+    assert_eq!(reported.unflushed.load(Ordering::Relaxed), 0);
     world.crash().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_clock_that_was_set_back_for_good_refuses_no_put() {
+async fn a_clock_set_back_permanently_causes_no_rejected_put() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["a"]).await;
-    // Time for the first request to be forgotten by the next.
+    // Long enough for the next put to evict the first request from the deduplication table.
     world.pass(Duration::from_secs(400)).await;
     world.put(2, FIRST, &["b"]).await;
     world.clock.set_wall(START.minus(Duration::from_secs(86_400)));

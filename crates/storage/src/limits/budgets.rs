@@ -8,15 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 
-/// Budgets of the shards that were used in this term. `now` is time since node start.
+/// Budgets of the shards used in this term. `now` is monotonic time since node start.
 pub(crate) struct Budgets {
     limits: Option<ShardLimits>,
     term_state: Mutex<TermState>,
-    /// Whose it is reads back what shards took.
+    /// Held while budgets are rebuilt from recent writes.
     rebuild_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// Another term means that another replica may have led meanwhile: its budgets are worth nothing.
+/// Reset in every new term, because another replica may have led in between.
 #[derive(Default)]
 struct TermState {
     term: u64,
@@ -24,7 +24,7 @@ struct TermState {
 }
 
 impl Budgets {
-    /// None lifts all limits.
+    /// `None` disables all limits.
     pub fn new(limits: Option<ShardLimits>) -> Self {
         Budgets { limits, term_state: Mutex::default(), rebuild_lock: Arc::default() }
     }
@@ -37,8 +37,7 @@ impl Budgets {
         term_state
     }
 
-    /// Those of `shards` that have limits and no budget in this term yet: what they took lately is
-    /// to be read back first.
+    /// The `shards` that have no budget in this term yet and need one rebuilt. Empty if limits are disabled.
     pub fn missing(&self, term: u64, mut shards: Vec<ShardNo>) -> Vec<ShardNo> {
         if self.limits.is_none() {
             return Vec::new();
@@ -48,12 +47,12 @@ impl Budgets {
         shards
     }
 
-    /// The turn to read that back. Who has waited for it asks again which are lacking.
+    /// Serializes rebuilds. After acquiring it, check [`Budgets::missing`] again.
     pub async fn rebuild_lock(&self) -> OwnedMutexGuard<()> {
         Arc::clone(&self.rebuild_lock).lock_owned().await
     }
 
-    /// Begins a shard's budget with what it took lately, unless it has one by now.
+    /// Creates a shard's budget from its recent writes, unless it already has one.
     pub fn init(&self, term: u64, shard: ShardNo, consumed: Vec<Consumed>, now: Duration) {
         if let Some(limits) = &self.limits {
             let rebuilt = || ShardBudget::rebuilt(limits, consumed, now);
@@ -61,8 +60,7 @@ impl Budgets {
         }
     }
 
-    /// Admits records of one shard, each for itself, in order: a record that does not fit is
-    /// refused and the next is asked. `sizes` are data and key bytes.
+    /// Admits or throttles each record of one shard, in order. `sizes` are data and key bytes.
     pub fn admit_writes(
         &self,
         shard: ShardNo,
@@ -75,7 +73,7 @@ impl Budgets {
         sizes.map(|bytes| budget.admit_write(bytes, 1, now)).collect()
     }
 
-    /// Charges a write that an earlier try may have made, whatever is left; may go into debt.
+    /// Charges a retried write unconditionally. The budget may go into debt.
     pub fn charge_writes(&self, shard: ShardNo, bytes: u64, records: u64, now: Duration) {
         let Some(limits) = &self.limits else { return };
         let mut term_state = self.term_state.lock();
@@ -83,7 +81,7 @@ impl Budgets {
         budget.charge_write(bytes, records, now);
     }
 
-    /// Gives back what a write that certainly did not happen had taken.
+    /// Refunds a write that certainly did not happen.
     pub fn refund_writes(&self, shard: ShardNo, bytes: u64, records: u64) {
         if let Some(budget) = self.term_state.lock().by_shard.get_mut(&shard) {
             budget.refund_write(bytes, records);
@@ -98,7 +96,7 @@ impl Budgets {
         budget.admit_read_call(now)
     }
 
-    /// Admits one read of a follower.
+    /// Admits one long-poll read, which does not count as a read call.
     pub fn admit_following_read(&self, shard: ShardNo, now: Duration) -> Result<(), Exceeded> {
         let Some(limits) = &self.limits else { return Ok(()) };
         let mut term_state = self.term_state.lock();
@@ -106,14 +104,14 @@ impl Budgets {
         budget.admit_following_read(now)
     }
 
-    /// Charges what a read call has answered; may go into debt.
+    /// Charges the bytes that a read returned. The budget may go into debt.
     pub fn charge_read(&self, shard: ShardNo, bytes: u64, now: Duration) {
         if let Some(budget) = self.term_state.lock().by_shard.get_mut(&shard) {
             budget.charge_read_bytes(bytes, now);
         }
     }
 
-    /// Forgets shards that are gone.
+    /// Drops the budgets of deleted shards.
     pub fn retain(&self, exists: impl Fn(ShardNo) -> bool) {
         self.term_state.lock().by_shard.retain(|shard, _| exists(*shard));
     }

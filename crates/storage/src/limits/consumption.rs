@@ -1,5 +1,5 @@
-//! What a shard took lately, read back from what was applied: a new leader's budgets
-//! begin there, so that failover neither doubles a budget nor throttles everyone (D6).
+//! Reads a shard's recent writes back from the store. A new leader starts its budgets from them, so that a failover
+//! neither doubles a budget nor throttles every client (D6).
 
 use crate::error::store_failed;
 use crate::shared_state::SharedState;
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-/// How far back consumption matters.
+/// Older writes do not affect a budget.
 const LOOKBACK: Duration = ShardBudget::LOOKBACK;
 
 /// Whether anything was written to `shard` within [`LOOKBACK`] before `now`.
@@ -23,14 +23,15 @@ pub(crate) fn is_recent(shared: &SharedState, shard: ShardNo, now: Timestamp) ->
     newest.is_some_and(|newest| newest.arrival.plus(LOOKBACK) > now)
 }
 
-/// The writes within [`LOOKBACK`], oldest first. Blocks on the store. What is stamped later than `now`, by a
-/// clock that was ahead, counts as if it came now: nobody knows when it did.
+/// The writes within [`LOOKBACK`], oldest first. Blocks on the store.
 ///
-/// Once so much came at one moment that it used up `limits`, what was before hardly matters. That bounds the look
-/// back also after a clock was ahead: all that a shard takes until that time is stamped with it.
+/// A record stamped after `now`, by a clock that was ahead, counts as arriving now.
+///
+/// The scan stops at the first instant whose writes alone exhaust `limits`, because earlier ones hardly matter. This
+/// also bounds the scan after a clock was ahead, when many records share one timestamp.
 ///
 /// # Errors
-/// [`NodeError`] when what is stored cannot be read.
+/// [`NodeError`] if the store cannot be read.
 pub(crate) fn recent_writes(
     shared: &SharedState,
     shard: ShardNo,
@@ -38,13 +39,13 @@ pub(crate) fn recent_writes(
     limits: &ShardLimits,
 ) -> Result<Vec<Consumed>, NodeError> {
     let Some(plan) = shared.state.read().read_plan(shard, Counter::ZERO) else { return Ok(Vec::new()) };
-    // Of what has expired there are no records.
+    // Skip expired records.
     let since = now.minus(LOOKBACK).max(plan.visible_from);
     let mut by_moment: BTreeMap<Timestamp, Consumed> = BTreeMap::new();
-    // Whether what is older matters, too.
+    // Returns whether older chunks still matter.
     let mut count = |key: &[u8], value: &[u8]| -> Result<bool, ChunkError> {
         let arrival = ChunkKey::decode(key)?.arrival;
-        // Arrivals never go back within a shard.
+        // Arrival times never decrease within a shard.
         if arrival < since {
             return Ok(false);
         }
@@ -59,7 +60,7 @@ pub(crate) fn recent_writes(
         Ok(!consumed.uses_up_writes(limits))
     };
     let mut keep_scanning = Ok(true);
-    // Back from the newest record: to search for the first one takes many looks into the store.
+    // Scan backwards: finding the first record of the window would take many seeks.
     for step in plan.steps.iter().rev() {
         let family = Family::Bucket(step.bucket.0);
         let scanned = shared.store.scan(family, &step.from, &step.to, Direction::Descending, &mut |key, value| {

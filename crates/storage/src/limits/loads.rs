@@ -1,7 +1,7 @@
-//! What the shards of on-demand streams are asked to take, kept by their group's leader (D6).
+//! Measures the write load of on-demand streams at their group's leader (D6).
 //!
-//! A stream is measured while somebody asks for it, so that all others cost nothing, and nobody has to
-//! tell storage which streams are on demand.
+//! A stream is measured only while its load is being queried. Other streams cost nothing, and storage does not need to
+//! know which streams are on demand.
 
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, PutItem, RecordResult, ShardKey, StreamLoad};
@@ -14,19 +14,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// A stream that is not asked for any more is measured for so long. A new leader of the catalog asks
-/// within seconds.
+/// How long a stream stays measured after the last query. A new catalog leader resumes querying within seconds.
 const WATCH_EXPIRY: Duration = Duration::from_secs(60);
 
-/// The load of the shards of one group, by its leader. `now` is time since node start.
+/// The load of one group's shards. `now` is monotonic time since node start.
 #[derive(Default)]
 pub(crate) struct Loads {
-    /// Whether any stream is measured: a put of all others costs this look.
+    /// Whether any stream is measured. Lets puts skip the lock.
     any: AtomicBool,
     term_state: Mutex<TermState>,
 }
 
-/// Another term means that another replica may have led meanwhile: what is known has a gap.
+/// Reset in every new term, because another replica may have led in between.
 #[derive(Default)]
 struct TermState {
     term: u64,
@@ -39,10 +38,10 @@ struct Watched {
     shards: HashMap<ShardId, Meter>,
 }
 
-/// Locked by itself, so that puts do not wait while the load of all shards is told.
+/// Each meter has its own lock, so that puts do not wait for a report of all shards.
 type Meter = Arc<Mutex<LoadMeter>>;
 
-/// A stream that is asked for, and the meters that it had then.
+/// A queried stream and its meters at the time of the query.
 struct WatchSnapshot {
     stream: StreamUid,
     watched_for: Duration,
@@ -50,8 +49,7 @@ struct WatchSnapshot {
 }
 
 impl Loads {
-    /// Counts the records of a put that came for the first time: those that passed, and those that the
-    /// shard's limits refused. Others are not its load.
+    /// Counts the admitted and the throttled records of a first attempt. Other records are not this shard's load.
     pub fn record(&self, item: &PutItem, results: &[Option<RecordResult>], now: Duration) {
         if !self.any.load(Ordering::Relaxed) {
             return;
@@ -72,7 +70,7 @@ impl Loads {
         }
     }
 
-    /// Where the load of a shard is noted; none when its stream is not measured.
+    /// The shard's meter, or `None` if its stream is not measured.
     fn meter(&self, shard: ShardKey, now: Duration) -> Option<Meter> {
         let mut term_state = self.term_state.lock();
         let watched = term_state.streams.get_mut(&shard.stream)?;
@@ -82,14 +80,13 @@ impl Loads {
             return None;
         }
         let seed = shard.stream.0 << 32 ^ u64::from(shard.shard.0);
-        // A shard without a meter was not written to since then, or had been quiet for long when its meter went.
+        // A shard without a meter has had no writes since the watch began, or was idle when its meter was dropped.
         let quiet_since = watched.since;
         let new = || Arc::new(Mutex::new(LoadMeter::new(seed, now).quiet_since(quiet_since)));
         Some(Arc::clone(watched.shards.entry(shard.shard).or_insert_with(new)))
     }
 
-    /// The load of `streams`, which are measured from now on if they were not. Shards that are closed, and
-    /// those that were idle for long, are forgotten.
+    /// Reports the load of `streams` and keeps measuring them. Drops the meters of closed and long-idle shards.
     pub fn report(
         &self,
         term: u64,
@@ -115,7 +112,7 @@ impl Loads {
         reported.collect()
     }
 
-    /// Measures `streams` from now on if they were not; the meters that there are.
+    /// Starts or renews the measurement of `streams`, and returns their meters.
     fn watch(&self, term: u64, streams: &[StreamUid], now: Duration) -> Vec<WatchSnapshot> {
         let mut term_state = self.term_state.lock();
         if term_state.term != term {
@@ -134,8 +131,8 @@ impl Loads {
         snapshots
     }
 
-    /// Lets go of `meters`, but of those that a new term has replaced meanwhile. What a put notes in one right now is
-    /// lost with it: the shard's next put begins another.
+    /// Drops `meters`, except those that a new term has replaced. A concurrent put's sample may be lost; the next put
+    /// creates a new meter.
     fn forget(&self, stream: StreamUid, meters: &[(ShardId, Meter)]) {
         if meters.is_empty() {
             return;
@@ -150,14 +147,14 @@ impl Loads {
     }
 }
 
-/// Tells the load of `streams`; nothing where shards have no limits, since none is ever full.
+/// Reports the load of `streams`. Empty if limits are disabled, because no shard is ever full then.
 pub(crate) fn loads(host: &HostedGroup, streams: &[StreamUid]) -> Result<Vec<StreamLoad>, NodeError> {
     host.check_leader()?;
     if host.options.limits.is_none() {
         return Ok(Vec::new());
     }
     let shared = host.current.now();
-    // Looked at shard by shard: what is applied meanwhile does not wait for all of them.
+    // Lock once per shard, so that apply does not wait for the whole report.
     let is_open = |stream, shard| {
         let state = shared.state.read();
         state.shard(stream, shard).is_some_and(|shard| matches!(shard.state, ShardState::Open))
@@ -190,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_is_measured_from_the_first_question_on() {
+    fn a_stream_is_measured_from_the_first_query_on() {
         let loads = Loads::default();
         loads.record(&item(STREAM, 1, 50), &[None; 50], START);
         assert_eq!(reported(&loads, 1, START).shards, []);
@@ -213,13 +210,13 @@ mod tests {
             reported(&loads, 1, START + minute * nth);
         }
         let next_day = START + minute * 24 * 60;
-        assert_eq!(reported(&loads, 1, next_day).shards, [], "its meter has gone");
+        assert_eq!(reported(&loads, 1, next_day).shards, [], "its meter was dropped");
         loads.record(&item(STREAM, 1, 1), &[None], next_day);
         assert_eq!(reported(&loads, 1, next_day).shards[0].1.quiet_for, next_day - START);
     }
 
     #[test]
-    fn what_was_refused_for_a_limit_is_load_and_what_belongs_elsewhere_is_not() {
+    fn throttled_records_count_as_load_and_misrouted_ones_do_not() {
         let loads = Loads::default();
         reported(&loads, 1, START);
         let throttled = RecordResult::Throttled { bucket: Bucket::WriteBytes, retry_after: Duration::ZERO };
@@ -231,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn puts_are_noted_while_the_load_of_other_shards_is_told() {
+    fn puts_are_recorded_while_the_load_of_other_shards_is_reported() {
         let loads = Loads::default();
         reported(&loads, 1, START);
         for shard in [1, 2] {
@@ -250,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn closed_shards_streams_that_nobody_asks_for_and_earlier_terms_are_forgotten() {
+    fn closed_shards_unqueried_streams_and_earlier_terms_are_dropped() {
         let loads = Loads::default();
         reported(&loads, 1, START);
         loads.record(&item(STREAM, 1, 5), &[None; 5], START);

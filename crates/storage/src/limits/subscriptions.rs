@@ -1,9 +1,7 @@
-//! Who subscribes to a group's shards as which consumer, kept by its leader: one subscription per
-//! consumer and shard, and the bytes that it may read (D6).
+//! Tracks subscriptions at a group's leader: one per consumer and shard, each with a read budget (D6).
 //!
-//! Kept in memory only. A new leader learns of subscriptions as they read; of two that claim the same
-//! place there the one that began later is right. Source of the rules: AWS API reference,
-//! SubscribeToShard.
+//! The state is in memory only. A new leader learns of subscriptions from their reads. If two claim the same slot, the
+//! one that began later wins. The rules follow SubscribeToShard in the Kinesis API reference.
 
 use anabranch_cluster::{NodeError, SubscriptionRead};
 use anabranch_limiter::{Bucket, ShardLimits, TokenBucket};
@@ -15,31 +13,31 @@ use std::collections::HashMap;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-/// A place that nobody has read from for so long is forgotten: twice what a subscription lasts.
+/// An unused slot is dropped after twice the lifetime of a subscription.
 const IDLE_EXPIRY: Duration = Duration::from_secs(600);
 
-/// The places of consumers at shards. `now` is time since node start.
+/// One slot per consumer and shard. `now` is monotonic time since node start.
 pub(crate) struct Subscriptions {
-    /// None lifts the limit.
+    /// `None` disables the limit.
     bytes_per_second: Option<NonZeroU64>,
     term_state: Mutex<TermState>,
 }
 
-/// In another term another replica may have led meanwhile: what is known of it is worth nothing.
+/// Reset in every new term, because another replica may have led in between.
 #[derive(Default)]
 struct TermState {
     term: u64,
     slots: HashMap<(ShardNo, MapVersion), Slot>,
 }
 
-/// A consumer's place at a shard.
+/// A consumer's current subscription to a shard.
 struct Slot {
     subscription: RequestId,
-    /// When it began, by the clock of its gateway.
+    /// When it began, by its gateway's clock.
     begun_at: Timestamp,
-    /// When another one may begin. Of one that began under another leader, as far as can be told.
+    /// When another subscription may take over. An estimate if this one began under another leader.
     free_at: Duration,
-    /// Whether this leader let it in.
+    /// Whether it began under this leader.
     began_here: bool,
     bytes: Option<TokenBucket>,
     used: Duration,
@@ -58,7 +56,7 @@ impl Slot {
         }
     }
 
-    /// Whether `read` is the one's that has the place, or may have it from now on.
+    /// Checks that `read` holds this slot or may take it over.
     fn check(&self, read: &SubscriptionRead, now: Duration) -> Result<(), NodeError> {
         if self.subscription == read.subscription {
             return Ok(());
@@ -73,7 +71,7 @@ impl Slot {
 }
 
 impl Subscriptions {
-    /// None lifts the limit of bytes.
+    /// `None` disables the byte limit.
     pub fn new(limits: Option<ShardLimits>) -> Self {
         let bytes_per_second = limits.map(|limits| limits.consumer_read_bytes_per_second);
         Subscriptions { bytes_per_second, term_state: Mutex::default() }
@@ -87,7 +85,7 @@ impl Subscriptions {
         term_state
     }
 
-    /// Whether the subscription could claim its consumer's place now. Changes nothing: it may yet fail to begin.
+    /// Checks that the subscription could claim its slot, without claiming it: its first read may still fail.
     ///
     /// # Errors
     /// Those of [`Subscriptions::claim`].
@@ -96,12 +94,11 @@ impl Subscriptions {
         term_state.slots.get(&(shard, read.consumer)).map_or(Ok(()), |slot| slot.check(read, now))
     }
 
-    /// Gives the subscription its consumer's place at the shard, or lets it keep it. The bytes of the
-    /// consumer are the same whoever has the place.
+    /// Claims or renews the subscription's slot. The consumer's byte budget carries over on a takeover.
     ///
     /// # Errors
-    /// [`NodeError::SubscriptionInUse`] when it begins too early after another one;
-    /// [`NodeError::SubscriptionTakenOver`] when another one has taken the place.
+    /// [`NodeError::SubscriptionInUse`] if it begins too soon after another subscription.
+    /// [`NodeError::SubscriptionTakenOver`] if another one has taken the slot.
     pub fn claim(
         &self,
         term: u64,
@@ -126,10 +123,10 @@ impl Subscriptions {
         Ok(())
     }
 
-    /// Admits a read while the bytes of earlier ones are paid.
+    /// Admits a read unless the consumer's budget is in debt.
     ///
     /// # Errors
-    /// [`NodeError::Throttled`] when they are not.
+    /// [`NodeError::Throttled`] if it is.
     pub fn admit(&self, shard: ShardNo, consumer: MapVersion, now: Duration) -> Result<(), NodeError> {
         let mut term_state = self.term_state.lock();
         let bytes = term_state.slots.get_mut(&(shard, consumer)).and_then(|slot| slot.bytes.as_mut());
@@ -138,7 +135,7 @@ impl Subscriptions {
             .map_err(|exceeded| NodeError::Throttled { bucket: Bucket::ReadBytes, retry_after: exceeded.retry_after })
     }
 
-    /// Charges what a read has answered; may go into debt.
+    /// Charges the bytes that a read returned. The budget may go into debt.
     pub fn charge(&self, shard: ShardNo, consumer: MapVersion, bytes: u64, now: Duration) {
         let mut term_state = self.term_state.lock();
         if let Some(bucket) = term_state.slots.get_mut(&(shard, consumer)).and_then(|slot| slot.bytes.as_mut()) {
@@ -146,7 +143,7 @@ impl Subscriptions {
         }
     }
 
-    /// Forgets shards that are gone.
+    /// Drops the slots of deleted shards.
     pub fn retain(&self, exists: impl Fn(ShardNo) -> bool) {
         self.term_state.lock().slots.retain(|(shard, _), _| exists(*shard));
     }
@@ -167,7 +164,7 @@ mod tests {
         Duration::from_secs(1_000 + seconds)
     }
 
-    /// The subscription `id`, which began `begun_s` seconds after the tests' beginning.
+    /// A read of subscription `id`, which began `begun_s` seconds into the test.
     fn read(id: u128, begun_s: u64, begins: bool) -> SubscriptionRead {
         let begun = WALL.plus(Duration::from_secs(begun_s));
         SubscriptionRead { consumer: MapVersion(7), subscription: RequestId(id), begun, begins }
@@ -185,32 +182,32 @@ mod tests {
     }
 
     #[test]
-    fn a_second_subscription_is_refused_for_five_seconds_and_then_takes_over() {
+    fn a_second_subscription_is_rejected_for_five_seconds_and_then_takes_over() {
         let all = subscriptions();
         assert_eq!(claim(&all, 1, read(1, 0, true), 0), Ok(()));
-        assert_eq!(claim(&all, 1, read(1, 0, true), 1), Ok(()), "asked again");
+        assert_eq!(claim(&all, 1, read(1, 0, true), 1), Ok(()), "a retry");
         assert_eq!(claim(&all, 1, read(2, 4, true), 4), Err(in_use(1)));
         assert_eq!(claim(&all, 1, read(1, 0, false), 4), Ok(()));
         assert_eq!(claim(&all, 1, read(2, 5, true), 5), Ok(()));
         assert_eq!(claim(&all, 1, read(1, 0, false), 5), Err(TAKEN_OVER.to_owned()));
         assert_eq!(claim(&all, 1, read(2, 5, false), 5), Ok(()));
-        assert_eq!(claim(&all, 1, read(1, 0, true), 9), Err(in_use(1)), "the first may try again as any other");
+        assert_eq!(claim(&all, 1, read(1, 0, true), 9), Err(in_use(1)), "the first is treated like any new one");
     }
 
     #[test]
-    fn one_that_is_about_to_begin_ends_no_other() {
+    fn checking_a_new_subscription_does_not_end_the_current_one() {
         let all = subscriptions();
         let check = |id| all.check(1, SHARD, &read(id, 5, true), at(5)).map_err(|error| error.to_string());
         assert_eq!(claim(&all, 1, read(1, 0, true), 0), Ok(()));
         assert_eq!([check(2), check(3)], [Ok(()), Ok(())]);
-        assert_eq!(claim(&all, 1, read(1, 0, false), 5), Ok(()), "it reads on");
+        assert_eq!(claim(&all, 1, read(1, 0, false), 5), Ok(()), "the first continues");
         assert_eq!(claim(&all, 1, read(3, 5, true), 5), Ok(()));
         assert_eq!(claim(&all, 1, read(2, 5, true), 5), Err(in_use(5)));
-        assert_eq!([check(2), check(3)], [Err(in_use(5)), Ok(())], "the third may ask again");
+        assert_eq!([check(2), check(3)], [Err(in_use(5)), Ok(())], "the third may retry");
     }
 
     #[test]
-    fn consumers_and_shards_do_not_meet() {
+    fn consumers_and_shards_are_independent() {
         let all = subscriptions();
         let other = SubscriptionRead { consumer: MapVersion(8), ..read(2, 0, true) };
         assert_eq!(claim(&all, 1, read(1, 0, true), 0), Ok(()));
@@ -219,11 +216,11 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_goes_on_with_the_subscription_that_began_last() {
+    fn a_new_leader_keeps_the_subscription_that_began_last() {
         let all = subscriptions();
         assert_eq!(claim(&all, 1, read(1, 0, true), 0), Ok(()));
         assert_eq!(claim(&all, 1, read(2, 5, true), 5), Ok(()));
-        assert_eq!(claim(&all, 2, read(1, 0, false), 6), Ok(()), "nobody here knows of the other");
+        assert_eq!(claim(&all, 2, read(1, 0, false), 6), Ok(()), "the new leader has not seen the other");
         assert_eq!(claim(&all, 2, read(2, 5, false), 6), Ok(()));
         assert_eq!(claim(&all, 2, read(1, 0, false), 6), Err(TAKEN_OVER.to_owned()));
         assert_eq!(claim(&all, 2, read(3, 7, true), 7), Err(in_use(3)), "it began two seconds ago");
@@ -231,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_runs_ahead_does_not_win_a_place_back() {
+    fn a_clock_that_runs_ahead_does_not_win_a_slot_back() {
         let all = subscriptions();
         assert_eq!(claim(&all, 1, read(1, 30, true), 0), Ok(()));
         assert_eq!(claim(&all, 1, read(2, 6, true), 6), Ok(()));
@@ -239,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn two_mebibytes_a_second_are_the_consumers_whoever_subscribes() {
+    fn the_read_budget_belongs_to_the_consumer_and_survives_a_takeover() {
         let all = subscriptions();
         let (consumer, mebibyte) = (MapVersion(7), 1024 * 1024);
         claim(&all, 1, read(1, 0, true), 0).expect("the first");
@@ -252,11 +249,11 @@ mod tests {
         let free = Subscriptions::new(None);
         claim(&free, 1, read(1, 0, true), 0).expect("the first");
         free.charge(SHARD, consumer, 99 * mebibyte, at(0));
-        free.admit(SHARD, consumer, at(0)).expect("limits are lifted");
+        free.admit(SHARD, consumer, at(0)).expect("limits are disabled");
     }
 
     #[test]
-    fn places_of_shards_that_are_gone_and_of_those_long_unused_are_forgotten() {
+    fn slots_of_deleted_shards_and_idle_slots_are_dropped() {
         let all = subscriptions();
         claim(&all, 1, read(1, 0, true), 0).expect("the first");
         let other = SubscriptionRead { consumer: MapVersion(8), ..read(2, 0, true) };

@@ -1,4 +1,4 @@
-//! A machine takes in the snapshot of another one.
+//! Installing another replica's snapshot.
 
 use super::*;
 use anabranch_consensus::Payload;
@@ -14,8 +14,7 @@ use std::time::Duration;
 
 const NOW: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 
-/// Applies the next entry of a log in which stream `uid` gets a shard, and then a record in each
-/// entry.
+/// Feeds a machine a log that creates one shard of stream `uid` and then puts one record per entry.
 struct Feeder {
     machine: ShardMachine,
     uid: StreamUid,
@@ -60,7 +59,7 @@ impl Feeder {
     }
 }
 
-/// What a reader of the stream sees.
+/// The records that a reader of the stream sees.
 fn records(shared: &SharedState, uid: u64) -> Vec<String> {
     let state = shared.state.read();
     let Some(shard) = state.shard(StreamUid(uid), ShardId(0)) else { return Vec::new() };
@@ -90,7 +89,7 @@ fn in_memory() -> ShardMachine {
     ShardMachine::open(Arc::new(MemoryStore::new()), Some(Arc::new(MemoryProvider))).expect("opens")
 }
 
-/// Installs a copy of one machine on another that has another past; answers what it shows then.
+/// Installs a snapshot of `from` on a machine with a different history, and checks the result.
 fn install(dir: &Path, from: ShardMachine, onto: ShardMachine) -> (Feeder, ShardMachine) {
     let mut from = Feeder::new(from, 1);
     (0..20).for_each(|number| from.put(&format!("new {number}")));
@@ -111,7 +110,7 @@ fn install(dir: &Path, from: ShardMachine, onto: ShardMachine) -> (Feeder, Shard
     assert_eq!(records(&now, 1), expected);
     assert_eq!(records(&now, 2), Vec::<String>::new(), "nothing of the old state");
     assert_eq!(now.published(), now.state.read().latest());
-    assert_eq!(records(&before, 2), ["old"], "who reads the old state sees all of it and nothing else");
+    assert_eq!(records(&before, 2), ["old"], "a reader of the old state still sees exactly that state");
     assert_eq!(records(&before, 1), Vec::<String>::new());
     (from, onto.machine)
 }
@@ -122,12 +121,12 @@ fn readers_see_an_installed_snapshot_and_nothing_of_the_state_before() {
     let (from, machine) =
         install(temporary.path(), on_disk(temporary.path(), "00001"), on_disk(temporary.path(), "00002"));
     drop(machine);
-    tracing::info!("and so does a restart, without a flush");
+    tracing::info!("the snapshot survives a restart without a flush");
     let mut machine = on_disk(temporary.path(), "00002");
     assert_eq!(machine.applied().last, Some(LogId { term: 1, index: 22 }));
     assert!(!temporary.path().join("00002").exists(), "the old files are gone");
 
-    tracing::info!("the entries behind it lead to the same state as on the other replica (I9)");
+    tracing::info!("later entries lead to the same state as on the other replica (I9)");
     let mut put = PutBuilder::new(NOW, 100);
     put.begin_request(RequestId(23), NOW, 1).expect("one");
     put.begin_item(machine.current.now().state.read().shard(StreamUid(1), ShardId(0)).expect("there").no);
@@ -164,9 +163,9 @@ fn a_snapshot_that_does_not_open_leaves_the_state_as_it_is() {
 }
 
 #[test]
-fn a_machine_without_a_home_takes_no_snapshot() {
+fn a_machine_without_a_store_provider_rejects_snapshots() {
     let temporary = tempfile::tempdir().expect("temporary directory");
     let mut machine = ShardMachine::open(Arc::new(MemoryStore::new()), None).expect("opens");
     let error = machine.install(temporary.path()).expect_err("nowhere to put it");
-    assert!(error.to_string().contains("takes no snapshots"), "{error}");
+    assert!(error.to_string().contains("cannot install snapshots"), "{error}");
 }

@@ -1,7 +1,7 @@
-//! Which group's state is flushed when memory for unflushed state runs short.
+//! Flushes the largest group when memory for unflushed state runs low.
 //!
-//! All stores of a node share that memory. The group that holds most of it is flushed, and the others
-//! go on filling: few large files instead of many small ones, which would have to be merged (ADR 0002).
+//! All stores of a node share that memory. Flushing only the largest produces a few large files instead of many small
+//! ones that need compaction (ADR 0002).
 
 use crate::hosted_group::HostedGroup;
 use anabranch_runtime::Env;
@@ -11,12 +11,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// State grows no faster than this, so that it is not looked at before it can have grown enough.
+/// Upper bound of how fast state grows. There is no need to check before the threshold can be reached.
 const BYTES_PER_MILLISECOND_MAX: u64 = 256 << 10;
-/// And it is not looked at more often than this.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
-/// Flushes the largest state whenever all of them together hold `flush_after_bytes`. Until the node stops.
+/// Flushes the largest group whenever all groups together hold `flush_after_bytes`. Runs until the node stops.
 pub(crate) async fn run(
     groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>,
     env: Env,
@@ -44,12 +43,11 @@ pub(crate) async fn run(
     }
 }
 
-/// What a flush that begins now would write.
+/// The bytes that a flush would write now.
 pub(crate) fn unflushed_bytes(host: &HostedGroup) -> u64 {
     host.current.now().store.unflushed_bytes()
 }
 
-/// Whether the disk holds a flush.
 pub(crate) fn flush_fits_on_disk(host: &HostedGroup) -> bool {
     host.env.disk_space.fits_flush(unflushed_bytes(host))
 }

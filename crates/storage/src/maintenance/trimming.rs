@@ -1,12 +1,13 @@
-//! When a group has to be told the time: only when something would expire by it.
+//! Decides whether a group needs a tick.
 
 use anabranch_shard::{Bucket, GroupState};
 use anabranch_types::Timestamp;
 use std::collections::BTreeSet;
 
-/// Whether a tick at `now` would hide a record or drop a bucket that the last tick left. An idle
-/// group without such work proposes nothing: records that are hidden, and on disk only for what
-/// another stream keeps longer, are no work.
+/// Whether a tick at `now` would hide a record or drop a bucket.
+///
+/// An idle group proposes nothing otherwise. Hidden records that stay on disk for another stream's longer retention
+/// need no tick.
 pub(crate) fn is_due(state: &GroupState, now: Timestamp) -> bool {
     let last = state.trim_clock();
     if state.policy().is_none() || now <= last {

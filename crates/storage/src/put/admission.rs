@@ -1,5 +1,5 @@
-//! What happens to records before they are proposed: is the shard here and open, does each
-//! record fit its range and budget. What passes is packed into a command, with that of other calls.
+//! Checks records before they are proposed: the shard must be here and open, and each record must fit its hash key
+//! range and budget. Packs the admitted records of several calls into one command.
 
 use crate::hosted_group::HostedGroup;
 use crate::limits::budgets::Budgets;
@@ -11,51 +11,46 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// A put after admission. What that took of budgets is given back with the last of it, unless it may be written.
+/// A put after admission. Dropping it refunds its budget, unless it may have been written.
 pub(crate) struct AdmittedPut {
-    /// The put as it came.
     pub request: Arc<PutRequest>,
-    /// Whether it may have been applied before.
     attempt: Attempt,
-    /// The items of which records passed, in the request's order; none when nothing passed.
+    /// The items with admitted records, in request order.
     pub items: Vec<AdmittedItem>,
-    /// The fate of each record that did not pass; none for those that did.
+    /// The result of each rejected record. `None` marks an admitted record.
     pub results: Vec<Vec<Option<RecordResult>>>,
     budgets: Arc<Budgets>,
     may_be_written: AtomicBool,
 }
 
-/// An item of which records passed.
+/// An item with at least one admitted record.
 pub(crate) struct AdmittedItem {
-    /// Which item of the request.
+    /// Index into the request's items.
     pub item: usize,
-    /// Its shard's number in the group.
     pub shard: ShardNo,
-    /// Data and key bytes of its records.
+    /// Data and key bytes of the admitted records.
     pub bytes: u64,
-    /// How many of the item's records passed.
     pub records: u64,
 }
 
 impl AdmittedPut {
-    /// Data and key bytes that passed.
+    /// Data and key bytes of the admitted records.
     pub fn bytes(&self) -> u64 {
         self.items.iter().map(|item| item.bytes).sum()
     }
 
-    /// Records that passed.
+    /// Number of admitted records.
     pub fn records(&self) -> u64 {
         self.items.iter().map(|item| item.records).sum()
     }
 
-    /// Bytes that it takes of a command, at the most.
+    /// Upper bound of the bytes that this put adds to a command.
     pub fn command_bytes_max(&self) -> usize {
         let frames = (self.records() + 8 * self.items.len() as u64 + 8) * RECORD_OVERHEAD;
-        usize::try_from(self.bytes() + frames + self.seal_bytes()).expect("an entry has megabytes")
+        usize::try_from(self.bytes() + frames + self.seal_bytes()).expect("an entry's size fits in usize")
     }
 
-    /// Bytes of the seals of its records, which no limit counts; of all, or of none, where they are sealed
-    /// alike, as those of one call are.
+    /// Encryption overhead, which no limit counts. The records of one call are either all encrypted or all plain.
     fn seal_bytes(&self) -> u64 {
         let first = self.request.items.first().and_then(|item| item.records.first());
         if first.is_some_and(|record| record.partition_key.is_none()) {
@@ -65,12 +60,11 @@ impl AdmittedPut {
         }
     }
 
-    /// Whether a shard of it takes no more records.
     pub fn has_closed_shard(&self) -> bool {
         self.results.iter().flatten().any(|verdict| *verdict == Some(RecordResult::Closed))
     }
 
-    /// It was packed, and is certainly not written by that.
+    /// Records that the put was packed but certainly not written, so that its budget is refunded.
     pub fn mark_not_written(&self) {
         self.may_be_written.store(false, Ordering::Relaxed);
     }
@@ -87,8 +81,9 @@ impl Drop for AdmittedPut {
     }
 }
 
-/// Judges each record of `request`. A repetition is charged but never refused for its budget: an
-/// earlier try may be on its way into the log, and "not written" would be a lie (I12).
+/// Admits or rejects each record of `request`.
+///
+/// A retry is charged but never throttled. An earlier attempt may be in flight, so "not written" could be false (I12).
 pub(crate) fn admit(host: &HostedGroup, request: Arc<PutRequest>, attempt: Attempt) -> AdmittedPut {
     let mut results = Vec::with_capacity(request.items.len());
     let (mut items, now) = (Vec::new(), host.env.clock.monotonic());
@@ -110,7 +105,7 @@ pub(crate) fn admit(host: &HostedGroup, request: Arc<PutRequest>, attempt: Attem
     AdmittedPut { request, attempt, items, results, budgets, may_be_written }
 }
 
-/// The shard of each item as it is now, or what becomes of its records.
+/// The open shard of each item, or the result that all its records get.
 fn shards_of(host: &HostedGroup, request: &PutRequest) -> Vec<Result<(ShardNo, HashKeyRange), RecordResult>> {
     let shared = host.current.now();
     let state = shared.state.read();
@@ -150,17 +145,17 @@ fn admit_item(
     (Some(no), admitted.into_iter().map(|result| result.err().map(verdict)).collect())
 }
 
-/// Bytes that a record costs beyond data and key, at the most: both lengths, and a chunk where it is alone in one.
+/// Maximum framing bytes per record: two lengths, and a chunk header if the record is alone in its chunk.
 const RECORD_OVERHEAD: u64 = 18;
 
-/// Packs what passed of `puts` into one command. Every record is copied once, and may be written from now on.
+/// Packs the admitted records of `puts` into one command, copying each once. Marks the puts as possibly written.
 ///
 /// # Panics
-/// When together they have more records than an entry takes.
+/// If the puts together have more records than an entry can hold.
 pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a AdmittedPut> + Clone) -> Bytes {
     let bytes_max: usize = puts.clone().map(AdmittedPut::command_bytes_max).sum();
-    // After a clock was set back, requests would look older than what was forgotten, until it
-    // catches up: a first try cannot be, so it moves up, and with it the entry.
+    // After the clock is set back, new requests look older than the deduplication window. A first attempt cannot be a
+    // duplicate, so its time moves forward, and the entry's time with it.
     let earliest = host.current.now().state.read().requests_from();
     let mut builder = PutBuilder::new(host.env.now().max(earliest), bytes_max);
     for put in puts {
@@ -170,8 +165,8 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
             Attempt::First => request.issued.max(earliest),
             Attempt::Retry => request.issued,
         };
-        let count = u32::try_from(put.records()).expect("callers keep to what an entry takes");
-        builder.begin_request(request.request_id, issued, count).expect("callers keep to what an entry takes");
+        let count = u32::try_from(put.records()).expect("callers respect the record limit of an entry");
+        builder.begin_request(request.request_id, issued, count).expect("callers respect the record limit of an entry");
         for item in &put.items {
             builder.begin_item(item.shard);
             for (record, verdict) in request.items[item.item].records.iter().zip(&put.results[item.item]) {
@@ -184,6 +179,6 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
         }
     }
     let command = builder.finish();
-    debug_assert!(command.len() <= bytes_max, "{} bytes of a command, not {bytes_max}", command.len());
+    debug_assert!(command.len() <= bytes_max, "command of {} bytes exceeds {bytes_max}", command.len());
     command
 }

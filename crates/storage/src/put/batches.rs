@@ -1,12 +1,11 @@
-//! Gathers the puts that wait for a group into entries of its log.
+//! Batches the puts of one group into log entries.
 //!
-//! An entry costs its group the same messages, wakeups and fdatasyncs whether it holds one call or
-//! fifty. So while a group has [`ENTRIES_MAX`] entries with puts on their way, small puts wait, and go
-//! as one entry once one of those is done or [`FULL_BATCH_BYTES`] wait. An idle group waits for nothing,
-//! large puts neither, and the busier a group is, the less a call costs it.
+//! An entry costs the same messages, wakeups and fdatasyncs whether it holds one call or fifty. While [`ENTRIES_MAX`]
+//! entries are in flight, small puts therefore queue. They leave as one entry when an entry completes or
+//! [`FULL_BATCH_BYTES`] are queued. Puts to an idle group and large puts do not wait.
 //!
-//! While a disk hangs, puts wait for longer than their callers do, who pay for their memory. So a put that is
-//! not on its way into the log goes with its caller, and a group that stands still takes no more.
+//! A put's memory is charged to its caller, and a stalled disk can outlast the caller. A queued put is therefore
+//! dropped with its caller, and a stalled group accepts no more puts.
 
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
@@ -22,22 +21,20 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Entries with puts that a group has on their way before others wait: one is written while the other
-/// is on its way between nodes.
+/// Entries in flight before small puts queue: one is being written while the other is being replicated.
 const ENTRIES_MAX: usize = 2;
-/// Data and key bytes that wait no longer: beside them, what an entry costs by itself is little.
+/// A batch of this many data and key bytes is sent at once. The fixed cost of its entry is negligible.
 const FULL_BATCH_BYTES: u64 = 128 << 10;
-/// With so many entries on their way, puts wait however many have gathered, and go as fewer and larger ones.
-/// Of [`FULL_BATCH_BYTES`] each they are more than a disk writes until one of them is done.
+/// With this many entries in flight even full batches wait, and grow larger. That is more than a disk writes within the
+/// latency of one entry.
 const FULL_ENTRIES_MAX: usize = 32;
-/// A group with all of those on their way stands still when none of them is done for so long: many times what
-/// an entry takes, more than a new leader takes.
+/// A group with [`FULL_ENTRIES_MAX`] entries in flight is stalled if none completes for this long. This is far longer
+/// than an entry takes, and longer than an election.
 const STALLED_AFTER: Duration = Duration::from_secs(1);
-/// Data and key bytes of an entry of several calls. Larger entries cost a byte no less, and hold up
-/// what comes behind them.
+/// Maximum data and key bytes of a batch. Larger entries are no cheaper per byte and delay later ones.
 const BATCH_BYTES_MAX: u64 = 1 << 20;
 
-/// What became of a put: the entry that holds it, and its outcome there.
+/// The index of the entry that holds a put, and the put's outcome.
 pub(crate) type PutResult = Result<(u64, RequestOutcome), NodeError>;
 
 /// The puts of one group that wait for an entry.
@@ -48,17 +45,17 @@ pub(crate) struct PutBatches {
 
 #[derive(Default)]
 struct State {
-    /// While any wait, [`ENTRIES_MAX`] entries or more are on their way.
+    /// Non-empty only while at least [`ENTRIES_MAX`] entries are in flight.
     waiting: VecDeque<QueuedPut>,
-    /// Data and key bytes of those.
+    /// Data and key bytes in `waiting`.
     waiting_bytes: u64,
     in_flight: usize,
-    /// When an entry was done last, or the first of those on their way began, in time since node start.
+    /// Monotonic time at which an entry last completed, or the group stopped being idle.
     last_progress: Duration,
 }
 
 struct QueuedPut {
-    /// Its caller has it: what nobody waits for holds no memory.
+    /// Owned by the caller, so that an abandoned put holds no memory.
     put: Weak<AdmittedPut>,
     request: RequestId,
     /// Data and key bytes.
@@ -68,16 +65,16 @@ struct QueuedPut {
     reply: oneshot::Sender<PutResult>,
 }
 
-/// The right to have an entry on its way. Whoever lets it go lets others have it.
+/// Permission to have one entry in flight. Dropping it starts the next batch if one is due.
 struct InFlightSlot {
     host: Arc<HostedGroup>,
 }
 
-/// Refuses more puts while the group stands still. Its leader may have been replaced and not know: a disk that hangs
-/// takes no vote for the next one. So callers look for that one.
+/// Rejects puts while the group is stalled, so that callers look for another leader. This replica may have been
+/// replaced without knowing it, because a stalled disk cannot persist a vote.
 ///
 /// # Errors
-/// `NotLeader` then.
+/// `NotLeader` if the group is stalled.
 pub(crate) fn check_not_stalled(host: &HostedGroup) -> Result<(), NodeError> {
     let state = host.batches.state.lock();
     let stalled_for = host.env.clock.monotonic().saturating_sub(state.last_progress);
@@ -87,22 +84,22 @@ pub(crate) fn check_not_stalled(host: &HostedGroup) -> Result<(), NodeError> {
     Ok(())
 }
 
-/// Proposes `put` with others or alone; answers once it is durable on a majority and applied here.
-/// The future may be dropped, and the put with it: the outcome is unknown then, to its caller and to nobody else.
+/// Proposes `put`, alone or in a batch. Returns once it is durable on a majority and applied here.
+///
+/// Dropping the future leaves this put's outcome unknown and does not affect other puts.
 ///
 /// # Errors
-/// `NotLeader` and `Unavailable` when it was certainly not written, `Unknown` when it may have been.
+/// `NotLeader` or `Unavailable` if the put was certainly not written, `Unknown` if it may have been.
 pub(crate) async fn propose(host: &Arc<HostedGroup>, put: &Arc<AdmittedPut>) -> PutResult {
     let (reply, receiver) = oneshot::channel();
     if let Some((slot, alone)) = enqueue(host, QueuedPut::new(put, reply)) {
         write(host, alone).await;
         drop(slot);
     }
-    receiver.await.unwrap_or_else(|_| Err(NodeError::Unknown { reason: "the group stops".to_owned() }))
+    receiver.await.unwrap_or_else(|_| Err(NodeError::Unknown { reason: "the group is stopping".to_owned() }))
 }
 
-/// Adds a put to those that wait, or answers the entry to be written now: of this put alone, since
-/// nothing waits while another entry may begin.
+/// Queues `put`, or returns it with a slot if the caller should write it now as an entry of its own.
 fn enqueue(host: &Arc<HostedGroup>, put: QueuedPut) -> Option<(InFlightSlot, Vec<QueuedPut>)> {
     let mut state = host.batches.state.lock();
     if state.in_flight == 0 {
@@ -135,14 +132,14 @@ impl QueuedPut {
         }
     }
 
-    /// The put, unless its caller has left.
+    /// The put, unless its caller was cancelled.
     fn put(&self) -> Option<Arc<AdmittedPut>> {
         if self.reply.is_closed() { None } else { self.put.upgrade() }
     }
 }
 
 impl InFlightSlot {
-    /// In a task of its own: the puts of several callers end with none of them.
+    /// Writes batches in a separate task, so that cancelling one caller does not cancel the others' puts.
     fn spawn_writer(self, first: Option<Vec<QueuedPut>>) {
         let tasks = self.host.env.tasks.clone();
         tasks.spawn("puts", OnFailure::ShutDown, async move {
@@ -173,15 +170,15 @@ impl Drop for InFlightSlot {
 }
 
 impl State {
-    /// Whether what waits is to go now, beside so many entries on their way.
+    /// Whether the queued puts should be sent now, given `in_flight` other entries.
     fn is_due(&self, in_flight: usize) -> bool {
         let is_full = self.waiting_bytes >= FULL_BATCH_BYTES;
         let entries_max = if is_full { FULL_ENTRIES_MAX } else { ENTRIES_MAX };
         !self.waiting.is_empty() && in_flight < entries_max
     }
 
-    /// What goes next of what waits. A request whose repetition waits beside it goes before that one:
-    /// apart, the second is answered as the first was, however many of its records that had room for.
+    /// Takes the next batch from the queue. A request and its retry go in separate entries, so that the retry gets the
+    /// recorded outcome even if the two admitted different records.
     fn next_batch(&mut self) -> Option<Vec<QueuedPut>> {
         self.drop_abandoned();
         let mut batch: Vec<QueuedPut> = vec![self.pop()?];
@@ -200,7 +197,7 @@ impl State {
         Some(batch)
     }
 
-    /// Those in front whose callers have left take no room in an entry.
+    /// Drops the puts at the front of the queue whose callers were cancelled.
     fn drop_abandoned(&mut self) {
         while self.waiting.front().is_some_and(|put| put.reply.is_closed()) {
             self.pop();
@@ -214,11 +211,11 @@ impl State {
     }
 }
 
-/// Writes one entry and tells each caller what became of its put.
+/// Writes one entry and sends each caller its result.
 async fn write(host: &HostedGroup, mut batch: Vec<QueuedPut>) {
     let bytes_max = batch.iter().map(|put| put.command_bytes_max).sum();
     let reservation = host.group.admit(bytes_max).await;
-    // Only now: on a disk that hangs, room takes longer than callers wait. Nothing is written of those who have left.
+    // Drop abandoned puts only now: on a stalled disk the reservation can outlast their callers.
     let mut puts = Vec::with_capacity(batch.len());
     batch.retain(|waiting| {
         let put = waiting.put();
@@ -236,7 +233,7 @@ async fn write(host: &HostedGroup, mut batch: Vec<QueuedPut>) {
     match outcomes {
         Ok((index, outcomes)) => {
             for (put, outcome) in batch.into_iter().zip(outcomes) {
-                // A caller may have left in the meantime.
+                // The caller may have been cancelled since.
                 let _ = put.reply.send(Ok((index, outcome)));
             }
         }
@@ -255,7 +252,7 @@ async fn propose_entry(
 ) -> Result<(u64, Vec<RequestOutcome>), NodeError> {
     let command = admission::pack(host, puts.iter().map(|put| put.as_ref()));
     let (count, bytes) = (puts.len(), command.len());
-    // What is on its way has a copy: the rest is its callers' again.
+    // The command holds a copy, so the callers can free their records.
     drop(puts);
     let proposed = host.group.propose_admitted(command, reservation).await;
     host.batches.state.lock().last_progress = host.env.clock.monotonic();
@@ -264,7 +261,7 @@ async fn propose_entry(
     let corrupt = |reason: String| NodeError::Corrupt { reason };
     let outcomes = decode_put_outcome(&proposed.outcome).map_err(|malformed| corrupt(malformed.to_string()))?;
     if outcomes.len() != count {
-        return Err(corrupt(format!("{} outcomes of {count} puts in entry {}", outcomes.len(), proposed.index)));
+        return Err(corrupt(format!("got {} outcomes for {count} puts in entry {}", outcomes.len(), proposed.index)));
     }
     Ok((proposed.index, outcomes))
 }

@@ -1,12 +1,11 @@
-//! Where the tip of a group's shards begins. Who reads on from there keeps up, and does not wait for those who are
-//! far behind.
+//! Tracks where the tip of a group's shards begins. Reads at the tip do not queue behind lagging readers.
 
 use anabranch_types::Counter;
 use parking_lot::Mutex;
 use std::time::Duration;
 
-/// The tip is what came within so long, up to twice that. By its limits a shard takes no more meanwhile than two reads
-/// answer: they are soon done, also where all of it is on disk already.
+/// The tip covers the last one to two spans. Shard limits keep that within two reads, which finish quickly even from
+/// disk.
 const SPAN: Duration = Duration::from_secs(10);
 
 /// The tip of one group.
@@ -16,20 +15,18 @@ pub(crate) struct Tip {
 
 struct Marks {
     begins: Counter,
-    /// Where it begins next: above all that was there at `marked`.
+    /// The next value of `begins`: above every record that existed at `marked`.
     next: Counter,
-    /// In time since node start.
+    /// Monotonic time since node start.
     marked: Duration,
 }
 
 impl Tip {
-    /// Begins at `published`.
     pub fn new(published: Counter) -> Self {
         Tip { marks: Mutex::new(Marks { begins: published, next: published, marked: Duration::ZERO }) }
     }
 
-    /// Moves it on; to be called more often than every [`SPAN`]. All records are below `published` at `now`, time since
-    /// node start.
+    /// Advances the tip. Call it more often than every [`SPAN`], with the published counter at monotonic time `now`.
     pub fn advance(&self, published: Counter, now: Duration) {
         let mut marks = self.marks.lock();
         if now >= marks.marked + SPAN {
@@ -37,7 +34,7 @@ impl Tip {
         }
     }
 
-    /// Whether a reader keeps up that reads on from here.
+    /// Whether a read starting at `from` is at the tip.
     pub fn holds(&self, from: Counter) -> bool {
         from >= self.marks.lock().begins
     }
