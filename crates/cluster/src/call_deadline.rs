@@ -1,7 +1,7 @@
-//! The deadline of the call that is being made, from the router to the node that is called.
+//! Carries the deadline of the current call from the router to the remote node.
 //!
-//! The traits of the roles take no deadline, because a role on this node needs none: the router
-//! drops its future. A role on another node is told, so that it stops as well.
+//! The role traits take no deadline, because the router cancels a local call by dropping its future. A remote node is
+//! sent the deadline so that it stops too.
 
 use std::future::Future;
 use std::time::Duration;
@@ -10,12 +10,12 @@ tokio::task_local! {
     static DEADLINE: Duration;
 }
 
-/// Runs `call`, in which [`left`] counts down to `deadline`, in time since node start.
+/// Runs `call` with `deadline`, a monotonic time since node start.
 pub(crate) async fn until<T>(deadline: Duration, call: impl Future<Output = T>) -> T {
     DEADLINE.scope(deadline, call).await
 }
 
-/// What is left at `now` of the call that this runs in; none outside of a call.
+/// The time left for the current call, or `None` outside a call.
 pub(crate) fn left(now: Duration) -> Option<Duration> {
     DEADLINE.try_with(|deadline| deadline.saturating_sub(now)).ok()
 }
@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_left_is_known_inside_of_a_call_only() {
+    async fn the_time_left_is_known_only_inside_a_call() {
         assert_eq!(left(Duration::ZERO), None);
         let inside = until(Duration::from_secs(5), async { left(Duration::from_secs(2)) }).await;
         assert_eq!(inside, Some(Duration::from_secs(3)));

@@ -1,4 +1,4 @@
-//! What a call to another role can answer instead of its result.
+//! The error of calls between roles.
 
 use anabranch_limiter::Bucket;
 use anabranch_types::{GroupId, NodeId};
@@ -7,54 +7,54 @@ use std::time::Duration;
 /// Why a call was not served.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum NodeError {
-    /// Certainly not done: another node leads the group, or none does.
-    #[error("group {group} is not led here; leader: {leader:?}")]
+    /// Not executed: another node leads the group, or none does.
+    #[error("this node is not the leader of group {group}; leader: {leader:?}")]
     NotLeader {
         /// The group.
         group: GroupId,
-        /// Who leads, as far as known.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// It may or may not be done; asking again with the same request id is safe (I12).
+    /// The call may or may not have been executed. Retrying with the same request id is safe (I12).
     #[error("outcome unknown: {reason}")]
     Unknown {
-        /// What happened.
+        /// The cause.
         reason: String,
     },
-    /// Certainly not done, and asking again at once would not help: the disk is full, the node
-    /// drains, or its memory budget is used up.
+    /// Not executed, and an immediate retry would not help: the disk is full, the node is draining, or it is out of
+    /// memory.
     #[error("not available: {reason}")]
     Unavailable {
-        /// What happened.
+        /// The cause.
         reason: String,
     },
-    /// The stream or shard is not there (any more).
+    /// The stream or shard does not exist.
     #[error("no such shard in group {group}")]
     NoSuchShard {
-        /// The group that was asked.
+        /// The group that was queried.
         group: GroupId,
     },
-    /// A shard's read budget is used up, or its leader's disk gives no more.
+    /// A shard's read budget is exhausted, or its leader's disk is saturated.
     #[error("rate exceeded ({bucket}), retry after {retry_after:?}")]
     Throttled {
-        /// Which budget.
+        /// The exhausted budget.
         bucket: Bucket,
-        /// When the same request fits.
+        /// How long until the same request would be admitted.
         retry_after: Duration,
     },
-    /// The consumer has a subscription at the shard that is too young to be taken over.
+    /// The consumer's current subscription to the shard is too recent to be taken over.
     #[error("the consumer has a subscription, retry after {retry_after:?}")]
     SubscriptionInUse {
-        /// When it may be taken over.
+        /// How long until it may be taken over.
         retry_after: Duration,
     },
-    /// The subscription is over: another one of its consumer has begun.
+    /// A newer subscription of the same consumer has replaced this one.
     #[error("another subscription of the consumer has taken over")]
     SubscriptionTakenOver,
-    /// The node found stored bytes damaged, or cannot read them. They are never served (I2).
-    #[error("damaged: {reason}")]
+    /// Stored bytes are corrupt or unreadable. They are never served (I2).
+    #[error("corrupt: {reason}")]
     Corrupt {
-        /// What and where.
+        /// The cause and its location.
         reason: String,
     },
 }

@@ -1,7 +1,10 @@
-//! How roles reach each other: internal traits, the shard map as gateways see it, finding a
-//! group's leader, and the only retries of the house.
+//! Connects the gateway, storage and metadata roles, within a node and across nodes.
 //!
-//! A role never asks where another one runs: it calls a trait through the [`Router`].
+//! A role calls another through a trait ([`StorageNode`], [`MetadataNode`]) and does not know where it runs. This crate
+//! defines those traits, finds each group's leader, retries calls, and carries them over gRPC. It is the only layer
+//! that retries calls between roles. It does not implement the roles or Raft.
+//!
+//! Start with `roles/storage.rs` for the calls, [`LeaderCalls`] for retries, and `wire.rs` for the network.
 
 mod call_deadline;
 mod collect;

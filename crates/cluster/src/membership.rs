@@ -1,14 +1,13 @@
-//! Carries out, at a group's leader, what the catalog says about the group's replicas.
+//! Changes a group's Raft membership to match the catalog. Runs on the group's leader.
 //!
-//! The catalog says which replicas come and go ([`ReplicaState`]); the leader adds, promotes and
-//! removes them one step at a time and reports what is done. Each step may be repeated by any later
-//! leader. States only move forward and ids never return, so that a leader whose view is old removes
-//! nothing that is to stay; before it adds a replica or changes who votes, it asks for the newest view,
-//! so that nothing comes back that another leader took out and whose data is being deleted; before it
-//! reports that a replica is out, it proves that it leads.
+//! The catalog records which replicas join and leave ([`ReplicaState`]). The leader adds, promotes and removes them one
+//! step at a time and reports each result. Any later leader may repeat a step.
 //!
-//! Not here: starting and deleting replicas (their nodes do), choosing nodes (the catalog's
-//! planner does).
+//! Three rules make a stale view safe. States only advance and ids are never reused, so a stale leader removes nothing
+//! that should stay. Before it adds a replica or changes the voters, the leader fetches the latest view, so it cannot
+//! re-add a replica whose data is being deleted. Before it reports a removal, it confirms that it still leads.
+//!
+//! Each node starts and deletes its own replicas, and the catalog's planner chooses the nodes.
 
 use crate::error::NodeError;
 use crate::roles::metadata::{MetadataNode, propose};
@@ -21,9 +20,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often progress is looked at while a replica catches up, and a failed step is tried again.
+/// How often catch-up progress is checked and a failed step is retried.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// A replica that lacks no more than this votes: what it lacks comes in a moment.
+/// A replica within this many entries of the leader may become a voter.
 const CAUGHT_UP_ENTRIES: u64 = 256;
 /// How long a handover may take.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,22 +30,22 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The next thing to do for a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Step {
-    /// The group does not know the replica yet.
+    /// Add a replica that the group does not know yet.
     AddLearner(ReplicaId, NodeId),
-    /// These are to vote.
+    /// Make these replicas the voters.
     ChangeVoters(Vec<ReplicaId>),
-    /// The leader itself is to leave: this one takes over.
+    /// Transfer leadership to this replica, because the leader is leaving.
     HandOver(ReplicaId),
-    /// A replica without a vote is to leave.
+    /// Remove a leaving non-voter.
     RemoveLearner(ReplicaId),
-    /// The replica votes: tell the catalog.
+    /// Report to the catalog that the replica votes.
     ReportJoined(ReplicaId),
-    /// The replica is out: tell the catalog.
+    /// Report to the catalog that the replica was removed.
     ReportLeft(ReplicaId),
 }
 
 impl Step {
-    /// Whether a replica may get something by it that it does not have.
+    /// Whether the step may give a replica membership or a vote.
     fn may_add(&self) -> bool {
         match self {
             Step::AddLearner(..) | Step::ChangeVoters(_) => true,
@@ -55,20 +54,20 @@ impl Step {
     }
 }
 
-/// A step was not taken; it is tried again.
+/// A step failed and will be retried.
 #[derive(Debug, thiserror::Error)]
 enum StepFailed {
     #[error(transparent)]
     Members(#[from] MembersError),
     #[error(transparent)]
     Transfer(#[from] TransferError),
-    #[error("the catalog was not told: {0}")]
+    #[error("failed to report to the catalog: {0}")]
     Report(#[from] NodeError),
-    #[error("the catalog refuses the report: {0}")]
+    #[error("the catalog rejected the report: {0}")]
     Rejected(String),
 }
 
-/// Does it for one replica, whenever it leads, until `env` stops.
+/// Reconciles the membership of `group` whenever this replica leads, until `env` stops.
 pub async fn reconcile_members<M: Machine>(
     group: Group<M>,
     view: ViewWatch,
@@ -92,7 +91,7 @@ pub async fn reconcile_members<M: Machine>(
                 Ok(Some(step)) => step,
                 Ok(None) => break,
                 Err(error) => {
-                    tracing::info!(group = %group.id(), %error, "a membership step waits until it is known to be right");
+                    tracing::info!(group = %group.id(), %error, "cannot confirm the next membership step; will retry");
                     break;
                 }
             };
@@ -101,9 +100,9 @@ pub async fn reconcile_members<M: Machine>(
                 executed = execute(&group, &step, &*metadata) => executed,
             };
             match executed {
-                Ok(()) => tracing::info!(group = %group.id(), ?step, "membership step taken"),
+                Ok(()) => tracing::info!(group = %group.id(), ?step, "membership step completed"),
                 Err(error) => {
-                    tracing::info!(group = %group.id(), ?step, %error, "membership step is tried again");
+                    tracing::info!(group = %group.id(), ?step, %error, "membership step failed; will retry");
                     break;
                 }
             }
@@ -118,9 +117,10 @@ pub async fn reconcile_members<M: Machine>(
     }
 }
 
-/// What comes next, by the newest view there is for a step that adds: what was taken out before this
-/// replica led is not in it. What is taken out later, by whoever leads then, is not added by this one.
-/// That a replica is out says only who `still_leads`: another leader may have given it a vote.
+/// The next step, confirmed as the module's rules require.
+///
+/// A step that adds needs the latest view and an unchanged term. A removal is reported only if `still_leads` succeeds,
+/// because another leader may have made the replica a voter.
 async fn step_now(
     status: impl Fn() -> GroupStatus,
     view: &ViewWatch,
@@ -149,12 +149,12 @@ async fn step_now(
     Ok(step.filter(|_| is_newest && status().term == term))
 }
 
-/// Makes sure that nobody else led when this was asked.
+/// Confirms that this replica led at the time of the call.
 async fn confirm_leadership<M: Machine>(group: &Group<M>) -> Result<(), NodeError> {
     group.read_barrier().await.map_err(|error| NodeError::Unavailable { reason: error.to_string() })
 }
 
-/// Whether the catalog has taken the report about `replica`.
+/// Whether the catalog has recorded the report about `replica`.
 fn is_recorded(row: Option<&GroupRow>, replica: ReplicaId) -> bool {
     row.and_then(|row| row.replica(replica)).is_none_or(|replica| !replica.state.is_changing())
 }
@@ -178,8 +178,8 @@ async fn execute<M: Machine>(group: &Group<M>, step: &Step, metadata: &dyn Metad
     Ok(())
 }
 
-/// What the leader does next so that the group becomes what the catalog says; nothing when it is, or
-/// while a replica catches up, or on a replica that does not lead.
+/// The next step towards the catalog's membership. `None` if there is nothing to do, a replica is catching up, or this
+/// replica does not lead.
 fn next_step(row: &GroupRow, status: &GroupStatus) -> Option<Step> {
     if status.role != Role::Leader {
         return None;
@@ -213,17 +213,17 @@ fn next_step(row: &GroupRow, status: &GroupStatus) -> Option<Step> {
         return next.map(|other| Step::HandOver(other.replica));
     }
     if wanted != voters || status.is_joint {
-        // What has begun is completed, whoever answers.
+        // Always complete a joint configuration, even without a live majority.
         let may_proceed = status.is_joint || has_live_majority(status, &wanted);
         return may_proceed.then(|| Step::ChangeVoters(wanted.into_iter().collect()));
     }
     if !status.is_committed {
-        // What is reported must stay: upon it data is deleted.
+        // Report only committed changes: a report leads to data being deleted.
         return None;
     }
     row.replicas.iter().find_map(|replica| match replica.state {
         ReplicaState::Joining if voters.contains(&replica.id) => Some(Step::ReportJoined(replica.id)),
-        // One that is retired may have been added once more by a leader whose view was old.
+        // A leader with a stale view may have re-added a retired replica.
         ReplicaState::Leaving | ReplicaState::Retired if is_known(replica.id) => Some(Step::RemoveLearner(replica.id)),
         ReplicaState::Leaving => Some(Step::ReportLeft(replica.id)),
         ReplicaState::Joining | ReplicaState::Member | ReplicaState::Observer | ReplicaState::Retired => None,
@@ -237,8 +237,8 @@ fn is_staying(state: ReplicaState) -> bool {
     }
 }
 
-/// Whether the group goes on when these vote. The change needs them from the moment on in which it is
-/// written, and the catalog takes seconds to hear of a node that is gone.
+/// Whether a majority of `voters` is responsive. The change needs them as soon as it is appended, and the catalog takes
+/// seconds to notice a dead node.
 fn has_live_majority(status: &GroupStatus, voters: &BTreeSet<ReplicaId>) -> bool {
     let is_live = |id: &&ReplicaId| {
         **id == status.replica || status.progress.iter().any(|other| other.replica == **id && other.is_responsive())
@@ -246,7 +246,7 @@ fn has_live_majority(status: &GroupStatus, voters: &BTreeSet<ReplicaId>) -> bool
     voters.iter().filter(is_live).count() > voters.len() / 2
 }
 
-/// The leader itself has everything. One that has everything and does not answer may be gone.
+/// Whether replica `id` is the leader, or is both up to date and responsive.
 fn has_caught_up(status: &GroupStatus, id: ReplicaId) -> bool {
     let has_most = |other: &Progress| {
         let lacks_little = !other.needs_snapshot && other.lag_entries <= CAUGHT_UP_ENTRIES;

@@ -2,27 +2,27 @@
 
 use anabranch_types::{ClusterId, Incarnation, NodeId};
 
-/// A node, beyond doubt: ids are made once, stored in the directory and in the catalog.
+/// Identifies a node unambiguously. The ids are created once and stored in both its data directory and the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct NodeIdentity {
     /// Its cluster.
     pub cluster: ClusterId,
     /// The node.
     pub node: NodeId,
-    /// Of its directory.
+    /// The incarnation of its data directory.
     pub incarnation: Incarnation,
 }
 
 impl NodeIdentity {
-    /// The id of a directory that is no node yet, and of whoever it asks: node ids count from 1.
+    /// The id of a node that has not joined yet, and the target of a join request. Real ids start at 1.
     pub(crate) const ANY_NODE: NodeId = NodeId(0);
 
-    /// A directory that wants to join and knows nobody by name.
+    /// The identity of a data directory that has not joined a cluster yet.
     pub fn joining(incarnation: Incarnation) -> Self {
         NodeIdentity { cluster: ClusterId(0), node: NodeIdentity::ANY_NODE, incarnation }
     }
 
-    /// Whether it is no node yet.
+    /// Whether it has not joined a cluster yet.
     pub fn is_joining(&self) -> bool {
         *self == NodeIdentity::joining(self.incarnation)
     }

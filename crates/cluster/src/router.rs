@@ -1,4 +1,4 @@
-//! The ways from a node to the roles of all nodes, itself included.
+//! Routes calls to the storage and metadata roles of all nodes, including this one.
 
 pub(crate) mod leader_calls;
 
@@ -22,18 +22,17 @@ use std::time::Duration;
 /// Calls the storage nodes that lead groups.
 pub type Router = LeaderCalls<dyn StorageNode>;
 
-/// How long the catalog's leader is looked for when a client only waits to hear that something does
-/// not exist.
+/// How long a version query looks for the catalog's leader. Short, because a client is usually waiting for a "not
+/// found".
 const VERSION_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a call waits for this node to see what it has done.
+/// How long a call waits for its effect to appear in this node's view.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a call of the metadata service may take when its caller has set no deadline: creating
-/// a stream waits for its groups.
+/// Timeout of a metadata call without a deadline. Long, because creating a stream waits for its groups.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Router {
-    /// A router of node `this` whose own storage role is `local`; those of other nodes are reached by
-    /// `links`. Who hosts which group is what `view` says at the moment of each try.
+    /// Creates the router of node `this`, with `local` as its own storage role and `links` to the others. Each attempt
+    /// looks up a group's nodes in `view`.
     pub fn of_cluster(this: NodeId, local: Arc<dyn StorageNode>, links: PeerLinks, view: ViewWatch, env: Env) -> Self {
         let remote = move |node| Arc::new(links.storage(node)) as Arc<dyn StorageNode>;
         let leader = |local: &dyn StorageNode, group| local.leader(group);
@@ -41,12 +40,12 @@ impl Router {
     }
 }
 
-/// The nodes of the cluster as this one sees them. It asks itself first where it has a replica:
-/// that costs nothing and usually names the leader.
+/// The cluster's nodes as this node sees them. A local replica is tried first: that is free and usually names the
+/// leader.
 struct ClusterNodes<N: ?Sized, L, F> {
     this: NodeId,
     local: Arc<N>,
-    /// Who leads a group by what `local` knows.
+    /// Returns the leader known to `local`.
     leader: L,
     remote: F,
     view: ViewWatch,
@@ -83,8 +82,7 @@ where
     }
 }
 
-/// The metadata service, wherever its leader is. What it has done is seen in this node's view when
-/// it answers.
+/// Calls the metadata leader. When a stream call returns, its effect is visible in this node's view.
 #[derive(Clone)]
 pub struct MetadataRouter {
     leaders: LeaderCalls<dyn MetadataNode>,
@@ -93,7 +91,7 @@ pub struct MetadataRouter {
 }
 
 impl MetadataRouter {
-    /// A router of node `this` whose own metadata role is `local`.
+    /// Creates the router of node `this`, with `local` as its own metadata role.
     pub fn of_cluster(this: NodeId, local: Arc<dyn MetadataNode>, links: PeerLinks, view: ViewWatch, env: Env) -> Self {
         let remote = move |node| Arc::new(links.metadata(node)) as Arc<dyn MetadataNode>;
         let leader = |local: &dyn MetadataNode, _| local.leader();
@@ -108,14 +106,13 @@ impl MetadataRouter {
         self.leaders.call(GroupId::METADATA, self.deadline(), operation).await
     }
 
-    /// Of the call that this runs in, in time since node start.
+    /// The deadline of the current call, in monotonic time since node start.
     fn deadline(&self) -> Duration {
         let now = self.env.clock.monotonic();
         now + call_deadline::left(now).unwrap_or(METADATA_TIMEOUT)
     }
 
-    /// What the leader has done reaches this node's view a moment later. A view that lags for longer
-    /// than [`VIEW_TIMEOUT`] is shown as it is.
+    /// Waits up to [`VIEW_TIMEOUT`] for this node's view to satisfy `is_seen`. Returns whether it did.
     async fn wait_for_view(&self, is_seen: impl Fn(&ClusterView) -> bool) -> bool {
         let seen = self.view.wait_within(VIEW_TIMEOUT, is_seen).await.is_some();
         if !seen {
@@ -124,8 +121,7 @@ impl MetadataRouter {
         seen
     }
 
-    /// The leader's version of the catalog, who is looked for until `deadline`, and whether this node's view has
-    /// come to it.
+    /// Queries the leader's catalog version until `deadline`. Also returns whether this node's view has reached it.
     async fn newest(&self, deadline: Duration) -> Result<(MapVersion, bool), NodeError> {
         let query = |node: Arc<dyn MetadataNode>| async move { node.version().await };
         let version = self.leaders.call(GroupId::METADATA, deadline, query).await?;
@@ -137,9 +133,9 @@ fn view_lags() -> NodeError {
     NodeError::Unknown { reason: "this node's view of the catalog lags behind the leader's".to_owned() }
 }
 
-/// Final: only the client knows whether it means that one.
+/// Not retried: only the client knows whether it means the new stream.
 fn name_reused() -> NodeError {
-    NodeError::Unavailable { reason: "another stream has the name than this node knew".to_owned() }
+    NodeError::Unavailable { reason: "the stream name now belongs to a different stream".to_owned() }
 }
 
 impl MetadataNode for MetadataRouter {
@@ -158,7 +154,7 @@ impl MetadataNode for MetadataRouter {
             });
             let reply = reply.await?;
             if reply == CreateStreamReply::Created {
-                // Not for a stream of the name: somebody may have deleted it by now.
+                // Wait for the version, not the name: the stream may already have been deleted.
                 if let Err(error) = self.version().await {
                     tracing::warn!(stream = %name, %error, "the new stream may be unknown to this node for a moment");
                 }
@@ -170,7 +166,7 @@ impl MetadataNode for MetadataRouter {
     fn delete_stream(&self, account: AccountId, name: StreamName) -> BoxFuture<'_, Result<bool, NodeError>> {
         Box::pin(async move {
             let deadline = self.deadline();
-            // Which stream is meant, whatever has the name by the next try.
+            // Pin the stream's uid, because the name may be reused before the next attempt.
             let (_, is_newest) = self.newest(deadline).await?;
             let named = self.view.load().map.stream_named(account, &name).map(|map| map.stream.uid);
             let Some(uid) = named else { return if is_newest { Ok(false) } else { Err(view_lags()) } };
@@ -179,11 +175,12 @@ impl MetadataNode for MetadataRouter {
                 let name = name.clone();
                 async move {
                     if attempt == Attempt::Retry {
-                        // A try whose answer was lost may have deleted it, and the name may be another one's by now.
+                        // An attempt whose reply was lost may have deleted it, and the name may have been reused since.
                         self.version().await?;
                         let view = self.view.load();
                         if is_gone(&view) {
-                            // Where this node's view lagged, that one may be older than the call, and still be there.
+                            // If the view lagged, the pinned stream may predate the call, and the intended one may
+                            // still exist.
                             let is_done = is_newest || view.map.stream_named(account, &name).is_none();
                             return if is_done { Ok(true) } else { Err(name_reused()) };
                         }

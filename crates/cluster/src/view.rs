@@ -6,18 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// What gateways need of the catalog, all of one version.
+/// One version of the catalog, as gateways need it.
 #[derive(Debug, Clone)]
 pub struct ClusterView {
     /// Streams, shards, groups and nodes.
     pub map: Arc<ShardMap>,
-    /// What seals and opens tokens; none before the cluster is bootstrapped.
+    /// The keys that encrypt tokens. `None` before the cluster is bootstrapped.
     pub keys: Option<TokenKeys>,
-    /// What every node understands (D15); 0 before the cluster is bootstrapped.
+    /// The feature level that every node supports (D15). 0 before the cluster is bootstrapped.
     pub feature_level: u16,
 }
 
-/// A cell that the metadata role fills and gateways read without locks. Clones share it.
+/// A cell that the metadata role writes and gateways read without locks. Clones share it.
 #[derive(Clone)]
 pub struct ViewWatch(Arc<Cell>);
 
@@ -27,7 +27,7 @@ struct Cell {
 }
 
 impl ViewWatch {
-    /// A cell that shows `view`.
+    /// Creates a cell holding `view`.
     pub fn new(view: ClusterView) -> Self {
         ViewWatch(Arc::new(Cell { view: ArcSwap::from_pointee(view), changes: watch::Sender::new(()) }))
     }
@@ -37,24 +37,23 @@ impl ViewWatch {
         self.0.view.load_full()
     }
 
-    /// Shows `view` from now on.
+    /// Replaces the view and notifies watchers.
     pub fn publish(&self, view: ClusterView) {
         self.0.view.store(Arc::new(view));
         self.0.changes.send_replace(());
     }
 
-    /// Tells of every view that is published from now on; several at once may be told of once.
+    /// Notifies of later publications. Several may be coalesced into one notification.
     pub fn changes(&self) -> watch::Receiver<()> {
         self.0.changes.subscribe()
     }
 
-    /// As [`ViewWatch::wait`], for `span` at the most; none when there was no such view. Without any time
-    /// the newest view is looked at.
+    /// As [`ViewWatch::wait`], but returns `None` after `span`. A zero span still checks the current view.
     pub async fn wait_within(&self, span: Duration, wanted: impl Fn(&ClusterView) -> bool) -> Option<Arc<ClusterView>> {
         tokio::time::timeout(span, self.wait(wanted)).await.ok()
     }
 
-    /// The first view that is as `wanted`, the newest one included. Cancel-safe.
+    /// Waits for a view that satisfies `wanted`, starting with the current one. Cancel-safe.
     pub async fn wait(&self, wanted: impl Fn(&ClusterView) -> bool) -> Arc<ClusterView> {
         let mut changes = self.changes();
         loop {
@@ -73,7 +72,7 @@ mod tests {
     use anabranch_types::MapVersion;
 
     #[tokio::test]
-    async fn a_view_is_waited_for_however_late_it_comes() {
+    async fn wait_returns_the_first_matching_view() {
         let empty = ClusterView { map: Arc::default(), keys: None, feature_level: 0 };
         let views = ViewWatch::new(empty.clone());
         assert_eq!(views.wait(|view| view.map.version() == MapVersion(0)).await.map.version(), MapVersion(0));

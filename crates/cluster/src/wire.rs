@@ -1,7 +1,7 @@
 //! The network between nodes: gRPC over HTTP/2, one listener and a few connections per peer.
 //!
-//! Roles do not see it: they call [`crate::StorageNode`], [`crate::MetadataNode`] and consensus'
-//! `Transport`. Nothing here retries a call. Decisions: docs/internals/adr/0004-peer-transport.md.
+//! Roles use it only through [`crate::StorageNode`], [`crate::MetadataNode`] and the consensus `Transport`. Nothing
+//! here retries a call. See docs/internals/adr/0004-peer-transport.md.
 
 mod charged;
 mod client;

@@ -1,31 +1,31 @@
-//! Whether this node takes writes now: not while its disk is full, not while it drains.
+//! Whether this node accepts writes. It does not while its disk is full or it is draining.
 
 use crate::error::NodeError;
 use arc_swap::ArcSwapOption;
 use std::sync::Arc;
 
-/// A cell that the node's disk watch fills and every put reads. Clones share it.
+/// A flag with a reason, set by the disk monitor and read by every put. Clones share it.
 #[derive(Clone, Default)]
 pub struct Writable(Arc<ArcSwapOption<String>>);
 
 impl Writable {
-    /// Takes writes.
+    /// Starts out accepting writes.
     pub fn new() -> Self {
         Writable::default()
     }
 
-    /// Refuses writes from now on. True when they were taken before.
+    /// Rejects writes from now on. Returns true if they were accepted before.
     pub fn reject(&self, reason: String) -> bool {
         self.0.swap(Some(Arc::new(reason))).is_none()
     }
 
-    /// Takes writes again. True when they were refused before.
+    /// Accepts writes again. Returns true if they were rejected before.
     pub fn allow(&self) -> bool {
         self.0.swap(None).is_some()
     }
 
     /// # Errors
-    /// [`NodeError::Unavailable`] with the reason while writes are refused.
+    /// [`NodeError::Unavailable`] with the reason while writes are rejected.
     pub fn check(&self) -> Result<(), NodeError> {
         match &*self.0.load() {
             None => Ok(()),

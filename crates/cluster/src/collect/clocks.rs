@@ -1,4 +1,4 @@
-//! What time it is by the clocks of several nodes: a single one that is wrong deletes nothing (D5).
+//! Derives a time from the clocks of several nodes, so that one wrong clock cannot delete data (D5).
 
 use crate::roles::reports::WallTimes;
 use crate::router::Router;
@@ -7,13 +7,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// How long one node may take to tell its time, and so how far apart two clocks are looked at.
+/// How long a node may take to report its time. Also bounds how far apart the readings are.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
-/// Of fewer clocks nobody knows which one is wrong.
+/// With fewer clocks a wrong one cannot be outvoted.
 const CLOCKS_MIN: usize = 3;
 
 impl Router {
-    /// The times of `nodes`, all looked at within a second. One that does not answer is left out.
+    /// Reads the clocks of `nodes` within one second, omitting nodes that do not respond.
     pub async fn wall_times(&self, nodes: BTreeSet<NodeId>) -> BTreeMap<NodeId, WallTimes> {
         let queries = nodes.into_iter().filter_map(|id| Some((id, self.node(id)?)));
         let queries = queries.map(|(id, node)| async move {
@@ -23,26 +23,28 @@ impl Router {
         futures::future::join_all(queries).await.into_iter().flatten().collect()
     }
 
-    /// The time by which data of `group` may expire: most of the nodes that vote on it or on the catalog have
-    /// reached it, or most of all nodes where few vote. None when too few of them answer.
+    /// The time by which data of `group` may expire: the latest that a majority of clocks has reached. `None` if too
+    /// few nodes respond.
+    ///
+    /// The clocks are those of the voters of `group` and the catalog, or of all nodes if there are too few voters.
     pub async fn agreed_time(&self, group: GroupId) -> Option<Timestamp> {
         let voters = [group, GroupId::METADATA].map(|voted_on| self.candidates(voted_on));
         let nodes = counted_nodes(&voters.into_iter().flatten().collect(), self.present());
         let count = nodes.len();
         let times = self.wall_times(nodes).await;
-        // Of two times the earlier one: what expires late is not lost.
+        // Use each node's earlier time: expiring late loses no data.
         reached_by_majority(times.values().map(|one| one.shown.min(one.stamped)).collect(), count)
     }
 }
 
-/// Whose clocks count: those of the `voters` that are `present`. On two nodes a group has one voter, and the other node
-/// has to tell that its clock is wrong.
+/// The nodes whose clocks count: the `voters` that are `present`, or all present nodes if those are too few. In a
+/// two-node cluster a group has one voter, and only the other node can reveal its wrong clock.
 fn counted_nodes(voters: &BTreeSet<NodeId>, present: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     let voting = voters & &present;
     if voting.len() < CLOCKS_MIN { present } else { voting }
 }
 
-/// The latest time that more than half of `count` clocks have reached, of which those in `readings` are known.
+/// The latest time that more than half of `count` clocks have reached, given the known `readings`.
 fn reached_by_majority(mut readings: Vec<Timestamp>, count: usize) -> Option<Timestamp> {
     readings.sort_unstable_by_key(|time| Reverse(*time));
     readings.get(count / 2).copied()
@@ -58,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn all_nodes_are_asked_where_few_vote_and_lost_ones_never() {
+    fn all_nodes_count_when_few_vote_and_lost_nodes_never_count() {
         let nodes = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
         assert_eq!(counted_nodes(&nodes(&[1]), nodes(&[1, 2])), nodes(&[1, 2]));
         assert_eq!(counted_nodes(&nodes(&[1, 2, 3]), nodes(&[1, 2, 3, 4, 5])), nodes(&[1, 2, 3]));
@@ -66,20 +68,20 @@ mod tests {
     }
 
     #[test]
-    fn one_clock_that_is_ahead_moves_the_time_of_no_other() {
+    fn one_clock_that_is_ahead_does_not_move_the_agreed_time() {
         assert_eq!(agreed(&[9_000, 5, 7], 3), Some(7));
         assert_eq!(agreed(&[6, 9_000, 5, 7, 8], 5), Some(7));
     }
 
     #[test]
-    fn of_two_clocks_the_earlier_one_is_believed_and_one_alone_is_right() {
+    fn the_earlier_of_two_clocks_wins_and_a_single_clock_is_trusted() {
         assert_eq!(agreed(&[9_000, 5], 2), Some(5));
-        assert_eq!(agreed(&[9_000, 5], 3), Some(5), "the third does not answer");
+        assert_eq!(agreed(&[9_000, 5], 3), Some(5), "the third does not respond");
         assert_eq!(agreed(&[9_000], 1), Some(9_000));
     }
 
     #[test]
-    fn without_most_clocks_there_is_no_time() {
+    fn there_is_no_agreed_time_without_a_majority() {
         assert_eq!((agreed(&[5], 2), agreed(&[5], 3), agreed(&[5, 6], 4), agreed(&[], 0)), (None, None, None, None));
     }
 }

@@ -1,4 +1,4 @@
-//! What the shards of on-demand streams are asked to take, gathered from the leaders of their groups.
+//! Collects the write load of on-demand streams from the leaders of their groups.
 
 use crate::roles::reports::StreamLoad;
 use crate::router::Router;
@@ -12,8 +12,7 @@ use std::time::Duration;
 /// The load of shards, by stream and shard.
 pub type Loads = BTreeMap<(StreamUid, ShardId), ShardLoad>;
 
-/// What the open shards of `streams` are asked to take. Those of groups that do not answer by `deadline`
-/// are left out.
+/// The load of the open shards of `streams`. Omits groups that do not respond by `deadline`.
 pub async fn collect_loads(router: &Router, streams: &[Arc<StreamMap>], deadline: Duration) -> Loads {
     let mut by_group: BTreeMap<GroupId, BTreeSet<StreamUid>> = BTreeMap::new();
     for map in streams {
@@ -33,7 +32,7 @@ pub async fn collect_loads(router: &Router, streams: &[Arc<StreamMap>], deadline
     let replies = replies.into_iter().filter_map(|reply| match reply {
         Ok(reply) => Some(reply),
         Err(error) => {
-            tracing::debug!(%error, "a group does not tell its load");
+            tracing::debug!(%error, "failed to query the load of a group");
             None
         }
     });
@@ -55,7 +54,7 @@ pub async fn collect_loads(router: &Router, streams: &[Arc<StreamMap>], deadline
     all
 }
 
-/// The open shards of a stream in the order of their ranges, as the rules of on-demand streams want them.
+/// The open shards of a stream in hash key order, as input for the on-demand planner.
 pub fn shards_with_loads(map: &StreamMap, loads: &Loads, now: Timestamp) -> Vec<OpenShard> {
     let of = |shard: &anabranch_catalog::Shard| OpenShard {
         id: shard.id,

@@ -7,8 +7,7 @@ use anabranch_types::{GroupId, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What the nodes of `map` tell of their replicas, each within `timeout`; one that does not answer is
-/// left out.
+/// The replica reports of every node in `map` that responds within `timeout`.
 pub async fn collect_reports(router: &Router, map: &ShardMap, timeout: Duration) -> BTreeMap<NodeId, Vec<GroupReport>> {
     let queries = map.nodes().filter_map(|node| Some((node.id, router.node(node.id)?)));
     let queries = queries.map(|(id, node)| async move {
@@ -18,7 +17,7 @@ pub async fn collect_reports(router: &Router, map: &ShardMap, timeout: Duration)
     futures::future::join_all(queries).await.into_iter().flatten().collect()
 }
 
-/// Who leads each group, and what that replica tells: the claim of the newest term counts.
+/// The leader of each group and its report. The claim with the highest term wins.
 pub fn leaders_of(reports: &BTreeMap<NodeId, Vec<GroupReport>>) -> BTreeMap<GroupId, (NodeId, &GroupReport)> {
     let mut leaders: BTreeMap<GroupId, (NodeId, &GroupReport)> = BTreeMap::new();
     for (node, reports) in reports {

@@ -45,7 +45,7 @@ fn status(voters: &[u64], learners: &[u64], lag: u64) -> GroupStatus {
 use ReplicaState::{Joining, Leaving, Member, Observer, Retired};
 
 #[test]
-fn a_group_that_is_as_the_catalog_says_is_left_alone() {
+fn a_group_that_matches_the_catalog_is_left_alone() {
     let row = row(&[(1, Member), (2, Member), (3, Member), (4, Observer), (5, Retired)]);
     assert_eq!(next_step(&row, &status(&[1, 2, 3], &[4], 0)), None);
 }
@@ -69,15 +69,15 @@ fn a_replica_that_joins_is_added_then_waited_for_then_votes_then_reported() {
 }
 
 #[test]
-fn a_replica_that_needs_a_snapshot_once_more_gets_no_vote_however_little_it_lacks() {
+fn a_replica_that_needs_a_snapshot_gets_no_vote_however_small_its_lag() {
     let mut leading = status(&[1], &[2], 3);
     leading.progress[0].needs_snapshot = true;
     assert_eq!(next_step(&row(&[(1, Member), (2, Joining)]), &leading), None);
 }
 
 #[test]
-fn a_replica_that_does_not_answer_gets_no_vote_and_one_that_is_needed_for_it_keeps_its_own() {
-    // The catalog has not heard yet that node 2 is gone.
+fn a_silent_replica_gets_no_vote_and_a_voter_needed_for_the_majority_stays() {
+    // The catalog does not know yet that node 2 is down.
     let silent = |voters: &[u64], learners: &[u64]| {
         let mut leading = status(voters, learners, 0);
         leading.progress[0].heard_ago = Some(Duration::from_secs(3));
@@ -87,11 +87,11 @@ fn a_replica_that_does_not_answer_gets_no_vote_and_one_that_is_needed_for_it_kee
     let leaving = row(&[(1, Member), (2, Member), (3, Leaving)]);
     assert_eq!(next_step(&leaving, &silent(&[1, 2, 3], &[])), None, "1 and 2 alone could write nothing");
     let begun = GroupStatus { is_joint: true, ..silent(&[1, 2, 3], &[]) };
-    assert!(next_step(&leaving, &begun).is_some(), "what has begun is completed");
+    assert!(next_step(&leaving, &begun).is_some(), "a joint configuration is completed");
 }
 
 #[test]
-fn a_change_that_was_cut_short_is_completed_before_it_is_reported() {
+fn an_interrupted_change_is_completed_before_it_is_reported() {
     let row = row(&[(1, Member), (2, Joining)]);
     let joint = GroupStatus { is_joint: true, ..status(&[1, 2], &[], 0) };
     assert_eq!(next_step(&row, &joint), Some(Step::ChangeVoters(vec![ReplicaId(1), ReplicaId(2)])));
@@ -107,7 +107,7 @@ fn a_replica_that_leaves_loses_its_vote_then_is_reported() {
 }
 
 #[test]
-fn what_a_majority_does_not_have_yet_is_not_reported() {
+fn an_uncommitted_change_is_not_reported() {
     let (leaving, joining) = (row(&[(1, Member), (2, Leaving)]), row(&[(1, Member), (2, Joining)]));
     let uncommitted = |voters: &[u64]| GroupStatus { is_committed: false, ..status(voters, &[], 0) };
     assert_eq!(next_step(&leaving, &uncommitted(&[1])), None);
@@ -130,18 +130,18 @@ fn a_leader_that_leaves_hands_over_to_a_voter_first() {
 }
 
 #[test]
-fn a_voter_of_which_the_view_knows_nothing_stays() {
-    // This node's view is old: replica 3 joined since.
+fn a_voter_missing_from_a_stale_view_stays() {
+    // The view is stale: replica 3 has joined since.
     let row = row(&[(1, Member), (2, Member)]);
     assert_eq!(next_step(&row, &status(&[1, 2, 3], &[], 0)), None);
 }
 
 #[test]
-fn the_last_voter_is_never_taken_out() {
+fn the_last_voter_is_never_removed() {
     assert_eq!(next_step(&row(&[(1, Leaving)]), &status(&[1], &[], 0)), None);
 }
 
-/// What the catalog shows of two nodes and a group, whose replica joins on the second.
+/// A catalog with two nodes and one group, which has a joining replica on node 2.
 struct Fixture {
     catalog: Catalog,
     view: ViewWatch,
@@ -183,7 +183,7 @@ impl Fixture {
     fn apply<C: Command>(&mut self, command: C) -> C::Output {
         self.index += 1;
         let outcome = self.catalog.apply(self.index, &command.encode(), &mut Vec::new()).expect("of this build");
-        C::decode_outcome(&outcome).expect("its outcome").map_err(|_| ()).expect("nothing is refused here")
+        C::decode_outcome(&outcome).expect("its outcome").map_err(|_| ()).expect("the command is accepted")
     }
 
     fn remove_joining(&mut self) {
@@ -198,12 +198,12 @@ impl Fixture {
         self.catalog.shard_map().version()
     }
 
-    /// The group, with these beside its leader.
+    /// The group's status with these learners.
     fn status(&self, learners: &[u64]) -> GroupStatus {
         GroupStatus { group: GROUP, replica: self.leading, ..status(&[self.leading.0], learners, 0) }
     }
 
-    /// What comes when the one that joins is added.
+    /// The step that adds the joining replica.
     fn added(&self) -> Step {
         Step::AddLearner(self.joining, NodeId(2))
     }
@@ -213,17 +213,17 @@ impl Fixture {
 async fn a_replica_is_added_when_the_newest_view_has_it() {
     let fixture = Fixture::new();
     let step = step_now(|| fixture.status(&[]), &fixture.view, || ready(Ok(fixture.version())), || ready(Ok(()))).await;
-    assert_eq!(step.expect("the catalog answers"), Some(fixture.added()));
+    assert_eq!(step.expect("the catalog responds"), Some(fixture.added()));
 }
 
 #[tokio::test]
-async fn a_replica_that_others_took_out_meanwhile_is_not_added_by_an_old_view() {
-    // Simulated seeds 31 and 42: its data was being deleted.
+async fn a_stale_view_does_not_add_a_replica_that_was_removed() {
+    // Its data may already be being deleted.
     let mut fixture = Fixture::new();
     fixture.remove_joining();
     let version = fixture.version();
     let step = step_now(|| fixture.status(&[]), &fixture.view, || ready(Ok(version)), || ready(Ok(()))).await;
-    assert_eq!(step.expect("the catalog answers"), None, "the view is not there yet");
+    assert_eq!(step.expect("the catalog responds"), None, "the view is not there yet");
     let step = step_now(
         || fixture.status(&[]),
         &fixture.view,
@@ -233,11 +233,11 @@ async fn a_replica_that_others_took_out_meanwhile_is_not_added_by_an_old_view() 
         },
         || ready(Ok(())),
     );
-    assert_ne!(step.await.expect("the catalog answers"), Some(fixture.added()));
+    assert_ne!(step.await.expect("the catalog responds"), Some(fixture.added()));
 }
 
 #[tokio::test]
-async fn nobody_is_added_by_one_who_led_again_since() {
+async fn no_replica_is_added_if_the_term_changed_meanwhile() {
     let fixture = Fixture::new();
     let term = Cell::new(1);
     let status = || GroupStatus { term: term.get(), ..fixture.status(&[]) };
@@ -250,11 +250,11 @@ async fn nobody_is_added_by_one_who_led_again_since() {
         },
         || ready(Ok(())),
     );
-    assert_eq!(step.await.expect("the catalog answers"), None);
+    assert_eq!(step.await.expect("the catalog responds"), None);
 }
 
 #[tokio::test]
-async fn nobody_is_added_while_the_catalog_does_not_answer_and_who_leaves_waits_for_no_answer() {
+async fn adding_a_replica_needs_the_catalog_and_removing_one_does_not() {
     let silent = || ready(Err(NodeError::Unavailable { reason: "no leader".to_owned() }));
     let mut fixture = Fixture::new();
     let result = step_now(|| fixture.status(&[]), &fixture.view, silent, || ready(Ok(()))).await;
@@ -263,16 +263,16 @@ async fn nobody_is_added_while_the_catalog_does_not_answer_and_who_leaves_waits_
     fixture.publish();
     let learner = [fixture.joining.0];
     let step = step_now(|| fixture.status(&learner), &fixture.view, silent, || ready(Ok(()))).await;
-    assert_eq!(step.expect("nothing is asked"), Some(Step::RemoveLearner(fixture.joining)));
+    assert_eq!(step.expect("the catalog is not queried"), Some(Step::RemoveLearner(fixture.joining)));
 }
 
 #[tokio::test]
-async fn i1_that_a_replica_is_out_is_reported_only_by_who_leads_still() {
+async fn i1_only_a_confirmed_leader_reports_a_removal() {
     let mut fixture = Fixture::new();
     fixture.remove_joining();
     fixture.publish();
     let version = || ready(Ok(fixture.version()));
-    let cut_off = || ready(Err(NodeError::Unavailable { reason: "no majority has answered".to_owned() }));
+    let cut_off = || ready(Err(NodeError::Unavailable { reason: "no majority responded".to_owned() }));
     let step = step_now(|| fixture.status(&[]), &fixture.view, version, cut_off).await;
     step.expect_err("another leader may have given it a vote");
     let step = step_now(|| fixture.status(&[]), &fixture.view, version, || ready(Ok(()))).await;

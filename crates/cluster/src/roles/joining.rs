@@ -1,4 +1,4 @@
-//! How a directory becomes a node of a cluster that exists (D14).
+//! The call by which a new node joins an existing cluster (D14).
 
 use crate::error::NodeError;
 use crate::node_identity::NodeIdentity;
@@ -6,11 +6,10 @@ use anabranch_catalog::NodeAddresses;
 use anabranch_types::{ClusterId, NodeId, ReplicaId};
 use futures::future::BoxFuture;
 
-/// A directory wants to be a node, and gets the same id however often it asks; or a node says where it is now.
+/// A request to join, or an existing node's announcement of its address. Repeating it yields the same node id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinRequest {
-    /// The node; for a directory that is none yet [`NodeIdentity::joining`], with an incarnation that is made before
-    /// it asks for the first time.
+    /// The caller. A new node uses [`NodeIdentity::joining`], with an incarnation created before its first request.
     pub caller: NodeIdentity,
     /// Where the node listens.
     pub addresses: NodeAddresses,
@@ -18,21 +17,21 @@ pub struct JoinRequest {
     pub feature_level: u16,
 }
 
-/// What became of it.
+/// The response to a [`JoinRequest`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JoinReply {
-    /// The directory is a node.
+    /// The caller is a member.
     Welcome(Welcome),
-    /// The node that was asked belongs to no cluster yet either.
+    /// The called node has not joined a cluster either.
     NoCluster,
-    /// The catalog does not take it.
+    /// The catalog rejected the caller.
     Rejected {
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
 }
 
-/// What a new node needs to know before it has the catalog. The leader of the catalog comes to it.
+/// What a new node needs before the catalog's leader has replicated the catalog to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Welcome {
     /// The cluster.
@@ -43,8 +42,8 @@ pub struct Welcome {
     pub metadata_replica: ReplicaId,
 }
 
-/// Lets directories join. Every node does: it passes them on to the metadata service.
+/// Handles join requests. Every node does, by forwarding them to the metadata service.
 pub trait JoinNode: Send + Sync + 'static {
-    /// Makes the directory a node, or says why not.
+    /// Registers the caller as a node, or rejects it.
     fn join(&self, request: JoinRequest) -> BoxFuture<'_, Result<JoinReply, NodeError>>;
 }

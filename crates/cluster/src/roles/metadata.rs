@@ -1,4 +1,4 @@
-//! What the metadata service does for the others.
+//! The interface of the metadata role.
 
 use crate::error::NodeError;
 use anabranch_catalog::Command;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use std::num::NonZeroU32;
 
-/// What became of a request to create a stream.
+/// The result of creating a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CreateStreamReply {
     /// The stream is ACTIVE.
@@ -16,17 +16,16 @@ pub enum CreateStreamReply {
     Exists,
     /// The account would have too many shards.
     ShardLimit {
-        /// Open shards it has.
+        /// The account's open shards.
         current: u64,
-        /// Open shards it may have.
+        /// The account's limit of open shards.
         limit: u64,
     },
 }
 
 /// The metadata service's leader.
 pub trait MetadataNode: Send + Sync + 'static {
-    /// Creates a stream and waits until it is ACTIVE, or answers why not. Asking again with the
-    /// same request id gets the same answer (I12).
+    /// Creates a stream and waits until it is ACTIVE. A retry with the same request id gets the same reply (I12).
     fn create_stream(
         &self,
         request: RequestId,
@@ -38,24 +37,23 @@ pub trait MetadataNode: Send + Sync + 'static {
     /// Deletes a stream and waits until it is gone. False when there was no such stream.
     fn delete_stream(&self, account: AccountId, name: StreamName) -> BoxFuture<'_, Result<bool, NodeError>>;
 
-    /// Proposes an encoded catalog command and answers its encoded outcome. For nodes, whose
-    /// commands are all safe to repeat (I12); [`propose`] does the coding.
+    /// Proposes an encoded catalog command and returns its encoded outcome. The command must be safe to repeat (I12).
+    /// [`propose`] is the typed wrapper.
     fn propose(&self, command: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>>;
 
-    /// The node that leads as far as the replica here knows, without asking anybody; none when it knows
-    /// of none, or when the role is not in this process.
+    /// The leader known to the local replica. `None` if it knows none or the role is remote.
     fn leader(&self) -> Option<NodeId> {
         None
     }
 
-    /// A version of the map that shows everything acknowledged before this call.
+    /// A map version that includes everything acknowledged before this call.
     fn version(&self) -> BoxFuture<'_, Result<MapVersion, NodeError>>;
 }
 
-/// Proposes `command` and answers what the catalog made of it.
+/// Proposes `command` and returns the catalog's outcome.
 ///
 /// # Errors
-/// [`NodeError`] when it was not applied, or it is unknown whether it was.
+/// [`NodeError`] if it was not applied or its outcome is unknown.
 pub async fn propose<C: Command>(
     node: &dyn MetadataNode,
     command: &C,

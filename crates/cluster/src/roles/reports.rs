@@ -1,4 +1,4 @@
-//! What a node tells about itself.
+//! What a node reports about its replicas, clock and load.
 
 use anabranch_consensus::GroupStatus;
 use anabranch_limiter::ShardLoad;
@@ -14,18 +14,18 @@ pub struct GroupReport {
     pub replica: ReplicaId,
     /// All replicas that the group knows, this one included.
     pub members: Vec<MemberReport>,
-    /// Who leads, as far as known here.
+    /// The leader, if known.
     pub leader: Option<ReplicaId>,
     /// The newest term known here.
     pub term: u64,
     /// The newest entry applied here.
     pub applied: Option<u64>,
-    /// Up to where the state here is flushed.
+    /// The newest entry flushed here.
     pub flushed: Option<u64>,
-    /// Why it stopped, when it did, or what is damaged in its state: it should not lead.
+    /// Why the replica stopped, or what is corrupt in its state. Such a replica should not lead.
     pub failure: Option<String>,
-    /// Whether its node takes no writes now, because its disk is full or hangs: it should not lead. Replicas of the
-    /// catalog do not tell, since those of data groups do.
+    /// Whether its node rejects writes because its disk is full or stalled, and so should not lead. Only replicas of
+    /// data groups set this.
     pub refuses_writes: bool,
 }
 
@@ -38,12 +38,12 @@ pub struct MemberReport {
     pub node: NodeId,
     /// Whether commits need its vote.
     pub votes: bool,
-    /// Entries of the leader's log that it is not known to have; only the leader knows.
+    /// How many entries it is behind. Known only to the leader.
     pub lag_entries: Option<u64>,
 }
 
 impl GroupReport {
-    /// The node that leads, as far as known here.
+    /// The leader's node, if known.
     pub fn leader_node(&self) -> Option<NodeId> {
         let leader = self.leader?;
         self.members.iter().find(|member| member.replica == leader).map(|member| member.node)
@@ -73,28 +73,28 @@ impl From<GroupStatus> for GroupReport {
             applied: status.applied_index,
             flushed: status.flushed_index,
             failure: status.failure,
-            // Only its node knows.
+            // The storage role fills this in.
             refuses_writes: false,
         }
     }
 }
 
-/// The time as a node knows it.
+/// A node's current time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WallTimes {
-    /// What its wall clock shows.
+    /// The reading of its wall clock.
     pub shown: Timestamp,
-    /// What it stamps on records: another time while the wall clock has jumped and not settled.
+    /// The time it stamps on records. Differs from `shown` until a clock jump has settled.
     pub stamped: Timestamp,
 }
 
-/// What a stream's shards in one group are asked to take, as the group's leader sees it.
+/// The write load of a stream's shards in one group, measured by the group's leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamLoad {
     /// The stream.
     pub stream: StreamUid,
-    /// How long the leader has looked at it: it does so while it is asked now and then.
+    /// How long the leader has been measuring. It measures only while it is queried regularly.
     pub watched_for: Duration,
-    /// Of those shards that were written to.
+    /// The load of the shards that received writes.
     pub shards: Vec<(ShardId, ShardLoad)>,
 }

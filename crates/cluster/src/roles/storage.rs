@@ -1,4 +1,4 @@
-//! What a storage node does for the others.
+//! The interface of the storage role.
 
 use crate::error::NodeError;
 use crate::roles::reports::{GroupReport, StreamLoad, WallTimes};
@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Names a shard inside a group, whatever its stream is called.
+/// Identifies a shard by stream uid, independent of the stream's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ShardKey {
     /// The stream.
@@ -22,19 +22,19 @@ pub struct ShardKey {
     pub shard: ShardId,
 }
 
-/// A record on its way in.
+/// A record to write.
 #[derive(Debug, Clone)]
 pub struct PutRecordIn {
-    /// Where it routes; inside its shard's range.
+    /// Its hash key, within its shard's range.
     pub hash_key: HashKey,
-    /// Kept with it; none when the record is sealed, partition key and all.
+    /// Its partition key. `None` if the record is encrypted, key included.
     pub partition_key: Option<PartitionKey>,
-    /// Its bytes, or those of the sealed record.
+    /// Its data, or the whole encrypted record.
     pub data: Bytes,
 }
 
 impl PutRecordIn {
-    /// What counts against limits: data and partition key as the client sent them (I8).
+    /// The bytes that count against limits: data and partition key as the client sent them (I8).
     pub fn counted_bytes(&self) -> u64 {
         record_bytes(self.partition_key.as_ref().map(|key| key.as_str().as_bytes()), &self.data)
     }
@@ -56,55 +56,55 @@ pub struct PutRequest {
     pub group: GroupId,
     /// Stays the same however often the call is retried (I12).
     pub request_id: RequestId,
-    /// When the client's call came in; a retry older than the group's window fails (I12).
+    /// When the client's call arrived. A retry older than the deduplication window fails (I12).
     pub issued: Timestamp,
     /// One per shard.
     pub items: Vec<PutItem>,
 }
 
-/// Whether an earlier try of the same request may have been applied.
+/// Whether an earlier attempt of the same request may have been applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Attempt {
-    /// Nobody has taken the request yet.
+    /// No earlier attempt was applied.
     First,
-    /// The outcome of an earlier try is unknown: this one asks for it, or makes it happen (I12).
+    /// An earlier attempt's outcome is unknown. This one returns that outcome or applies the request (I12).
     Retry,
 }
 
-/// What became of one record.
+/// The result of writing one record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordResult {
     /// Durable on a majority.
     Stored {
-        /// Its place in the shard.
+        /// Its position in the shard.
         counter: Counter,
         /// Its arrival time.
         arrival: Timestamp,
     },
-    /// Not written: the shard's budget is used up.
+    /// Not written: the shard's budget is exhausted.
     Throttled {
-        /// Which budget.
+        /// The exhausted budget.
         bucket: Bucket,
-        /// When the same record fits.
+        /// How long until the record would be admitted.
         retry_after: Duration,
     },
-    /// Not written: the shard is closed. The map that sent it here is old.
+    /// Not written: the shard is closed, so the sender's map is stale.
     Closed,
     /// Not written: the shard is not in this group, or the key not in the shard's range.
     Misrouted,
-    /// Not written now, and it may have been written by an earlier try that nobody remembers. Where there was none,
-    /// the clocks of gateway and leader differ too much.
+    /// Not written now, but an earlier attempt outside the deduplication window may have written it. On a first
+    /// attempt, the clocks of gateway and leader differ too much.
     TooOld,
 }
 
-/// One list of fates per item, in the request's order.
+/// One list of results per item, in request order.
 #[derive(Debug, Clone)]
 pub struct PutReply {
     /// Same shape as [`PutRequest::items`] and their records.
     pub results: Vec<Vec<RecordResult>>,
 }
 
-/// Where to begin to read.
+/// Where to start reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadStart {
     /// After everything acknowledged so far.
@@ -113,7 +113,7 @@ pub enum ReadStart {
     AtTimestamp(Timestamp),
 }
 
-/// Asks for records of one shard.
+/// A request for records of one shard.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadRequest {
     /// The group.
@@ -122,22 +122,20 @@ pub struct ReadRequest {
     pub shard: ShardKey,
     /// The first counter wanted.
     pub from: Counter,
-    /// Records at the most.
+    /// Maximum number of records.
     pub records_max: usize,
-    /// Data and key bytes at the most; one record is answered even if it is larger.
+    /// Maximum data and key bytes. The first record is returned even if it is larger.
     pub bytes_max: u64,
-    /// Zero answers at once. Longer is a follower's read: at the tip it waits so long for a record,
-    /// and it takes from the shard's read bytes only, not from its read calls.
+    /// How long to wait at the tip for a record. A nonzero value makes this a long poll, which uses the shard's read
+    /// bytes but not its read calls.
     pub wait_max: Duration,
-    /// Whose read it is, when it is a registered consumer's: then it takes from the consumer's bytes
-    /// only.
+    /// Set for a registered consumer, whose reads use only its own byte budget.
     pub subscription: Option<SubscriptionRead>,
-    /// Asked again, it is not refused for its bytes: an earlier answer that came too late has used them up.
+    /// A retry is not throttled, because the lost reply may have exhausted the budget.
     pub attempt: Attempt,
 }
 
-/// A read of a registered consumer's subscription. A consumer has one at a shard; its leader knows
-/// which.
+/// Identifies the subscription that a read belongs to. A consumer has one subscription per shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SubscriptionRead {
     /// The consumer.
@@ -146,20 +144,20 @@ pub struct SubscriptionRead {
     pub subscription: RequestId,
     /// When it began, by the clock of the gateway that serves it.
     pub begun: Timestamp,
-    /// Whether it begins with this read; asked again, it begins but once.
+    /// Whether this is the subscription's first read. Repeating that read is harmless.
     pub begins: bool,
 }
 
-/// A record on its way out.
+/// A record that was read.
 #[derive(Debug, Clone)]
 pub struct RecordOut {
-    /// Its place in the shard.
+    /// Its position in the shard.
     pub counter: Counter,
     /// Its arrival time.
     pub arrival: Timestamp,
-    /// Its partition key, UTF-8; none when the record is sealed.
+    /// Its partition key in UTF-8. `None` if the record is encrypted.
     pub partition_key: Option<Bytes>,
-    /// Its bytes, or those of the sealed record.
+    /// Its data, or the whole encrypted record.
     pub data: Bytes,
 }
 
@@ -175,7 +173,7 @@ impl RecordOut {
 pub struct ReadReply {
     /// The records.
     pub records: Vec<RecordOut>,
-    /// Where to read on; never below the request's `from` (I5).
+    /// Where the next read starts. Never below the request's `from` (I5).
     pub next: Counter,
     /// How far the reply's end is behind the shard's newest record; 0 at the tip.
     pub millis_behind_latest: u64,
@@ -196,7 +194,7 @@ pub struct NewShards {
     pub retention: Duration,
     /// The shards.
     pub shards: Vec<Shard>,
-    /// Which of the stream's changes made the retention; 0 for the one it was created with.
+    /// The map version that set the retention. 0 for the initial retention.
     pub retention_change: MapVersion,
 }
 
@@ -207,38 +205,35 @@ pub struct NewRetention {
     pub stream: StreamUid,
     /// How long records are kept.
     pub retention: Duration,
-    /// Which of the stream's changes it is: a group that knows a later one stays with that.
+    /// The map version of this change. A group that has a later change ignores it.
     pub change: MapVersion,
 }
 
-/// The logical state of a replica at one moment: replicas of a group that have applied the same have
-/// the same hash (I9).
+/// A digest of a replica's state. Replicas that have applied the same entries have the same hash (I9).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StateHash {
     /// The newest command applied.
     pub applied: u64,
-    /// Of everything that was applied up to it.
+    /// The digest of the state at that command.
     pub hash: u64,
 }
 
-/// A node that hosts replication groups. Every method but [`StorageNode::report`],
-/// [`StorageNode::state_hash`] and [`StorageNode::wall_times`] is refused with
-/// [`NodeError::NotLeader`] by a node that does not lead the group.
+/// A node that hosts replication groups. A node that does not lead the group returns [`NodeError::NotLeader`], except
+/// from [`StorageNode::report`], [`StorageNode::state_hash`] and [`StorageNode::wall_times`].
 pub trait StorageNode: Send + Sync + 'static {
-    /// Writes records; answers when each is durable on a majority (D2) or refused.
+    /// Writes records. Returns when each is durable on a majority (D2) or rejected.
     fn put(&self, request: Arc<PutRequest>, attempt: Attempt) -> BoxFuture<'_, Result<PutReply, NodeError>>;
 
     /// Reads records: sees everything acknowledged before the call began.
     fn read(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>>;
 
-    /// Finds the counter to begin to read at.
+    /// Finds the counter to start reading at.
     fn locate(&self, group: GroupId, shard: ShardKey, start: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>>;
 
-    /// Creates shards of a stream. Creating them again changes nothing.
+    /// Creates shards of a stream. Idempotent.
     fn create_shards(&self, group: GroupId, new: Arc<NewShards>) -> BoxFuture<'_, Result<(), NodeError>>;
 
-    /// Closes shards of a stream for good, and answers how each ended, in their order. Closing them
-    /// again gets the first time's answer.
+    /// Permanently closes shards of a stream and returns their endings in the same order. Idempotent.
     fn seal(
         &self,
         group: GroupId,
@@ -246,16 +241,15 @@ pub trait StorageNode: Send + Sync + 'static {
         shards: Arc<[ShardId]>,
     ) -> BoxFuture<'_, Result<Vec<Ending>, NodeError>>;
 
-    /// Drops a stream's shards. Dropping them again changes nothing.
+    /// Drops a stream's shards. Idempotent.
     fn drop_stream(&self, group: GroupId, stream: StreamUid) -> BoxFuture<'_, Result<(), NodeError>>;
 
-    /// Changes how long a stream's records are kept, durably on a majority. The same change again, or
-    /// an earlier one, changes nothing. What has expired stays so.
+    /// Changes a stream's retention, durably on a majority. A repeated or older change has no effect. Expired records
+    /// stay expired.
     fn set_retention(&self, group: GroupId, new: NewRetention) -> BoxFuture<'_, Result<(), NodeError>>;
 
-    /// What the shards of `streams` in `group` are asked to take. A leader measures the streams that it is
-    /// asked for, and forgets those that it is not asked for any more; one that keeps no limits tells
-    /// of none.
+    /// The write load of the shards of `streams` in `group`. A leader measures a stream only while it is queried, and
+    /// reports nothing if limits are disabled.
     fn loads(&self, _group: GroupId, _streams: Arc<[StreamUid]>) -> BoxFuture<'_, Result<Vec<StreamLoad>, NodeError>> {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
@@ -270,26 +264,24 @@ pub trait StorageNode: Send + Sync + 'static {
         Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
     }
 
-    /// Hands leadership of `group` to replica `to` and waits until it leads. Calls that come
-    /// meanwhile find the new leader.
+    /// Transfers leadership of `group` to replica `to` and waits until it leads. Concurrent calls are redirected to the
+    /// new leader.
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>>;
 
-    /// The node that leads `group` as far as the replica here knows, without asking anybody; none when
-    /// it knows of none, or when the role is not in this process.
+    /// The leader of `group` known to the local replica. `None` if it knows none or the role is remote.
     fn leader(&self, _group: GroupId) -> Option<NodeId> {
         None
     }
 
-    /// What the replica of `group` on this node has applied, whoever leads (I9).
+    /// The state hash of this node's replica of `group` (I9).
     fn state_hash(&self, group: GroupId) -> BoxFuture<'_, Result<StateHash, NodeError>>;
 
-    /// The replicas of data groups on this node, whoever leads. A node that does not answer is given no
-    /// leadership: one that is about to stop does not.
+    /// Reports this node's replicas of data groups. A stopping node fails this call, so that it is given no leadership.
     fn report(&self) -> BoxFuture<'_, Result<Vec<GroupReport>, NodeError>>;
 
-    /// What time it is on this node. One that does not tell has no say in when data expires.
+    /// This node's time. A node that fails this call has no influence on when data expires.
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {
-        let unsupported = NodeError::Unavailable { reason: "this node does not tell its time".to_owned() };
+        let unsupported = NodeError::Unavailable { reason: "this node does not report its time".to_owned() };
         Box::pin(std::future::ready(Err(unsupported)))
     }
 }

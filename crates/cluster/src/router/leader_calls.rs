@@ -1,4 +1,4 @@
-//! Finds a group's leader and retries what is safe to retry, inside the caller's deadline.
+//! Finds a group's leader and retries calls within the caller's deadline.
 
 use crate::call_deadline;
 use crate::error::NodeError;
@@ -12,29 +12,28 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Pause before the second try; doubles up to [`PAUSE_MAX`].
+/// Pause after the first round of attempts. Doubles up to [`PAUSE_MAX`].
 const PAUSE_FIRST: Duration = Duration::from_millis(5);
-/// Longest pause: a new leader is usually there after the election timeout.
+/// Longest pause. A new leader usually appears within an election timeout.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
-/// How long one try may take. A node that hangs looks alive to its connections for seconds, while
-/// the others elect a new leader; what it may have done is found by the request's id (I12).
+/// Timeout of one attempt. A hung node's connections look alive for seconds while the others elect a new leader. The
+/// request id deduplicates whatever it may have done (I12).
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often a call that waits for an answer looks whether the group has got another leader: a part of
-/// the time that an election takes.
+/// How often a pending attempt checks for a new leader: a fraction of an election timeout.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The nodes that may lead groups, as one role sees them.
 pub trait Nodes<N: ?Sized>: Send + Sync + 'static {
-    /// Those that may lead `group`, the one to ask first at the front. Asked at every try.
+    /// The nodes that may lead `group`, in the order to try them. Called before every attempt.
     fn candidates(&self, group: GroupId) -> Vec<NodeId>;
 
-    /// The role on `node`; none when the cluster has no such node.
+    /// The role on `node`, or `None` if the cluster has no such node.
     fn node(&self, node: NodeId) -> Option<Arc<N>>;
 
-    /// The nodes of the cluster, but for those that are lost for good.
+    /// All nodes of the cluster that are not permanently lost.
     fn present(&self) -> BTreeSet<NodeId>;
 
-    /// Who leads `group` as far as is known here without asking anybody. It may be out of date.
+    /// The locally known leader of `group`. May be stale.
     fn leader(&self, _group: GroupId) -> Option<NodeId> {
         None
     }
@@ -55,10 +54,10 @@ impl<N: ?Sized + Send + Sync + 'static> Nodes<N> for BTreeMap<NodeId, Arc<N>> {
     }
 }
 
-/// Calls the leaders of groups. Clones share what is known about who leads.
+/// Calls the leaders of groups. Clones share the leader cache.
 pub struct LeaderCalls<N: ?Sized> {
     nodes: Arc<dyn Nodes<N>>,
-    /// Who served the last call of each group.
+    /// The node that served each group's last call.
     leaders: Arc<Mutex<HashMap<GroupId, NodeId>>>,
     env: Env,
 }
@@ -70,12 +69,12 @@ impl<N: ?Sized> Clone for LeaderCalls<N> {
 }
 
 impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
-    /// Calls to `nodes`.
+    /// Creates a router over `nodes`.
     pub fn new(nodes: impl Nodes<N>, env: Env) -> Self {
         LeaderCalls { nodes: Arc::new(nodes), leaders: Arc::default(), env }
     }
 
-    /// The role on `node`, whatever it leads; none when the cluster has no such node.
+    /// The role on `node`, leader or not. `None` if the cluster has no such node.
     pub fn node(&self, node: NodeId) -> Option<Arc<N>> {
         self.nodes.node(node)
     }
@@ -90,7 +89,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         self.nodes.present()
     }
 
-    /// As [`LeaderCalls::call_with_attempt`], for what need not know whether it is asked again.
+    /// As [`LeaderCalls::call_with_attempt`], for an operation that treats retries like first attempts.
     ///
     /// # Errors
     /// As [`LeaderCalls::call_with_attempt`].
@@ -102,7 +101,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         self.call_with_attempt(group, deadline, |node, _| operation(node)).await
     }
 
-    /// As [`LeaderCalls::call_with_attempt`], for an operation that the node may hold for `hold` before it answers.
+    /// As [`LeaderCalls::call_with_attempt`], for an operation that may wait up to `hold` before it responds.
     ///
     /// # Errors
     /// As [`LeaderCalls::call_with_attempt`].
@@ -120,15 +119,14 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         self.search(group, deadline, ATTEMPT_TIMEOUT.saturating_add(hold), operation).await
     }
 
-    /// Calls `operation` on the leader of `group`. A node that does not lead is left for the one
-    /// it names, or for the next candidate; an unknown outcome is asked again with the same request,
-    /// so `operation` must be safe to repeat (I12). `deadline` is time since node start: a call that
-    /// has no answer by then is given up, its outcome unknown. Once one outcome is unknown, no later
-    /// refusal of a node makes it known. A node that does not answer is left as soon as another one is
-    /// known to lead.
+    /// Calls `operation` on the leader of `group`, until `deadline` in monotonic time since node start.
+    ///
+    /// After `NotLeader` it tries the named leader or the next candidate. It abandons a silent node as soon as another
+    /// is known to lead. An unknown outcome is retried, so `operation` must be safe to repeat (I12). Once an attempt's
+    /// outcome is unknown, a later `NotLeader` or `Unavailable` is reported as unknown too.
     ///
     /// # Errors
-    /// The last [`NodeError`] when it is final, or when the deadline would pass before another try.
+    /// The last [`NodeError`], if it is final or no time is left for another attempt.
     pub async fn call_with_attempt<T, F, Fut>(
         &self,
         group: GroupId,
@@ -142,7 +140,6 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         self.search(group, deadline, ATTEMPT_TIMEOUT, operation).await
     }
 
-    /// One try may take `attempt_timeout`.
     async fn search<T, F, Fut>(
         &self,
         group: GroupId,
@@ -198,7 +195,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         }
     }
 
-    /// One try on `node`, for at most `attempt_timeout`, until another node is known to lead.
+    /// One attempt on `node`. Gives up after `within`, or when another node is known to lead.
     async fn attempt_once<T>(
         &self,
         group: GroupId,
@@ -217,12 +214,12 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
             }
             left -= step;
             if left.is_zero() {
-                return Err(NodeError::Unknown { reason: format!("no answer within {within:?}") });
+                return Err(NodeError::Unknown { reason: format!("no response within {within:?}") });
             }
             let elsewhere = self.nodes.leader(group).filter(|leader| *leader != node && search.follow_once(*leader));
             if let Some(leader) = elsewhere {
                 self.cache_leader(group, Some(leader));
-                return Err(NodeError::Unknown { reason: format!("no answer yet, and node {leader} leads now") });
+                return Err(NodeError::Unknown { reason: format!("no response, and node {leader} is now the leader") });
             }
         }
     }
@@ -237,21 +234,21 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     }
 }
 
-/// One call's way through the candidates, in rounds with a pause after each.
+/// One call's progress through the candidates, in rounds with a pause after each.
 #[derive(Default)]
 struct Search {
-    /// Who is to be asked next, when somebody has said so.
+    /// The node last named as leader, to be tried next.
     hint: Option<NodeId>,
-    /// In which round each node was asked last.
+    /// The round in which each node was last tried.
     last_round: BTreeMap<NodeId, u32>,
     round: u32,
-    /// Leaders that this node's own replica has named while another one was asked. Each is followed
-    /// once: the replica may be the one that is out of date.
+    /// Leaders that the local replica named during an attempt. Each is followed only once, because the local replica
+    /// may be stale.
     followed: Vec<NodeId>,
 }
 
 impl Search {
-    /// Who is said to lead, or else who was asked the longest ago, if at all.
+    /// The hinted leader, or else the least recently tried candidate.
     fn next(&self, candidates: &[NodeId]) -> Option<NodeId> {
         self.hint.or_else(|| candidates.iter().copied().min_by_key(|node| self.last_round.get(node)))
     }
@@ -263,15 +260,15 @@ impl Search {
         Some(target)
     }
 
-    /// The node that was asked does not lead. How long to pause before the next try: not at all before one that was
-    /// not asked in this round, since it may lead right now. Nobody is sent the same again at once, whoever names him.
+    /// Handles `NotLeader` and returns the pause before the next attempt. There is no pause before a node not yet tried
+    /// in this round. No node is retried without a pause, even if others name it.
     fn redirected(&mut self, leader: Option<NodeId>, candidates: &[NodeId]) -> Duration {
         self.hint = leader;
         let is_new = |node: NodeId| self.last_round.get(&node) != Some(&self.round);
         if self.next(candidates).is_some_and(is_new) { Duration::ZERO } else { self.pause() }
     }
 
-    /// Whether `leader` is news; it is asked next.
+    /// Makes `leader` the next target and returns true, unless it was followed before.
     fn follow_once(&mut self, leader: NodeId) -> bool {
         let is_new = !self.followed.contains(&leader);
         if is_new {
@@ -281,7 +278,7 @@ impl Search {
         is_new
     }
 
-    /// Ends the round. Who was asked in it last may be gone: others are asked next, the one that is said to lead first.
+    /// Ends the round and returns the backoff.
     fn pause(&mut self) -> Duration {
         let pause = PAUSE_FIRST.saturating_mul(1 << self.round.min(10)).min(PAUSE_MAX);
         self.round += 1;
@@ -289,11 +286,13 @@ impl Search {
     }
 }
 
-/// "Certainly not done" holds for the last try only.
+/// "Not executed" applies only to the last attempt, so after an unknown outcome the result stays unknown.
 fn final_error(error: NodeError, attempt: Attempt) -> NodeError {
     match attempt {
         Attempt::First => error,
-        Attempt::Retry => NodeError::Unknown { reason: format!("an earlier try was not answered; then: {error}") },
+        Attempt::Retry => {
+            NodeError::Unknown { reason: format!("an earlier attempt got no response; last error: {error}") }
+        }
     }
 }
 

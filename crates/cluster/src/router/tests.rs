@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 const NOW: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 
-/// What does not arrive of each deletion.
+/// The part of each deletion that gets lost.
 #[derive(PartialEq)]
 enum Lost {
     Nothing,
@@ -18,13 +18,13 @@ enum Lost {
     Reply,
 }
 
-/// A leader of the catalog. Whenever it has deleted a stream, somebody makes another one of the name.
+/// A catalog leader on which every deleted stream is immediately re-created.
 struct Leader {
-    /// With the index of its last entry.
+    /// The catalog and the index of its last entry.
     catalog: Mutex<(Catalog, u64)>,
     view: ViewWatch,
     lost: Lost,
-    /// So often it is asked for its version before it leads.
+    /// How many version queries fail before it leads.
     rejections_left: Mutex<u32>,
 }
 
@@ -50,7 +50,7 @@ impl Leader {
         *index += 1;
         let outcome = catalog.apply(*index, &command.encode(), &mut Vec::new()).expect("of this build");
         self.view.publish(ClusterView { map: catalog.shard_map(), keys: None, feature_level: FEATURE_LEVEL });
-        C::decode_outcome(&outcome).expect("its outcome").map_err(|_| ()).expect("nothing is refused here")
+        C::decode_outcome(&outcome).expect("its outcome").map_err(|_| ()).expect("the command is accepted")
     }
 
     fn create(&self, name: &StreamName) -> StreamUid {
@@ -59,7 +59,7 @@ impl Leader {
         self.apply(&CreateStream { account, name, shard_count, now: NOW, shard_limit: 10, request }).uid
     }
 
-    /// The way to it from a node that sees `view`.
+    /// A router to this leader, on a node that sees `view`.
     fn behind(self, view: ViewWatch) -> MetadataRouter {
         let env = Env::simulated(NOW, 1);
         let nodes = BTreeMap::from([(NodeId(1), Arc::new(self) as Arc<dyn MetadataNode>)]);
@@ -88,7 +88,7 @@ impl MetadataNode for Leader {
             self.apply(&FinishDeleteStream { uid });
             self.create(&name);
         }
-        let lost = NodeError::Unknown { reason: "there is no answer".to_owned() };
+        let lost = NodeError::Unknown { reason: "no response".to_owned() };
         Box::pin(ready(if self.lost == Lost::Nothing { Ok(true) } else { Err(lost) }))
     }
 
@@ -107,18 +107,18 @@ impl MetadataNode for Leader {
 }
 
 #[tokio::test(start_paused = true)]
-async fn i12_a_deletion_whose_answer_is_lost_leaves_the_next_stream_of_the_name_alone() {
+async fn i12_a_retried_deletion_spares_a_new_stream_with_the_same_name() {
     let (leader, name) = (Leader::new(), named("orders"));
     let (old, view) = (leader.create(&name), leader.view.clone());
     let router = leader.behind(view.clone());
     assert!(router.delete_stream(AccountId::DEFAULT, name.clone()).await.expect("it is deleted"));
     let named = view.load().map.stream_named(AccountId::DEFAULT, &name).map(|map| map.stream.uid);
-    assert_eq!(named, Some(StreamUid(old.0 + 1)), "the first that was made after it");
+    assert_eq!(named, Some(StreamUid(old.0 + 1)), "the first re-created stream survives");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deletion_waits_for_a_leader_as_long_as_its_call_may() {
-    // At ten times a second.
+async fn a_deletion_waits_for_a_leader_until_its_deadline() {
+    // The router retries ten times a second.
     let leader = Leader { rejections_left: Mutex::new(100), ..Leader::new() };
     leader.create(&named("orders"));
     let view = leader.view.clone();
@@ -136,11 +136,11 @@ async fn a_node_whose_view_lags_deletes_the_streams_that_it_knows() {
     let router = leader.behind(lagging);
     assert!(router.delete_stream(AccountId::DEFAULT, named("orders")).await.expect("it is deleted"));
     let unknown = router.delete_stream(AccountId::DEFAULT, named("newer")).await;
-    assert!(unknown.is_err(), "it is not said not to exist");
+    assert!(unknown.is_err(), "it must not be reported as missing");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deletion_by_a_view_that_lagged_is_not_done_while_a_stream_has_the_name() {
+async fn a_deletion_from_a_stale_view_does_not_succeed_while_the_name_is_in_use() {
     let (leader, name) = (Leader { lost: Lost::Call, ..Leader::new() }, named("orders"));
     let old = leader.create(&name);
     let (view, lagging) = (leader.view.clone(), ViewWatch::new(ClusterView::clone(&leader.view.load())));

@@ -1,5 +1,5 @@
-//! Bodies of calls and their replies, charged to the node's memory (D16): the public API's bounds are
-//! those of the node that a client has called, and the calls of all others come on top of them.
+//! Charges the bodies of peer calls and replies to the node's memory budget (D16). The public API's limits bound only a
+//! node's own clients, and calls from other nodes come on top.
 
 use crate::wire::rejection::{RejectedField, Rejection};
 use anabranch_runtime::{BudgetExhausted, Charge, MemoryBudget};
@@ -11,14 +11,14 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-/// Bytes charged at a time, so that small frames do not each ask the budget.
+/// Granularity of charges, so that small frames do not each touch the budget.
 const CHARGE_STEP_BYTES: usize = 16 << 10;
-/// Parts of a reply up to this size fit the buffers that every connection has anyway.
+/// Reply frames up to this size fit in the connection's buffers and are not charged.
 const SMALL_PART_BYTES: usize = 64 << 10;
 
 type BoxError = Box<dyn Error + Send + Sync>;
 
-/// What a message costs. Clones share it; all is given back with the last.
+/// The memory charge of one message. Clones share it, and the last one releases it.
 #[derive(Debug, Clone)]
 pub(super) struct MessageCharge(Arc<Mutex<Charge>>);
 
@@ -27,7 +27,7 @@ impl MessageCharge {
         MessageCharge(Arc::new(Mutex::new(charge)))
     }
 
-    /// `part` of the message, which keeps the charge of the whole.
+    /// Wraps `part` so that it keeps the whole message's charge alive.
     pub fn hold(&self, part: Bytes) -> Bytes {
         if part.is_empty() { part } else { Bytes::from_owner(Part { part, _charge: self.clone() }) }
     }
@@ -56,40 +56,40 @@ impl AsRef<[u8]> for Part {
     }
 }
 
-/// A body whose bytes are charged on their way. Where there is no room, it fails with a refusal.
+/// A body whose bytes are charged as they pass. Fails with a rejection if the budget is exhausted.
 pub(super) struct Charged<B> {
     body: B,
     direction: Direction,
 }
 
 enum Direction {
-    /// As they come, until the message is used.
+    /// Charged on arrival, until the message is dropped.
     Arriving {
         charge: MessageCharge,
-        /// What so many bytes cost.
+        /// Maps received bytes to charged bytes.
         cost: fn(usize) -> usize,
         arrived: usize,
     },
-    /// Large parts, until the other side has taken them.
+    /// Large frames are charged until they are sent.
     Leaving { memory: MemoryBudget, on_exhaustion: OnExhaustion },
 }
 
-/// What becomes of an answer for which there is no memory.
+/// What to do with a reply that does not fit in the budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OnExhaustion {
-    /// It is refused: the call may be made again.
+    /// Fail the call, which can be retried.
     Reject,
-    /// It goes out uncharged. Whoever does not hear what became of a write makes it again.
+    /// Send it uncharged. A caller that misses the result of a write would repeat the write.
     SendUncharged,
 }
 
 impl<B> Charged<B> {
-    /// A body that is charged as it comes; what `charge` has beyond its cost is given back at its end.
+    /// Charges `body` as it arrives. Any excess in `charge` is released at the end of the body.
     pub fn arriving(body: B, charge: MessageCharge, cost: fn(usize) -> usize) -> Self {
         Charged { body, direction: Direction::Arriving { charge, cost, arrived: 0 } }
     }
 
-    /// A body whose large parts are charged until the other side has taken them.
+    /// Charges the large frames of `body` until they are sent.
     pub fn leaving(body: B, memory: MemoryBudget, on_exhaustion: OnExhaustion) -> Self {
         Charged { body, direction: Direction::Leaving { memory, on_exhaustion } }
     }
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_arrives_is_charged_until_the_last_part_of_it_is_dropped() {
+    async fn a_received_body_is_charged_until_its_last_slice_is_dropped() {
         let memory = MemoryBudget::new(64 << 10);
         let charge = MessageCharge::new(memory.open());
         let arriving = Charged::arriving(Full::new(Bytes::from(vec![7; 20 << 10])), charge.clone(), |bytes| 2 * bytes);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bodies_without_room_are_refused_for_the_memory() {
+    async fn bodies_that_exceed_the_budget_are_rejected() {
         let memory = MemoryBudget::new(64 << 10);
         let body = || Full::new(Bytes::from(vec![7; 65 << 10]));
         let arriving = Charged::arriving(body(), MessageCharge::new(memory.open()), |bytes| bytes);
@@ -186,7 +186,7 @@ mod tests {
         let leaving = |on_exhaustion| Charged::leaving(body(), memory.clone(), on_exhaustion).collect();
         let error = leaving(OnExhaustion::Reject).await.expect_err("64 KiB are free");
         assert_eq!(rejection_of(&error), Some(RejectedField::Memory));
-        leaving(OnExhaustion::SendUncharged).await.expect("what became of a write is told");
+        leaving(OnExhaustion::SendUncharged).await.expect("the result of a write is always sent");
         assert_eq!(memory.free_bytes(), 64 << 10);
     }
 }

@@ -1,8 +1,7 @@
-//! The calling side: a [`PeerLinks`] per node, with a link to each other node.
+//! The client side of the peer protocol.
 //!
-//! A link has five connections, so that none of them waits for what another one carries: entries,
-//! votes and heartbeats, calls of the roles, reads that are held at the tip, snapshots. All are made when
-//! they are first needed.
+//! A link to a node has five lazily opened connections, so that no kind of traffic waits behind another: appends, votes
+//! and heartbeats, role calls, long-poll reads, and snapshots.
 
 mod append_codec;
 mod call;
@@ -32,26 +31,25 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// The ways from this node to all others. Clones share them. Tasks run in the group of its
-/// [`Env`] and end with it.
+/// This node's links to all other nodes. Clones share them. Its tasks end with its [`Env`].
 #[derive(Clone)]
 pub struct PeerLinks {
     common: Arc<Common>,
     links: Arc<Mutex<HashMap<NodeId, Arc<PeerLink>>>>,
 }
 
-/// What every link needs.
+/// State shared by all links.
 struct Common {
     identification: Identification,
     peers: Arc<dyn Peers>,
     options: PeerOptions,
     env: Env,
     rejections: RejectionLog,
-    /// Whether a node refused this one's secret or took it, when it was greeted last.
+    /// Whether each node rejected this node's secret at the last greeting.
     secret_rejected: Mutex<HashMap<NodeId, bool>>,
 }
 
-/// The way to one other node.
+/// The connections to one node.
 struct PeerLink {
     appends: Arc<Lane>,
     messages: Arc<Lane>,
@@ -61,7 +59,7 @@ struct PeerLink {
 }
 
 impl PeerLinks {
-    /// Links of `this` node to those that `peers` knows. Connects to nobody yet.
+    /// Creates the links from `this` node to `peers`, without connecting yet.
     pub fn new(this: NodeIdentity, peers: Arc<dyn Peers>, options: PeerOptions, env: Env) -> Self {
         let (secret, listens_at) = (options.secret.clone(), options.listens_at.clone());
         let identification = Identification { this, secret, listens_at };
@@ -80,14 +78,14 @@ impl PeerLinks {
         RemoteMetadata::new(self.clone(), node)
     }
 
-    /// Whether others refuse this node's secret and none takes it. Who was never reached says neither.
+    /// Whether some node rejects this node's secret and none accepts it. Nodes that were never reached do not count.
     pub fn is_secret_rejected(&self) -> bool {
         let mut rejected = self.common.secret_rejected.lock();
         rejected.retain(|node, _| self.common.peers.dial_address(*node).is_some());
         !rejected.is_empty() && rejected.values().all(|is_rejected| *is_rejected)
     }
 
-    /// The link to `node`; when it is a new one, those to nodes that are gone are dropped.
+    /// The link to `node`. Creating one also drops the links to removed nodes.
     fn link(&self, node: NodeId) -> Arc<PeerLink> {
         let mut links = self.links.lock();
         if let Some(link) = links.get(&node) {

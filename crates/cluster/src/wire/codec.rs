@@ -1,6 +1,6 @@
-//! Our words to messages of `peer.proto` and back: one `…_out` and one `…_in` for each.
+//! Converts between this crate's types and the messages of `peer.proto`: `…_out` encodes and `…_in` decodes.
 //!
-//! What comes in is checked like any other input (I10): every bad message is a [`CodecError`].
+//! Incoming messages are validated like any other input (I10). A bad one is a [`CodecError`].
 
 mod error;
 mod loads;
@@ -30,10 +30,10 @@ use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{Counter, ShardId, StreamUid};
 use std::time::Duration;
 
-/// A message does not say anything that this build understands.
+/// A message is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CodecError {
-    /// A field that has to be there is not.
+    /// A required field is missing.
     #[error("{field} is missing")]
     Missing {
         /// The field.
@@ -55,7 +55,7 @@ impl CodecError {
     }
 }
 
-/// The value of a field that has to be there.
+/// The value of a required field.
 fn needed<T>(value: Option<T>, field: &'static str) -> Result<T, CodecError> {
     value.ok_or(CodecError::Missing { field })
 }
@@ -82,7 +82,7 @@ fn attempt_in(attempt: i32) -> Result<Attempt, CodecError> {
         Ok(proto::Attempt::First) => Ok(Attempt::First),
         Ok(proto::Attempt::Again) => Ok(Attempt::Retry),
         Ok(proto::Attempt::Unspecified) | Err(_) => {
-            Err(CodecError::invalid("attempt", format!("this build knows no attempt {attempt}")))
+            Err(CodecError::invalid("attempt", format!("unknown attempt {attempt}")))
         }
     }
 }
@@ -94,7 +94,7 @@ fn span_out(span: Duration) -> proto::Span {
 fn span_in(span: Option<proto::Span>, field: &'static str) -> Result<Duration, CodecError> {
     let proto::Span { seconds, nanos } = needed(span, field)?;
     if nanos >= 1_000_000_000 {
-        return Err(CodecError::invalid(field, format!("{nanos} nanoseconds are a second or more")));
+        return Err(CodecError::invalid(field, format!("nanos must be below one second, got {nanos}")));
     }
     Ok(Duration::new(seconds, nanos))
 }

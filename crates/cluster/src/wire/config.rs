@@ -1,4 +1,4 @@
-//! Sizes, counts and times of the network between nodes.
+//! Options of the network between nodes.
 
 use crate::wire::network::{PeerNetwork, TcpNetwork};
 use crate::wire::rejection::Rejection;
@@ -8,20 +8,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::SetOnce;
 
-/// How a node talks to the others. Both ends of a connection use the same values; different ones
-/// only move the place where a limit is met.
+/// Options of the peer protocol. Both ends normally use the same values. If they differ, the stricter end enforces the
+/// limit.
 #[derive(Debug, Clone)]
 pub struct PeerOptions {
-    /// What all nodes of the cluster know and nobody else does. Without it only peers on the same
-    /// machine are talked to (D14).
+    /// The shared cluster secret. Without it only loopback peers are allowed (D14).
     pub secret: Option<SharedSecret>,
-    /// Where this node tells others that it listens for them, `host:port`; empty when it does not.
+    /// The peer address that this node advertises, as `host:port`. Empty if it does not listen.
     pub listens_at: String,
-    /// What another node has said once the cluster has let this one go: it was removed, or its directory is another
-    /// one. Clones share it.
+    /// Set to a peer's rejection once this node has been removed from the cluster or has the wrong incarnation. Clones
+    /// share it.
     pub removed: Arc<SetOnce<Rejection>>,
-    /// What the calls of other nodes and the replies to this one's are charged to (D16). Replication
-    /// is not: it has bounds of its own, for it must go on when clients have taken all.
+    /// The budget that incoming calls and replies are charged to (D16). Replication has its own limits, because it must
+    /// continue when clients have exhausted this budget.
     pub memory: MemoryBudget,
     /// How connections are made.
     pub network: Arc<dyn PeerNetwork>,
@@ -29,36 +28,34 @@ pub struct PeerOptions {
     pub connect_max: Duration,
     /// Waits between attempts to connect. A call during a wait fails at once.
     pub reconnect: BackoffLimits,
-    /// How often a connection is tried, also an idle one.
+    /// The interval of keep-alive pings, also on idle connections.
     pub ping_every: Duration,
-    /// A connection whose peer does not answer that for so long is dead.
+    /// A connection is closed if a ping gets no response for this long.
     pub ping_timeout: Duration,
-    /// A connection on which no call was let in for so long after it came is closed.
+    /// A new connection is closed if it has no authenticated call within this time.
     pub first_call_max: Duration,
-    /// No call may take longer, whatever its caller grants.
+    /// Upper bound of every call's timeout.
     pub call_max: Duration,
-    /// How long open calls may go on once the node stops.
+    /// How long open calls may continue after the node starts to stop.
     pub drain_max: Duration,
-    /// Bytes of one message of an append stream: above everything that consensus sends in one, which
-    /// is a page of the log, and the log takes entries of half a segment.
+    /// Maximum size of an append message. It must exceed one page of the log, whose entries can be half a segment.
     pub append_bytes_max: usize,
-    /// Bytes of a vote, a heartbeat, or another small message.
+    /// Maximum size of a vote, heartbeat or other small message.
     pub message_bytes_max: usize,
-    /// Bytes of the request or the reply of a call: the largest of the public API are 10 MiB of
-    /// records and their keys.
+    /// Maximum size of a call's request or reply. The public API allows 10 MiB of records plus their keys.
     pub call_bytes_max: usize,
-    /// Bytes of all headers of a call.
+    /// Maximum total size of a call's headers.
     pub header_bytes_max: u32,
-    /// Open calls and streams on one connection; further ones wait until one ends. Above the reads that the doors'
-    /// clients have held at the tip: 4,096 streams of the gRPC API, and a subscription on each of 10,000 connections.
+    /// Maximum concurrent calls per connection; further calls wait. It exceeds the long polls that clients can hold:
+    /// 4,096 gRPC streams, and one subscription on each of 10,000 connections.
     pub streams_max: u32,
-    /// Connections of nodes, each of which makes five. As many again may have no call that was let in yet: then
-    /// a new one ends the oldest.
+    /// Maximum authenticated connections; each node opens five. The same number may be unauthenticated, and beyond that
+    /// a new connection evicts the oldest.
     pub connections_max: usize,
-    /// Bytes that a stream may be ahead of its reader.
+    /// The HTTP/2 flow-control window of a stream.
     pub stream_window_bytes: u32,
-    /// Bytes that all streams of a connection may be ahead of their readers: many times
-    /// `stream_window_bytes`, so that a group that reads nothing does not hold up the others.
+    /// The HTTP/2 flow-control window of a connection. Many times `stream_window_bytes`, so that one stalled group does
+    /// not block the others.
     pub connection_window_bytes: u32,
 }
 

@@ -1,8 +1,10 @@
-//! What a connection begins with where there is a secret: whoever listens proves that it is the node, before it is
-//! told anything. It does so only for who knows the secret as well: others could try their guesses on its proof.
+//! The handshake that opens a connection when a secret is configured.
 //!
-//! Each side draws a nonce for the connection. The listener's proof covers both, and the proof of each call on the
-//! connection covers the listener's: what is heard on one connection is of no use on another.
+//! The listener authenticates itself before it receives any call. It responds only to callers that also know the
+//! secret, because its authentication tag would allow offline guessing.
+//!
+//! Each side generates a nonce. The listener's tag covers both, and the tag of every call covers the listener's. A
+//! captured tag is therefore useless on another connection.
 
 use crate::wire::codec::uint128;
 use crate::wire::identity::{Identification, binary, check_responder_node, header, number};
@@ -14,12 +16,12 @@ use http::{HeaderMap, Request, Response, Uri};
 use tonic::Status;
 use tonic::body::Body;
 
-/// What the path of a greeting begins with. No message goes with it, there or back.
+/// The service name in a greeting's path. A greeting has headers only, in both directions.
 pub(super) const SERVICE: &str = "anabranch.peer.v1.Greeting";
 const HEADER: &str = "anabranch-greeting-bin";
 
 impl Identification {
-    /// The greeting of this node, which has drawn `client_nonce` for its connection to `origin`.
+    /// Builds this node's greeting for a connection to `origin`.
     pub(super) fn greet(&self, origin: &Uri, client_nonce: Nonce) -> Request<Body> {
         let proof = self.tag(&Claim::Hello { client_nonce });
         let greeting = proto::Greeting { node: 0, nonce: Some(uint128(client_nonce.0)), proof: proof.into() };
@@ -27,16 +29,16 @@ impl Identification {
         request.body(Body::default()).expect("an origin with a path is a URI")
     }
 
-    /// The answer to a greeting with `headers`, on the connection for which this node has drawn `nonce`.
+    /// Responds to the greeting in `headers`. `nonce` is this node's nonce for the connection.
     ///
     /// # Errors
-    /// The first thing that does not fit.
+    /// The first check that fails.
     pub(super) fn respond_to_greeting(&self, headers: &HeaderMap, nonce: Nonce) -> Result<Response<Body>, Rejection> {
         let greeted: proto::Greeting = header(headers, HEADER)?;
         let client_nonce = Nonce(number(greeted.nonce, "nonce")?);
         let secret = self.verify_tag(&Claim::Hello { client_nonce }, &greeted.proof)?;
         let node = self.this.node;
-        // By the secret that the caller knows: while it changes, this node's own may be news to it.
+        // Sign with the caller's secret: during a rotation it may not know this node's primary one.
         let proof =
             secret.map(|secret| secret.sign(&Claim::Greeting { node, client_nonce, nonce })).unwrap_or_default();
         let greeting = proto::Greeting { node: node.0, nonce: Some(uint128(nonce.0)), proof: proof.into() };
@@ -45,10 +47,10 @@ impl Identification {
         Ok(response)
     }
 
-    /// What `to` has drawn for the connection, when it is `to` that has answered the greeting with `client_nonce`.
+    /// Verifies that `to` responded to the greeting with `client_nonce`, and returns the listener's nonce.
     ///
     /// # Errors
-    /// The first thing that does not fit.
+    /// The first check that fails.
     pub(super) fn check_greeting(
         &self,
         response: &HeaderMap,

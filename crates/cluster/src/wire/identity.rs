@@ -1,4 +1,4 @@
-//! Who calls and who answers: carried in a header of every call, checked on both sides (D14).
+//! The identity headers of every call and response, checked on both sides (D14).
 
 use crate::node_identity::NodeIdentity;
 use crate::wire::codec::{CodecError, uint128, uint128_in};
@@ -15,17 +15,17 @@ use tonic::metadata::{BinaryMetadataValue, MetadataMap};
 const CALLER: &str = "anabranch-caller-bin";
 const RESPONDER: &str = "anabranch-answerer-bin";
 
-/// Makes and checks the headers of one node.
+/// Creates and checks the identity headers of one node.
 #[derive(Debug, Clone)]
 pub(super) struct Identification {
     pub this: NodeIdentity,
     pub secret: Option<SharedSecret>,
-    /// Where it listens, `host:port`; empty when it does not.
+    /// Its peer address as `host:port`. Empty if it does not listen.
     pub listens_at: String,
 }
 
 impl Identification {
-    /// The header of calls to `to`, on the connection for which it has drawn `nonce`.
+    /// The header for calls to `to`, on the connection whose listener generated `nonce`.
     pub(super) fn caller_header(&self, to: NodeId, nonce: Nonce) -> (HeaderName, HeaderValue) {
         let proof = self.tag(&Claim::Call { caller: self.this, to, nonce, address: &self.listens_at });
         let caller = proto::Caller {
@@ -39,7 +39,7 @@ impl Identification {
         (HeaderName::from_static(CALLER), binary(&caller))
     }
 
-    /// The header of answers.
+    /// The header for responses.
     pub(super) fn responder_header(&self) -> (HeaderName, HeaderValue) {
         let responder = proto::Answerer {
             cluster: Some(uint128(self.this.cluster.0)),
@@ -53,12 +53,14 @@ impl Identification {
         self.secret.as_ref().map(|secret| secret.sign(claim)).unwrap_or_default()
     }
 
-    /// Who calls, when it may call this node from `origin`, on the connection for which this node has drawn
-    /// `nonce`; `peers` hear where it listens. A node that joined lately may be unknown here; `from_new` says
-    /// whether the call may come from one: what makes it known, the catalog's own replication, may.
+    /// Authenticates a call from `origin` on the connection with this node's `nonce`, and records the caller's address
+    /// in `peers`.
+    ///
+    /// A recently joined node may be unknown here. `from_new` allows such a caller. It is set for replication traffic,
+    /// which is how this node learns of new nodes.
     ///
     /// # Errors
-    /// The first thing that does not fit; a caller that does not know the secret learns no more.
+    /// The first check that fails. A caller without the secret learns nothing about the later checks.
     pub(super) fn check_caller(
         &self,
         headers: &HeaderMap,
@@ -70,18 +72,18 @@ impl Identification {
         let (caller, to, address) = self.check_call(headers, origin, nonce)?;
         self.check_cluster(caller)?;
         if to != self.this.node {
-            let text = format!("meant for node {to}, this is node {}", self.this.node);
+            let text = format!("the call is for node {to}, but this is node {}", self.this.node);
             return Err(Rejection::new(RejectedField::ReceiverNode, text));
         }
         self.admit_node(caller, address, peers, from_new)?;
         Ok(caller)
     }
 
-    /// The directory that wants to join: it is in no catalog, so that the secret alone lets it in. Or a node that
-    /// says where it is, to whoever listens here.
+    /// Authenticates a join request. A new node is in no catalog, so the secret alone admits it. An existing node that
+    /// announces its address is also checked as a member.
     ///
     /// # Errors
-    /// The first thing that does not fit.
+    /// The first check that fails.
     pub(super) fn check_joiner(
         &self,
         headers: &HeaderMap,
@@ -91,10 +93,10 @@ impl Identification {
     ) -> Result<NodeIdentity, Rejection> {
         let (caller, to, address) = self.check_call(headers, origin, nonce)?;
         if to != NodeIdentity::ANY_NODE {
-            let text = format!("meant for node {to}, but who joins asks whoever listens");
+            let text = format!("a join request must not name a target node (got node {to})");
             return Err(Rejection::new(RejectedField::ReceiverNode, text));
         }
-        // Who belongs to no cluster itself says so to everybody.
+        // A node without a cluster skips the membership checks, so that it can report `NoCluster` to any caller.
         if !caller.is_joining() && !self.this.is_joining() {
             self.check_cluster(caller)?;
             self.admit_node(caller, address, peers, true)?;
@@ -102,7 +104,7 @@ impl Identification {
         Ok(caller)
     }
 
-    /// Who says that it calls whom, and where it listens itself, when it knows the secret.
+    /// Verifies the caller's header, and returns the caller, its target and its address.
     fn check_call(
         &self,
         headers: &HeaderMap,
@@ -117,7 +119,7 @@ impl Identification {
         Ok((caller, to, address))
     }
 
-    /// Lets in a node of this cluster, and tells `peers` that it listens at `address`.
+    /// Checks the caller's membership and records its `address` in `peers`.
     fn admit_node(
         &self,
         caller: NodeIdentity,
@@ -125,7 +127,7 @@ impl Identification {
         peers: &dyn Peers,
         from_new: bool,
     ) -> Result<(), Rejection> {
-        // Asked first: one that registers in between is known then, and none is called removed that is about to be.
+        // Query this first. A node that registers between the two queries is then known, instead of appearing removed.
         let may_be_new = peers.may_be_new(caller.node);
         match peers.peer(caller.node) {
             Some(known) => check_incarnation(caller, known.incarnation)?,
@@ -135,7 +137,7 @@ impl Identification {
             }
             None if from_new => {}
             None => {
-                let text = format!("node {} knows no node {}", self.this.node, caller.node);
+                let text = format!("node {} does not know node {}", self.this.node, caller.node);
                 return Err(Rejection::new(RejectedField::SenderNode, text));
             }
         }
@@ -145,11 +147,11 @@ impl Identification {
         Ok(())
     }
 
-    /// Whether the answer comes from `to`, which has `incarnation`. Who wants to join takes any node. That it
-    /// knows the secret was proved when the connection was made (`greeting.rs`).
+    /// Checks that the response comes from `to` with `incarnation`. A join request accepts any node. The greeting has
+    /// already proved that the node knows the secret.
     ///
     /// # Errors
-    /// The first thing that does not fit.
+    /// The first check that fails.
     pub(super) fn check_responder(
         &self,
         headers: &HeaderMap,
@@ -167,7 +169,7 @@ impl Identification {
     }
 
     /// # Errors
-    /// A refusal of `address` unless it is on this machine or there is a secret.
+    /// A rejection if `address` is not loopback and there is no secret.
     pub(super) fn check_origin(&self, address: IpAddr) -> Result<(), Rejection> {
         if self.secret.is_some() || address.to_canonical().is_loopback() {
             return Ok(());
@@ -178,10 +180,10 @@ impl Identification {
         ))
     }
 
-    /// The secret that `proof` is made with; none where there is none.
+    /// Returns the secret that signed `proof`, or `None` if no secret is configured.
     ///
     /// # Errors
-    /// A refusal of `secret` when this node does not know it.
+    /// A rejection if none of this node's secrets signed it.
     pub(super) fn verify_tag(&self, claim: &Claim, proof: &[u8]) -> Result<Option<&SharedSecret>, Rejection> {
         let rejection = |text: &str| Rejection::new(RejectedField::Secret, text);
         match &self.secret {
@@ -189,7 +191,7 @@ impl Identification {
             None => Err(rejection("one side has a shared secret, the other has none")),
             Some(secret) => {
                 let known = secret.signer_of(claim, proof);
-                known.map(Some).ok_or_else(|| rejection("the proof is not made with this cluster's secret"))
+                known.map(Some).ok_or_else(|| rejection("the shared secrets do not match"))
             }
         }
     }
@@ -198,24 +200,24 @@ impl Identification {
         if other.cluster == self.this.cluster {
             return Ok(());
         }
-        let text = format!("node {} is of cluster {}, not of {}", other.node, other.cluster, self.this.cluster);
+        let text = format!("node {} belongs to cluster {}, not {}", other.node, other.cluster, self.this.cluster);
         Err(Rejection::new(RejectedField::Cluster, text))
     }
 }
 
-/// Whether `node` answers for `to`, which may be anybody.
+/// Checks that the responding `node` is `to`, unless `to` is [`NodeIdentity::ANY_NODE`].
 pub(super) fn check_responder_node(node: NodeId, to: NodeId) -> Result<(), Rejection> {
     if to == NodeIdentity::ANY_NODE || node == to {
         return Ok(());
     }
-    Err(Rejection::new(RejectedField::ReceiverNode, format!("node {to} was called, node {node} answered")))
+    Err(Rejection::new(RejectedField::ReceiverNode, format!("called node {to}, but node {node} responded")))
 }
 
 fn check_incarnation(of: NodeIdentity, known: Incarnation) -> Result<(), Rejection> {
     if of.incarnation == known {
         return Ok(());
     }
-    let text = format!("node {} comes with directory {}, the catalog knows {known}", of.node, of.incarnation);
+    let text = format!("node {} has data directory {}, but the catalog expects {known}", of.node, of.incarnation);
     Err(Rejection::new(RejectedField::Incarnation, text))
 }
 
@@ -239,22 +241,22 @@ pub(super) fn number(number: Option<proto::Uint128>, field: &'static str) -> Res
 pub(super) fn binary(message: &impl Message) -> HeaderValue {
     let mut metadata = MetadataMap::new();
     metadata.insert_bin(CALLER, BinaryMetadataValue::from_bytes(&message.encode_to_vec()));
-    metadata.into_headers().remove(CALLER).expect("it was just put there")
+    metadata.into_headers().remove(CALLER).expect("the header was just inserted")
 }
 
 pub(super) fn header<M: Message + Default>(headers: &HeaderMap, name: &'static str) -> Result<M, Rejection> {
     let malformed = |text: String| Rejection::new(RejectedField::Identity, text);
     let mut values = headers.get_all(name).iter();
     let (Some(value), None) = (values.next(), values.next()) else {
-        return Err(malformed(format!("there has to be one header {name}")));
+        return Err(malformed(format!("expected exactly one {name} header")));
     };
-    // As the gRPC specification wants it: base64, which tonic's metadata undoes.
+    // Binary gRPC headers are base64, which tonic's metadata type decodes.
     let mut only = HeaderMap::with_capacity(1);
     only.insert(HeaderName::from_static(name), value.clone());
     let metadata = MetadataMap::from_headers(only);
     let bytes = metadata.get_bin(name).and_then(|value| value.to_bytes().ok());
     let bytes = bytes.ok_or_else(|| malformed(format!("header {name} is not base64")))?;
-    M::decode(bytes).map_err(|_| malformed(format!("header {name} does not parse")))
+    M::decode(bytes).map_err(|_| malformed(format!("header {name} is malformed")))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Connections between nodes, handed in (D12): TCP, or what a simulation has in its place.
+//! The injected network between nodes (D12): TCP, or a simulation.
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -19,7 +19,7 @@ pub trait PeerNetwork: fmt::Debug + Send + Sync + 'static {
     /// The addresses of `host:port`, best first. Cancel-safe.
     fn resolve(&self, address: String) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
 
-    /// A connection to `to`, whose small writes are not held back. Cancel-safe.
+    /// Connects to `to`, with Nagle's algorithm disabled. Cancel-safe.
     fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>>;
 }
 
@@ -28,10 +28,10 @@ pub trait PeerListener: Send + 'static {
     /// One accepted connection.
     type Stream: PeerStream;
 
-    /// The next connection, whose small writes are not held back, and from where. Cancel-safe.
+    /// Accepts a connection, with Nagle's algorithm disabled, and returns its remote address. Cancel-safe.
     ///
     /// # Errors
-    /// Of the operating system; the listener stays usable.
+    /// An operating system error. The listener stays usable.
     fn accept(&mut self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
 }
 

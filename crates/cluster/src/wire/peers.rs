@@ -1,35 +1,35 @@
-//! Who the other nodes are and where they listen, as the catalog knows it and as they say themselves.
+//! The addresses of other nodes, from the catalog and from their own announcements.
 
 use crate::view::ViewWatch;
 use anabranch_types::{Incarnation, NodeId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
-/// Nodes that are remembered although the catalog does not know them yet.
+/// Maximum announcements kept for nodes that the catalog does not know yet.
 const ANNOUNCED_MAX: usize = 64;
 
 /// One node, as others reach it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerAddress {
-    /// `host:port` of its listener for nodes; empty when it has none.
+    /// The `host:port` of its peer listener. Empty if it has none.
     pub address: String,
-    /// Of its directory.
+    /// The incarnation of its data directory.
     pub incarnation: Incarnation,
 }
 
-/// Looks nodes up. Asked at every call, so that what it says holds at once; it must not block.
+/// Looks up nodes. Consulted on every call, so changes apply at once. Must not block.
 pub trait Peers: Send + Sync + 'static {
-    /// The node of that id; none when the cluster has no such node, as far as this one knows.
+    /// The node's address in this node's catalog, or `None` if it is unknown.
     fn peer(&self, node: NodeId) -> Option<PeerAddress>;
 
-    /// Whether an unknown node may be one that joined after what this node knows of the catalog. Ids grow
-    /// and are never used again, so that a node that was removed is none.
+    /// Whether an unknown node may have joined after this node's view of the catalog. False for a removed node, because
+    /// ids increase and are never reused.
     fn may_be_new(&self, node: NodeId) -> bool;
 
-    /// A node has called, has proved who it is, and says that it listens there.
+    /// Records the address that an authenticated caller announced.
     fn record_address(&self, _node: NodeId, _at: PeerAddress) {}
 
-    /// Where to call the node: where it said last that it listens, or as [`Peers::peer`] says.
+    /// The address to connect to: the last one announced, or else that of [`Peers::peer`].
     fn dial_address(&self, node: NodeId) -> Option<PeerAddress> {
         self.peer(node)
     }
@@ -47,32 +47,31 @@ impl Peers for ViewWatch {
     }
 }
 
-/// The nodes of the catalog as this node sees it, and where those are that have called from elsewhere.
+/// The nodes of the catalog, overridden by the addresses that callers have announced.
 ///
-/// A node that has just joined has no catalog. The catalog's leader brings it; where the log no longer
-/// reaches back to its beginning it comes as a snapshot, which the new node has to pull: from a node
-/// that only the catalog would tell it of. And nodes that have all moved while they were down have catalogs
-/// that lead nowhere, and no majority that could record where they are.
+/// The catalog alone is not enough in two cases. A new node may have to fetch the catalog as a snapshot from a node
+/// that it does not know yet. And if all nodes moved while they were down, no majority can form to record their new
+/// addresses.
 pub struct KnownPeers {
     view: ViewWatch,
     announced: Mutex<BTreeMap<NodeId, Announcement>>,
 }
 
-/// What a node has said of itself. It counts until the catalog says something new of the node, which is the same or
-/// newer. No two processes say it of one node: they would need its directory, which the first has locked.
+/// An address that a node announced. It is valid until the node's catalog entry changes, because that entry is then at
+/// least as recent. Only one process can announce for a node, because it must hold the data directory's lock.
 struct Announcement {
     at: PeerAddress,
-    /// What the catalog said of it then.
+    /// The catalog's entry at the time of the announcement.
     catalog_address: Option<PeerAddress>,
 }
 
 impl KnownPeers {
-    /// Nobody has called yet.
+    /// Starts without announcements.
     pub fn new(view: ViewWatch) -> Self {
         KnownPeers { view, announced: Mutex::default() }
     }
 
-    /// Whether the claim counts still. An id that was removed is nobody's.
+    /// Whether the announcement is still valid. That of a removed node is not.
     fn is_current(&self, node: NodeId, announcement: &Announcement) -> bool {
         let known = self.peer(node);
         announcement.catalog_address == known && (known.is_some() || self.may_be_new(node))
@@ -107,7 +106,7 @@ impl Peers for KnownPeers {
             if self.is_current(node, announcement) {
                 return Some(announcement.at.clone());
             }
-            // The node may come back to where it was before: an old claim must not count again.
+            // Remove it, so that it does not become valid again if the node returns to its old address.
             announced.remove(&node);
         }
         drop(announced);
@@ -129,14 +128,14 @@ mod tests {
     fn apply<C: Command>(catalog: &mut Catalog, command: C) {
         let outcome = catalog.apply(catalog.changed_at() + 1, &command.encode(), &mut Vec::new());
         let outcome = C::decode_outcome(&outcome.expect("of this build")).expect("its outcome");
-        assert!(outcome.is_ok(), "nothing is refused here");
+        assert!(outcome.is_ok(), "the command is accepted");
     }
 
     fn addresses(host: u8) -> NodeAddresses {
         NodeAddresses::new(&format!("10.0.0.{host}:4600"), "").expect("valid")
     }
 
-    /// Of a cluster of one node, at the first address.
+    /// The catalog of a single-node cluster at the first address.
     fn founded() -> Catalog {
         let mut catalog = Catalog::default();
         apply(
@@ -160,13 +159,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_called_where_it_said_last_until_the_catalog_says_something_new() {
+    fn an_announced_address_is_used_until_the_catalog_entry_changes() {
         let (mut catalog, node, incarnation) = (founded(), NodeId(1), Incarnation(11));
         let peers = KnownPeers::new(ViewWatch::new(view(&catalog)));
         let at = |host: u8| PeerAddress { address: addresses(host).peer().to_owned(), incarnation };
         peers.record_address(node, at(2));
         assert_eq!((peers.dial_address(node), peers.peer(node)), (Some(at(2)), Some(at(1))), "it has moved");
-        // That, then another place, then where it was at first.
+        // The announced address, then another one, then the original.
         for host in [2, 3, 1] {
             let (addresses, feature_level) = (addresses(host), FEATURE_LEVEL);
             apply(&mut catalog, UpdateNode { node, incarnation, addresses, feature_level });
@@ -175,11 +174,11 @@ mod tests {
         }
         peers.record_address(node, at(2));
         peers.record_address(node, at(1));
-        assert_eq!(peers.dial_address(node), Some(at(1)), "it is back before anybody has recorded that it moved");
+        assert_eq!(peers.dial_address(node), Some(at(1)), "it returned before the move was recorded");
     }
 
     #[test]
-    fn the_newest_node_is_not_taken_for_a_new_one_once_it_is_removed() {
+    fn a_removed_node_is_not_mistaken_for_a_new_one() {
         let (mut catalog, node, incarnation) = (founded(), NodeId(2), Incarnation(12));
         let now = Timestamp::from_millis(1);
         let peers = ViewWatch::new(view(&catalog));
@@ -199,14 +198,14 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_a_catalog_calls_back_whoever_has_called_but_does_not_know_it() {
+    fn a_node_without_a_catalog_can_call_back_an_unknown_caller() {
         let peers = KnownPeers::new(ViewWatch::new(ClusterView { map: Arc::default(), keys: None, feature_level: 0 }));
         assert_eq!(peers.dial_address(NodeId(1)), None);
         let at = |port: u16| PeerAddress { address: format!("127.0.0.1:{port}"), incarnation: Incarnation(7) };
         peers.record_address(NodeId(1), at(1));
         peers.record_address(NodeId(1), at(2));
         assert_eq!(peers.dial_address(NodeId(1)), Some(at(2)), "where it is now");
-        assert_eq!(peers.peer(NodeId(1)), None, "it may do no more than before");
+        assert_eq!(peers.peer(NodeId(1)), None, "an announcement grants no membership");
         for node in 2..1_000 {
             peers.record_address(NodeId(node), at(3));
         }

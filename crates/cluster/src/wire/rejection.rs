@@ -1,4 +1,4 @@
-//! A call or an answer that is not from whom, or for whom, it should be (D14).
+//! The error for a call or response that fails an identity or resource check (D14).
 
 use anabranch_proto::peer::v1 as proto;
 use bytes::Bytes;
@@ -8,30 +8,30 @@ use std::fmt;
 use std::time::Duration;
 use tonic::{Code, Status};
 
-/// What of a call or an answer did not fit.
+/// The check that failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RejectedField {
-    /// There is no identity, or it does not parse.
+    /// The identity header is missing or malformed.
     Identity,
     /// The other side belongs to another cluster.
     Cluster,
-    /// It was meant for another node, or another node answered.
+    /// The call was for another node, or another node responded.
     ReceiverNode,
-    /// The catalog does not know the caller: it may have joined lately.
+    /// The catalog does not know the caller, which may have joined recently.
     SenderNode,
     /// The caller was removed from the cluster.
     Removed,
-    /// The other side's directory is another one than the catalog knows.
+    /// The other side's incarnation differs from the catalog's.
     Incarnation,
-    /// The proof is not made with this cluster's secret.
+    /// The authentication tag does not match this cluster's secret.
     Secret,
-    /// Without a secret, only peers on the same machine are talked to.
+    /// Without a secret, only loopback peers are allowed.
     Origin,
-    /// The message makes no sense.
+    /// The message is invalid.
     Message,
-    /// There is no room for it in the node's memory now (D16).
+    /// The node's memory budget is exhausted (D16).
     Memory,
-    /// Other connections of nodes have all places.
+    /// The limit of peer connections is reached.
     Connection,
 }
 
@@ -52,7 +52,7 @@ impl RejectedField {
         }
     }
 
-    /// Whether it may be told to somebody who has not proved that he knows the secret.
+    /// Whether the check fails before the caller is authenticated.
     pub(super) fn is_unauthenticated(self) -> bool {
         match self {
             RejectedField::Identity | RejectedField::Secret | RejectedField::Origin => true,
@@ -74,13 +74,13 @@ impl fmt::Display for RejectedField {
     }
 }
 
-/// Nothing of the call was done.
+/// A call was rejected and not executed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("refused for its {field}: {text}")]
+#[error("rejected ({field}): {text}")]
 pub struct Rejection {
-    /// What did not fit.
+    /// The check that failed.
     pub field: RejectedField,
-    /// Both values, for people.
+    /// A human-readable description.
     pub text: String,
 }
 
@@ -89,7 +89,7 @@ impl Rejection {
         Rejection { field, text: text.into() }
     }
 
-    /// As the status of a call.
+    /// Converts to a gRPC status.
     pub(super) fn into_status(self) -> Status {
         let code = match self.field {
             RejectedField::Message => Code::InvalidArgument,
@@ -106,8 +106,8 @@ impl Rejection {
         Status::with_details(code, self.to_string(), Bytes::from(details.encode_to_vec()))
     }
 
-    /// The refusal that a status carries; none for any other status, and for one that says that all is well:
-    /// a message comes with it. A field that this build does not know is read as the message's.
+    /// The rejection in `status`, if any. An OK status never counts, because a message follows it. An unknown field is
+    /// read as [`RejectedField::Message`].
     pub(super) fn of_status(status: &Status) -> Option<Rejection> {
         if status.code() == Code::Ok || status.details().is_empty() {
             return None;
@@ -146,25 +146,25 @@ impl Rejection {
     }
 }
 
-/// A node that is refused tries again and again; one line in this time says so.
+/// A rejected node keeps retrying, so at most one line is logged per interval.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Tells of refusals. Somebody has to know of them: an operator sees nothing but timeouts.
+/// Logs rejections, rate-limited. Otherwise an operator would see only timeouts.
 #[derive(Default)]
 pub(super) struct RejectionLog {
-    /// In time since node start.
+    /// Monotonic time since node start.
     last_logged: Mutex<Option<Duration>>,
 }
 
 impl RejectionLog {
-    /// Whoever is at `origin` was refused `now`, in time since node start.
+    /// Logs that `origin` was rejected at monotonic time `now`.
     pub fn log(&self, rejection: &Rejection, origin: &dyn fmt::Display, now: Duration) {
         let mut last_logged = self.last_logged.lock();
         if last_logged.is_some_and(|last_logged| now < last_logged + LOG_INTERVAL) {
             return;
         }
         *last_logged = Some(now);
-        tracing::warn!(%origin, field = %rejection.field, reason = rejection.text, "another node was refused");
+        tracing::warn!(%origin, field = %rejection.field, reason = rejection.text, "peer rejected");
     }
 }
 
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_survives_its_status() {
+    fn a_rejection_round_trips_through_a_status() {
         for field in [
             RejectedField::Identity,
             RejectedField::Cluster,
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_that_says_that_all_is_well_refuses_nothing() {
+    fn an_ok_status_is_never_a_rejection() {
         let rejected = Rejection::new(RejectedField::Secret, "this and that").into_status();
         let well = Status::with_details(Code::Ok, "", Bytes::copy_from_slice(rejected.details()));
         assert_eq!(Rejection::of_status(&well), None);

@@ -1,30 +1,30 @@
-//! The cluster's shared secret, and what is proved with it.
+//! The shared cluster secret and the authentication tags made with it.
 //!
-//! A proof is an HMAC-SHA256 over who calls whom, who listens, or a question for that. It shows that its sender knows
-//! the secret; but for that of a question it is good on one connection only. It hides nothing: networks that are not
-//! trusted need more (docs/internals/adr/0004-peer-transport.md).
+//! A tag is an HMAC-SHA256 over a [`Claim`]. It shows that its sender knows the secret. Except for `Hello`, a tag is
+//! valid on one connection only. Tags do not encrypt anything, so untrusted networks need more
+//! (docs/internals/adr/0004-peer-transport.md).
 
 use crate::node_identity::NodeIdentity;
 use anabranch_types::NodeId;
 use aws_lc_rs::hmac::{Context, HMAC_SHA256, Key, verify};
 use std::fmt;
 
-/// A secret that can be guessed protects nothing.
+/// A shorter secret could be guessed.
 const SECRET_BYTES_MIN: usize = 16;
 
-/// What the nodes of a cluster know and nobody else does. It is not printed, in no form.
+/// The secret shared by the nodes of a cluster. Its debug output does not reveal it.
 #[derive(Clone)]
 pub struct SharedSecret {
     key: Key,
-    /// What others may prove themselves with as well, while the secret changes.
+    /// Further secrets that are accepted during a rotation.
     others: Vec<SharedSecret>,
 }
 
 /// The secret is too short.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the secret of a cluster has at least {SECRET_BYTES_MIN} bytes, not {bytes}")]
+#[error("the cluster secret must have at least {SECRET_BYTES_MIN} bytes, got {bytes}")]
 pub struct SecretTooShort {
-    /// How long it is.
+    /// Its length in bytes.
     pub bytes: usize,
 }
 
@@ -38,7 +38,7 @@ impl SharedSecret {
         Ok(SharedSecret { key: Key::new(HMAC_SHA256, secret), others: Vec::new() })
     }
 
-    /// The same, where others may prove themselves with `other` as well.
+    /// Also accepts tags made with `other`.
     #[must_use]
     pub fn or(mut self, other: SharedSecret) -> Self {
         self.others.push(other);
@@ -51,12 +51,12 @@ impl SharedSecret {
         context.sign().as_ref().to_vec()
     }
 
-    /// Whether `tag` is this secret's for `claim`; takes the same time wherever they differ.
+    /// Verifies `tag` for `claim` in constant time.
     fn verifies(&self, claim: &Claim, tag: &[u8]) -> bool {
         verify(&self.key, &claim.bytes(), tag).is_ok()
     }
 
-    /// The one of these secrets that `tag` is made with for `claim`.
+    /// The accepted secret that signed `claim` with `tag`, if any.
     pub(super) fn signer_of(&self, claim: &Claim, tag: &[u8]) -> Option<&SharedSecret> {
         if self.verifies(claim, tag) {
             return Some(self);
@@ -71,25 +71,25 @@ impl fmt::Debug for SharedSecret {
     }
 }
 
-/// What one end of a connection has drawn for it.
+/// A random value that one end generates for a connection.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Nonce(pub u128);
 
-/// What a proof is about.
+/// The statement that a tag authenticates.
 pub(super) enum Claim<'a> {
-    /// `caller`, which listens at `address`, calls `to`, on the connection for which `to` has drawn `nonce`.
+    /// `caller`, listening at `address`, calls `to` on the connection for which `to` generated `nonce`.
     Call { caller: NodeIdentity, to: NodeId, nonce: Nonce, address: &'a str },
-    /// `node` listens, on the connection for which its caller has drawn `client_nonce`, and it `nonce`.
+    /// `node` is the listener of the connection with these two nonces.
     Greeting { node: NodeId, client_nonce: Nonce, nonce: Nonce },
-    /// Somebody asks who listens, and has drawn `client_nonce` for the connection.
+    /// A caller opens a connection with this nonce.
     Hello { client_nonce: Nonce },
 }
 
 impl Claim<'_> {
     /// ```text
     /// call      "anabranch peer call 3"     | caller | to node u64 | nonce u128 | address
-    /// greeting  "anabranch peer greeting 1" | node u64 | asked u128 | nonce u128
-    /// question  "anabranch peer question 1" | asked u128
+    /// greeting  "anabranch peer greeting 1" | node u64 | client nonce u128 | nonce u128
+    /// question  "anabranch peer question 1" | client nonce u128
     /// caller: cluster u128 | node u64 | incarnation u128; numbers are big-endian
     /// ```
     fn bytes(&self) -> Vec<u8> {
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_holds_for_its_secret_and_claim_only() {
+    fn a_tag_is_valid_only_for_its_secret_and_claim() {
         let secret = SharedSecret::new(b"sixteen bytes or more").unwrap();
         let call = |caller: u64, to: u64, nonce: u128| Claim::Call {
             caller: node(caller),
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_of_several_secrets_proves_and_each_of_them_is_known() {
+    fn the_first_secret_signs_and_all_secrets_are_accepted() {
         let secrets = [b"the secret so far", b"the one after it.", b"the one after it!"];
         let [old, new, newer] = secrets.map(|secret| SharedSecret::new(secret).unwrap());
         let (claim, both) = (Claim::Hello { client_nonce: Nonce(3) }, new.clone().or(old.clone()));

@@ -1,7 +1,7 @@
-//! The receiving side: one listener for the calls of all other nodes.
+//! The server side of the peer protocol: one listener for all other nodes.
 //!
-//! A connection is not trusted: each call says who makes it (`identity.rs`), and is refused before
-//! its body is read when that does not fit. Connections, headers, streams and bodies have limits.
+//! Connections are not trusted. Each call identifies its caller (`identity.rs`) and is checked before its body is read.
+//! Connections, headers, streams and bodies all have limits.
 
 mod accept;
 mod appends;
@@ -44,7 +44,7 @@ use std::sync::Arc;
 use storage_calls::LocalStorage;
 use tonic::Status;
 
-/// Serves other nodes. Tasks run in the group of its [`Env`] and end with it.
+/// Serves other nodes. Its tasks end with its [`Env`].
 pub struct PeerServer {
     identification: Identification,
     peers: Arc<dyn Peers>,
@@ -60,21 +60,21 @@ pub struct PeerServer {
     joining: JoiningServer<LocalJoining>,
 }
 
-/// What of this node others can call.
+/// The parts of this node that other nodes can call.
 #[derive(Clone, Default)]
 pub struct PeerServices {
-    /// Replicas; they come and go.
+    /// The replicas currently running.
     pub replicas: Replicas,
     /// The storage role.
     pub storage: Role<dyn StorageNode>,
     /// The metadata role.
     pub metadata: Role<dyn MetadataNode>,
-    /// Lets others join.
+    /// The handler of join requests.
     pub joining: Role<dyn JoinNode>,
 }
 
 impl PeerServer {
-    /// A server of `this` node for those that `peers` knows.
+    /// Creates the server of `this` node for the nodes in `peers`.
     pub fn new(
         this: NodeIdentity,
         served: PeerServices,
@@ -112,7 +112,7 @@ impl PeerServer {
     }
 }
 
-/// A message that does not parse refuses its call.
+/// The status for an invalid message.
 fn malformed(error: CodecError) -> Status {
     Rejection::new(RejectedField::Message, error.to_string()).into_status()
 }

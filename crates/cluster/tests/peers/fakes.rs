@@ -1,4 +1,4 @@
-//! Replicas and roles that do as they are told.
+//! Test doubles for replicas and roles.
 
 use anabranch_catalog::Ending;
 use anabranch_cluster::{
@@ -25,10 +25,10 @@ pub fn peer(group: u32) -> Peer {
     Peer { group: GroupId(group), replica: ReplicaId(2), node: NodeId(2) }
 }
 
-/// Answers each message with its length and its last byte.
+/// Responds to each message with its length and last byte.
 pub struct Echo(pub u32);
 
-/// What [`Echo`] answers to `message`.
+/// The response of [`Echo`] to `message`.
 pub fn echoed(message: &[u8]) -> Bytes {
     Bytes::from(format!("{} {:?}", message.len(), message.last()))
 }
@@ -50,7 +50,7 @@ impl Replica for Echo {
         messages.map(|message| Ok(echoed(&message))).boxed()
     }
 
-    /// The first byte, as often as the second says, in 4 KiB.
+    /// For a request `[byte, count]`, returns `count` times 4 KiB of `byte`.
     fn fetch(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>> {
         let piece = match request[..] {
             [byte, count] => Ok(Bytes::from(vec![byte; usize::from(count) << 12])),
@@ -60,10 +60,10 @@ impl Replica for Echo {
     }
 }
 
-/// Takes no message of an append stream, and tells when it lets go of one.
+/// A replica that never reads its append streams, and signals when one is dropped.
 pub struct Stuck {
     pub group: u32,
-    pub removed: mpsc::Sender<()>,
+    pub dropped: mpsc::Sender<()>,
 }
 
 impl Replica for Stuck {
@@ -80,9 +80,9 @@ impl Replica for Stuck {
     }
 
     fn append(&self, messages: BoxStream<'static, Bytes>) -> ReplicaResponses {
-        let told = Tells(self.removed.clone());
+        let signal = DropSignal(self.dropped.clone());
         let never = async move {
-            let _held = (messages, told);
+            let _held = (messages, signal);
             pending().await
         };
         futures::stream::once(never).boxed()
@@ -93,10 +93,10 @@ impl Replica for Stuck {
     }
 }
 
-/// Tells of its end.
-pub struct Tells(pub mpsc::Sender<()>);
+/// Sends a signal when dropped.
+pub struct DropSignal(pub mpsc::Sender<()>);
 
-impl Drop for Tells {
+impl Drop for DropSignal {
     fn drop(&mut self) {
         let _ = self.0.try_send(());
     }
@@ -112,7 +112,7 @@ pub fn storing(storage: Arc<dyn StorageNode>) -> PeerServices {
     PeerServices { storage: Role::of(storage), ..PeerServices::default() }
 }
 
-/// Answers what it was given, and remembers what it was asked.
+/// A role that returns preset replies and records its calls.
 pub struct Script {
     pub put: Mutex<Result<PutReply, NodeError>>,
     pub read: Mutex<Result<ReadReply, NodeError>>,
@@ -120,8 +120,8 @@ pub struct Script {
     pub created: Mutex<Result<CreateStreamReply, NodeError>>,
     pub reports: Mutex<Result<Vec<GroupReport>, NodeError>>,
     pub joined: Mutex<Result<JoinReply, NodeError>>,
-    pub asked: Mutex<Vec<String>>,
-    /// Where it is there, reads are held for good, and each tells that it has come.
+    pub calls: Mutex<Vec<String>>,
+    /// If set, each read sends a signal here and never returns.
     pub holds_reads: Option<mpsc::Sender<()>>,
 }
 
@@ -135,40 +135,40 @@ impl Default for Script {
             created: Mutex::new(Ok(CreateStreamReply::Created)),
             reports: Mutex::new(Ok(Vec::new())),
             joined: Mutex::new(Ok(JoinReply::NoCluster)),
-            asked: Mutex::default(),
+            calls: Mutex::default(),
             holds_reads: None,
         }
     }
 }
 
 impl Script {
-    fn asked<T: Clone + Send + 'static>(&self, what: String, answer: &Mutex<T>) -> BoxFuture<'static, T> {
-        self.asked.lock().push(what);
-        let answer = answer.lock().clone();
-        async move { answer }.boxed()
+    fn record<T: Clone + Send + 'static>(&self, what: String, reply: &Mutex<T>) -> BoxFuture<'static, T> {
+        self.calls.lock().push(what);
+        let reply = reply.lock().clone();
+        async move { reply }.boxed()
     }
 }
 
 impl StorageNode for Script {
     fn put(&self, request: Arc<PutRequest>, attempt: Attempt) -> BoxFuture<'_, Result<PutReply, NodeError>> {
-        self.asked(format!("{request:?} {attempt:?}"), &self.put)
+        self.record(format!("{request:?} {attempt:?}"), &self.put)
     }
 
     fn read(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
-        if let Some(told) = &self.holds_reads {
-            told.try_send(()).unwrap();
+        if let Some(signal) = &self.holds_reads {
+            signal.try_send(()).unwrap();
             return pending().boxed();
         }
-        self.asked(format!("{request:?}"), &self.read)
+        self.record(format!("{request:?}"), &self.read)
     }
 
     fn locate(&self, group: GroupId, shard: ShardKey, start: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {
-        let done = self.asked(format!("{group:?} {shard:?} {start:?}"), &self.done);
+        let done = self.record(format!("{group:?} {shard:?} {start:?}"), &self.done);
         async move { done.await.map(|()| Counter::END) }.boxed()
     }
 
     fn create_shards(&self, group: GroupId, new: Arc<NewShards>) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.asked(format!("{group:?} {new:?}"), &self.done)
+        self.record(format!("{group:?} {new:?}"), &self.done)
     }
 
     fn seal(
@@ -177,7 +177,7 @@ impl StorageNode for Script {
         stream: StreamUid,
         shards: Arc<[ShardId]>,
     ) -> BoxFuture<'_, Result<Vec<Ending>, NodeError>> {
-        let done = self.asked(format!("{group:?} {stream:?} {shards:?}"), &self.done);
+        let done = self.record(format!("{group:?} {stream:?} {shards:?}"), &self.done);
         let ending = |shard: &ShardId| {
             let epoch = ShardEpoch { created_s: u64::MAX, shard: *shard };
             Ending { epoch, closed: Timestamp::from_millis(u64::from(shard.0)) }
@@ -186,28 +186,28 @@ impl StorageNode for Script {
     }
 
     fn drop_stream(&self, group: GroupId, stream: StreamUid) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.asked(format!("{group:?} {stream:?}"), &self.done)
+        self.record(format!("{group:?} {stream:?}"), &self.done)
     }
 
     fn set_retention(&self, group: GroupId, new: NewRetention) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.asked(format!("{group:?} {new:?}"), &self.done)
+        self.record(format!("{group:?} {new:?}"), &self.done)
     }
 
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.asked(format!("{group:?} {to:?}"), &self.done)
+        self.record(format!("{group:?} {to:?}"), &self.done)
     }
 
     fn state_hash(&self, group: GroupId) -> BoxFuture<'_, Result<StateHash, NodeError>> {
-        let done = self.asked(format!("hash of {group:?}"), &self.done);
+        let done = self.record(format!("hash of {group:?}"), &self.done);
         async move { done.await.map(|()| StateHash { applied: 7, hash: u64::MAX }) }.boxed()
     }
 
     fn report(&self) -> BoxFuture<'_, Result<Vec<GroupReport>, NodeError>> {
-        self.asked("report".to_owned(), &self.reports)
+        self.record("report".to_owned(), &self.reports)
     }
 
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {
-        let done = self.asked("time".to_owned(), &self.done);
+        let done = self.record("time".to_owned(), &self.done);
         let times = WallTimes { shown: Timestamp::from_millis(u64::MAX), stamped: Timestamp::EPOCH };
         async move { done.await.map(|()| times) }.boxed()
     }
@@ -221,32 +221,32 @@ impl MetadataNode for Script {
         name: StreamName,
         shards: NonZeroU32,
     ) -> BoxFuture<'_, Result<CreateStreamReply, NodeError>> {
-        self.asked(format!("{request:?} {account:?} {name:?} {shards:?}"), &self.created)
+        self.record(format!("{request:?} {account:?} {name:?} {shards:?}"), &self.created)
     }
 
     fn delete_stream(&self, account: AccountId, name: StreamName) -> BoxFuture<'_, Result<bool, NodeError>> {
-        let done = self.asked(format!("{account:?} {name:?}"), &self.done);
+        let done = self.record(format!("{account:?} {name:?}"), &self.done);
         async move { done.await.map(|()| true) }.boxed()
     }
 
     fn propose(&self, command: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        let done = self.asked(format!("{command:?}"), &self.done);
+        let done = self.record(format!("{command:?}"), &self.done);
         async move { done.await.map(|()| Bytes::from_static(b"applied")) }.boxed()
     }
 
     fn version(&self) -> BoxFuture<'_, Result<MapVersion, NodeError>> {
-        let done = self.asked("version".to_owned(), &self.done);
+        let done = self.record("version".to_owned(), &self.done);
         async move { done.await.map(|()| MapVersion(42)) }.boxed()
     }
 }
 
 impl JoinNode for Script {
     fn join(&self, request: JoinRequest) -> BoxFuture<'_, Result<JoinReply, NodeError>> {
-        self.asked(format!("{request:?}"), &self.joined)
+        self.record(format!("{request:?}"), &self.joined)
     }
 }
 
-/// A storage role that answers nothing and tells when it is told to stop.
+/// A storage role that never responds, and signals when a call is cancelled.
 pub struct Silent(pub mpsc::Sender<()>);
 
 impl StorageNode for Silent {
@@ -293,9 +293,9 @@ impl StorageNode for Silent {
 
 impl Silent {
     fn wait<T: Send + 'static>(&self) -> BoxFuture<'_, Result<T, NodeError>> {
-        let told = Tells(self.0.clone());
+        let signal = DropSignal(self.0.clone());
         async move {
-            let _held = told;
+            let _held = signal;
             pending().await
         }
         .boxed()

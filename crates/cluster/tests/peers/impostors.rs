@@ -1,7 +1,7 @@
-//! Somebody who is no node listens at the address of one: he is told nothing, and nothing that he says counts (D14).
+//! An impostor at a node's address receives no calls, and its responses are not accepted (D14).
 
 use crate::fakes::peer;
-use crate::net::{Book, Node, PATIENCE, identity};
+use crate::net::{Book, Node, TIMEOUT, identity};
 use anabranch_cluster::{PeerOptions, PeerServices, SharedSecret};
 use anabranch_consensus::{MessageKind, Transport, TransportError};
 use anabranch_proto::peer::v1 as proto;
@@ -24,7 +24,7 @@ fn secret() -> PeerOptions {
     PeerOptions { secret: Some(secret), ..PeerOptions::default() }
 }
 
-/// A vote, behind a status that has the details of a refusal and the code of a success.
+/// A vote whose status has the details of a rejection and the code of a success.
 fn forged_vote() -> Response<Full<Bytes>> {
     let rejection = proto::Refusal { field: proto::RefusedField::Secret.into(), text: String::new() };
     let status = Status::with_details(Code::Ok, "", rejection.encode_to_vec().into());
@@ -36,44 +36,44 @@ fn forged_vote() -> Response<Full<Bytes>> {
     status.into_http::<()>().map(|()| Full::new(Bytes::from(framed)))
 }
 
-/// Answers every call with a forged vote, one connection after the other, and keeps the calls' headers.
-async fn pretend(listener: TcpListener, heard: Arc<Mutex<Vec<HeaderMap>>>) {
+/// Responds to every call with a forged vote, one connection at a time, and records the headers.
+async fn pretend(listener: TcpListener, received: Arc<Mutex<Vec<HeaderMap>>>) {
     loop {
         let (stream, _) = listener.accept().await.unwrap();
         let service = service_fn(|request: Request<Incoming>| {
-            heard.lock().push(request.headers().clone());
+            received.lock().push(request.headers().clone());
             async { Ok::<_, Infallible>(forged_vote()) }
         });
         drop(Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await);
     }
 }
 
-/// What node 1 gets for a vote from somebody at the address of node 2, and what he has heard.
-async fn asked(options: PeerOptions) -> (Result<Bytes, TransportError>, Vec<HeaderMap>) {
+/// Requests a vote from an impostor at node 2's address. Returns the result and the headers it received.
+async fn request_vote(options: PeerOptions) -> (Result<Bytes, TransportError>, Vec<HeaderMap>) {
     let book = Arc::new(Book::default());
     let caller = Node::start(1, &book, PeerServices::default(), options).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     book.write(2, listener.local_addr().unwrap().to_string(), identity(2).incarnation);
-    let heard: Arc<Mutex<Vec<HeaderMap>>> = Arc::default();
-    let impostor = tokio::spawn(pretend(listener, Arc::clone(&heard)));
-    let answer = caller.links.request(peer(7), MessageKind::Vote, Bytes::new(), PATIENCE).await;
+    let received: Arc<Mutex<Vec<HeaderMap>>> = Arc::default();
+    let impostor = tokio::spawn(pretend(listener, Arc::clone(&received)));
+    let result = caller.links.request(peer(7), MessageKind::Vote, Bytes::new(), TIMEOUT).await;
     caller.stop().await;
     impostor.abort();
-    let heard = std::mem::take(&mut *heard.lock());
-    (answer, heard)
+    let received = std::mem::take(&mut *received.lock());
+    (result, received)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_answer_that_passes_for_a_refusal_is_checked_like_any_other() {
+async fn a_response_disguised_as_a_rejection_is_still_checked() {
     for options in [PeerOptions::default(), secret()] {
-        let (answer, _) = asked(options).await;
-        assert!(matches!(answer, Err(TransportError::NotConnected { .. })), "{answer:?}");
+        let (result, _) = request_vote(options).await;
+        assert!(matches!(result, Err(TransportError::NotConnected { .. })), "{result:?}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_listens_at_a_nodes_address_without_the_secret_hears_no_call() {
-    let (_, heard) = asked(secret()).await;
-    assert!(!heard.is_empty(), "he is greeted");
-    assert!(heard.iter().all(|headers| !headers.contains_key("anabranch-caller-bin")), "{heard:?}");
+async fn a_listener_without_the_secret_receives_no_call() {
+    let (_, received) = request_vote(secret()).await;
+    assert!(!received.is_empty(), "it receives a greeting");
+    assert!(received.iter().all(|headers| !headers.contains_key("anabranch-caller-bin")), "{received:?}");
 }

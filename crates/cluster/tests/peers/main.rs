@@ -1,6 +1,6 @@
 //! Nodes that talk to each other over sockets of this machine.
 
-#![allow(clippy::unwrap_used, reason = "tests say what they expect bluntly")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 #![allow(clippy::disallowed_methods, reason = "tests start tasks where they need them")]
 
 #[path = "../../../consensus/tests/replication/memory.rs"]

@@ -1,7 +1,7 @@
-//! Nodes that listen elsewhere than the catalogs on their disks say.
+//! Nodes whose addresses differ from those in their stored catalogs.
 
 use crate::fakes::{Echo, echoed, peer, serving};
-use crate::net::{Node, PATIENCE, identity};
+use crate::net::{Node, TIMEOUT, identity};
 use anabranch_catalog::{Bootstrap, Catalog, Command, FEATURE_LEVEL, NodeAddresses, RegisterNode, TokenSecret};
 use anabranch_cluster::{
     ClusterView, JoinRequest, KnownPeers, NodeIdentity, PeerOptions, SharedSecret, ViewWatch, join,
@@ -17,7 +17,7 @@ fn addresses(peer: &str) -> NodeAddresses {
     NodeAddresses::new(peer, "").unwrap()
 }
 
-/// Nodes 1 and 2, at ports where nobody listens.
+/// A catalog with nodes 1 and 2 at unused ports.
 fn old_catalog() -> ClusterView {
     let (feature_level, now) = (FEATURE_LEVEL, Timestamp::EPOCH);
     let NodeIdentity { cluster, node, incarnation } = identity(1);
@@ -33,7 +33,7 @@ fn old_catalog() -> ClusterView {
     ClusterView { map: catalog.shard_map(), keys: None, feature_level }
 }
 
-/// A node that has moved and knows the other one by its old catalog; and where it listens now.
+/// Starts a node at a new address with the old catalog. Returns it and its address.
 async fn moved(number: u64, secret: &SharedSecret) -> (Node, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let listens_at = listener.local_addr().unwrap().to_string();
@@ -44,12 +44,12 @@ async fn moved(number: u64, secret: &SharedSecret) -> (Node, String) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_that_have_all_moved_meet_once_one_is_told_where_another_is() {
+async fn nodes_that_have_all_moved_reconnect_after_one_announcement() {
     let secret = SharedSecret::new(b"the secret of the cluster").unwrap();
     let (first, first_at) = moved(1, &secret).await;
     let (second, second_at) = moved(2, &secret).await;
     let to_first = Peer { node: NodeId(1), ..peer(7) };
-    let vote = |from: &Node, to: Peer| from.links.request(to, MessageKind::Vote, Bytes::from_static(b"vote"), PATIENCE);
+    let vote = |from: &Node, to: Peer| from.links.request(to, MessageKind::Vote, Bytes::from_static(b"vote"), TIMEOUT);
     for lost in [vote(&first, peer(7)).await, vote(&second, to_first).await] {
         assert!(matches!(lost, Err(TransportError::NotConnected { .. })), "{lost:?}");
     }
@@ -57,10 +57,10 @@ async fn nodes_that_have_all_moved_meet_once_one_is_told_where_another_is() {
     let (caller, addresses) = (identity(2), addresses(&second_at));
     let request = JoinRequest { caller, addresses, feature_level: FEATURE_LEVEL };
     let options = PeerOptions { secret: Some(secret), ..PeerOptions::default() };
-    // Nothing of it is served without a catalog that has a leader.
-    join(&first_at, &request, options, &Env::system(), PATIENCE).await.unwrap_err();
-    assert_eq!(vote(&first, peer(7)).await, Ok(echoed(b"vote")), "it has heard where the second is");
-    assert_eq!(vote(&second, to_first).await, Ok(echoed(b"vote")), "and has called it");
+    // The join itself fails without a catalog leader, but it announces the address.
+    join(&first_at, &request, options, &Env::system(), TIMEOUT).await.unwrap_err();
+    assert_eq!(vote(&first, peer(7)).await, Ok(echoed(b"vote")), "the first knows the new address");
+    assert_eq!(vote(&second, to_first).await, Ok(echoed(b"vote")), "its call announced its own address");
     first.stop().await;
     second.stop().await;
 }

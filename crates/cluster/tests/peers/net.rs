@@ -1,4 +1,4 @@
-//! Nodes with a listener each, and the book of their addresses.
+//! Test nodes, each with a listener, and their address book.
 
 use anabranch_cluster::{NodeIdentity, PeerAddress, PeerLinks, PeerOptions, PeerServer, PeerServices, Peers};
 use anabranch_runtime::{Env, OnFailure};
@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, future).await.unwrap_or_else(|_| panic!("waited in vain: {what}"))
+    tokio::time::timeout(TIMEOUT, future).await.unwrap_or_else(|_| panic!("timed out waiting for {what}"))
 }
 
-/// The catalog, as far as the network needs it.
+/// A stand-in for the catalog's node addresses.
 #[derive(Default)]
 pub struct Book(Mutex<HashMap<NodeId, PeerAddress>>);
 
@@ -54,7 +54,7 @@ impl Node {
         Node::at(listener, number, book.clone(), served, options)
     }
 
-    /// One that listens there, and knows the others by `peers`.
+    /// Starts a node on `listener` that looks up the others in `peers`.
     pub fn at(
         listener: TcpListener,
         number: u64,
@@ -70,7 +70,7 @@ impl Node {
     }
 
     pub async fn stop(self) {
-        self.env.tasks.shutdown(PATIENCE).await.unwrap();
+        self.env.tasks.shutdown(TIMEOUT).await.unwrap();
     }
 }
 
@@ -79,7 +79,7 @@ pub async fn pair(served: PeerServices) -> (Node, Node, Arc<Book>) {
     pair_with(served, [PeerOptions::default(), PeerOptions::default()]).await
 }
 
-/// A caller and a callee that talk so.
+/// A caller and a callee with these options.
 pub async fn pair_with(served: PeerServices, [caller, callee]: [PeerOptions; 2]) -> (Node, Node, Arc<Book>) {
     let book = Arc::new(Book::default());
     let caller = Node::start(1, &book, PeerServices::default(), caller).await;

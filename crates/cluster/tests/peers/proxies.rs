@@ -1,7 +1,7 @@
-//! Something between two nodes that ends HTTP/2 itself, as a sidecar does.
+//! A proxy between two nodes that terminates HTTP/2, as a sidecar does.
 
 use crate::fakes::{Echo, echoed, peer, serving};
-use crate::net::{PATIENCE, identity, pair_with};
+use crate::net::{TIMEOUT, identity, pair_with};
 use anabranch_cluster::{PeerOptions, Peers, SharedSecret};
 use anabranch_consensus::{MessageKind, Transport, TransportError};
 use anabranch_types::NodeId;
@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::net::{TcpListener, TcpStream};
 
-/// A connection of the proxy's own.
+/// Opens an upstream connection of the proxy.
 async fn connect(address: &str) -> SendRequest<Incoming> {
     let stream = TcpStream::connect(address).await.unwrap();
     let (sender, connection) = handshake(TokioExecutor::new(), TokioIo::new(stream)).await.unwrap();
@@ -24,7 +24,7 @@ async fn connect(address: &str) -> SendRequest<Incoming> {
     sender
 }
 
-/// Passes on the calls of all connections, each over the one that `onward` holds then.
+/// Forwards every call over the connection currently in `onward`.
 async fn pass_on(listener: TcpListener, onward: Arc<Mutex<SendRequest<Incoming>>>) {
     loop {
         let (stream, _) = listener.accept().await.unwrap();
@@ -38,7 +38,7 @@ async fn pass_on(listener: TcpListener, onward: Arc<Mutex<SendRequest<Incoming>>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_restarts_behind_a_proxy_of_http2_is_greeted_anew() {
+async fn a_node_that_restarts_behind_an_http2_proxy_is_greeted_again() {
     let secret = SharedSecret::new(b"the secret of the cluster").unwrap();
     let options = PeerOptions { secret: Some(secret), ..PeerOptions::default() };
     let (caller, callee, book) = pair_with(serving([Arc::new(Echo(7)) as _]), [options.clone(), options]).await;
@@ -47,14 +47,14 @@ async fn a_node_that_restarts_behind_a_proxy_of_http2_is_greeted_anew() {
     book.write(2, proxy.local_addr().unwrap().to_string(), identity(2).incarnation);
     let onward = Arc::new(Mutex::new(connect(&address).await));
     let passing = tokio::spawn(pass_on(proxy, Arc::clone(&onward)));
-    let ask = || caller.links.request(peer(7), MessageKind::Vote, Bytes::from_static(b"vote"), PATIENCE);
+    let ask = || caller.links.request(peer(7), MessageKind::Vote, Bytes::from_static(b"vote"), TIMEOUT);
     assert_eq!(ask().await.unwrap(), echoed(b"vote"));
 
-    // All that the caller notices of a restart: the node has drawn another nonce, for the proxy's next connection.
+    // To the caller, a restart is only a new nonce on the proxy's next upstream connection.
     let next = connect(&address).await;
     *onward.lock() = next;
-    let refused = ask().await.unwrap_err();
-    assert!(matches!(refused, TransportError::Rejected { .. }), "{refused}");
+    let rejected = ask().await.unwrap_err();
+    assert!(matches!(rejected, TransportError::Rejected { .. }), "{rejected}");
     assert_eq!(ask().await.unwrap(), echoed(b"vote"));
 
     passing.abort();

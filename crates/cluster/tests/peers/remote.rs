@@ -1,4 +1,4 @@
-//! Roles on other nodes answer as if they were on this one, or say what is not known.
+//! Remote roles respond like local ones, and report whether a failed call may have been executed.
 
 use crate::fakes::{Script, Silent, storing};
 use crate::net::{identity, pair, pair_with, soon};
@@ -25,9 +25,9 @@ use tokio::sync::mpsc;
 
 const GROUP: GroupId = GroupId(7);
 const SHARD: ShardKey = ShardKey { stream: StreamUid(1 << 40), shard: ShardId(12) };
-const HEIR: ReplicaId = ReplicaId(9);
+const SUCCESSOR: ReplicaId = ReplicaId(9);
 
-/// Our words have no equality; their debug text shows every field.
+/// Compares by debug output, because these types do not implement `PartialEq`.
 #[track_caller]
 fn same(one: impl Debug, other: impl Debug) {
     assert_eq!(format!("{one:?}"), format!("{other:?}"));
@@ -120,16 +120,16 @@ async fn calls_and_replies_cost_memory_on_both_sides_until_they_are_used() {
     reply.records.remove(0);
     assert!(callers.free_bytes() < MEMORY_BYTES - 300_000, "one record holds the reply");
     let busy = callers.charge(callers.free_bytes() - 100_000).unwrap();
-    let refused = remote.read(read()).await;
-    assert!(matches!(refused, Err(NodeError::Unavailable { .. })), "{refused:?}");
+    let rejected = remote.read(read()).await;
+    assert!(matches!(rejected, Err(NodeError::Unavailable { .. })), "{rejected:?}");
     drop((reply, busy));
     assert!(remote.read(read()).await.is_ok());
     assert_eq!(callers.free_bytes(), MEMORY_BYTES);
 
-    let (busy, asked) = (callees.charge(MEMORY_BYTES).unwrap(), script.asked.lock().len());
-    let refused = remote.put(put(), Attempt::First).await;
-    assert!(matches!(refused, Err(NodeError::Unavailable { .. })), "certainly not done: {refused:?}");
-    assert_eq!(script.asked.lock().len(), asked);
+    let (busy, calls) = (callees.charge(MEMORY_BYTES).unwrap(), script.calls.lock().len());
+    let rejected = remote.put(put(), Attempt::First).await;
+    assert!(matches!(rejected, Err(NodeError::Unavailable { .. })), "not executed: {rejected:?}");
+    assert_eq!(script.calls.lock().len(), calls);
     drop(busy);
     assert!(remote.put(put(), Attempt::First).await.is_ok());
     assert_eq!(callees.free_bytes(), MEMORY_BYTES);
@@ -138,7 +138,7 @@ async fn calls_and_replies_cost_memory_on_both_sides_until_they_are_used() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_remote_storage_role_answers_what_the_local_one_answers() {
+async fn a_remote_storage_role_returns_what_the_local_one_returns() {
     let script = Arc::new(Script::default());
     let (caller, callee, _) = pair(storing(script.clone())).await;
     let remote = caller.links.storage(NodeId(2));
@@ -183,7 +183,7 @@ async fn a_remote_storage_role_answers_what_the_local_one_answers() {
         shards: Vec::new(),
         retention_change: MapVersion(7),
     });
-    let told = NewRetention { stream: SHARD.stream, retention: new.retention, change: MapVersion(9) };
+    let change = NewRetention { stream: SHARD.stream, retention: new.retention, change: MapVersion(9) };
     for reply in errors().into_iter().map(Err).chain([Ok(())]) {
         *script.done.lock() = reply;
         for start in [ReadStart::Latest, ReadStart::AtTimestamp(arrival)] {
@@ -197,8 +197,8 @@ async fn a_remote_storage_role_answers_what_the_local_one_answers() {
         };
         same(seal(Arc::new(remote.clone())).await, seal(script.clone()).await);
         same(remote.drop_stream(GROUP, SHARD.stream).await, script.drop_stream(GROUP, SHARD.stream).await);
-        same(remote.set_retention(GROUP, told).await, script.set_retention(GROUP, told).await);
-        same(remote.transfer_leader(GROUP, HEIR).await, script.transfer_leader(GROUP, HEIR).await);
+        same(remote.set_retention(GROUP, change).await, script.set_retention(GROUP, change).await);
+        same(remote.transfer_leader(GROUP, SUCCESSOR).await, script.transfer_leader(GROUP, SUCCESSOR).await);
         same(remote.state_hash(GROUP).await, script.state_hash(GROUP).await);
         same(remote.wall_times().await, script.wall_times().await);
     }
@@ -206,14 +206,14 @@ async fn a_remote_storage_role_answers_what_the_local_one_answers() {
         *script.reports.lock() = reply;
         same(remote.report().await, script.report().await);
     }
-    let asked = script.asked.lock().clone();
-    assert!(asked.chunks(2).all(|pair| pair[0] == pair[1]), "both were asked the same");
+    let calls = script.calls.lock().clone();
+    assert!(calls.chunks(2).all(|pair| pair[0] == pair[1]), "both received the same arguments");
     caller.stop().await;
     callee.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_remote_metadata_role_answers_what_the_local_one_answers() {
+async fn a_remote_metadata_role_returns_what_the_local_one_returns() {
     let script = Arc::new(Script::default());
     let (caller, callee, _) =
         pair(PeerServices { metadata: Role::of(script.clone() as _), ..PeerServices::default() }).await;
@@ -238,17 +238,17 @@ async fn a_remote_metadata_role_answers_what_the_local_one_answers() {
         same(remote.propose(command.clone()).await, script.propose(command).await);
         same(remote.version().await, script.version().await);
     }
-    let asked = script.asked.lock().clone();
-    assert!(asked.chunks(2).all(|pair| pair[0] == pair[1]), "both were asked the same");
+    let calls = script.calls.lock().clone();
+    assert!(calls.chunks(2).all(|pair| pair[0] == pair[1]), "both received the same arguments");
     caller.stop().await;
     callee.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn as_many_held_reads_as_a_connection_has_streams_hold_up_no_put() {
+async fn long_polls_that_fill_a_connection_do_not_block_puts() {
     const STREAMS: u32 = 8;
-    let (tells, mut told) = mpsc::channel(STREAMS as usize);
-    let script = Script { holds_reads: Some(tells), ..Script::default() };
+    let (arrived, mut arrivals) = mpsc::channel(STREAMS as usize);
+    let script = Script { holds_reads: Some(arrived), ..Script::default() };
     let callee = PeerOptions { streams_max: STREAMS, ..PeerOptions::default() };
     let (caller, callee, _) = pair_with(storing(Arc::new(script)), [PeerOptions::default(), callee]).await;
     let remote = caller.links.storage(NodeId(2));
@@ -258,7 +258,7 @@ async fn as_many_held_reads_as_a_connection_has_streams_hold_up_no_put() {
     });
     let held: Vec<_> = held.collect();
     for _ in &held {
-        soon("a read to be held", told.recv()).await.unwrap();
+        soon("a read to be held", arrivals.recv()).await.unwrap();
     }
     remote.put(put(), Attempt::First).await.unwrap();
     held.iter().for_each(tokio::task::JoinHandle::abort);
@@ -267,48 +267,48 @@ async fn as_many_held_reads_as_a_connection_has_streams_hold_up_no_put() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn reads_that_are_not_answered_take_no_memory_from_puts() {
+async fn pending_reads_take_no_memory_from_puts() {
     const READS: usize = 20;
     const MEMORY_BYTES: usize = 64 << 20;
-    let (tells, mut told) = mpsc::channel(READS);
-    let script = Script { holds_reads: Some(tells), ..Script::default() };
+    let (arrived, mut arrivals) = mpsc::channel(READS);
+    let script = Script { holds_reads: Some(arrived), ..Script::default() };
     let memory = MemoryBudget::new(MEMORY_BYTES);
     let caller = PeerOptions { memory: memory.clone(), ..PeerOptions::default() };
     let (caller, callee, _) = pair_with(storing(Arc::new(script)), [caller, PeerOptions::default()]).await;
-    let asked = (0..READS).map(|_| {
+    let calls = (0..READS).map(|_| {
         let remote = caller.links.storage(NodeId(2));
         tokio::spawn(async move { remote.read(ReadRequest { wait_max: Duration::ZERO, ..read() }).await })
     });
-    let asked: Vec<_> = asked.collect();
-    for _ in &asked {
-        soon("a read to be asked for", told.recv()).await.unwrap();
+    let calls: Vec<_> = calls.collect();
+    for _ in &calls {
+        soon("a read to arrive", arrivals.recv()).await.unwrap();
     }
     assert_eq!(memory.free_bytes(), MEMORY_BYTES);
-    asked.iter().for_each(tokio::task::JoinHandle::abort);
+    calls.iter().for_each(tokio::task::JoinHandle::abort);
     caller.stop().await;
     callee.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_not_sent_is_certainly_not_done() {
+async fn an_unsent_call_is_reported_as_not_executed() {
     let (caller, callee, book) = pair(PeerServices::default()).await;
     let not_led = |error: NodeError| matches!(error, NodeError::NotLeader { group: GROUP, leader: None });
     let no_role = caller.links.storage(NodeId(2)).put(put(), Attempt::First).await.unwrap_err();
     assert!(not_led(no_role), "node 2 has no storage role");
     let unknown = caller.links.storage(NodeId(9)).put(put(), Attempt::First).await.unwrap_err();
-    assert!(not_led(unknown), "nobody knows node 9");
+    assert!(not_led(unknown), "node 9 is unknown");
 
     let closed = TcpListener::bind("127.0.0.1:0").await.unwrap();
     book.write(3, closed.local_addr().unwrap().to_string(), identity(3).incarnation);
     drop(closed);
     for _ in 0..3 {
-        let refused = caller.links.storage(NodeId(3)).put(put(), Attempt::First).await.unwrap_err();
-        assert!(not_led(refused), "nobody listens");
+        let rejected = caller.links.storage(NodeId(3)).put(put(), Attempt::First).await.unwrap_err();
+        assert!(not_led(rejected), "the port is closed");
     }
     for bad in ["", "no port", "127.0.0.1:port", "127.0.0.1:1:1"] {
         book.write(3, bad.to_owned(), identity(3).incarnation);
-        let refused = caller.links.storage(NodeId(3)).put(put(), Attempt::First).await.unwrap_err();
-        assert!(not_led(refused), "{bad}");
+        let rejected = caller.links.storage(NodeId(3)).put(put(), Attempt::First).await.unwrap_err();
+        assert!(not_led(rejected), "{bad}");
     }
     let huge = PutRecordIn {
         hash_key: HashKey(0),
@@ -317,14 +317,14 @@ async fn what_was_not_sent_is_certainly_not_done() {
     };
     let items = vec![PutItem { shard: SHARD, records: vec![huge] }];
     let huge = Arc::new(PutRequest { items, ..PutRequest::clone(&put()) });
-    let refused = caller.links.storage(NodeId(2)).put(huge, Attempt::First).await.unwrap_err();
-    assert!(matches!(refused, NodeError::Unavailable { .. }), "{refused}");
+    let rejected = caller.links.storage(NodeId(2)).put(huge, Attempt::First).await.unwrap_err();
+    assert!(matches!(rejected, NodeError::Unavailable { .. }), "{rejected}");
     caller.stop().await;
     callee.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_sent_and_not_answered_is_unknown() {
+async fn a_sent_call_without_a_response_has_an_unknown_outcome() {
     let (caller, callee, book) = pair(PeerServices::default()).await;
     let breaks = TcpListener::bind("127.0.0.1:0").await.unwrap();
     book.write(3, breaks.local_addr().unwrap().to_string(), identity(3).incarnation);
@@ -339,8 +339,8 @@ async fn what_was_sent_and_not_answered_is_unknown() {
     };
     let storage = caller.links.storage(NodeId(3));
     let put = storage.put(put(), Attempt::First);
-    let (answer, ()) = soon("an error", async { tokio::join!(put, reads_and_hangs_up) }).await;
-    let error = answer.unwrap_err();
+    let (result, ()) = soon("an error", async { tokio::join!(put, reads_and_hangs_up) }).await;
+    let error = result.unwrap_err();
     assert!(matches!(error, NodeError::Unknown { .. }), "{error}");
     caller.stop().await;
     callee.stop().await;
@@ -348,21 +348,21 @@ async fn what_was_sent_and_not_answered_is_unknown() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deadline_reaches_the_node_that_is_called() {
-    let (removed, mut has_let_go) = mpsc::channel(8);
-    let (caller, callee, _) = pair(storing(Arc::new(Silent(removed)))).await;
+    let (cancelled, mut cancellations) = mpsc::channel(8);
+    let (caller, callee, _) = pair(storing(Arc::new(Silent(cancelled)))).await;
     let remote: Arc<dyn StorageNode> = Arc::new(caller.links.storage(NodeId(2)));
     let router = Router::new(BTreeMap::from([(NodeId(2), remote)]), caller.env.clone());
     let deadline = caller.env.clock.monotonic() + Duration::from_millis(300);
     let call = router.call_with_attempt(GROUP, deadline, |node, attempt| async move { node.put(put(), attempt).await });
     let error = soon("the deadline", call).await.unwrap_err();
     assert!(matches!(error, NodeError::Unknown { .. }), "{error}");
-    soon("the other node to stop as well", has_let_go.recv()).await.unwrap();
+    soon("the other node to stop as well", cancellations.recv()).await.unwrap();
 
-    tracing::info!("a caller that loses interest says so as well");
+    tracing::info!("cancelling a call also reaches the other node");
     let remote = caller.links.storage(NodeId(2));
     let lost_interest = tokio::time::timeout(Duration::from_millis(300), remote.read(read())).await;
-    assert!(lost_interest.is_err(), "it answers nothing");
-    soon("the other node to stop", has_let_go.recv()).await.unwrap();
+    assert!(lost_interest.is_err(), "the role never responds");
+    soon("the other node to stop", cancellations.recv()).await.unwrap();
     caller.stop().await;
     callee.stop().await;
 }

@@ -1,7 +1,7 @@
 //! Three groups of three replicas, each node with its own listener and links.
 
 use crate::memory::{Disk, Memory, log_options, open_log};
-use crate::net::{Book, Node, PATIENCE, soon};
+use crate::net::{Book, Node, TIMEOUT, soon};
 use anabranch_cluster::{PeerOptions, PeerServices, SharedSecret};
 use anabranch_consensus::{Group, GroupOptions, InFlight, ProposeError, Role, SnapshotOptions, Snapshots};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
@@ -83,7 +83,7 @@ impl Cluster {
         self.hosts[at] = Some(Host { node, log, groups });
     }
 
-    /// Ends a node; what its machines had not flushed is gone.
+    /// Kills a node, losing its unflushed state.
     async fn kill(&mut self, at: usize) {
         let Host { node, log, groups } = self.hosts[at].take().unwrap();
         for group in &groups {
@@ -102,7 +102,7 @@ impl Cluster {
         (0..3).filter(|node| self.hosts[*node].is_some()).collect()
     }
 
-    /// Proposes at whoever leads until the command is acknowledged.
+    /// Proposes on each node in turn until the command is acknowledged.
     async fn propose(&self, group: usize, command: &str) -> u64 {
         let command = Bytes::from(command.to_owned());
         let acknowledged = async {
@@ -117,7 +117,7 @@ impl Cluster {
                 tokio::task::yield_now().await;
             }
         };
-        soon("an answer to a proposal", acknowledged).await
+        soon("a proposal to commit", acknowledged).await
     }
 
     async fn leader(&self, group: usize) -> usize {
@@ -174,7 +174,7 @@ async fn groups_replicate_over_sockets_and_fail_over() {
     cluster.propose(1, "before the handover").await;
     let leader = if cluster.group(leader, 1).status().role == Role::Leader { leader } else { cluster.leader(1).await };
     if leader != next {
-        cluster.group(leader, 1).transfer_leader(replica(next, 1), PATIENCE).await.unwrap();
+        cluster.group(leader, 1).transfer_leader(replica(next, 1), TIMEOUT).await.unwrap();
         assert!(cluster.propose(1, "after the handover").await > 0);
     }
     for node in 0..3 {

@@ -1,7 +1,7 @@
-//! What is slow or large harms itself only.
+//! Slow or oversized traffic does not affect other traffic.
 
 use crate::fakes::{Echo, Stuck, echoed, peer, serving};
-use crate::net::{Book, Node, PATIENCE, identity, pair, pair_with, soon};
+use crate::net::{Book, Node, TIMEOUT, identity, pair, pair_with, soon};
 use anabranch_cluster::{PeerOptions, PeerServices, Peers};
 use anabranch_consensus::{AppendMessage, MessageKind, Peer, Transport, TransportError};
 use anabranch_types::NodeId;
@@ -25,10 +25,10 @@ async fn an_entry_of_24_mib_passes_whole() {
     let (caller, callee, _) = pair(serving([Arc::new(Echo(7)) as _])).await;
     let sizes = [24 << 20, 5, 1 << 20, 24 << 20];
     let messages = futures::stream::iter(sizes.map(message)).boxed();
-    let answers = caller.links.append(peer(7), messages, PATIENCE).await.unwrap();
-    let answers: Vec<_> = soon("the answers", answers.collect()).await;
+    let replies = caller.links.append(peer(7), messages, TIMEOUT).await.unwrap();
+    let replies: Vec<_> = soon("the replies", replies.collect()).await;
     let expected = sizes.map(|size| Ok(echoed(&message(size).into_bytes())));
-    assert_eq!(answers, expected, "each is answered, in order, and the stream ends with them");
+    assert_eq!(replies, expected, "each gets a reply, in order, and the stream ends with them");
     caller.stop().await;
     callee.stop().await;
 }
@@ -41,12 +41,12 @@ async fn a_message_above_the_limit_ends_its_stream_only() {
     let callee = Node::start(2, &book, serving([Arc::new(Echo(7)) as _, Arc::new(Echo(8)) as _]), options).await;
     let (more, waits) = mpsc::channel(1);
     let messages = futures::stream::unfold(waits, |mut waits| async { Some((waits.recv().await?, waits)) });
-    let mut other = caller.links.append(peer(8), messages.boxed(), PATIENCE).await.unwrap();
+    let mut other = caller.links.append(peer(8), messages.boxed(), TIMEOUT).await.unwrap();
     let messages = futures::stream::iter([message(100), message(2 << 20)]).chain(endless(5)).boxed();
-    match caller.links.append(peer(7), messages, PATIENCE).await {
-        Ok(answers) => {
-            let answers: Vec<_> = soon("the stream to end", answers.collect()).await;
-            assert!(answers.len() <= 2 && answers.last().is_some_and(Result::is_err), "{answers:?}");
+    match caller.links.append(peer(7), messages, TIMEOUT).await {
+        Ok(replies) => {
+            let replies: Vec<_> = soon("the stream to end", replies.collect()).await;
+            assert!(replies.len() <= 2 && replies.last().is_some_and(Result::is_err), "{replies:?}");
         }
         // It can end before the other side has opened it.
         Err(unreached) => assert!(matches!(unreached, TransportError::NotConnected { .. }), "{unreached}"),
@@ -59,30 +59,30 @@ async fn a_message_above_the_limit_ends_its_stream_only() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_answers_nothing_holds_up_no_other() {
+async fn a_silent_node_does_not_block_calls_to_others() {
     let (caller, callee, book) = pair(serving([Arc::new(Echo(7)) as _])).await;
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     book.write(3, silent.local_addr().unwrap().to_string(), identity(3).incarnation);
     let to_silent = Peer { node: NodeId(3), ..peer(7) };
     let asks: Vec<_> = (0..100)
-        .map(|_| caller.links.request(to_silent, MessageKind::Heartbeat, Bytes::from(vec![0; 60 << 10]), PATIENCE))
+        .map(|_| caller.links.request(to_silent, MessageKind::Heartbeat, Bytes::from(vec![0; 60 << 10]), TIMEOUT))
         .map(tokio::spawn)
         .collect();
-    let append = tokio::spawn(caller.links.append(to_silent, endless(1 << 20), PATIENCE));
+    let append = tokio::spawn(caller.links.append(to_silent, endless(1 << 20), TIMEOUT));
     for _ in 0..100 {
-        let answer = caller.links.request(peer(7), MessageKind::Heartbeat, Bytes::from_static(b"beat"), PATIENCE).await;
-        assert_eq!(answer, Ok(echoed(b"beat")));
+        let result = caller.links.request(peer(7), MessageKind::Heartbeat, Bytes::from_static(b"beat"), TIMEOUT).await;
+        assert_eq!(result, Ok(echoed(b"beat")));
     }
     let messages = futures::stream::iter((0..50).map(|_| message(1 << 20))).boxed();
-    let answers = caller.links.append(peer(7), messages, PATIENCE).await.unwrap();
-    assert_eq!(soon("the answers", answers.count()).await, 50);
+    let replies = caller.links.append(peer(7), messages, TIMEOUT).await.unwrap();
+    assert_eq!(soon("the replies", replies.count()).await, 50);
     let within = Duration::from_millis(50);
     let late = caller.links.request(to_silent, MessageKind::Vote, Bytes::new(), within).await;
     assert_eq!(late, Err(TransportError::Timeout { peer: to_silent, within }));
     tracing::info!("pings find out that the connection is dead");
     for ask in asks {
-        let answer = soon("an error", ask).await.unwrap();
-        assert!(matches!(answer, Err(TransportError::NotConnected { .. })), "{answer:?}");
+        let result = soon("an error", ask).await.unwrap();
+        assert!(matches!(result, Err(TransportError::NotConnected { .. })), "{result:?}");
     }
     assert!(soon("an error", append).await.unwrap().is_err());
     caller.stop().await;
@@ -98,7 +98,7 @@ async fn connections_without_a_call_keep_no_node_out() {
     for _ in 0..10 {
         idle.push(TcpStream::connect(&address).await.unwrap());
     }
-    let beat = caller.links.request(peer(7), MessageKind::Heartbeat, Bytes::from_static(b"beat"), PATIENCE).await;
+    let beat = caller.links.request(peer(7), MessageKind::Heartbeat, Bytes::from_static(b"beat"), TIMEOUT).await;
     assert_eq!(beat, Ok(echoed(b"beat")));
     drop(idle);
     caller.stop().await;
@@ -106,21 +106,21 @@ async fn connections_without_a_call_keep_no_node_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_takes_nothing_holds_up_no_other_on_its_connection() {
-    let (removed, mut has_let_go) = mpsc::channel(8);
-    let stuck = Stuck { group: 6, removed };
+async fn a_stuck_replica_does_not_block_others_on_its_connection() {
+    let (dropped, mut drops) = mpsc::channel(8);
+    let stuck = Stuck { group: 6, dropped };
     let (caller, callee, _) = pair(serving([Arc::new(stuck) as _, Arc::new(Echo(7)) as _])).await;
-    let mut first = caller.links.append(peer(6), endless(1 << 20), PATIENCE).await.unwrap();
+    let mut first = caller.links.append(peer(6), endless(1 << 20), TIMEOUT).await.unwrap();
     let messages = futures::stream::iter((0..100).map(|_| message(1 << 20))).boxed();
-    let answers = caller.links.append(peer(7), messages, PATIENCE).await.unwrap();
-    assert_eq!(soon("the answers", answers.count()).await, 100);
-    let beat = caller.links.request(peer(7), MessageKind::Heartbeat, Bytes::from_static(b"beat"), PATIENCE).await;
+    let replies = caller.links.append(peer(7), messages, TIMEOUT).await.unwrap();
+    assert_eq!(soon("the replies", replies.count()).await, 100);
+    let beat = caller.links.request(peer(7), MessageKind::Heartbeat, Bytes::from_static(b"beat"), TIMEOUT).await;
     assert_eq!(beat, Ok(echoed(b"beat")));
     tracing::info!("consensus gives up on it again and again");
     for _ in 0..5 {
         drop(first);
-        first = caller.links.append(peer(6), endless(1 << 20), PATIENCE).await.unwrap();
-        soon("the replica to be rid of the stream before", has_let_go.recv()).await.unwrap();
+        first = caller.links.append(peer(6), endless(1 << 20), TIMEOUT).await.unwrap();
+        soon("the previous stream to be dropped", drops.recv()).await.unwrap();
     }
     drop(first);
     caller.stop().await;
@@ -128,40 +128,40 @@ async fn a_replica_that_takes_nothing_holds_up_no_other_on_its_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answers_that_are_dropped_end_the_messages() {
+async fn dropping_the_replies_ends_the_message_stream() {
     let (caller, callee, _) = pair(serving([Arc::new(Echo(7)) as _])).await;
-    let (tells, mut told) = mpsc::channel(1);
-    let tells = crate::fakes::Tells(tells);
+    let (signal, mut signals) = mpsc::channel(1);
+    let signal = crate::fakes::DropSignal(signal);
     let messages = futures::stream::once(async { message(5) }).chain(futures::stream::pending()).map(move |message| {
-        let _held = &tells;
+        let _held = &signal;
         message
     });
-    let mut answers = caller.links.append(peer(7), messages.boxed(), PATIENCE).await.unwrap();
-    assert!(soon("an answer", answers.next()).await.unwrap().is_ok());
-    drop(answers);
-    soon("the messages to be let go", told.recv()).await.unwrap();
+    let mut replies = caller.links.append(peer(7), messages.boxed(), TIMEOUT).await.unwrap();
+    assert!(soon("a reply", replies.next()).await.unwrap().is_ok());
+    drop(replies);
+    soon("the messages to be dropped", signals.recv()).await.unwrap();
     caller.stop().await;
     callee.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_piece_of_a_snapshot_passes_whole_and_beside_everything_else() {
-    let (removed, _let_go) = mpsc::channel(1);
-    let replicas = [Arc::new(Echo(7)) as _, Arc::new(Stuck { group: 8, removed }) as _];
+async fn a_snapshot_piece_arrives_whole_while_another_fetch_is_stuck() {
+    let (dropped, _drops) = mpsc::channel(1);
+    let replicas = [Arc::new(Echo(7)) as _, Arc::new(Stuck { group: 8, dropped }) as _];
     let (caller, callee, _) = pair(serving(replicas)).await;
-    // One that never comes holds up no other one, and no vote.
-    let stuck = tokio::spawn(caller.links.fetch(peer(8), Bytes::from_static(b"piece"), PATIENCE));
-    let largest = caller.links.fetch(peer(7), Bytes::from_static(&[5, 255]), PATIENCE).await.unwrap();
+    // A stuck fetch blocks neither other fetches nor votes.
+    let stuck = tokio::spawn(caller.links.fetch(peer(8), Bytes::from_static(b"piece"), TIMEOUT));
+    let largest = caller.links.fetch(peer(7), Bytes::from_static(&[5, 255]), TIMEOUT).await.unwrap();
     assert!(largest.len() == 255 << 12 && largest.iter().all(|byte| *byte == 5));
-    let refused = caller.links.fetch(peer(7), Bytes::from_static(&[5]), PATIENCE).await.unwrap_err();
-    assert!(matches!(&refused, TransportError::Rejected { reason, .. } if reason.contains("two bytes")), "{refused}");
+    let rejected = caller.links.fetch(peer(7), Bytes::from_static(&[5]), TIMEOUT).await.unwrap_err();
+    assert!(matches!(&rejected, TransportError::Rejected { reason, .. } if reason.contains("two bytes")), "{rejected}");
     let elsewhere = Peer { replica: anabranch_types::ReplicaId(3), ..peer(7) };
-    let refused = caller.links.fetch(elsewhere, Bytes::from_static(&[5, 1]), PATIENCE).await.unwrap_err();
+    let rejected = caller.links.fetch(elsewhere, Bytes::from_static(&[5, 1]), TIMEOUT).await.unwrap_err();
     assert!(
-        matches!(&refused, TransportError::Rejected { reason, .. } if reason.contains("no replica 3")),
-        "{refused}"
+        matches!(&rejected, TransportError::Rejected { reason, .. } if reason.contains("no replica 3")),
+        "{rejected}"
     );
-    let vote = caller.links.request(peer(7), MessageKind::Vote, Bytes::from_static(b"vote"), PATIENCE).await.unwrap();
+    let vote = caller.links.request(peer(7), MessageKind::Vote, Bytes::from_static(b"vote"), TIMEOUT).await.unwrap();
     assert_eq!(vote, echoed(b"vote"));
     stuck.abort();
     caller.stop().await;

@@ -2,7 +2,7 @@ use super::*;
 use anabranch_types::Timestamp;
 use futures::future::{BoxFuture, pending, ready};
 
-/// A node by its number: operations see which one they are called on.
+/// A node is only its id, so that an operation sees which one was called.
 type Numbered = NodeId;
 
 const GROUP: GroupId = GroupId(1);
@@ -13,7 +13,7 @@ fn calls(nodes: &[u64]) -> (LeaderCalls<Numbered>, Env) {
     (LeaderCalls::new(nodes, env.clone()), env)
 }
 
-/// Answers call after call what `script` says, and notes whom it asked in which attempt.
+/// Responds by a script, and records the node and attempt of each call.
 struct CallLog(Mutex<Vec<(u64, Attempt)>>);
 
 impl CallLog {
@@ -50,7 +50,7 @@ fn unknown() -> Result<(), NodeError> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_does_not_answer_costs_no_more_than_the_deadline() {
+async fn a_silent_node_costs_no_more_than_the_deadline() {
     let (calls, env) = calls(&[1]);
     let deadline = Duration::from_secs(5);
     let call = calls.call(GROUP, deadline, |_| pending::<Result<(), _>>());
@@ -59,7 +59,7 @@ async fn a_node_that_does_not_answer_costs_no_more_than_the_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_hangs_is_left_for_one_that_leads() {
+async fn a_hung_node_is_abandoned_for_the_leader() {
     let (calls, env) = calls(&[1, 2]);
     let call = calls.call_with_attempt(GROUP, Duration::from_secs(10), |node, attempt| async move {
         match (node.0, attempt) {
@@ -71,7 +71,7 @@ async fn a_node_that_hangs_is_left_for_one_that_leads() {
     assert!(env.clock.monotonic() < ATTEMPT_TIMEOUT + PAUSE_MAX);
 }
 
-/// Nodes of which the one that calls hosts a replica: it knows a leader, from a moment on.
+/// Nodes as seen by a caller whose local replica learns of leaders at given times.
 struct Hosting {
     nodes: BTreeMap<NodeId, Arc<Numbered>>,
     env: Env,
@@ -105,7 +105,7 @@ fn hosting(nodes: &[u64], knows: &[(u64, u64)]) -> (LeaderCalls<Numbered>, Env) 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_node_is_left_once_another_is_known_to_lead() {
+async fn a_silent_node_is_abandoned_once_another_is_known_to_lead() {
     let (calls, env) = hosting(&[1, 2, 3], &[(0, 1), (650, 3)]);
     for expected in [vec![(1, Attempt::First), (3, Attempt::Retry)], vec![(3, Attempt::First)]] {
         let log = Mutex::new(Vec::new());
@@ -120,8 +120,8 @@ async fn a_silent_node_is_left_once_another_is_known_to_lead() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_leader_is_not_left_again_and_again_for_one_that_led_before() {
-    // What this node knows is out of date: node 2 leads, and takes a second.
+async fn a_stale_hint_interrupts_a_slow_leader_only_once() {
+    // The local hint is stale: node 2 leads and takes a second to respond.
     let (calls, env) = hosting(&[1, 2], &[(0, 1)]);
     let log = Mutex::new(Vec::new());
     let call = calls.call_with_attempt(GROUP, Duration::from_secs(10), |node, _| {
@@ -135,12 +135,12 @@ async fn a_slow_leader_is_not_left_again_and_again_for_one_that_led_before() {
             Ok(())
         }
     });
-    call.await.expect("node 2 answers");
+    call.await.expect("node 2 responds");
     assert_eq!(*log.lock(), [1, 2, 1, 2]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_named_leader_is_asked_at_once_and_remembered() {
+async fn the_named_leader_is_tried_at_once_and_cached() {
     let (calls, env) = calls(&[1, 2, 3]);
     for expected in [vec![1, 3], vec![3]] {
         let log = CallLog::new();
@@ -150,17 +150,17 @@ async fn the_named_leader_is_asked_at_once_and_remembered() {
         call.await.expect("node 3 leads");
         assert_eq!(log.nodes(), expected);
     }
-    assert_eq!(env.clock.monotonic(), Duration::ZERO, "nobody had to be waited for");
+    assert_eq!(env.clock.monotonic(), Duration::ZERO, "there was no pause");
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_candidate_is_asked_before_there_is_a_pause() {
+async fn every_candidate_is_tried_before_the_first_pause() {
     let (calls, env) = calls(&[1, 2, 3]);
     let log = CallLog::new();
     let call = calls.call_with_attempt(GROUP, Duration::from_secs(5), |node, attempt| {
         log.respond(&node, attempt, |nth, _| if nth == 5 { Ok(()) } else { not_leader(None) })
     });
-    call.await.expect("the fifth try is served");
+    call.await.expect("the fifth attempt is served");
     assert_eq!(log.nodes(), [1, 2, 3, 1, 2]);
     assert_eq!(env.clock.monotonic(), PAUSE_FIRST);
 }
@@ -177,12 +177,12 @@ async fn two_nodes_that_name_each_other_do_not_spin() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_refuses_is_not_asked_again_without_a_pause_though_the_others_name_it() {
+async fn a_node_that_others_name_as_leader_is_not_retried_without_a_pause() {
     let (calls, env) = calls(&[1, 2, 3]);
     let log = Mutex::new(BTreeSet::new());
     let call = calls.call(GROUP, Duration::from_secs(5), |node| {
         let is_first = log.lock().insert((env.clock.monotonic(), node.0));
-        assert!(is_first, "node {node} is asked twice at once");
+        assert!(is_first, "node {node} was called twice without a pause");
         ready(not_leader((node.0 != 1).then_some(1)))
     });
     assert!(matches!(call.await, Err(NodeError::NotLeader { .. })));
@@ -191,7 +191,7 @@ async fn a_leader_that_refuses_is_not_asked_again_without_a_pause_though_the_oth
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unknown_outcome_is_asked_again_and_no_later_refusal_makes_it_known() {
+async fn an_unknown_outcome_is_retried_and_stays_unknown_after_later_errors() {
     let (calls, _env) = calls(&[1]);
     let log = CallLog::new();
     let call = calls.call_with_attempt(GROUP, Duration::from_secs(5), |node, attempt| {
@@ -206,7 +206,7 @@ async fn an_unknown_outcome_is_asked_again_and_no_later_refusal_makes_it_known()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_of_the_first_try_is_final() {
+async fn unavailable_on_the_first_attempt_is_final() {
     let (calls, _env) = calls(&[1, 2]);
     let log = CallLog::new();
     let call = calls.call_with_attempt(GROUP, Duration::from_secs(5), |node, attempt| {

@@ -1,4 +1,4 @@
-//! Writes append streams without joining a message's parts first.
+//! Encodes append messages without first concatenating their parts.
 //!
 //! On the wire it is `AppendRequest` of `peer.proto`: field 2, length-delimited.
 
@@ -16,14 +16,14 @@ const ENTRIES_KEY: u8 = 2 << 3 | 2;
 /// Key and length of the entries.
 const HEAD_BYTES_MAX: usize = 1 + 10;
 
-/// A message of an append stream on its way out.
+/// An outgoing message of an append stream.
 pub(super) enum AppendPart {
     Open(AppendOpen),
     Entries(AppendMessage),
 }
 
 pub(super) struct AppendCodec {
-    /// The other side takes no larger message.
+    /// The largest message that the receiver accepts.
     pub bytes_max: usize,
 }
 
@@ -56,8 +56,15 @@ impl Encoder for AppendEncoder {
         if let AppendPart::Entries(message) = &part {
             let bytes = message.bytes() + HEAD_BYTES_MAX;
             if bytes > self.bytes_max {
-                tracing::error!(bytes, bytes_max = self.bytes_max, "entries are too large for the other nodes");
-                return Err(Status::out_of_range(format!("a message of {bytes} bytes, at most {}", self.bytes_max)));
+                tracing::error!(
+                    bytes,
+                    bytes_max = self.bytes_max,
+                    "append message exceeds the peer message size limit"
+                );
+                return Err(Status::out_of_range(format!(
+                    "message of {bytes} bytes exceeds the limit of {}",
+                    self.bytes_max
+                )));
             }
             out.reserve(bytes);
         }

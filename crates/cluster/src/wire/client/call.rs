@@ -1,4 +1,4 @@
-//! One call within its time: first a connection, then an answer.
+//! Makes one call within a timeout that covers both connecting and the response.
 
 use super::connection::Connection;
 use super::failure::CallFailure;
@@ -10,8 +10,8 @@ use tokio::time::timeout;
 use tonic::{Code, Request, Response, Status};
 
 impl Lane {
-    /// Makes a call. `call` gets a connection and `message` with the deadline that the other side
-    /// is told. When the time is over before anything was sent, that is no `Late`.
+    /// Runs `call` with a connection and `message`, which carries the remaining time. A timeout before anything was
+    /// sent is `NotSent`, not `Late`.
     pub async fn call<Message, Reply, Fut>(
         self: &Arc<Self>,
         within: Duration,

@@ -25,28 +25,28 @@ use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
 
-/// Bytes of a frame: larger ones cost less work for bulk data.
+/// Maximum frame size. Large frames are cheaper for bulk data.
 const FRAME_BYTES: u32 = 256 << 10;
-/// Bytes of one stream that wait to be written.
+/// Send buffer size per stream.
 const SEND_BUFFER_BYTES: usize = 1 << 20;
 
-/// Sends calls of this node to one other. Clones use the same connection, which ends with the last.
+/// A connection to one node. Clones share it, and it closes with the last.
 #[derive(Clone)]
 pub(super) struct Connection {
     sender: SendRequest<Body>,
-    /// What the catalog says of the node's directory.
+    /// The node's incarnation according to the catalog.
     incarnation: Incarnation,
     greeted: Arc<Session>,
 }
 
-/// What stays as it was when the connection was made.
+/// The state established when the connection was opened.
 struct Session {
     common: Arc<Common>,
     node: NodeId,
     address: String,
     origin: Uri,
     caller: (HeaderName, HeaderValue),
-    /// Whether the greeting counts no more: something in between, which ends HTTP/2 itself, leads elsewhere by now.
+    /// Set when the greeting is no longer valid, because an HTTP/2 proxy has switched to another upstream connection.
     is_outdated: AtomicBool,
 }
 
@@ -59,18 +59,18 @@ pub(super) enum ConnectionError {
     /// It may have been received.
     #[error("the connection broke: {0}")]
     Sent(hyper::Error),
-    /// Something answered that is not the node that was called.
-    #[error("the answer does not count: {0}")]
+    /// The response is not from the node that was called.
+    #[error("response from the wrong node: {0}")]
     WrongResponder(Rejection),
 }
 
-/// The body of a reply, charged where the call has a [`MessageCharge`] as an extension.
+/// The body of a reply. It is charged if the request has a [`MessageCharge`] extension.
 pub(super) type ReplyBody = Checked<Either<Incoming, Charged<Incoming>>>;
 
 /// Ends when the connection does.
 pub(super) type Driver = BoxFuture<'static, Result<(), hyper::Error>>;
 
-/// Connects to `address`, where whoever listens has to prove that it is the lane's node.
+/// Connects to `address` and authenticates the listener as the lane's node.
 pub(super) async fn open(lane: &Lane, address: &str) -> Result<(Connection, Driver), NoLink> {
     let common = &lane.common;
     let failed = |error: &dyn std::fmt::Display| NoLink(format!("{address}: {error}"));
@@ -109,7 +109,7 @@ pub(super) async fn open(lane: &Lane, address: &str) -> Result<(Connection, Driv
     Ok((Connection { sender, incarnation: Incarnation(0), greeted: Arc::new(greeted) }, driver))
 }
 
-/// What `node` has drawn for the connection, once it has proved itself; nothing is proved without a secret.
+/// Authenticates `node` and returns its nonce for this connection. Does nothing without a secret.
 async fn greet(
     common: &Common,
     node: NodeId,
@@ -135,7 +135,7 @@ async fn greet(
     greeted.map_err(ConnectionError::WrongResponder)
 }
 
-/// The refusal that an answer with `headers` is, if it is one.
+/// The rejection in the response `headers`, if any.
 fn rejection_in(headers: &mut HeaderMap) -> Option<Rejection> {
     drop_broken_details(headers);
     Rejection::of_status(&Status::from_header_map(headers)?)
@@ -164,12 +164,12 @@ impl Connection {
         self.greeted.address == address && !self.sender.is_closed() && !self.greeted.is_outdated.load(Ordering::Relaxed)
     }
 
-    /// The same; answers count only from a node with this directory.
+    /// Accepts responses only from a node with this incarnation.
     pub fn to(self, incarnation: Incarnation) -> Self {
         Connection { incarnation, ..self }
     }
 
-    /// What tonic's clients put before the path.
+    /// The base URI for tonic's clients.
     pub fn origin(&self) -> Uri {
         self.greeted.origin.clone()
     }
@@ -180,8 +180,7 @@ impl Service<Request<Body>> for Connection {
     type Error = ConnectionError;
     type Future = BoxFuture<'static, Result<Response<ReplyBody>, ConnectionError>>;
 
-    /// Always ready: a connection that is closed says so in `call`, in a way that tonic's clients
-    /// hand on.
+    /// Always ready. A closed connection fails in `call`, where tonic's clients preserve the error.
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), ConnectionError>> {
         Poll::Ready(Ok(()))
     }
@@ -199,11 +198,11 @@ impl Service<Request<Body>> for Connection {
                 None => ConnectionError::Sent(broke.into_error()),
             })?;
             if let Some(rejection) = rejection_in(response.headers_mut()) {
-                // Whoever it is that refuses: it does not know this node and did nothing.
+                // No identity check is needed: whichever node rejected the call did not execute it.
                 let is_greeted = common.identification.secret.is_some();
                 greeted.is_outdated.fetch_or(is_greeted && rejection.field == RejectedField::Secret, Ordering::Relaxed);
                 if matches!(rejection.field, RejectedField::Removed | RejectedField::Incarnation) {
-                    // Said once, it is so for good.
+                    // These rejections are permanent.
                     drop(common.options.removed.set(rejection));
                 }
                 return Ok(response.map(|body| Checked(Either::Left(body))));

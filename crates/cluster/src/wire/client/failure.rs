@@ -1,4 +1,4 @@
-//! What a call that was not answered means.
+//! Classifies calls that got no reply.
 
 use super::connection::ConnectionError;
 use super::lane::NoLink;
@@ -10,22 +10,22 @@ use std::error::Error;
 use std::time::Duration;
 use tonic::{Code, Status};
 
-/// A call has no reply of the role that was called.
+/// A call got no reply from the called role.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CallFailure {
-    /// Certainly not done: it was not sent.
+    /// Not executed: it was not sent.
     #[error("not reached: {0}")]
     NotSent(String),
-    /// Certainly not done: the other side, or its identity, was refused.
+    /// Not executed: the receiver rejected it.
     #[error(transparent)]
     Rejected(#[from] Rejection),
-    /// Certainly not done: the node does not have that role.
+    /// Not executed: the node does not have that role.
     #[error("{0}")]
     NotServed(String),
-    /// It may be done: no answer in time.
-    #[error("not answered within {0:?}")]
+    /// Possibly executed: it timed out.
+    #[error("no response within {0:?}")]
     Late(Duration),
-    /// It may be done: the connection broke, or the answer does not count.
+    /// Possibly executed: the connection broke, or the wrong node responded.
     #[error("{0}")]
     Broke(String),
 }
@@ -52,16 +52,15 @@ impl CallFailure {
         }
     }
 
-    /// For the router: what is certainly not done may be asked of another node, or of the same once
-    /// both know the same catalog.
+    /// Converts to the router's error. A call that was not executed may be retried on another node, or on the same one
+    /// once both have the same catalog.
     pub fn into_node_error(self, group: GroupId) -> NodeError {
         match self {
             CallFailure::NotSent(reason) | CallFailure::NotServed(reason) => not_leader(group, &reason),
             CallFailure::Rejected(rejection) => match rejection.field {
-                // A directory that waits to join, at the address of a node whose own is gone, is of no
-                // cluster yet: the others have to be asked, or it would never join.
-                // One node with another secret, or too many connections, must not make calls fail that a healthy one
-                // would serve.
+                // Try other nodes. A replacement that waits to join at a lost node's address has no cluster yet, and
+                // could otherwise never join. One node with a wrong secret or too many connections must not fail calls
+                // that a healthy node would serve.
                 RejectedField::Cluster
                 | RejectedField::Identity
                 | RejectedField::Secret
@@ -81,7 +80,7 @@ impl CallFailure {
         }
     }
 
-    /// For consensus.
+    /// Converts to the consensus transport's error.
     pub fn into_unreached(self, peer: Peer) -> TransportError {
         match self {
             CallFailure::Late(within) => TransportError::Timeout { peer, within },
@@ -93,7 +92,7 @@ impl CallFailure {
     }
 }
 
-/// The router goes on with "not the leader"; why, only the log can tell.
+/// Logs the reason and returns `NotLeader`, so that the router tries another node.
 fn not_leader(group: GroupId, reason: &str) -> NodeError {
     tracing::debug!(%group, reason, "node not reached");
     NodeError::NotLeader { group, leader: None }

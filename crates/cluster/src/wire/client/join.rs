@@ -1,4 +1,4 @@
-//! Asks a node to let this directory join, or tells it where this node is.
+//! Sends a join request to a seed address.
 
 use super::PeerLinks;
 use super::failure::CallFailure;
@@ -14,7 +14,7 @@ use anabranch_types::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Whoever listens at the address that was given.
+/// A [`Peers`] that knows only the address to join through.
 struct SeedAddress(String);
 
 impl Peers for SeedAddress {
@@ -28,22 +28,23 @@ impl Peers for SeedAddress {
     }
 }
 
-/// The node at `address`, `host:port` of its listener for nodes, was not reached or refuses.
+/// A join request got no valid reply.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{address}: {reason}")]
 pub struct JoinFailed {
-    /// Who was asked.
+    /// The peer address that was called, as `host:port`.
     pub address: String,
-    /// What happened.
+    /// The cause.
     pub reason: String,
 }
 
-/// Asks the node at `address` to make this directory a node of its cluster. Asking again, whoever is
-/// asked, gives the same node: the cluster knows the directory by its incarnation. From a node, it tells whoever
-/// listens there where that node is now. Cancel-safe.
+/// Asks the node at `address` to add this node to its cluster. Cancel-safe.
+///
+/// A repeated request to any member yields the same node id, because the cluster recognizes the incarnation. An
+/// existing member uses this call to announce its current address.
 ///
 /// # Errors
-/// [`JoinFailed`] when there is no answer within `within`, or the answer does not count.
+/// [`JoinFailed`] if no valid reply arrives within `within`.
 pub async fn join(
     address: &str,
     request: &JoinRequest,
@@ -62,10 +63,10 @@ pub async fn join(
         JoiningClient::with_origin(connection, origin).join(request).await
     });
     let reply = call.await.map_err(|failure: CallFailure| failed(failure.to_string()));
-    // The connection has served; its task ends with its group.
+    // Close the connection and stop its task.
     drop((link, links));
     if let Err(left) = env.tasks.shutdown(Duration::from_secs(1)).await {
-        tracing::debug!(%left, "the connection for joining was cut");
+        tracing::debug!(%left, "aborted the join connection");
     }
     codec::replied(codec::join_reply_in(reply?)).map_err(|error: NodeError| failed(error.to_string()))
 }

@@ -1,4 +1,4 @@
-//! One of the connections to another node: made when needed, made again when it breaks.
+//! One connection to another node, opened on demand and reopened after failures.
 
 use super::Common;
 use super::connection::{Connection, open};
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// There is no connection and none can be made now: nothing was sent.
+/// No connection is available, so nothing was sent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct NoLink(pub String);
@@ -25,7 +25,7 @@ pub(super) struct Lane {
 
 enum State {
     Idle,
-    /// Attempts are numbered: one that was given up must not speak for the next.
+    /// Attempts are numbered, so that an abandoned one cannot overwrite the state of the next.
     Connecting {
         attempt: u64,
         address: String,
@@ -34,7 +34,7 @@ enum State {
         attempt: u64,
         connection: Connection,
     },
-    /// No attempt before `until`, in time since node start, unless the address changes.
+    /// Backing off until the monotonic time `until`, unless the address changes.
     Waiting {
         attempt: u64,
         address: String,
@@ -81,17 +81,17 @@ impl Lane {
         Lane { name, node, common, state: watch::Sender::new(State::Idle), backoff }
     }
 
-    /// The connection, as soon as there is one. Cancel-safe: one that is being made goes on being made.
+    /// Waits for the connection. Cancel-safe: connecting continues in the background.
     ///
     /// # Errors
-    /// [`NoLink`] when the node is not known, or when the last attempt failed a moment ago.
+    /// [`NoLink`] if the node is unknown or the lane is backing off after a failure.
     pub async fn connection(self: &Arc<Self>) -> Result<Connection, NoLink> {
         let mut changes = self.state.subscribe();
         loop {
             let peer = self.common.peers.dial_address(self.node);
-            let peer = peer.ok_or_else(|| NoLink(format!("no node {} is known", self.node)))?;
+            let peer = peer.ok_or_else(|| NoLink(format!("node {} is unknown", self.node)))?;
             if peer.address.is_empty() {
-                return Err(NoLink(format!("node {} has no listener for nodes", self.node)));
+                return Err(NoLink(format!("node {} has no peer listener", self.node)));
             }
             match self.step(&peer.address) {
                 Step::Use(connection) => return Ok(connection.to(peer.incarnation)),
@@ -109,7 +109,7 @@ impl Lane {
         }
     }
 
-    /// What to do now; an attempt that is to be started is noted.
+    /// Decides the next step, and records a new attempt in the state.
     fn step(&self, address: &str) -> Step {
         let now = self.common.env.clock.monotonic();
         let mut step = Step::Wait;

@@ -16,8 +16,8 @@ use std::future::Future;
 use std::num::NonZeroU32;
 use tonic::{Request, Response, Status};
 
-/// Calls the metadata role of one node. A call that has no answer is [`NodeError::NotLeader`] when
-/// it certainly was not sent, else [`NodeError::Unknown`].
+/// Calls the metadata role of one node. A call without a reply fails with [`NodeError::NotLeader`] if it was certainly
+/// not sent, and with [`NodeError::Unknown`] otherwise.
 #[derive(Debug, Clone)]
 pub struct RemoteMetadata {
     links: PeerLinks,
@@ -31,7 +31,7 @@ impl RemoteMetadata {
         RemoteMetadata { links, node }
     }
 
-    /// One call; `read` reads the reply.
+    /// Makes one call and decodes its reply with `read`.
     async fn call<Q, P, T, Fut>(
         &self,
         message: Q,

@@ -30,8 +30,8 @@ use std::future::Future;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
-/// Calls the storage role of one node. What it answers is what that role answers; a call that has
-/// no answer is [`NodeError::NotLeader`] when it certainly was not sent, else [`NodeError::Unknown`].
+/// Calls the storage role of one node. A call without a reply fails with [`NodeError::NotLeader`] if it was certainly
+/// not sent, and with [`NodeError::Unknown`] otherwise.
 #[derive(Debug, Clone)]
 pub struct RemoteStorage {
     links: PeerLinks,
@@ -45,7 +45,7 @@ impl RemoteStorage {
         RemoteStorage { links, node }
     }
 
-    /// One call; `read` reads the reply.
+    /// Makes one call and decodes its reply with `read`.
     async fn call<Q, P, T, Fut>(
         &self,
         group: GroupId,
@@ -76,7 +76,9 @@ impl RemoteStorage {
         let within = call_deadline::left(self.links.common.env.clock.monotonic()).unwrap_or(options.call_max);
         let (bytes, bytes_max) = (message.encoded_len(), options.call_bytes_max);
         if bytes > bytes_max {
-            return Err(NodeError::Unavailable { reason: format!("a request of {bytes} bytes, at most {bytes_max}") });
+            return Err(NodeError::Unavailable {
+                reason: format!("request of {bytes} bytes exceeds the limit of {bytes_max}"),
+            });
         }
         let called = lane.call(within, message, |connection, request| {
             let origin = connection.origin();
@@ -89,10 +91,10 @@ impl RemoteStorage {
     }
 }
 
-/// A read asks for so many bytes however little memory is left, or is refused.
+/// The smallest size that a read shrinks to when memory is short. Below this it is rejected.
 const READ_BYTES_LEAST: usize = 64 << 10;
 
-/// A reply whose records keep its charge.
+/// Makes the reply's records keep its charge alive.
 fn charged(mut reply: Response<ReadReplyMessage>, charge: &MessageCharge) -> Response<ReadReplyMessage> {
     if let Some(Outcome::Records(records)) = &mut reply.get_mut().outcome {
         for record in &mut records.records {
@@ -116,7 +118,7 @@ impl StorageNode for RemoteStorage {
         async move {
             let memory = &self.links.common.options.memory;
             let waits = !request.wait_max.is_zero();
-            // Kept until there is an answer. Those that wait are not expected before there is something to read.
+            // Expect the reply's size until it arrives. Long polls are exempt, because they may wait a long time.
             let expected = if waits {
                 None
             } else {
@@ -125,7 +127,7 @@ impl StorageNode for RemoteStorage {
                 Some(memory.expect_response(wanted, READ_BYTES_LEAST).map_err(spent)?)
             };
             let bytes_max = expected.as_ref().map_or(request.bytes_max, |answer| answer.bytes() as u64);
-            // Charged as it comes: a group that does not answer is to take nothing from others.
+            // Charge bytes only as they arrive, so that a silent group holds no memory.
             let (charge, request) = (MessageCharge::new(memory.open()), ReadRequest { bytes_max, ..request });
             let call = |mut client: Client, mut request: Request<ReadMessage>| async move {
                 request.extensions_mut().insert(charge.clone());

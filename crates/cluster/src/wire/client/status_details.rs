@@ -1,8 +1,7 @@
-//! The details of a status, looked at before tonic reads them.
+//! Validates the details of a gRPC status before tonic reads them.
 //!
-//! tonic takes it for granted that they are base64 and panics where they are not. Whoever listens at a node's
-//! address can send such ones: a status is read before anybody has proved anything. Source: grpc/grpc-rust, pull
-//! request 2618.
+//! tonic panics on details that are not base64 (grpc/grpc-rust pull request 2618). Any process listening at a node's
+//! address could send such details, because a status is read before authentication.
 
 use bytes::Bytes;
 use http::HeaderMap;
@@ -13,7 +12,7 @@ use tonic::metadata::MetadataMap;
 
 const DETAILS: &str = "grpc-status-details-bin";
 
-/// Takes details out that are no base64. The status stays what it is.
+/// Removes details that are not base64, leaving the rest of the status unchanged.
 pub(super) fn drop_broken_details(headers: &mut HeaderMap) {
     let Some(details) = headers.get(DETAILS) else { return };
     let mut only = HeaderMap::with_capacity(1);

@@ -1,4 +1,4 @@
-//! Carries consensus' messages to replicas on other nodes.
+//! The consensus transport to replicas on other nodes.
 
 use super::PeerLinks;
 use super::append_codec::{AppendCodec, AppendPart};
@@ -97,10 +97,10 @@ impl Transport for PeerLinks {
     }
 }
 
-/// What the reply to a fetch takes beside its piece.
+/// Maximum overhead of a fetch reply in addition to its snapshot piece.
 const FRAME_BYTES_MAX: usize = 1 << 10;
 
-/// What the replies say; ends after the first that is an error. `live` goes with it.
+/// The stream of replies, which ends after the first error. Dropping it drops `live`.
 fn reply_stream(
     replies: Streaming<AppendReply>,
     peer: Peer,
@@ -124,5 +124,5 @@ fn reply_stream(
 }
 
 fn no_outcome(peer: Peer) -> TransportError {
-    TransportError::NotConnected { peer, reason: "the reply says nothing that this build understands".to_owned() }
+    TransportError::NotConnected { peer, reason: "the reply has no outcome known to this version".to_owned() }
 }

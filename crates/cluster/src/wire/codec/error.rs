@@ -43,9 +43,9 @@ pub(in crate::wire) fn error_in(error: proto::NodeError) -> Result<NodeError, Co
     })
 }
 
-/// What a call came to. A reply that makes no sense leaves the outcome unknown.
+/// Flattens a decoded reply. An invalid reply leaves the outcome unknown.
 pub(in crate::wire) fn replied<T>(reply: Result<Result<T, NodeError>, CodecError>) -> Result<T, NodeError> {
-    reply.unwrap_or_else(|error| Err(NodeError::Unknown { reason: format!("the reply does not parse: {error}") }))
+    reply.unwrap_or_else(|error| Err(NodeError::Unknown { reason: format!("invalid reply: {error}") }))
 }
 
 pub(super) fn throttled_out(bucket: Bucket, retry_after: std::time::Duration) -> proto::Throttled {
@@ -72,7 +72,7 @@ fn bucket_in(bucket: i32) -> Result<Bucket, CodecError> {
         Ok(proto::Bucket::ReadBytes) => Ok(Bucket::ReadBytes),
         Ok(proto::Bucket::ReadCalls) => Ok(Bucket::ReadCalls),
         Ok(proto::Bucket::Unspecified) | Err(_) => {
-            Err(CodecError::invalid("bucket", format!("this build knows no bucket {bucket}")))
+            Err(CodecError::invalid("bucket", format!("unknown bucket {bucket}")))
         }
     }
 }

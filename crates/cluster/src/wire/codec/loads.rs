@@ -1,4 +1,4 @@
-//! What shards are asked to take.
+//! Shard load.
 
 use super::{CodecError, error_in, error_out, needed, span_in, span_out, uint128, uint128_in};
 use crate::error::NodeError;
@@ -102,7 +102,7 @@ fn rate_in(rate: Option<proto::LoadRate>) -> Result<LoadRate, CodecError> {
 
 fn per_mille_in(part: u32) -> Result<u32, CodecError> {
     if part > 1_000 {
-        return Err(CodecError::invalid("part", format!("{part} thousandths are more than all")));
+        return Err(CodecError::invalid("part", format!("must be at most 1000 per mille, got {part}")));
     }
     Ok(part)
 }

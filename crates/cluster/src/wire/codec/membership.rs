@@ -159,7 +159,7 @@ pub(in crate::wire) fn join_out(request: &JoinRequest) -> proto::JoinRequest {
     }
 }
 
-/// `caller` is whom the header names.
+/// `caller` is the identity from the request header.
 pub(in crate::wire) fn join_in(request: &proto::JoinRequest, caller: NodeIdentity) -> Result<JoinRequest, CodecError> {
     let addresses = NodeAddresses::new(&request.peer_address, &request.client_address);
     Ok(JoinRequest {

@@ -29,7 +29,7 @@ pub(in crate::wire) fn read_in(request: proto::ReadRequest) -> Result<ReadReques
         shard: shard_key_in(request.shard)?,
         from: counter_in(request.from, "from")?,
         records_max: usize::try_from(request.records_max)
-            .map_err(|_| CodecError::invalid("records max", "more than this machine can count"))?,
+            .map_err(|_| CodecError::invalid("records max", "does not fit in usize"))?,
         bytes_max: request.bytes_max,
         wait_max: match request.wait_max {
             Some(wait) => span_in(Some(wait), "wait max")?,

@@ -93,7 +93,7 @@ pub(in crate::wire) fn create_stream_out(
 pub(in crate::wire) fn create_stream_in(
     request: proto::CreateStreamRequest,
 ) -> Result<(RequestId, AccountId, StreamName, NonZeroU32), CodecError> {
-    let shards = NonZeroU32::new(request.shards).ok_or_else(|| CodecError::invalid("shards", "there has to be one"))?;
+    let shards = NonZeroU32::new(request.shards).ok_or_else(|| CodecError::invalid("shards", "must be at least 1"))?;
     let id = RequestId(uint128_in(request.request_id, "request id")?);
     Ok((id, account_in(&request.account)?, name_in(&request.name)?, shards))
 }
@@ -157,7 +157,7 @@ pub(in crate::wire) fn delete_stream_reply_in(
 }
 
 fn account_in(text: &str) -> Result<AccountId, CodecError> {
-    AccountId::parse(text).ok_or_else(|| CodecError::invalid("account", "an account has twelve digits"))
+    AccountId::parse(text).ok_or_else(|| CodecError::invalid("account", "must be twelve digits"))
 }
 
 fn name_in(text: &str) -> Result<StreamName, CodecError> {

@@ -1,4 +1,4 @@
-//! Everything survives the wire, and nothing that comes over it panics.
+//! Every message round-trips, and no input panics.
 
 use super::*;
 use crate::error::NodeError;
@@ -23,12 +23,12 @@ use std::fmt::Debug;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-/// As bytes and back.
+/// Encodes and decodes a message.
 fn over_the_wire<M: Message + Default>(message: M) -> M {
     M::decode(Bytes::from(message.encode_to_vec())).unwrap()
 }
 
-/// Our words have no equality; their debug text shows every field.
+/// Compares by debug output, because these types do not implement `PartialEq`.
 fn same(one: impl Debug, other: impl Debug) {
     assert_eq!(format!("{one:?}"), format!("{other:?}"));
 }
@@ -80,9 +80,9 @@ fn record_result() -> impl Strategy<Value = RecordResult> {
 
 fn put_request() -> impl Strategy<Value = PutRequest> {
     let plain = (".{1,256}", bytes()).prop_map(|(key, data)| (Some(PartitionKey::new(key).unwrap()), data));
-    let sealed = vec(any::<u8>(), ENCRYPTION_OVERHEAD_BYTES..ENCRYPTION_OVERHEAD_BYTES + 20)
+    let encrypted = vec(any::<u8>(), ENCRYPTION_OVERHEAD_BYTES..ENCRYPTION_OVERHEAD_BYTES + 20)
         .prop_map(|record| (None, Bytes::from(record)));
-    let record = (any::<u128>(), prop_oneof![plain, sealed])
+    let record = (any::<u128>(), prop_oneof![plain, encrypted])
         .prop_map(|(hash_key, (partition_key, data))| PutRecordIn { hash_key: HashKey(hash_key), partition_key, data });
     let item = (shard_key(), vec(record, 1..4)).prop_map(|(shard, records)| PutItem { shard, records });
     (any::<u32>(), any::<u128>(), timestamp(), vec(item, 0..4)).prop_map(|(group, request_id, issued, items)| {
@@ -309,7 +309,7 @@ fn good_put() -> proto::PutRequest {
 }
 
 #[test]
-fn a_bad_put_is_refused_with_its_field() {
+fn a_bad_put_is_rejected_with_its_field() {
     assert!(put_in(good_put()).is_ok());
     let rejection = |change: fn(&mut proto::PutRequest)| {
         let mut put = good_put();
@@ -317,19 +317,19 @@ fn a_bad_put_is_refused_with_its_field() {
         put_in(put).unwrap_err().to_string()
     };
     assert_eq!(rejection(|put| put.request_id = None), "request id is missing");
-    assert_eq!(rejection(|put| put.attempt = 0), "attempt is invalid: this build knows no attempt 0");
-    assert_eq!(rejection(|put| put.attempt = 77), "attempt is invalid: this build knows no attempt 77");
+    assert_eq!(rejection(|put| put.attempt = 0), "attempt is invalid: unknown attempt 0");
+    assert_eq!(rejection(|put| put.attempt = 77), "attempt is invalid: unknown attempt 77");
     assert_eq!(rejection(|put| put.items[0].shard = None), "shard is missing");
     assert_eq!(rejection(|put| put.items[0].records.clear()), "records is missing");
     assert_eq!(rejection(|put| put.items[0].records[0].hash_key = None), "hash key is missing");
-    // Only a sealed record has none, and this one is too short to be sealed.
+    // Only an encrypted record has no key, and this one is too short to be encrypted.
     assert_eq!(rejection(|put| put.items[0].records[0].partition_key = None), "partition key is missing");
     let long = rejection(|put| put.items[0].records[0].partition_key = Some("x".repeat(257)));
     assert_eq!(long, "partition key is invalid: a partition key must have 1 to 256 characters, not 257");
 }
 
 #[test]
-fn bad_replies_are_refused_with_their_field() {
+fn bad_replies_are_rejected_with_their_field() {
     let reason = |error: CodecError| error.to_string();
     assert_eq!(put_reply_in(proto::PutReply { outcome: None }).map_err(reason).unwrap_err(), "outcome is missing");
     let counter = proto::LocateReply { outcome: Some(proto::locate_reply::Outcome::Counter(u64::MAX)) };
@@ -343,7 +343,7 @@ fn bad_replies_are_refused_with_their_field() {
 }
 
 #[test]
-fn a_load_of_more_than_all_is_refused() {
+fn a_share_above_1000_per_mille_is_rejected() {
     let span = || Some(proto::Span::default());
     let heaviest = Some(proto::HeaviestKey { key: Some(uint128(1)), per_mille: 1_001 });
     let (short, long) = (Some(proto::LoadRate::default()), Some(proto::LoadRate::default()));
@@ -352,11 +352,11 @@ fn a_load_of_more_than_all_is_refused() {
     let streams = vec![proto::StreamLoad { stream: 1, watched_for: span(), shards: vec![shard] }];
     let outcome = proto::loads_reply::Outcome::Loads(proto::StreamLoads { streams });
     let failed = loads_reply_in(proto::LoadsReply { outcome: Some(outcome) }).unwrap_err();
-    assert_eq!(failed.to_string(), "part is invalid: 1001 thousandths are more than all");
+    assert_eq!(failed.to_string(), "part is invalid: must be at most 1000 per mille, got 1001");
 }
 
 #[test]
-fn a_read_of_nobodys_subscription_is_refused() {
+fn a_subscription_read_without_an_id_is_rejected() {
     let shard = Some(proto::ShardKey { stream: 1, shard: 0 });
     let read =
         proto::ReadRequest { shard, subscription: Some(proto::SubscriptionRead::default()), ..Default::default() };
@@ -364,7 +364,7 @@ fn a_read_of_nobodys_subscription_is_refused() {
 }
 
 #[test]
-fn a_range_that_ends_before_it_starts_is_refused() {
+fn a_range_that_ends_before_it_starts_is_rejected() {
     let shard = proto::Shard { range_start: Some(uint128(2)), range_end: Some(uint128(1)), ..Default::default() };
     let new = proto::CreateShardsRequest {
         account: "000000000000".to_owned(),

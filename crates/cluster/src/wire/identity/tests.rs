@@ -1,4 +1,4 @@
-//! Each thing that does not fit is refused by its name, on both sides.
+//! Each mismatch is rejected with its field, on both sides.
 
 use super::*;
 use http::Uri;
@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 const HOME: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const AWAY: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
 
-/// Knows nodes 1 and 2, whose directories have their numbers.
+/// Knows nodes 1 and 2, whose incarnations equal their ids.
 struct Known;
 
 impl Peers for Known {
@@ -35,10 +35,10 @@ fn origin() -> Uri {
     Uri::from_static("http://node:4600/")
 }
 
-/// What a node has drawn for the connection on which it is called.
+/// The listener's nonce for the connection.
 const NONCE: Nonce = Nonce(1 << 77);
 
-/// What node 2 says to the call of `caller` for `to`.
+/// Node 2's verdict on a call from `caller` to `to`.
 fn called(
     caller: &Identification,
     to: u64,
@@ -52,7 +52,7 @@ fn called(
 const SECRET: Option<&str> = Some("a secret of the cluster");
 
 #[test]
-fn a_caller_that_fits_is_let_in_by_its_identity() {
+fn a_valid_caller_is_authenticated() {
     let caller = node(1, SECRET);
     assert_eq!(called(&caller, 2, AWAY, SECRET), Ok(caller.this));
     let caller = node(1, None);
@@ -60,7 +60,7 @@ fn a_caller_that_fits_is_let_in_by_its_identity() {
 }
 
 #[test]
-fn a_caller_that_does_not_fit_is_refused_by_the_field() {
+fn an_invalid_caller_is_rejected_with_the_field() {
     let with = |change: fn(&mut NodeIdentity)| {
         let mut caller = node(1, SECRET);
         change(&mut caller.this);
@@ -77,7 +77,7 @@ fn a_caller_that_does_not_fit_is_refused_by_the_field() {
 }
 
 #[test]
-fn a_proof_is_of_no_use_for_another_call() {
+fn a_tag_cannot_be_reused_for_another_call() {
     let stolen = headers(node(1, SECRET).caller_header(NodeId(2), NONCE));
     let rejection = node(2, SECRET).check_caller(&stolen, HOME, Nonce(5), &Known, false).unwrap_err();
     assert_eq!(rejection.field, RejectedField::Secret, "on another connection");
@@ -93,7 +93,7 @@ fn a_proof_is_of_no_use_for_another_call() {
 }
 
 #[test]
-fn a_directory_that_wants_to_join_proves_itself_to_the_node_that_it_asks_only() {
+fn a_join_request_is_valid_only_on_its_own_connection() {
     let mut joiner = node(0, SECRET);
     joiner.this = NodeIdentity::joining(Incarnation(7));
     let request = headers(joiner.caller_header(NodeIdentity::ANY_NODE, NONCE));
@@ -103,18 +103,18 @@ fn a_directory_that_wants_to_join_proves_itself_to_the_node_that_it_asks_only() 
 }
 
 #[test]
-fn who_listens_is_the_node_that_was_greeted_or_nobody() {
+fn a_greeting_authenticates_only_the_expected_listener() {
     let caller = node(1, SECRET);
     let greeted = |listener: &Identification, to: u64, client_nonce: u128| {
-        // One that it takes: whoever listens without the secret answers as he likes.
+        // Use a greeting that the listener accepts: an impostor would respond regardless.
         let greeting = listener.greet(&origin(), Nonce(3));
         let response = listener.respond_to_greeting(greeting.headers(), NONCE).unwrap();
         caller.check_greeting(response.headers(), NodeId(to), Nonce(client_nonce)).map_err(|rejection| rejection.field)
     };
     assert_eq!(greeted(&node(2, SECRET), 2, 3), Ok(NONCE));
-    assert_eq!(greeted(&node(2, SECRET), 0, 3), Ok(NONCE), "who wants to join knows nobody by name");
+    assert_eq!(greeted(&node(2, SECRET), 0, 3), Ok(NONCE), "a joining node accepts any listener");
     assert_eq!(greeted(&node(2, SECRET), 3, 3), Err(RejectedField::ReceiverNode));
-    assert_eq!(greeted(&node(2, SECRET), 2, 4), Err(RejectedField::Secret), "it was the answer to another greeting");
+    assert_eq!(greeted(&node(2, SECRET), 2, 4), Err(RejectedField::Secret), "a response to another greeting");
     assert_eq!(greeted(&node(2, Some("another secret, as long")), 2, 3), Err(RejectedField::Secret));
     assert_eq!(greeted(&node(2, None), 2, 3), Err(RejectedField::Secret));
     let silent = caller.check_greeting(&HeaderMap::new(), NodeId(2), NONCE).unwrap_err();
@@ -127,7 +127,7 @@ fn nodes_talk_while_their_secret_changes_step_by_step() {
     let (old, new) = (secret("the secret so far"), secret("the secret to come"));
     let steps = [old.clone(), old.clone().or(new.clone()), new.clone().or(old), new];
     let at = |step: usize, number| Identification { secret: Some(steps[step].clone()), ..node(number, None) };
-    // The last pair: who knows the new secret alone takes no answer by the old one.
+    // In the last pair the caller knows only the new secret, so the response must not use the old one.
     for (from, to) in [(0, 1), (1, 0), (1, 2), (2, 1), (2, 3), (3, 2), (3, 1)] {
         let (caller, listener) = (at(from, 1), at(to, 2));
         let greeting = caller.greet(&origin(), Nonce(3));
@@ -139,7 +139,7 @@ fn nodes_talk_while_their_secret_changes_step_by_step() {
 }
 
 #[test]
-fn who_does_not_know_the_secret_gets_nothing_to_try_guesses_on() {
+fn a_caller_without_the_secret_gets_no_tag_to_guess_against() {
     for outsider in [node(1, None), node(1, Some("another secret, as long"))] {
         let greeting = outsider.greet(&origin(), Nonce(3));
         let rejection = node(2, SECRET).respond_to_greeting(greeting.headers(), NONCE).unwrap_err();
@@ -148,7 +148,7 @@ fn who_does_not_know_the_secret_gets_nothing_to_try_guesses_on() {
 }
 
 #[test]
-fn headers_that_are_missing_doubled_or_broken_are_refused() {
+fn missing_duplicate_or_malformed_headers_are_rejected() {
     let rejected =
         |headers: &HeaderMap| node(2, None).check_caller(headers, HOME, NONCE, &Known, false).unwrap_err().field;
     assert_eq!(rejected(&HeaderMap::new()), RejectedField::Identity);
@@ -164,7 +164,7 @@ fn headers_that_are_missing_doubled_or_broken_are_refused() {
 }
 
 #[test]
-fn an_answer_counts_from_the_node_that_was_called_only() {
+fn only_a_response_from_the_called_node_is_accepted() {
     let caller = node(1, SECRET);
     let respond = |change: fn(&mut NodeIdentity)| {
         let mut responder = node(2, SECRET);

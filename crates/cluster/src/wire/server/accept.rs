@@ -16,16 +16,16 @@ use std::time::Duration;
 
 /// Pause after a failed accept: the usual cause, too many open files, does not go away at once.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Answer bytes kept for one stream before its handler waits.
+/// Response bytes buffered per stream before its handler waits.
 const SEND_BUFFER_BYTES: usize = 256 << 10;
-/// Bytes of a frame: larger ones cost less work for bulk data.
+/// Maximum frame size. Large frames are cheaper for bulk data.
 const FRAME_BYTES: u32 = 256 << 10;
-/// Streams that were reset and not yet looked at: more are an attack (CVE-2023-44487).
+/// Maximum reset streams awaiting processing. Guards against rapid-reset attacks (CVE-2023-44487).
 const PENDING_RESETS_MAX: usize = 64;
 
 impl PeerServer {
-    /// Accepts from `listener` until the server's task group is stopping. Open calls then have the
-    /// drain time; append streams end at once.
+    /// Accepts from `listener` until the server's tasks stop. Open calls then get the drain time, and append streams
+    /// end at once.
     pub async fn serve<L: PeerListener>(self: Arc<Self>, mut listener: L) {
         let stopping = self.env.tasks.stopping();
         loop {
@@ -66,7 +66,7 @@ impl PeerServer {
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
             () = unknown => {
-                tracing::debug!(%origin, "connection closed, no call on it was let in");
+                tracing::debug!(%origin, "closed an unauthenticated connection");
                 Ok(())
             }
             () = stopping.cancelled() => {

@@ -19,16 +19,17 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Group, replica and the node that sends.
+/// Group, replica and sending node.
 type StreamKey = (u32, u64, NodeId);
 
-/// One stream for each way: a new one ends the one before. HTTP/2 does not tell that a sender has
-/// let go of a stream whose messages wait for this side; without this, a follower that is stuck
-/// would collect the streams that its leader opens anew.
+/// The open streams. A new stream ends the previous one with the same key.
+///
+/// HTTP/2 does not signal that a sender dropped a stream while its messages are unread. A stuck follower would
+/// otherwise accumulate every stream that its leader reopens.
 #[derive(Default)]
 struct Open {
     slots: Mutex<HashMap<StreamKey, Slot>>,
-    /// Numbers are never used again: the end of an old stream must not end a new one.
+    /// Streams get unique numbers, so that the end of an old stream cannot remove a new one.
     entered: AtomicU64,
 }
 
@@ -55,7 +56,7 @@ impl ReplicaAppends for Appends {
 
     async fn append(&self, request: Request<Streaming<AppendRequest>>) -> Result<Response<Self::AppendStream>, Status> {
         let caller = request.extensions().get::<NodeIdentity>().copied();
-        let caller = caller.ok_or_else(|| Status::internal("the gate names every caller"))?;
+        let caller = caller.ok_or_else(|| Status::internal("the request has no caller identity"))?;
         let mut requests = request.into_inner();
         let Some(AppendRequest { part: Some(Part::Open(open)) }) = requests.message().await? else {
             return Err(malformed(CodecError::Missing { field: "open" }));
@@ -70,7 +71,7 @@ impl ReplicaAppends for Appends {
         let (slot, ended) = self.open.enter((open.group, open.to_replica, caller.node));
         let replies = replica.append(entries(requests)).map(|result| {
             Ok(reply(match result {
-                Ok(result) => Outcome::Answer(result),
+                Ok(body) => Outcome::Answer(body),
                 Err(rejection) => Outcome::Refused(rejection.to_string()),
             }))
         });
@@ -89,13 +90,13 @@ impl ReplicaAppends for Appends {
     }
 }
 
-/// The messages, until they end, break off or are no entries: then what is there is answered.
+/// The entries of an append stream, up to its end, an error or an unexpected message.
 fn entries(requests: Streaming<AppendRequest>) -> BoxStream<'static, Bytes> {
     let entries = futures::stream::unfold(requests, |mut requests| async {
         match requests.message().await {
             Ok(Some(AppendRequest { part: Some(Part::Entries(entries)) })) => Some((entries, requests)),
             Ok(Some(_)) => {
-                tracing::warn!("an append stream ended, its message is no entries");
+                tracing::warn!("closed an append stream after an unexpected message");
                 None
             }
             Ok(None) => None,
@@ -113,7 +114,7 @@ fn reply(outcome: Outcome) -> AppendReply {
 }
 
 impl Open {
-    /// Takes the place on `key`; the receiver ends when another stream does, or the guard is dropped.
+    /// Registers a stream under `key`. The receiver completes when another stream replaces it or the guard is dropped.
     fn enter(self: &Arc<Self>, key: StreamKey) -> (SlotGuard, oneshot::Receiver<()>) {
         let (ends_stream, ended) = oneshot::channel();
         let number = self.entered.fetch_add(1, Ordering::Relaxed);
@@ -142,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_stream_on_a_way_ends_the_one_before_and_no_other() {
+    fn a_new_stream_ends_only_the_previous_one_with_its_key() {
         let open = Arc::new(Open::default());
         let (first, mut first_ended) = open.enter((1, 2, NodeId(3)));
         let (_other, mut other_ended) = open.enter((1, 2, NodeId(4)));
@@ -152,7 +153,7 @@ mod tests {
         drop(first);
         assert_eq!(second_ended.try_recv(), Err(oneshot::error::TryRecvError::Empty));
         assert_eq!(other_ended.try_recv(), Err(oneshot::error::TryRecvError::Empty));
-        // The first comes to its end late, when others have come and gone.
+        // An old stream ends late, after others have come and gone.
         let (third, _) = open.enter((1, 2, NodeId(3)));
         drop(third);
         let (fourth, mut fourth_ended) = open.enter((1, 2, NodeId(3)));

@@ -1,4 +1,4 @@
-//! What every call passes: identity, deadline, and the service that it names.
+//! Authenticates each call, applies its deadline and dispatches it to its service.
 
 use super::PeerServer;
 use super::slots::Slot;
@@ -20,15 +20,16 @@ use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
 
-/// What a call of so many bytes costs: itself, and the command that carries its records to the log.
+/// The memory cost of a call: its body, and the command that copies its records into the log.
 fn call_cost(bytes: usize) -> usize {
     bytes.saturating_mul(2)
 }
 
 impl PeerServer {
-    /// Answers one call that came from `origin`, on the connection that has `slot` and for which this node has
-    /// drawn `nonce`. Its handler finds the caller's `NodeIdentity` in the request's extensions. A caller that is
-    /// let in makes the place a node's.
+    /// Handles one call from `origin`, on the connection with `slot` and this node's `nonce`.
+    ///
+    /// A successful check marks the slot authenticated and puts the caller's `NodeIdentity` in the request's
+    /// extensions.
     pub(super) async fn handle(
         &self,
         mut request: Request<Incoming>,
@@ -61,7 +62,7 @@ impl PeerServer {
         let within = granted.map_or(self.options.call_max, |granted| granted.min(self.options.call_max));
         let mut response = match tokio::time::timeout(within, self.dispatch(request)).await {
             Ok(response) => response,
-            Err(_) => Status::deadline_exceeded(format!("the caller granted {within:?}")).into_http(),
+            Err(_) => Status::deadline_exceeded(format!("the call exceeded its timeout of {within:?}")).into_http(),
         };
         let (name, value) = self.identification.responder_header();
         response.headers_mut().insert(name, value);
@@ -85,7 +86,7 @@ impl PeerServer {
             }
             METADATA => self.metadata.clone().call(request).await,
             JOINING => self.joining.clone().call(request).await,
-            _ => Ok(Status::unimplemented("this build knows no such service").into_http()),
+            _ => Ok(Status::unimplemented("unknown service").into_http()),
         };
         result.unwrap_or_else(|never: Infallible| match never {})
     }

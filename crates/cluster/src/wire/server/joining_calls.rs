@@ -1,4 +1,4 @@
-//! Directories that want to join, and nodes that say where they are.
+//! Join requests and address announcements from other nodes.
 
 use super::{Role, malformed};
 use crate::node_identity::NodeIdentity;
@@ -14,7 +14,7 @@ pub(super) struct LocalJoining(pub Role<dyn JoinNode>);
 impl Joining for LocalJoining {
     async fn join(&self, request: Request<proto::JoinRequest>) -> Result<Response<proto::JoinReply>, Status> {
         let caller = request.extensions().get::<NodeIdentity>().copied();
-        let caller = caller.ok_or_else(|| Status::internal("the gate lets nobody in without an identity"))?;
+        let caller = caller.ok_or_else(|| Status::internal("the request has no caller identity"))?;
         let request = codec::join_in(request.get_ref(), caller).map_err(malformed)?;
         Ok(Response::new(codec::join_reply_out(self.0.get()?.join(request).await)))
     }

@@ -21,7 +21,7 @@ impl Messages {
             Err(reason) => return Outcome::Refused(reason),
         };
         match replica.handle(kind, request.body).await {
-            Ok(answer) => Outcome::Answer(answer),
+            Ok(body) => Outcome::Answer(body),
             Err(rejection) => Outcome::Refused(rejection.to_string()),
         }
     }
@@ -33,7 +33,7 @@ impl ReplicaMessages for Messages {
         let request = request.into_inner();
         let kind = u8::try_from(request.kind).ok().and_then(MessageKind::from_code);
         let kind = kind.ok_or_else(|| {
-            let reason = format!("this build knows no kind {}", request.kind);
+            let reason = format!("unknown kind {}", request.kind);
             malformed(CodecError::Invalid { field: "kind", reason })
         })?;
         Ok(Response::new(AskReply { outcome: Some(self.handle(request, kind).await) }))

@@ -3,8 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use tonic::Status;
 
-/// Empty until the role has started; calls are then answered with "not served here", which is
-/// certainly not done. Clones share it.
+/// Empty until the role has started. Earlier calls fail as not executed. Clones share it.
 pub struct Role<T: ?Sized>(Arc<OnceLock<Arc<T>>>);
 
 impl<T: ?Sized> Role<T> {
@@ -13,7 +12,7 @@ impl<T: ?Sized> Role<T> {
         Role(Arc::new(OnceLock::from(role)))
     }
 
-    /// The role has started. A second one is not taken.
+    /// Sets the role. A second call is logged and ignored.
     pub fn started(&self, role: Arc<T>) {
         if self.0.set(role).is_err() {
             tracing::error!("a role was started twice");
@@ -21,7 +20,7 @@ impl<T: ?Sized> Role<T> {
     }
 
     /// # Errors
-    /// While it has not started.
+    /// If the role has not started.
     pub(super) fn get(&self) -> Result<&Arc<T>, Status> {
         self.0.get().ok_or_else(|| Status::unimplemented("this node has no such role, or it has not started"))
     }

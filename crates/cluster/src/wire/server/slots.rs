@@ -1,7 +1,7 @@
-//! Places of connections: anybody can connect, so that who has proved nothing takes no node's place.
+//! Limits connections so that unauthenticated clients cannot lock out nodes.
 //!
-//! A connection is a newcomer until a call on it is let in. There are as many places for newcomers as for
-//! nodes, and where they are all taken, a new one gets the oldest one's.
+//! A connection is pending until one of its calls is authenticated. Pending and authenticated connections have separate
+//! limits of the same size. At the limit, a new pending connection evicts the oldest.
 
 use crate::wire::rejection::{RejectedField, Rejection};
 use parking_lot::Mutex;
@@ -11,23 +11,23 @@ use std::sync::{Arc, OnceLock, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-/// So many calls that prove nothing end a newcomer's connection: what they are told is kept until somebody reads it.
+/// A pending connection is closed after this many unauthenticated calls, because unread responses hold memory.
 const UNAUTHENTICATED_CALLS_MAX: u32 = 64;
 
 pub(super) struct Slots {
     max: usize,
     authenticated: Arc<Semaphore>,
-    /// Oldest first; with some that have ended, or are a node's by now.
+    /// Oldest first. May include connections that have since closed or authenticated.
     pending: Mutex<VecDeque<Weak<Slot>>>,
 }
 
-/// One connection's, until it is dropped.
+/// One connection's slot, freed on drop.
 #[derive(Default)]
 pub(super) struct Slot {
     permit: OnceLock<OwnedSemaphorePermit>,
-    /// Calls that were refused because they proved nothing.
+    /// Calls that failed authentication.
     unauthenticated_calls: AtomicU32,
-    /// Cancelled when another newcomer got it, or after too many such calls. A node's connection stays.
+    /// Cancelled on eviction or after too many unauthenticated calls. An authenticated connection ignores it.
     pub evicted: CancellationToken,
 }
 
@@ -36,7 +36,7 @@ impl Slot {
         self.permit.get().is_some()
     }
 
-    /// A call on its connection was refused.
+    /// Counts a rejected call on this connection.
     pub fn count_rejection(&self, rejection: &Rejection) {
         if rejection.field.is_unauthenticated()
             && self.unauthenticated_calls.fetch_add(1, Ordering::Relaxed) + 1 >= UNAUTHENTICATED_CALLS_MAX
@@ -47,12 +47,12 @@ impl Slot {
 }
 
 impl Slots {
-    /// For `max` connections of nodes, and as many newcomers.
+    /// Allows `max` authenticated and `max` pending connections.
     pub fn new(max: usize) -> Self {
         Slots { max, authenticated: Arc::new(Semaphore::new(max)), pending: Mutex::default() }
     }
 
-    /// For a connection that was just accepted.
+    /// The slot of a newly accepted connection.
     pub fn for_new_connection(&self) -> Arc<Slot> {
         let slot = Arc::new(Slot::default());
         let mut pending = self.pending.lock();
@@ -66,19 +66,19 @@ impl Slots {
         slot
     }
 
-    /// Makes it a node's: a call on its connection is let in.
+    /// Marks the slot as authenticated.
     ///
     /// # Errors
-    /// A refusal when other connections of nodes have all places.
+    /// A rejection if the limit of authenticated connections is reached.
     pub fn authenticate(&self, slot: &Slot) -> Result<(), Rejection> {
         if slot.is_authenticated() {
             return Ok(());
         }
         let Ok(permit) = Arc::clone(&self.authenticated).try_acquire_owned() else {
-            let text = format!("nodes have {} connections to this one already", self.max);
+            let text = format!("the limit of {} peer connections is reached", self.max);
             return Err(Rejection::new(RejectedField::Connection, text));
         };
-        // Two first calls may come together: the place is taken once.
+        // If two first calls race, the second permit is released.
         drop(slot.permit.set(permit));
         Ok(())
     }
@@ -89,25 +89,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_newcomer_gets_the_place_of_the_oldest_one_and_never_that_of_a_node() {
+    fn a_new_connection_evicts_the_oldest_pending_one_and_never_an_authenticated_one() {
         let slots = Slots::new(2);
         let (node, oldest) = (slots.for_new_connection(), slots.for_new_connection());
-        slots.authenticate(&node).expect("there is a place");
+        slots.authenticate(&node).expect("a slot is free");
         let newer = slots.for_new_connection();
-        assert!(!oldest.evicted.is_cancelled(), "two are two");
+        assert!(!oldest.evicted.is_cancelled(), "two pending connections fit");
         let newest = slots.for_new_connection();
         let evicted = [&node, &oldest, &newer, &newest].map(|slot| slot.evicted.is_cancelled());
         assert_eq!(evicted, [false, true, false, false]);
     }
 
     #[test]
-    fn nodes_have_as_many_places_as_there_are() {
+    fn authenticated_connections_are_limited() {
         let slots = Slots::new(1);
         let (one, other) = (slots.for_new_connection(), slots.for_new_connection());
-        slots.authenticate(&one).expect("there is a place");
-        slots.authenticate(&one).expect("it has its place");
-        assert_eq!(slots.authenticate(&other).expect_err("there is one place").field, RejectedField::Connection);
+        slots.authenticate(&one).expect("a slot is free");
+        slots.authenticate(&one).expect("it keeps its slot");
+        assert_eq!(slots.authenticate(&other).expect_err("there is only one slot").field, RejectedField::Connection);
         drop(one);
-        slots.authenticate(&other).expect("the place is free again");
+        slots.authenticate(&other).expect("the slot is free again");
     }
 }

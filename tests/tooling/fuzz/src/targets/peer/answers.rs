@@ -204,6 +204,6 @@ mod tests {
             answer
         });
         let refused = answer.expect_err("nobody guesses it").to_string();
-        assert!(refused.contains("refused for its secret"), "{refused}");
+        assert!(refused.contains("rejected (secret)"), "{refused}");
     }
 }
