@@ -1,4 +1,4 @@
-//! Makes a cluster, once (D14).
+//! Creates a new cluster (D14).
 
 use crate::controllers::token_keys::new_secret;
 use crate::error::MetadataError;
@@ -7,7 +7,7 @@ use crate::propose::propose;
 use anabranch_catalog::{Bootstrap, BootstrapError, NodeAddresses};
 use anabranch_types::{ClusterId, Incarnation, NodeId};
 
-/// The node that makes the cluster.
+/// The node that creates the cluster.
 #[derive(Debug, Clone)]
 pub struct FirstNode {
     /// The cluster's id, from the directory.
@@ -16,21 +16,22 @@ pub struct FirstNode {
     pub node: NodeId,
     /// The directory's incarnation.
     pub incarnation: Incarnation,
-    /// Where it is reached.
+    /// Its addresses.
     pub addresses: NodeAddresses,
-    /// The highest feature level that it understands.
+    /// The highest feature level that it supports.
     pub feature_level: u16,
-    /// Data groups to make.
+    /// The number of data groups to create.
     pub data_groups: u32,
 }
 
 impl Metadata {
-    /// Records the cluster, its first node and its data groups in the catalog. A catalog that has
-    /// this node already stays as it is and is not asked: its log may be full, and what makes room
-    /// starts after this.
+    /// Records the cluster, its first node and its data groups in the catalog.
+    ///
+    /// Proposes nothing if the catalog already has this node. The log may be full, and the tasks that free it start
+    /// later.
     ///
     /// # Errors
-    /// [`MetadataError::Bootstrap`] when the catalog is another cluster's or refuses the node.
+    /// [`MetadataError::Bootstrap`] if the catalog belongs to another cluster or rejects the node.
     pub async fn bootstrap(&self, first: FirstNode) -> Result<(), MetadataError> {
         let FirstNode { cluster, node, incarnation, addresses, feature_level, data_groups } = first;
         if self.view.load().map.node(node).is_some_and(|known| known.incarnation == incarnation) {

@@ -1,7 +1,7 @@
-//! Creates a stream: catalog first, then its shards in their groups, then ACTIVE.
+//! Creates a stream: records it in the catalog, creates its shards in their groups, then marks it ACTIVE.
 //!
-//! Each step is idempotent and its state is in the catalog, so that a new leader goes on where
-//! the last one stopped ([`crate::controllers::reconcile`]).
+//! Each step is idempotent and its state is in the catalog, so a new leader can resume it
+//! ([`crate::controllers::reconcile`]).
 
 use crate::metadata::MetadataService;
 use crate::propose::{check_leader, decoded, propose};
@@ -16,7 +16,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a group is looked for before the call fails; the controllers go on afterwards.
+/// How long the call waits for a group. If it fails, the controllers finish the work.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn create_stream(
@@ -28,18 +28,18 @@ pub(crate) async fn create_stream(
 ) -> Result<CreateStreamReply, NodeError> {
     let metadata = &service.metadata;
     check_leader(&metadata.group)?;
-    // A name that is taken is told also while the disk is short: a restart asks for its streams.
+    // Report an existing name even on a full disk, because a restarting node re-creates its configured streams.
     let created_by = || metadata.view.load().map.stream_named(account, &name).map(|map| map.stream.request);
     let is_taken = || created_by().is_some_and(|creator| creator != request);
     if is_taken() {
-        // A new leader may not see yet what its predecessor has acknowledged: that the stream was deleted.
+        // A new leader may not have applied the stream's deletion yet.
         service.version().await?;
         if is_taken() {
             return Ok(CreateStreamReply::Exists);
         }
     }
     let known = created_by();
-    // Before the stream is recorded: its shards would be refused, and a CREATING stream left over.
+    // Check before recording the stream. Otherwise its shards would be rejected and leave it CREATING.
     metadata.writable.check()?;
     metadata.group.check_space().map_err(|error| NodeError::Unavailable { reason: error.to_string() })?;
     let shard_limit = metadata.shards_max;
@@ -48,7 +48,7 @@ pub(crate) async fn create_stream(
     let uid = match propose(&metadata.group, &command).await? {
         Ok(created) => created.uid,
         Err(CreateStreamError::Exists { .. }) => {
-            // Made by this call, and being deleted by now: it was created all the same (I12).
+            // If this request created the stream, it succeeded, even though the stream is now being deleted (I12).
             let is_own = [known, created_by()].contains(&Some(request));
             return Ok(if is_own { CreateStreamReply::Created } else { CreateStreamReply::Exists });
         }
@@ -66,7 +66,7 @@ pub(crate) async fn create_stream(
     Ok(CreateStreamReply::Created)
 }
 
-/// Finishes what a gateway's [`CreateOnDemandStream`] has begun, by its encoded outcome.
+/// Finishes the creation begun by a [`CreateOnDemandStream`] with this encoded outcome.
 ///
 /// # Errors
 /// As [`finish_create`]; the call is safe to repeat.
@@ -77,8 +77,8 @@ pub(crate) async fn finish_on_demand(service: &MetadataService, outcome: &Bytes)
     }
 }
 
-/// What somebody has deleted since it was recorded was created all the same: any other answer would have the
-/// call repeated, which finds the name free and makes the stream again (I12).
+/// Finishes a recorded creation. A stream that was deleted in the meantime counts as created, because an error would
+/// cause a retry that creates it again (I12).
 async fn finish_recorded(service: &MetadataService, uid: StreamUid) -> Result<(), NodeError> {
     let wanted = || {
         let map = service.metadata.view.load().map.stream(uid).cloned();
@@ -91,7 +91,7 @@ async fn finish_recorded(service: &MetadataService, uid: StreamUid) -> Result<()
     }
 }
 
-/// Makes the shards known to their groups and the stream ACTIVE. Safe to repeat.
+/// Creates the shards in their groups and marks the stream ACTIVE. Idempotent.
 pub(crate) async fn finish_create(service: &MetadataService, map: &StreamMap) -> Result<(), NodeError> {
     let stream = &map.stream;
     let deadline = service.metadata.env.clock.monotonic() + GROUP_TIMEOUT;
@@ -103,7 +103,7 @@ pub(crate) async fn finish_create(service: &MetadataService, map: &StreamMap) ->
     Ok(())
 }
 
-/// Makes shards of the stream known to their groups. Safe to repeat.
+/// Creates `shards` in their groups. Idempotent.
 pub(crate) async fn create_in_groups(
     service: &MetadataService,
     stream: &Stream,

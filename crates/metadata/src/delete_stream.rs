@@ -1,5 +1,4 @@
-//! Deletes a stream: DELETING in the catalog first, so that nobody is routed to it any more,
-//! then its shards, then the name is free.
+//! Deletes a stream: marks it DELETING so that no request is routed to it, drops its shards, then frees its name.
 
 use crate::metadata::MetadataService;
 use crate::propose::propose;
@@ -8,7 +7,7 @@ use anabranch_cluster::NodeError;
 use anabranch_types::{AccountId, GroupId, StreamName, StreamUid};
 use std::time::Duration;
 
-/// How long a group is looked for before the call fails; the controllers go on afterwards.
+/// How long the call waits for a group. If it fails, the controllers finish the work.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn delete_stream(
@@ -27,8 +26,8 @@ pub(crate) async fn delete_stream(
     }
 }
 
-/// Every group that may hold anything of the stream: where shards were that the catalog has forgotten, it
-/// does not say any more.
+/// Every group that may hold data of the stream. That is all data groups once the catalog has forgotten some of its
+/// shards.
 pub(crate) fn groups_of(service: &MetadataService, map: &StreamMap) -> Vec<GroupId> {
     if !map.has_forgotten_shards() {
         return map.groups();
@@ -37,7 +36,7 @@ pub(crate) fn groups_of(service: &MetadataService, map: &StreamMap) -> Vec<Group
     view.map.data_groups().map(|group| group.id).collect()
 }
 
-/// Drops the stream's shards and frees its name. Safe to repeat.
+/// Drops the stream's shards and frees its name. Idempotent.
 pub(crate) async fn finish_delete(
     service: &MetadataService,
     uid: StreamUid,

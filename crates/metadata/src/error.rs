@@ -1,4 +1,4 @@
-//! What stops the metadata service.
+//! Errors of the metadata service.
 
 use anabranch_cluster::NodeError;
 use anabranch_consensus::StartError;
@@ -12,8 +12,8 @@ pub enum MetadataError {
     /// A command could not be proposed, or its outcome is unknown.
     #[error("a catalog command failed: {0}")]
     Propose(#[from] NodeError),
-    /// The catalog refused to be bootstrapped.
-    #[error("bootstrap refused: {0}")]
+    /// The catalog rejected the bootstrap.
+    #[error("bootstrap rejected: {0}")]
     Bootstrap(String),
 }
 
@@ -21,6 +21,6 @@ pub enum MetadataError {
 #[derive(Debug, thiserror::Error)]
 #[error("the metadata group stopped: {reason}")]
 pub(crate) struct GroupStopped {
-    /// Why.
+    /// The cause.
     pub reason: String,
 }

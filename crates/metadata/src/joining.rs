@@ -1,4 +1,4 @@
-//! Makes directories nodes of the cluster (D14), and passes on where nodes are.
+//! Registers joining nodes (D14) and records address changes.
 
 use anabranch_catalog::{RegisterNode, ShardMap, UpdateNode};
 use anabranch_cluster::{JoinNode, JoinReply, JoinRequest, MetadataNode, NodeError, ViewWatch, Welcome, propose};
@@ -7,16 +7,16 @@ use anabranch_types::{ClusterId, GroupId, NodeId};
 use futures::future::BoxFuture;
 use std::sync::Arc;
 
-/// Passes on, on any node, what a directory asks for that wants to join, and where a node says that it is now: the
-/// catalog's leader may know an old address of it, and it of the leader.
+/// Forwards join requests and address announcements to the catalog. Every node does this, because the caller and the
+/// catalog's leader may have stale addresses for each other.
 pub struct Joining {
-    /// The cluster that it would join.
+    /// This node's cluster.
     pub cluster: ClusterId,
-    /// Registers it.
+    /// Proposes the catalog commands.
     pub metadata: Arc<dyn MetadataNode>,
-    /// Shows it.
+    /// This node's view of the catalog.
     pub view: ViewWatch,
-    /// The node's world.
+    /// The node's clock, randomness and tasks.
     pub env: Env,
 }
 
@@ -25,7 +25,7 @@ impl JoinNode for Joining {
         Box::pin(async move {
             let JoinRequest { caller, addresses, feature_level } = request;
             if addresses.peer().is_empty() {
-                let reason = "a node that joins needs a listener for the other nodes".to_owned();
+                let reason = "a joining node needs a peer listener".to_owned();
                 return Ok(JoinReply::Rejected { reason });
             }
             let (mut node, incarnation) = (caller.node, caller.incarnation);
@@ -36,11 +36,11 @@ impl JoinNode for Joining {
                     Ok(registered) => registered.node,
                     Err(rejection) => return Ok(JoinReply::Rejected { reason: rejection.to_string() }),
                 };
-                tracing::info!(%node, address = command.addresses.peer(), "a directory joined the cluster");
+                tracing::info!(%node, address = command.addresses.peer(), "node joined the cluster");
             }
             let view = self.view.wait(|view| view.map.node(node).is_some()).await;
             if view.map.node(node).is_some_and(|known| known.addresses != addresses) {
-                // Nobody reaches it where it was, and it may reach nobody else to say so itself.
+                // The node is unreachable at its old address, and may be unable to reach the leader itself.
                 let update = UpdateNode { node, incarnation, addresses, feature_level };
                 if let Err(rejection) = propose(&*self.metadata, &update).await? {
                     return Ok(JoinReply::Rejected { reason: rejection.to_string() });
@@ -55,7 +55,7 @@ impl JoinNode for Joining {
 }
 
 impl Joining {
-    /// None for a node that has no replica of the catalog any more.
+    /// `None` if the node no longer has a replica of the catalog.
     fn welcome(&self, node: NodeId, map: &ShardMap) -> Option<Welcome> {
         let metadata_replica = map.group(GroupId::METADATA)?.replica_on(node)?.id;
         Some(Welcome { cluster: self.cluster, node, metadata_replica })

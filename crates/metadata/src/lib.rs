@@ -1,8 +1,11 @@
-//! The metadata service: the catalog, replicated, and the controllers that carry out what it
-//! records.
+//! The metadata role: the replicated catalog, and the controllers that act on it.
 //!
-//! What a command means is the catalog's; this crate proposes commands, shows their result to
-//! gateways, and walks streams through their lives (create shards in groups, drop them).
+//! This crate proposes catalog commands, publishes the resulting view to gateways, and drives multi-step changes such
+//! as creating, resharding and deleting streams. It does not define what a command means (the catalog crate does), and
+//! it stores no records.
+//!
+//! Start with [`Metadata`]. `create_stream.rs` shows a typical multi-step change, and `controllers/` holds the
+//! background tasks.
 
 mod announce;
 mod bootstrap;

@@ -1,4 +1,4 @@
-//! The catalog as the metadata group applies it: rows of one family, and a view for gateways.
+//! Applies committed entries to the catalog, stores its rows, and publishes the view for gateways.
 
 use anabranch_catalog::{Catalog, FEATURE_LEVEL, LoadError, RowMutation, check_level};
 use anabranch_cluster::{ClusterView, ViewWatch};
@@ -26,7 +26,7 @@ pub struct CatalogMachine {
     view: ViewWatch,
     /// Commands above it stop the node (D15).
     level: u16,
-    /// None where no snapshots of other replicas come.
+    /// `None` if the replica never receives snapshots.
     home: Option<Arc<dyn StoreProvider>>,
 }
 
@@ -36,26 +36,26 @@ pub enum OpenError {
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Its rows are damaged or of a newer build.
-    #[error("catalog rows: {0}")]
+    /// The catalog rows are corrupt or from a newer version.
+    #[error("cannot load catalog rows: {0}")]
     Rows(#[from] LoadError),
-    /// Its applied row is damaged or of a newer build.
+    /// The applied row is corrupt or from a newer version.
     #[error(transparent)]
     Applied(#[from] AppliedRowError),
-    /// A snapshot of another replica cannot be opened or put in place.
+    /// A snapshot cannot be opened or installed.
     #[error(transparent)]
     Home(#[from] ProviderError),
-    /// The node is not set up to take snapshots of other replicas.
-    #[error("this replica takes no snapshots")]
+    /// The replica has no store provider to install snapshots into.
+    #[error("this replica cannot install snapshots")]
     NoHome,
 }
 
 impl CatalogMachine {
-    /// The catalog as `store` holds it; shows itself in [`CatalogMachine::view`]. `home` is where the
-    /// store comes from, for a replica that takes the snapshots of others.
+    /// Loads the catalog from `store` and publishes it in [`CatalogMachine::view`]. `home` is where snapshots are
+    /// installed.
     ///
     /// # Errors
-    /// [`OpenError`] when what is stored cannot be read.
+    /// [`OpenError`] if the stored state cannot be read.
     pub fn open(store: Arc<dyn Store>, home: Option<Arc<dyn StoreProvider>>) -> Result<Self, OpenError> {
         let (catalog, applied) = load(&*store)?;
         let view = ViewWatch::new(view_of(&catalog));
@@ -64,7 +64,7 @@ impl CatalogMachine {
 
     fn install_snapshot(&mut self, dir: &Path) -> Result<(), OpenError> {
         let home = self.home.as_ref().ok_or(OpenError::NoHome)?;
-        // Read before it counts: one that this build cannot read leaves the catalog as it is (D15).
+        // Load before committing, so that an unreadable snapshot leaves the catalog unchanged (D15).
         let store = home.import(dir)?;
         let (catalog, applied) = load(&*store)?;
         home.commit()?;
@@ -73,13 +73,13 @@ impl CatalogMachine {
         Ok(())
     }
 
-    /// The same, which knows no commands above `level`: as an older build would.
+    /// Limits the machine to commands up to `level`, like an older version.
     #[must_use]
     pub fn at_level(self, level: u16) -> Self {
         CatalogMachine { level, ..self }
     }
 
-    /// Where each applied change is shown.
+    /// The view in which every applied change is published.
     pub fn view(&self) -> ViewWatch {
         self.view.clone()
     }
@@ -140,7 +140,7 @@ impl Machine for CatalogMachine {
         }
         batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
         self.store.write(batch).map_err(|error| MachineError(error.to_string()))?;
-        // Only now: a flush tells openraft what may be purged by it.
+        // Advance only after the write: a flush reports this position, and the log is purged up to it.
         self.applied = applied;
         self.view.publish(view_of(&self.catalog));
         Ok(outcomes)

@@ -20,37 +20,37 @@ pub struct Metadata {
     pub(crate) group: Group<CatalogMachine>,
     pub(crate) view: ViewWatch,
     pub(crate) writable: Writable,
-    /// Open shards that an account may have.
+    /// The limit of open shards per account.
     pub(crate) shards_max: u32,
     pub(crate) env: Env,
 }
 
 impl Metadata {
-    /// The service over a started replica. `view` is its machine's; `writable` says whether the
-    /// node takes writes.
+    /// Wraps a started replica. `view` must be its machine's view. `writable` is the node's write switch.
     pub fn new(group: Group<CatalogMachine>, view: ViewWatch, writable: Writable, env: Env) -> Self {
         Metadata { group, view, writable, shards_max: limits::SHARDS_PER_ACCOUNT_MAX, env }
     }
 
-    /// The same, with another number of open shards that an account may have.
+    /// Sets the limit of open shards per account.
     pub fn with_shards_max(self, shards_max: u32) -> Self {
         Metadata { shards_max, ..self }
     }
 
-    /// What gateways route by.
+    /// The view that gateways route by.
     pub fn view(&self) -> ViewWatch {
         self.view.clone()
     }
 
-    /// The service with its way to the storage nodes.
+    /// Creates the service, which reaches storage nodes through `router`.
     pub fn service(&self, router: Router) -> MetadataService {
         MetadataService { metadata: self.clone(), router }
     }
 
-    /// Starts the controllers, which work while this replica leads and finish what an earlier leader began.
-    /// Storage must serve. The only node of a cluster has its streams whole when this returns, but for those
-    /// that cannot be finished now, because the disk is full, say. Where there are others nothing is waited
-    /// for: groups may have no majority until more nodes have started.
+    /// Starts the controllers, which act while this replica leads and finish what earlier leaders began. The storage
+    /// role must already be serving.
+    ///
+    /// A single-node cluster first finishes its unfinished streams, as far as it can. A larger cluster does not wait,
+    /// because its groups may lack a majority until more nodes have started.
     pub async fn start_controllers(&self, service: &MetadataService) {
         if self.group.is_alone().await && self.view.load().map.nodes().count() == 1 {
             reconcile::finish_all(service).await;
@@ -76,12 +76,12 @@ impl Metadata {
         self.env.tasks.spawn("metadata-group", OnFailure::ShutDown, async move { watched.watch().await });
     }
 
-    /// The replica's part in its group.
+    /// The replica's Raft handle.
     pub fn group(&self) -> &Group<CatalogMachine> {
         &self.group
     }
 
-    /// A group that stops by itself takes the node down: its log or state failed.
+    /// Shuts the node down if the group stops by itself, which means that its log or state failed.
     async fn watch(&self) -> Result<(), GroupStopped> {
         let stopping = self.env.tasks.stopping();
         tokio::select! {
@@ -90,7 +90,7 @@ impl Metadata {
         }
     }
 
-    /// The replica, for status.
+    /// Reports the replica's status.
     pub fn report(&self) -> GroupReport {
         self.group.status().into()
     }
@@ -101,7 +101,7 @@ impl Metadata {
     }
 }
 
-/// The metadata service with its way to the storage nodes.
+/// The [`MetadataNode`] of this node: its catalog replica and a router to the storage nodes.
 #[derive(Clone)]
 pub struct MetadataService {
     pub(crate) metadata: Metadata,

@@ -1,4 +1,4 @@
-//! What the metadata service counts; docs/reference/metrics.md lists them.
+//! Metrics of the metadata service, listed in docs/reference/metrics.md.
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use std::time::Duration;
@@ -9,13 +9,13 @@ const ON_DEMAND_RESHARDS: &str = "anabranch_metadata_on_demand_reshards_total";
 const HOT_KEYS: &str = "anabranch_metadata_hot_keys";
 const CLOCK_DIFFERENCE: &str = "anabranch_metadata_clock_difference_seconds";
 
-/// Names and units, once at start.
+/// Registers the metrics' units and help texts. Call it once at startup.
 pub fn describe() {
-    describe_histogram!(RESHARD_PAUSE, Unit::Seconds, "from the first seal of a round to its commit");
-    describe_counter!(RESHARDS_ABORTED, Unit::Count, "reshards given up before a shard was sealed");
-    describe_counter!(ON_DEMAND_RESHARDS, Unit::Count, "reshards begun for on-demand streams, by direction");
-    describe_gauge!(HOT_KEYS, Unit::Count, "keys of on-demand streams that alone are more than a shard takes");
-    describe_gauge!(CLOCK_DIFFERENCE, Unit::Seconds, "how far the clock that is furthest off is from the median");
+    describe_histogram!(RESHARD_PAUSE, Unit::Seconds, "time from the first seal of a reshard round to its commit");
+    describe_counter!(RESHARDS_ABORTED, Unit::Count, "reshards aborted before a shard was sealed");
+    describe_counter!(ON_DEMAND_RESHARDS, Unit::Count, "reshards started for on-demand streams, by direction");
+    describe_gauge!(HOT_KEYS, Unit::Count, "keys of on-demand streams whose load alone exceeds a shard's limit");
+    describe_gauge!(CLOCK_DIFFERENCE, Unit::Seconds, "largest difference between a node's clock and the median");
 }
 
 pub(crate) fn round_committed(pause: Duration) {

@@ -7,11 +7,11 @@ use anabranch_consensus::{Group, ProposeError};
 use anabranch_types::{GroupId, ReplicaId};
 use bytes::Bytes;
 
-/// Proposes `command` and answers what the catalog made of it.
+/// Proposes `command` and returns the catalog's outcome.
 ///
 /// # Errors
-/// [`NodeError`] when it was not applied, or it is unknown whether it was. Catalog commands are
-/// idempotent or carry a request id, so that asking again is safe (I12).
+/// [`NodeError`] if it was not applied or its outcome is unknown. Retrying is safe, because catalog commands are
+/// idempotent or carry a request id (I12).
 pub(crate) async fn propose<C: Command>(
     group: &Group<CatalogMachine>,
     command: &C,
@@ -23,7 +23,7 @@ pub(crate) fn decoded<C: Command>(outcome: &Bytes) -> Result<Result<C::Output, C
     C::decode_outcome(outcome).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
 }
 
-/// The same for a command of this kind that another node has encoded.
+/// Proposes an already encoded command of this `kind`.
 ///
 /// # Errors
 /// As [`propose`].
@@ -45,12 +45,13 @@ fn not_applied(group: &Group<CatalogMachine>, error: ProposeError) -> NodeError 
     }
 }
 
-/// Keeps a command out of the log that some node does not understand: in the log it would stop that
-/// node, whether the catalog refuses it or not (D15). Level 1 is every build's. Keeps those out as
-/// well that clients ask for while this node takes no writes. Answers what kind it is of.
+/// Checks that `command` may enter the log, and returns its kind.
+///
+/// A command above the cluster's feature level would stop older nodes, even if the catalog rejected it (D15). Every
+/// version supports level 1. Client commands that need space are also rejected while this node is not writable.
 ///
 /// # Errors
-/// [`NodeError::Unavailable`] until the last such node is upgraded, or until writes are taken again.
+/// [`NodeError::Unavailable`] until all nodes are upgraded, or until the node is writable again.
 pub(crate) fn check_gate(command: &Bytes, cluster_level: u16, writable: &Writable) -> Result<CommandKind, NodeError> {
     let kind = kind_of(command).map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
     if kind.waits_for_disk_space() {
@@ -64,7 +65,7 @@ pub(crate) fn check_gate(command: &Bytes, cluster_level: u16, writable: &Writabl
     Err(NodeError::Unavailable { reason })
 }
 
-/// Refuses early what a follower could only pass on.
+/// Fails fast on a follower.
 ///
 /// # Errors
 /// [`NodeError::NotLeader`].
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_clients_ask_for_waits_for_a_full_disk_and_what_nodes_need_does_not() {
+    fn a_full_disk_blocks_client_commands_but_not_node_commands() {
         let writable = Writable::new();
         let untag = UntagStream { uid: StreamUid(1), keys: BTreeSet::new(), request: RequestId(1) }.encode();
         let create = CreateGroup { node: NodeId(1), known: 4 }.encode();
@@ -115,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_lets_clients_keep_records_for_less_time_and_not_take_larger_ones() {
+    fn a_full_disk_allows_a_shorter_retention_but_not_a_larger_record_size() {
         let writable = Writable::new();
         writable.reject("the disk is full".to_owned());
         let (uid, request) = (StreamUid(1), RequestId(1));

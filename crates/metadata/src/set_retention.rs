@@ -1,7 +1,7 @@
-//! Tells a stream's groups its new retention, then lets the catalog show it.
+//! Sends a stream's new retention to its groups, then makes it visible in the catalog.
 //!
-//! Each step is idempotent and what is pending is in the catalog, so that a new leader goes on where
-//! the last one stopped ([`crate::controllers::reconcile`]). Why in this order: docs/internals/adr/0011-retention.md.
+//! Each step is idempotent and the pending change is in the catalog, so a new leader can resume it
+//! ([`crate::controllers::reconcile`]). docs/internals/adr/0011-retention.md explains the order.
 
 use crate::delete_stream::groups_of;
 use crate::metadata::MetadataService;
@@ -16,12 +16,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a group is looked for before the step fails; [`crate::controllers::reconcile`] tries again.
+/// How long a step waits for a group. [`crate::controllers::reconcile`] retries a failed step.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Makes the pending retention known to every group that may hold anything of the stream, and the stream ACTIVE: each
-/// keeps the data of all streams for the longest retention that it knows. Waits only for those that hold shards of it
-/// before the stream is ACTIVE: one without a leader that has none would keep it UPDATING. Safe to repeat.
+/// Sends the pending retention to every group that may hold data of the stream, and marks the stream ACTIVE.
+/// Idempotent.
+///
+/// Every such group needs it, because a group keeps all its data for the longest retention it knows. Only the groups
+/// with current shards must respond. Otherwise an unrelated leaderless group would keep the stream UPDATING.
 pub(crate) async fn finish_retention(service: &MetadataService, map: &StreamMap) -> Result<(), NodeError> {
     let stream = &map.stream;
     let Some(retention) = stream.retention_changes.pending else { return Ok(()) };
@@ -35,7 +37,7 @@ pub(crate) async fn finish_retention(service: &MetadataService, map: &StreamMap)
         let sent = send(group);
         async move {
             if let Err(error) = sent.await {
-                tracing::warn!(stream = %stream.name, %group, %error, "a group has not heard of a retention");
+                tracing::warn!(stream = %stream.name, %group, %error, "failed to send the new retention to a group");
             }
         }
     });
@@ -50,14 +52,13 @@ pub(crate) async fn finish_retention(service: &MetadataService, map: &StreamMap)
     join(join_all(others), finished_change).await.1
 }
 
-/// Finishes each change as soon as this node sees it and leads, until the node stops: a client waits
-/// for it. What fails is left to [`crate::controllers::reconcile`].
+/// Finishes each change as soon as the leader sees it, because a client is waiting. Failures are left to
+/// [`crate::controllers::reconcile`]. Runs until the node stops.
 pub(crate) async fn run(service: &MetadataService) {
     let stopping = service.metadata.env.tasks.stopping();
     let mut changes = service.metadata.view.changes();
     let mut begun = BTreeSet::new();
-    // A group that does not answer holds up its own streams only. As many as there are streams, and changes of
-    // the last half minute.
+    // One future per change, so that a silent group delays only its own streams. Each ends within `GROUP_TIMEOUT`.
     let mut work = FuturesUnordered::new();
     loop {
         tokio::select! {
@@ -71,7 +72,7 @@ pub(crate) async fn run(service: &MetadataService) {
     }
 }
 
-/// The pending changes that are not in `begun`; leaves in it those that are pending.
+/// Returns the pending changes that are not in `begun`, and sets `begun` to all pending changes.
 fn not_begun(service: &MetadataService, begun: &mut BTreeSet<(StreamUid, MapVersion)>) -> Vec<Arc<StreamMap>> {
     if !service.metadata.group.is_leader() {
         return Vec::new();
@@ -92,6 +93,6 @@ fn not_begun(service: &MetadataService, begun: &mut BTreeSet<(StreamUid, MapVers
 
 async fn finish(service: &MetadataService, map: Arc<StreamMap>) {
     if let Err(error) = finish_retention(service, &map).await {
-        tracing::warn!(stream = %map.stream.name, %error, "retention is left unfinished for now");
+        tracing::warn!(stream = %map.stream.name, %error, "failed to finish a retention change; will retry");
     }
 }

@@ -1,10 +1,9 @@
-//! What the reshard controller does when things go wrong, and what becomes of streams whose creation is cut off or
-//! meets their deletion: a catalog of one replica, before storage that answers as the test wants.
+//! Resharding, creation and deletion under failures, on a single catalog replica with scripted storage.
 //!
-//! The log is driven by a task of the same thread, so that the runtime is never idle and its paused time does not
-//! race ahead while the disk works.
+//! A task on the test's thread drives the log, so the runtime is never idle and paused time does not jump while the
+//! disk works.
 
-#![allow(clippy::unwrap_used, reason = "tests say what they expect bluntly")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod world;
 
@@ -37,12 +36,12 @@ async fn a_round_whose_parents_are_sealed_is_committed_while_the_log_is_full() {
     world.split(uid, world.env.now()).await;
     world.wait_for_call(Call::Seal).await;
     world.fill_log().await;
-    world.answer(uid);
+    world.unsilence(uid);
     assert_eq!(world.until(uid, is_active).await.open_count(), 2, "puts wait for it");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_round_is_given_up_while_the_log_is_full() {
+async fn a_round_is_aborted_while_the_log_is_full() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     let uid = world.create("orders", 1).await;
@@ -76,22 +75,22 @@ async fn a_node_that_was_killed_while_its_log_was_full_starts_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_round_has_its_time_however_old_the_wall_clock_calls_it() {
+async fn a_round_gets_its_full_timeout_however_old_its_wall_time_is() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     let uid = world.create("orders", 1).await;
     world.silence(uid, &[Call::Create, Call::Locate]);
-    // As after an hour in which everything was down.
+    // As after an hour of downtime.
     world.split(uid, world.env.now().minus(HOUR)).await;
     world.env.sleep(20 * SECOND).await;
     assert!(world.stream(uid).round().is_some(), "its groups may still elect their leaders");
-    let given_up = world.until(uid, is_active).await;
-    assert_eq!((given_up.open_count(), given_up.stream.next_shard.0), (1, 3));
+    let aborted = world.until(uid, is_active).await;
+    assert_eq!((aborted.open_count(), aborted.stream.next_shard.0), (1, 3));
     assert!(world.env.clock.monotonic() < 60 * SECOND);
 }
 
 #[tokio::test(start_paused = true)]
-async fn streams_whose_groups_do_not_answer_hold_up_no_other() {
+async fn streams_with_silent_groups_do_not_delay_other_reshards() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     for number in 0..16 {
@@ -115,7 +114,7 @@ async fn becomes_active_within(longest: Duration, world: &World, uid: StreamUid)
 }
 
 #[tokio::test(start_paused = true)]
-async fn unfinished_streams_whose_groups_do_not_answer_hold_up_no_other() {
+async fn unfinished_streams_with_silent_groups_do_not_delay_others() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     for number in 0..3 {
@@ -138,7 +137,7 @@ async fn a_stream_that_is_left_unfinished_does_not_wait_for_the_groups_of_earlie
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_only_node_of_a_cluster_has_its_streams_whole_when_it_has_started() {
+async fn a_single_node_finishes_its_streams_during_startup() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     let uid = world.begin_to_create("orders", 1).await;
@@ -147,7 +146,7 @@ async fn the_only_node_of_a_cluster_has_its_streams_whole_when_it_has_started() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_node_of_several_starts_without_the_groups_that_do_not_answer() {
+async fn one_node_of_several_starts_without_waiting_for_silent_groups() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     world.join().await;
@@ -160,24 +159,24 @@ async fn one_node_of_several_starts_without_the_groups_that_do_not_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_pause_that_is_told_began_with_the_first_seal() {
+async fn the_reported_pause_starts_at_the_first_seal() {
     let dir = tempfile::tempdir().unwrap();
     let pauses = Pauses::default();
-    let _told = metrics::set_default_local_recorder(&pauses);
+    let _guard = metrics::set_default_local_recorder(&pauses);
     let world = World::start(dir.path()).await;
     let uid = world.create("orders", 1).await;
     world.silence(uid, &[Call::Seal]);
     world.split(uid, world.env.now()).await;
     world.wait_for_call(Call::Seal).await;
     world.env.sleep(12 * SECOND).await;
-    world.answer(uid);
+    world.unsilence(uid);
     world.until(uid, is_active).await;
-    let told = pauses.seconds();
-    assert!(matches!(told[..], [pause] if pause >= 12.0), "{told:?}");
+    let seen = pauses.seconds();
+    assert!(matches!(seen[..], [pause] if pause >= 12.0), "{seen:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_retention_and_a_deletion_reach_the_groups_of_children_that_were_given_up() {
+async fn a_retention_and_a_deletion_reach_the_groups_of_aborted_children() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     let uid = world.create("orders", 4).await;
@@ -191,11 +190,11 @@ async fn a_retention_and_a_deletion_reach_the_groups_of_children_that_were_given
     let (retention, direction) = (Duration::from_secs(48 * 3600), RetentionDirection::Increase);
     world.apply(SetRetention { uid, retention, direction, request: RequestId(1) }).await;
     world.until(uid, |map| map.stream.retention == retention).await;
-    let told = world.retained();
-    assert!(told.is_superset(&children) && told.is_superset(&used), "{told:?}");
+    let seen = world.retained();
+    assert!(seen.is_superset(&children) && seen.is_superset(&used), "{seen:?}");
     assert!(world.service.delete_stream(AccountId::DEFAULT, named("orders")).await.unwrap());
-    let told = world.dropped();
-    assert!(told.is_superset(&children) && told.is_superset(&used), "{told:?}");
+    let seen = world.dropped();
+    assert!(seen.is_superset(&children) && seen.is_superset(&used), "{seen:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -206,7 +205,7 @@ async fn a_retention_does_not_wait_for_a_group_that_holds_no_shard_of_its_stream
     world.silence(uid, &[Call::Locate]);
     world.split(uid, world.env.now()).await;
     let map = world.until(uid, is_active).await;
-    assert!(map.has_forgotten_shards(), "the children were given up");
+    assert!(map.has_forgotten_shards(), "the reshard was aborted");
     let view = world.catalog.load();
     let mut others = view.map.groups().map(|group| group.id).filter(|id| *id != GroupId::METADATA);
     let silent = others.find(|id| !map.groups().contains(id)).expect("one shard uses one group");
@@ -217,8 +216,8 @@ async fn a_retention_does_not_wait_for_a_group_that_holds_no_shard_of_its_stream
     assert!(world.retained().contains(&silent), "it may hold what the catalog has forgotten");
 }
 
-/// Carries out the next round of a scaling, as an earlier leader would.
-async fn take_a_round(world: &World, uid: StreamUid, request: RequestId) {
+/// Executes the next round of a scaling, as an earlier leader would.
+async fn run_round(world: &World, uid: StreamUid, request: RequestId) {
     let (map, now) = (world.stream(uid), world.env.now());
     let target = NonZeroU32::new(map.scaling().unwrap().target).unwrap();
     let steps = scaling_steps(map.open_shards(), target);
@@ -230,7 +229,7 @@ async fn take_a_round(world: &World, uid: StreamUid, request: RequestId) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_scaling_that_is_planned_by_an_old_map_is_planned_anew_and_not_given_up() {
+async fn a_scaling_planned_on_a_stale_map_is_planned_again_and_not_aborted() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::lagging(dir.path()).await;
     let uid = world.record("orders", 3).await;
@@ -238,11 +237,11 @@ async fn a_scaling_that_is_planned_by_an_old_map_is_planned_anew_and_not_given_u
     let scale = UpdateShardCount { uid, target, now: world.env.now(), shard_limit: 20_000, request };
     world.apply(scale).await;
     let old = world.catalog.load();
-    take_a_round(&world, uid, request).await;
+    run_round(&world, uid, request).await;
     assert!(world.stream(uid).scaling().is_some(), "more rounds are to follow");
     world.show(&old);
     world.env.sleep(SECOND).await;
-    assert!(world.stream(uid).scaling().is_some(), "given up");
+    assert!(world.stream(uid).scaling().is_some(), "the scaling must not be aborted");
     while !is_active(&world.stream(uid)) {
         world.show(&world.catalog.load());
         world.env.sleep(Duration::from_millis(1)).await;
@@ -251,21 +250,21 @@ async fn a_scaling_that_is_planned_by_an_old_map_is_planned_anew_and_not_given_u
 }
 
 #[tokio::test(start_paused = true)]
-async fn controllers_stop_while_a_proposal_has_no_answer() {
+async fn controllers_stop_while_a_proposal_is_pending() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     let uid = world.create("orders", 1).await;
     world.split(uid, world.env.now()).await;
     world.until(uid, is_active).await;
     world.hang_log();
-    // The parent has expired, and the key of tokens is old.
+    // The parent has expired, and the token key is due for rotation.
     tokio::time::advance(25 * HOUR).await;
     world.env.sleep(SECOND).await;
     assert_eq!(world.env.tasks.shutdown(10 * SECOND).await, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_merge_and_a_split_are_carried_out_when_nothing_goes_wrong() {
+async fn a_split_and_a_merge_complete_when_nothing_fails() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     let uid = world.create("orders", 1).await;
@@ -277,14 +276,14 @@ async fn a_merge_and_a_split_are_carried_out_when_nothing_goes_wrong() {
     assert_eq!(world.until(uid, is_active).await.open_count(), 1);
 }
 
-/// Deletes the first stream of the catalog while its groups have not answered that they know its shards.
-async fn delete_what_is_being_created(world: &World) {
+/// Deletes the catalog's first stream while the creation of its shards is pending.
+async fn delete_during_creation(world: &World) {
     let first = StreamUid(1);
     world.silence(first, &[Call::Create]);
     world.wait_for_call(Call::Create).await;
     assert_eq!(world.stream(first).stream.name, named("orders"));
     assert!(world.service.delete_stream(AccountId::DEFAULT, named("orders")).await.unwrap());
-    world.answer(first);
+    world.unsilence(first);
 }
 
 #[tokio::test(start_paused = true)]
@@ -293,8 +292,8 @@ async fn i12_a_stream_that_is_deleted_while_it_is_created_was_created() {
     let world = World::start(dir.path()).await;
     let (request, shards) = (RequestId(5), NonZeroU32::new(4).unwrap());
     let create = world.service.create_stream(request, AccountId::DEFAULT, named("orders"), shards);
-    let ((), created) = tokio::join!(delete_what_is_being_created(&world), create);
-    assert_eq!(created.unwrap(), CreateStreamReply::Created, "else it is asked for again, and comes back");
+    let ((), created) = tokio::join!(delete_during_creation(&world), create);
+    assert_eq!(created.unwrap(), CreateStreamReply::Created, "a retry would create the stream again");
     assert!(world.catalog.load().map.stream_named(AccountId::DEFAULT, &named("orders")).is_none());
 }
 
@@ -311,13 +310,13 @@ async fn i12_an_on_demand_stream_that_is_deleted_while_it_is_created_was_created
         request: RequestId(5),
     };
     let create = world.apply(CreateOnDemandStream { stream, warm_mibps: 0, stream_limit: 50 });
-    let ((), created) = tokio::join!(delete_what_is_being_created(&world), create);
+    let ((), created) = tokio::join!(delete_during_creation(&world), create);
     assert_eq!(created.uid, StreamUid(1));
     assert!(world.catalog.load().map.stream_named(AccountId::DEFAULT, &named("orders")).is_none());
 }
 
 #[tokio::test(start_paused = true)]
-async fn i12_a_call_that_is_repeated_while_its_stream_is_deleted_has_created_it() {
+async fn i12_a_create_retried_during_the_deletion_of_its_stream_reports_success() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     let create = async |request| {
@@ -331,7 +330,7 @@ async fn i12_a_call_that_is_repeated_while_its_stream_is_deleted_has_created_it(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_is_not_called_taken_by_what_a_new_leader_has_yet_to_hear_of() {
+async fn a_new_leader_does_not_report_a_deleted_name_as_taken() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::lagging(dir.path()).await;
     let uid = world.record("orders", 1).await;
@@ -339,7 +338,7 @@ async fn a_name_is_not_called_taken_by_what_a_new_leader_has_yet_to_hear_of() {
     world.apply(BeginDeleteStream { account: AccountId::DEFAULT, name: named("orders") }).await;
     world.apply(FinishDeleteStream { uid }).await;
     let create = world.service.create_stream(RequestId(6), AccountId::DEFAULT, named("orders"), NonZeroU32::MIN);
-    // It hears of the deletion while it makes sure that it leads.
+    // The view catches up with the deletion during the read barrier.
     let (created, ()) = join(create, async { world.show(&world.catalog.load()) }).await;
     assert_eq!(created.unwrap(), CreateStreamReply::Created);
 }

@@ -1,6 +1,6 @@
-//! Takes closed shards out of the catalog when all of their records have expired.
+//! Removes closed shards from the catalog once all their records have expired.
 //!
-//! Drops no record: groups trim by themselves (D8).
+//! This deletes no records. Each group trims its own (D8).
 
 use crate::metadata::MetadataService;
 use crate::propose::propose;
@@ -8,12 +8,12 @@ use anabranch_catalog::{CommandKind, RemoveShards};
 use anabranch_types::GroupId;
 use std::time::Duration;
 
-/// How often closed shards are looked at. Retention is hours.
+/// How often closed shards are checked. Retention is measured in hours.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
-/// Shards of one command.
+/// Maximum shards per command.
 const SHARDS_MAX: usize = 1_000;
 
-/// Forgets expired shards while this replica leads, until the node stops.
+/// Removes expired shards while this replica leads, until the node stops.
 pub(crate) async fn run(service: &MetadataService) {
     let metadata = &service.metadata;
     let stopping = metadata.env.tasks.stopping();
@@ -35,7 +35,7 @@ async fn forget_expired(service: &MetadataService) {
     if !metadata.group.is_leader() || view.feature_level < CommandKind::RemoveShards.level() {
         return;
     }
-    // Not by its own clock, which may be wrong: what the catalog does not name is read no more.
+    // Do not trust the local clock: a shard removed from the catalog can no longer be read.
     let Some(now) = service.router.agreed_time(GroupId::METADATA).await else { return };
     for map in view.map.streams() {
         let mut shards = map.expired_shards(now);
@@ -45,10 +45,10 @@ async fn forget_expired(service: &MetadataService) {
         }
         let (count, removal) = (shards.len(), RemoveShards { uid: map.stream.uid, shards, now });
         match propose(&metadata.group, &removal).await {
-            Ok(Ok(_)) => tracing::info!(stream = %map.stream.name, count, "expired shards are forgotten"),
-            Ok(Err(rejection)) => tracing::debug!(stream = %map.stream.name, %rejection, "shards are kept"),
+            Ok(Ok(_)) => tracing::info!(stream = %map.stream.name, count, "removed expired shards from the catalog"),
+            Ok(Err(rejection)) => tracing::debug!(stream = %map.stream.name, %rejection, "shard removal rejected"),
             Err(error) => {
-                tracing::warn!(stream = %map.stream.name, %error, "expired shards are kept for now");
+                tracing::warn!(stream = %map.stream.name, %error, "failed to remove expired shards; will retry");
                 break;
             }
         }

@@ -1,9 +1,8 @@
-//! The on-demand controller: gives streams that are on demand the shards that their traffic needs.
+//! The on-demand controller. Scales on-demand streams to their traffic.
 //!
-//! It works beside the leader of the metadata group: asks the leaders of groups for the load, the rules
-//! (`on_demand.rs` of the limiter) for what follows, and proposes that as splits and merges like those
-//! of a client, which the reshard controller carries out. What it remembers is only for its manners: a
-//! new leader begins without it.
+//! It runs on the catalog's leader. It collects the load from the groups' leaders, runs the limiter's planner, and
+//! proposes the resulting splits and merges for the reshard controller to execute. Its state only limits retries and
+//! logging, so a new leader can start without it.
 
 use crate::metadata::MetadataService;
 use crate::metrics;
@@ -17,33 +16,33 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often the load is asked for, while there are on-demand streams.
+/// How often the load is collected while there are on-demand streams.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the leader of a group may take to tell its load.
+/// How long a group's leader may take to report its load.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a stream is left alone when its shards could not be split or merged: a disk is full, say.
+/// How long a stream is skipped after a failed reshard, for example on a full disk.
 const COOLDOWN: Duration = Duration::from_secs(60);
-/// A hot key is told of again when it was not hot for so long.
+/// A hot key is logged again if it was not hot for this long.
 const HOT_KEY_LOG_EXPIRY: Duration = Duration::from_secs(600);
 
-/// What was done lately. Times are those since node start.
+/// Recent activity. Times are monotonic.
 #[derive(Default)]
 struct History {
-    /// Open shards that streams have when what was begun is carried out.
+    /// The open shard count that each started reshard should reach.
     begun: BTreeMap<StreamUid, u32>,
     cooldown_until: BTreeMap<StreamUid, Duration>,
     /// When keys were last hot.
     hot_keys: BTreeMap<(StreamUid, HashKey), Duration>,
 }
 
-/// Looks after on-demand streams while this replica leads, until the node stops.
+/// Scales on-demand streams while this replica leads, until the node stops.
 pub(crate) async fn run(service: &MetadataService) {
     let metadata = &service.metadata;
     let stopping = metadata.env.tasks.stopping();
     let mut history = History::default();
     loop {
         let work = async {
-            // Where no stream is on demand nobody is asked for anything.
+            // Stay idle while no stream is on demand.
             metadata.view.wait(|view| view.map.streams().any(|map| map.min_shards().is_some())).await;
             metadata.env.sleep(POLL_INTERVAL).await;
             if metadata.group.is_leader() {
@@ -71,7 +70,7 @@ async fn poll(service: &MetadataService, history: &mut History) {
     let (now, wall) = (metadata.env.clock.monotonic(), metadata.env.now());
     let mut hot_keys = 0;
     for map in &streams {
-        // More than the account has left would be refused as a whole.
+        // A plan that exceeds the account's limit would be rejected as a whole.
         let left = metadata.shards_max.saturating_sub(view.map.open_shard_count(map.stream.account));
         let most = ON_DEMAND_SHARDS_MAX.min(map.open_count().saturating_add(left));
         let bounds = ShardBounds { least: map.min_shards().unwrap_or(0).min(most), most };
@@ -94,13 +93,12 @@ impl History {
         for HotKey { shard, key, per_mille } in hot_keys {
             if self.hot_keys.insert((map.stream.uid, *key), now).is_none() {
                 let (stream, percent) = (&map.stream.name, per_mille / 10);
-                tracing::warn!(%stream, %shard, hash_key = %key, percent, "one key alone is more than a shard takes");
+                tracing::warn!(%stream, %shard, hash_key = %key, percent, "one key exceeds a shard's write limit");
             }
         }
     }
 
-    /// Whether an active stream may be resharded again. One whose last reshard came to nothing is left
-    /// alone for a while.
+    /// Whether an active stream may be resharded now. A failed reshard starts a cooldown.
     fn may_begin(&mut self, map: &StreamMap, now: Duration) -> bool {
         let uid = map.stream.uid;
         if self.begun.remove(&uid).is_some_and(|expected| expected != map.open_count()) {
@@ -114,7 +112,7 @@ async fn begin(service: &MetadataService, map: &StreamMap, reshapes: &[ShardChan
     let metadata = &service.metadata;
     let (uid, stream) = (map.stream.uid, &map.stream.name);
     let is_known = metadata.view.load().feature_level >= CommandKind::BeginReshard.level();
-    // New shards take space, as what clients ask for.
+    // New shards need disk space, like those that clients request.
     if !is_known || metadata.writable.check().is_err() || metadata.group.check_space().is_err() {
         return;
     }
@@ -129,9 +127,9 @@ async fn begin(service: &MetadataService, map: &StreamMap, reshapes: &[ShardChan
         Ok(Ok(begun)) => {
             history.begun.insert(uid, begun.after);
             metrics::on_demand_reshard(begun.after > begun.before);
-            tracing::info!(%stream, before = begun.before, after = begun.after, "on-demand stream gets other shards");
+            tracing::info!(%stream, before = begun.before, after = begun.after, "resharding on-demand stream");
         }
-        // Somebody else was faster.
+        // Another change to the stream came first.
         Ok(Err(BeginReshardError::NoStream { .. } | BeginReshardError::Status { .. })) => {}
         Ok(Err(
             rejection @ (BeginReshardError::NotBootstrapped
@@ -141,10 +139,10 @@ async fn begin(service: &MetadataService, map: &StreamMap, reshapes: &[ShardChan
         )) => {
             let until = metadata.env.clock.monotonic() + COOLDOWN;
             history.cooldown_until.insert(uid, until);
-            tracing::warn!(%stream, %rejection, "on-demand stream keeps its shards for now");
+            tracing::warn!(%stream, %rejection, "failed to reshard on-demand stream; will retry");
         }
-        // What was begun all the same is found by the next look.
-        Err(error) => tracing::warn!(%stream, %error, "on-demand stream keeps its shards for now"),
+        // If the reshard started anyway, the next poll sees it.
+        Err(error) => tracing::warn!(%stream, %error, "failed to reshard on-demand stream; will retry"),
     }
 }
 

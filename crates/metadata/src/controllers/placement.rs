@@ -1,7 +1,7 @@
-//! The placement controller: asks the planner what is to be done next and records it.
+//! The placement controller. Records the planner's next steps in the catalog.
 //!
-//! The leaders of the groups and the nodes carry it out and report; the catalog holds all state, so
-//! that a new leader goes on where the last one stopped (D11).
+//! Group leaders and nodes execute the steps and report back. All state is in the catalog, so a new leader can resume
+//! (D11).
 
 use crate::metadata::MetadataService;
 use crate::propose::propose;
@@ -15,11 +15,11 @@ use anabranch_types::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// How often there may be something to do that no change of the catalog tells of.
+/// How often to plan when the catalog has not changed.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// A node that has not answered the catalog's leader for so long gets no new replicas.
+/// A node that has not responded to the catalog's leader for this long gets no new replicas.
 const DOWN_AFTER: Duration = Duration::from_secs(5);
-/// One that has answered for so long does not restart again and again.
+/// A node that has responded for this long is no longer in a crash loop.
 const STEADY_AFTER: Duration = Duration::from_secs(60);
 
 /// Places replicas while this replica leads, until the node stops.
@@ -41,7 +41,7 @@ pub(crate) async fn run(service: &MetadataService) {
             seen_down.clear();
             continue;
         }
-        // A new leader has not heard of anybody yet, and would take all for down.
+        // A new leader has heard from no node yet, and would count them all as down.
         if now < *led_since.get_or_insert(now) + DOWN_AFTER {
             continue;
         }
@@ -57,9 +57,9 @@ pub(crate) async fn run(service: &MetadataService) {
             };
             match recorded {
                 Ok(None) => tracing::info!(?step, "placement step recorded"),
-                Ok(Some(rejection)) => tracing::debug!(?step, rejection, "placement step refused"),
+                Ok(Some(rejection)) => tracing::debug!(?step, rejection, "placement step rejected"),
                 Err(error) => {
-                    tracing::warn!(?step, %error, "placement step not recorded");
+                    tracing::warn!(?step, %error, "failed to record placement step");
                     break;
                 }
             }
@@ -67,15 +67,17 @@ pub(crate) async fn run(service: &MetadataService) {
     }
 }
 
-/// The nodes that the leader of the catalog has not heard of lately; every node has a replica of it. One that has just
-/// begun to lead has heard of nobody: `unheard` says whether those are down that it has never heard of.
+/// The nodes that the catalog's leader has not heard from recently. Every node has a replica of the catalog.
+///
+/// `unheard` sets whether nodes that it has never heard from count as down. For a new leader that is all of them.
 pub(crate) fn down_nodes(catalog: &GroupStatus, unheard: bool) -> BTreeSet<NodeId> {
     let silent = |other: &&Progress| other.heard_ago.map_or(unheard, |ago| ago > DOWN_AFTER);
     catalog.progress.iter().filter(silent).filter_map(|other| catalog.node_of(other.replica)).collect()
 }
 
-/// How long each of `down` has been so, as far as this leader saw it, which does not know when a node answered
-/// another one. `seen` keeps when each was down first and last: one that restarts again and again is down meanwhile.
+/// How long this leader has seen each node in `down` as down.
+///
+/// `seen` holds the first and last time that each was down, so that a node in a crash loop counts as down throughout.
 fn down_for(
     seen: &mut BTreeMap<NodeId, (Duration, Duration)>,
     down: &BTreeSet<NodeId>,
@@ -90,7 +92,7 @@ fn down_for(
     down.iter().map(down_since).collect()
 }
 
-/// None when the catalog has taken the step, else why it refused: the plan was made on an older map.
+/// Proposes `step`. Returns the reason if the catalog rejects it, which means that the plan used a stale map.
 async fn record(service: &MetadataService, step: &Step) -> Result<Option<String>, NodeError> {
     let group = &service.metadata.group;
     fn rejection<T, E: ToString>(outcome: Result<T, E>) -> Option<String> {
@@ -109,7 +111,7 @@ async fn record(service: &MetadataService, step: &Step) -> Result<Option<String>
     })
 }
 
-/// The map, for those that plan.
+/// The current shard map.
 pub(crate) fn map_of(service: &MetadataService) -> std::sync::Arc<ShardMap> {
     std::sync::Arc::clone(&service.metadata.view.load().map)
 }
@@ -119,18 +121,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_down_since_its_leader_saw_it_and_anew_once_it_has_answered_for_a_while() {
+    fn downtime_counts_from_the_first_miss_and_resets_after_a_steady_period() {
         let mut seen = BTreeMap::new();
-        let mut poll = |down: &[u64], now_s: u64| -> Vec<(u64, u64)> {
+        let mut observe = |down: &[u64], now_s: u64| -> Vec<(u64, u64)> {
             let down = down.iter().copied().map(NodeId).collect();
             let silent = down_for(&mut seen, &down, Duration::from_secs(now_s));
             silent.into_iter().map(|(node, silent)| (node.0, silent.as_secs())).collect()
         };
-        assert_eq!(poll(&[2], 100), [(2, 0)]);
-        assert_eq!(poll(&[2, 3], 150), [(2, 50), (3, 0)]);
-        assert_eq!(poll(&[3], 200), [(3, 50)], "node 2 has answered");
-        assert_eq!(poll(&[2, 3], 209), [(2, 109), (3, 59)], "and crashed again");
-        assert_eq!(poll(&[], 268), []);
-        assert_eq!(poll(&[2, 3], 269), [(2, 0), (3, 0)]);
+        assert_eq!(observe(&[2], 100), [(2, 0)]);
+        assert_eq!(observe(&[2, 3], 150), [(2, 50), (3, 0)]);
+        assert_eq!(observe(&[3], 200), [(3, 50)], "node 2 has responded");
+        assert_eq!(observe(&[2, 3], 209), [(2, 109), (3, 59)], "and crashed again");
+        assert_eq!(observe(&[], 268), []);
+        assert_eq!(observe(&[2, 3], 269), [(2, 0), (3, 0)]);
     }
 }

@@ -1,4 +1,4 @@
-//! Goes on with what the catalog says is unfinished.
+//! Resumes unfinished stream creations, deletions and retention changes.
 
 use crate::create_stream::finish_create;
 use crate::delete_stream::{finish_delete, groups_of};
@@ -12,17 +12,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often unfinished streams are looked for. One that is found twice is gone on with: the call
-/// that began it was cut off, or met a full disk.
+/// How often to check for unfinished streams. One that is found twice in a row is resumed, because its call was
+/// interrupted or hit a full disk.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Finishes what was left half done, until the node stops.
+/// Resumes unfinished streams until the node stops.
 pub(crate) async fn run(service: &MetadataService) {
     let metadata = &service.metadata;
     let stopping = metadata.env.tasks.stopping();
     let mut next_poll = metadata.env.clock.monotonic() + POLL_INTERVAL;
     let (mut seen, mut busy) = (BTreeSet::new(), BTreeSet::new());
-    // A group that does not answer holds up its own streams only. As many as there are streams.
+    // One future per stream, so that a silent group delays only its own streams.
     let mut work = FuturesUnordered::new();
     loop {
         let now = metadata.env.clock.monotonic();
@@ -41,7 +41,7 @@ pub(crate) async fn run(service: &MetadataService) {
     }
 }
 
-/// Finishes what an earlier run of this node has left, each stream for itself.
+/// Concurrently finishes the streams that an earlier run of this node left unfinished.
 pub(crate) async fn finish_all(service: &MetadataService) {
     join_all(unfinished(service).into_iter().map(|map| finish(service, map))).await;
 }
@@ -59,7 +59,7 @@ fn is_unfinished(map: &StreamMap) -> bool {
     }
 }
 
-/// Finishes a stream, if that can be done now; which one it was.
+/// Tries to finish a stream, and returns its uid.
 async fn finish(service: &MetadataService, map: Arc<StreamMap>) -> StreamUid {
     let finished = match map.stream.status {
         StreamStatus::Creating => finish_create(service, &map).await,
@@ -68,7 +68,7 @@ async fn finish(service: &MetadataService, map: Arc<StreamMap>) -> StreamUid {
         StreamStatus::Active => Ok(()),
     };
     if let Err(error) = finished {
-        tracing::warn!(stream = %map.stream.name, %error, "stream is left unfinished for now");
+        tracing::warn!(stream = %map.stream.name, %error, "failed to finish a stream change; will retry");
     }
     map.stream.uid
 }

@@ -1,9 +1,8 @@
-//! The reshard controller: carries out the splits and merges that the catalog records (D7).
+//! The reshard controller. Executes the splits and merges that the catalog records (D7).
 //!
-//! It works beside the leader of the metadata group, finds its work in the shard map and keeps nothing
-//! that another would need: each step may be repeated, so that a new leader goes on where the last one stopped
-//! (docs/internals/adr/0010-resharding.md). What may be split is the catalog's to say, who waits meanwhile the
-//! gateways'.
+//! It runs on the catalog's leader and finds its work in the shard map. Every step is idempotent, so a new leader can
+//! resume (docs/internals/adr/0010-resharding.md). The catalog validates reshards, and the gateways hold puts while one
+//! is committed.
 
 use crate::create_stream::create_in_groups;
 use crate::metadata::MetadataService;
@@ -23,21 +22,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// How often a replica looks whether it leads and has work; a change of the catalog tells it at once.
+/// How often to check for leadership and work. A catalog change triggers a check at once.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Streams that are resharded at the same time; others wait for their turn.
+/// Maximum streams resharded concurrently.
 const STREAMS_AT_ONCE: usize = 16;
-/// Steps of a round on the way to a target of UpdateShardCount, so that sealing their parents pauses
-/// nobody for long.
+/// Maximum splits and merges per round of an UpdateShardCount. Keeps the write pause short.
 const ROUND_STEPS_MAX: usize = 64;
-/// How long a step looks for the leader of a group before it is begun anew.
+/// How long a step looks for a group's leader before it fails and is retried.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between a step that failed and its repetition; others have their turn meanwhile.
+/// Pause before a failed step is retried. Other streams use the permit meanwhile.
 const PAUSE: Duration = Duration::from_millis(500);
-/// A round whose groups do not answer one controller for so long is given up; no parent is sealed by then.
+/// A round is aborted if one controller cannot prepare it within this time. No parent is sealed at that point.
 const PREPARATION_MAX: Duration = Duration::from_secs(30);
 
-/// Carries out reshards while this replica leads, until the node stops.
+/// Executes reshards while this replica leads, until the node stops.
 pub(crate) async fn run(service: &MetadataService) {
     let metadata = &service.metadata;
     let stopping = metadata.env.tasks.stopping();
@@ -72,8 +70,8 @@ fn is_resharding(map: &StreamMap) -> bool {
     has_work && map.stream.status == StreamStatus::Updating
 }
 
-/// The stage of a round that a controller is at, and since when, by its own node's clock. Another one begins
-/// anew: after a restart of everything the groups have to find their leaders first.
+/// Tracks how long this controller has been at a round's current stage. A new controller starts from zero, because
+/// after a full restart the groups must first elect leaders.
 #[derive(Default)]
 struct StageTimer {
     stage: Option<(MapVersion, RoundStage)>,
@@ -81,7 +79,7 @@ struct StageTimer {
 }
 
 impl StageTimer {
-    /// When this controller came to where the stream is `now`.
+    /// The time at which this controller first saw the stream's current stage.
     fn entered_at(&mut self, map: &StreamMap, now: Duration) -> Duration {
         let stage = map.round().map(|round| (round.id, round.stage));
         if self.stage != stage {
@@ -91,27 +89,27 @@ impl StageTimer {
     }
 }
 
-/// Reshards the stream until it is active, is deleted, or another replica leads. When a step fails, those that
-/// wait for their turn come first: groups without a majority hold up their own streams only.
+/// Reshards the stream until it is active or deleted, or another replica leads. A failed step releases the permit, so
+/// that a group without a majority delays only its own streams.
 async fn reshard_stream(service: &MetadataService, uid: StreamUid, name: &StreamName, permits: &Semaphore) {
     let mut timer = StageTimer::default();
     loop {
-        let permit = permits.acquire().await.expect("nobody closes it");
+        let permit = permits.acquire().await.expect("the semaphore is never closed");
         let Err(error) = run_steps(service, uid, &mut timer).await else { return };
         drop(permit);
         if !service.metadata.group.is_leader() {
             return;
         }
-        tracing::warn!(stream = %name, %error, "reshard waits: a step is tried again");
+        tracing::warn!(stream = %name, %error, "reshard step failed; will retry");
         service.metadata.env.sleep(PAUSE).await;
     }
 }
 
-/// Takes step after step until one fails, or nothing is left to be done here.
+/// Runs steps until one fails or none is left.
 async fn run_steps(service: &MetadataService, uid: StreamUid, timer: &mut StageTimer) -> Result<(), NodeError> {
     let metadata = &service.metadata;
-    // A new leader may still have to apply what the last one did. By an older map it would give up what has
-    // gone on since.
+    // A new leader may not have applied its predecessor's steps yet. With a stale map it could abort a round that has
+    // advanced.
     service.version().await?;
     loop {
         let map = metadata.view.load().map.stream(uid).filter(|map| is_resharding(map)).cloned();
@@ -128,8 +126,8 @@ async fn run_steps(service: &MetadataService, uid: StreamUid, timer: &mut StageT
     }
 }
 
-/// Makes the children known to their groups. Whoever comes after the recorded end of this step may seal.
-/// `begun` is when this controller first tried.
+/// Creates the children in their groups, then records that the parents may be sealed. `begun` is the time of this
+/// controller's first attempt.
 async fn prepare(service: &MetadataService, map: &StreamMap, round: &Round, begun: Duration) -> Result<(), NodeError> {
     let clock = &service.metadata.env.clock;
     let deadline = clock.monotonic() + STEP_TIMEOUT;
@@ -148,8 +146,8 @@ async fn prepare(service: &MetadataService, map: &StreamMap, round: &Round, begu
     }
 }
 
-/// Waits until the groups of the parents serve: a round is as slow as the slowest of them, and after
-/// the first seal there is no way back.
+/// Waits until every parent's group responds. The slowest one determines the write pause, and a round cannot be aborted
+/// after the first seal.
 async fn reach_parents(
     service: &MetadataService,
     map: &StreamMap,
@@ -158,7 +156,7 @@ async fn reach_parents(
 ) -> Result<(), NodeError> {
     let reached = by_group(map, round).into_iter().filter_map(|(group, shards)| {
         let shard = ShardKey { stream: map.stream.uid, shard: *shards.first()? };
-        // The tip of a shard is told after a read barrier.
+        // Locating LATEST includes a read barrier, so it confirms that the group has a leader.
         let locate = move |node: Arc<dyn anabranch_cluster::StorageNode>| async move {
             node.locate(group, shard, ReadStart::Latest).await
         };
@@ -176,8 +174,8 @@ fn by_group(map: &StreamMap, round: &Round) -> BTreeMap<GroupId, Vec<ShardId>> {
     groups
 }
 
-/// Seals the parents and opens the children: what is put meanwhile waits in the gateways, since `begun`,
-/// when this controller first tried.
+/// Seals the parents and opens the children. Puts have been waiting in the gateways since `begun`, the time of this
+/// controller's first attempt.
 async fn finish(service: &MetadataService, map: &StreamMap, round: &Round, begun: Duration) -> Result<(), NodeError> {
     let (env, uid) = (&service.metadata.env, map.stream.uid);
     let endings = seal(service, map, round, env.clock.monotonic() + STEP_TIMEOUT).await?;
@@ -226,7 +224,7 @@ async fn seal(
 /// Begins the next round on the way to the target, or ends the scaling when none is left.
 async fn next_round(service: &MetadataService, map: &StreamMap, scaling: Scaling) -> Result<(), NodeError> {
     let (group, uid, request) = (&service.metadata.group, map.stream.uid, scaling.request);
-    let target = NonZeroU32::new(scaling.target).expect("the catalog takes no target of 0");
+    let target = NonZeroU32::new(scaling.target).expect("the catalog rejects a target of 0");
     let mut steps = scaling_steps(map.open_shards(), target);
     if steps.is_empty() {
         return match propose(group, &FinishScaling { uid, request }).await? {
@@ -248,7 +246,7 @@ async fn next_round(service: &MetadataService, map: &StreamMap, scaling: Scaling
         Ok(_) | Err(ContinueScalingError::NoStream { .. } | ContinueScalingError::NotUnderway { .. }) => Ok(()),
         Err(ContinueScalingError::Round { .. }) => Ok(()),
         Err(ContinueScalingError::Steps { reason }) => match reason {
-            // Planned by a map that is not the newest: the next plan is by another one.
+            // The plan used a stale map. The retry plans again.
             StepsError::NoShard { .. }
             | StepsError::Closed { .. }
             | StepsError::Repeated { .. }
@@ -266,15 +264,15 @@ async fn next_round(service: &MetadataService, map: &StreamMap, scaling: Scaling
     }
 }
 
-/// Leaves the stream with the shards that it has.
+/// Aborts the reshard, leaving the stream with its current shards.
 async fn abort(service: &MetadataService, map: &StreamMap, request: RequestId, reason: &str) -> Result<(), NodeError> {
     match propose(&service.metadata.group, &AbortReshard { uid: map.stream.uid, request }).await? {
         Ok(_) => {
             metrics::reshard_aborted();
-            tracing::warn!(stream = %map.stream.name, request_id = %request, reason, "reshard is given up");
+            tracing::warn!(stream = %map.stream.name, request_id = %request, reason, "reshard aborted");
             Ok(())
         }
-        // Over, or past the point of no return since the map was read.
+        // The reshard has finished or passed the point of no return since the map was read.
         Err(
             AbortReshardError::NoStream { .. }
             | AbortReshardError::NotUnderway { .. }
@@ -286,7 +284,7 @@ async fn abort(service: &MetadataService, map: &StreamMap, request: RequestId, r
     }
 }
 
-/// A refusal that a reshard under way does not get.
+/// The error for a rejection that a running reshard should not get. The step is retried.
 fn unexpected(rejection: &impl ToString) -> NodeError {
     NodeError::Unknown { reason: rejection.to_string() }
 }
@@ -297,7 +295,7 @@ mod planted {
     use anabranch_runtime::planted::{Bug, is_planted};
     use anabranch_types::Timestamp;
 
-    /// Endings of parents that nobody has sealed.
+    /// Fakes endings without sealing the parents.
     pub fn unsealed(map: &StreamMap, round: &Round, closed: Timestamp) -> Option<Vec<Ending>> {
         let ending = |parent| Some(Ending { epoch: map.shard(parent)?.epoch(), closed });
         is_planted(Bug::OpensUnsealed).then(|| round.parents().into_iter().filter_map(ending).collect())

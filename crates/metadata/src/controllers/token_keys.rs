@@ -1,14 +1,14 @@
-//! Rotates the keys that seal tokens.
+//! Rotates the keys that encrypt tokens.
 
 use crate::metadata::Metadata;
 use crate::propose::propose;
 use anabranch_catalog::{RotateTokenKey, TokenSecret};
 use std::time::Duration;
 
-/// A key's age at which the next one takes over. Tokens live for minutes, so any longer span
-/// would do; a day keeps few tokens per key.
+/// The age at which a key is replaced. Tokens live for minutes, so any longer period works. A day limits the number of
+/// tokens per key.
 const ROTATE_AFTER: Duration = Duration::from_secs(24 * 3600);
-/// How often the age is looked at.
+/// How often the key's age is checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(600);
 
 /// A secret from the node's random source.
@@ -40,8 +40,8 @@ async fn rotate_aged(metadata: &Metadata) {
         let command = RotateTokenKey { secret: new_secret(metadata), now };
         match propose(&metadata.group, &command).await {
             Ok(Ok(rotated)) => tracing::info!(key = rotated.id, "token key rotated"),
-            Ok(Err(rejection)) => tracing::warn!(%rejection, "token key not rotated"),
-            Err(error) => tracing::warn!(%error, "token key not rotated"),
+            Ok(Err(rejection)) => tracing::warn!(%rejection, "failed to rotate the token key"),
+            Err(error) => tracing::warn!(%error, "failed to rotate the token key"),
         }
     }
 }

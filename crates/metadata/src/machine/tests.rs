@@ -1,4 +1,4 @@
-//! The catalog takes in the snapshot of another replica.
+//! Installing another replica's snapshot.
 
 use super::*;
 use anabranch_catalog::{Bootstrap, Command, FEATURE_LEVEL, NodeAddresses, TokenSecret};

@@ -1,4 +1,4 @@
-//! A metadata service whose log, storage and view of the catalog the test has in its hands.
+//! A metadata service whose log, storage and catalog view the test controls.
 
 use anabranch_catalog::{
     ActivateStream, BeginReshard, Command, CreateStream, Ending, FEATURE_LEVEL, NodeAddresses, RegisterNode,
@@ -32,12 +32,12 @@ use std::time::Duration;
 /// A moment of 2025.
 const START: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 const DATA_GROUPS: u32 = 4;
-const PATIENCE: Duration = Duration::from_secs(120);
-const LOOK_EVERY: Duration = Duration::from_millis(1);
+const TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 const METADATA_REPLICA: ReplicaId = ReplicaId(1);
 const THIS: NodeId = NodeId(1);
 
-/// What the controllers ask storage for.
+/// The storage calls that a test can silence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Call {
     Create,
@@ -48,9 +48,9 @@ pub enum Call {
 pub struct World {
     pub env: Env,
     pub service: MetadataService,
-    /// The catalog as it is.
+    /// The current catalog.
     pub catalog: ViewWatch,
-    /// As the controllers see it.
+    /// The catalog as the controllers see it.
     shown: ViewWatch,
     group: Group<CatalogMachine>,
     groups: Arc<Groups>,
@@ -68,7 +68,7 @@ impl World {
         World::seen_by(dir, ViewWatch::clone).await
     }
 
-    /// Its controllers see of the catalog what [`World::show`] shows them.
+    /// Starts a world whose controllers see only the views passed to [`World::show`].
     pub async fn lagging(dir: &Path) -> World {
         World::seen_by(dir, |catalog| ViewWatch::new(ClusterView::clone(&catalog.load()))).await
     }
@@ -83,12 +83,12 @@ impl World {
         let options = GroupOptions::default();
         let group = Group::start(GroupId::METADATA, METADATA_REPLICA, log_of_group, machine, &options).await.unwrap();
         group.bootstrap(&[(METADATA_REPLICA, THIS)]).await.unwrap();
-        group.wait_ready(PATIENCE).await.unwrap();
+        group.wait_ready(TIMEOUT).await.unwrap();
         let first = Metadata::new(group.clone(), catalog.clone(), Writable::new(), env.clone());
         first.bootstrap(first_node()).await.unwrap();
         let shown = shown(&catalog);
         let metadata = Metadata::new(group.clone(), shown.clone(), Writable::new(), env.clone());
-        let groups = Arc::new(Groups { env: env.clone(), catalog: catalog.clone(), told: Mutex::default() });
+        let groups = Arc::new(Groups { env: env.clone(), catalog: catalog.clone(), calls: Mutex::default() });
         let nodes = BTreeMap::from([(THIS, Arc::clone(&groups) as Arc<dyn StorageNode>)]);
         let service = metadata.service(Router::new(nodes, env.clone()));
         metadata.start_controllers(&service).await;
@@ -105,7 +105,7 @@ impl World {
         C::decode_outcome(&outcome).unwrap().unwrap()
     }
 
-    /// A stream that takes traffic.
+    /// Creates an active stream.
     pub async fn create(&self, name: &str, shards: u32) -> StreamUid {
         let (request, shards) = (self.new_request(), NonZeroU32::new(shards).unwrap());
         let created = self.service.create_stream(request, AccountId::DEFAULT, named(name), shards).await;
@@ -113,14 +113,14 @@ impl World {
         self.catalog.load().map.stream_named(AccountId::DEFAULT, &named(name)).unwrap().stream.uid
     }
 
-    /// The same, by the catalog alone.
+    /// Creates an active stream in the catalog only.
     pub async fn record(&self, name: &str, shards: u32) -> StreamUid {
         let uid = self.begin_to_create(name, shards).await;
         self.apply(ActivateStream { uid }).await;
         uid
     }
 
-    /// A stream whose creation was cut off when it was recorded.
+    /// Records a stream whose creation is then interrupted.
     pub async fn begin_to_create(&self, name: &str, shards: u32) -> StreamUid {
         let create = CreateStream {
             account: AccountId::DEFAULT,
@@ -133,31 +133,31 @@ impl World {
         self.apply(create).await.uid
     }
 
-    /// Another node joins, which runs nothing.
+    /// Registers a second node that does not run.
     pub async fn join(&self) {
         let addresses = NodeAddresses::new("10.0.0.2:4600", "10.0.0.2:4567").unwrap();
         let (incarnation, now) = (Incarnation(12), self.env.now());
         self.apply(RegisterNode { incarnation, addresses, feature_level: FEATURE_LEVEL, now }).await;
     }
 
-    /// Starts the controllers once more, as a node does that leads by then.
+    /// Starts the controllers again, as a restarted leader would.
     pub async fn start_controllers(&self) {
         let metadata = Metadata::new(self.group.clone(), self.shown.clone(), Writable::new(), self.env.clone());
         metadata.start_controllers(&self.service).await;
     }
 
-    /// Tells the catalog of its first node, as that does whenever it starts.
+    /// Announces the first node, as it does at every start.
     pub async fn introduce_node(&self, zone: &str) {
         let metadata = Metadata::new(self.group.clone(), self.catalog.clone(), Writable::new(), self.env.clone());
         metadata.bootstrap(first_node()).await.unwrap();
         let FirstNode { node, incarnation, addresses, feature_level, .. } = first_node();
         let update = UpdateNode { node, incarnation, addresses, feature_level };
         let announced = announce(&self.service, update, Zone::new(zone).unwrap(), &self.env);
-        tokio::time::timeout(PATIENCE, announced).await.unwrap().unwrap();
+        tokio::time::timeout(TIMEOUT, announced).await.unwrap().unwrap();
         assert_eq!(self.catalog.load().map.node(node).unwrap().zone.as_str(), zone);
     }
 
-    /// Begins to split the first shard of a stream in the middle, at a time of the gateway's clock.
+    /// Starts to split a stream's first shard in the middle, at gateway time `now`.
     pub async fn split(&self, uid: StreamUid, now: Timestamp) {
         let first = self.stream(uid).shards()[0];
         let (start, end) = (first.range.start().0, first.range.end().0);
@@ -177,50 +177,50 @@ impl World {
         self.catalog.load().map.stream(uid).cloned().unwrap()
     }
 
-    /// The stream once it is as `wanted`.
+    /// Waits until the stream satisfies `wanted`.
     pub async fn until(&self, uid: StreamUid, wanted: impl Fn(&StreamMap) -> bool) -> Arc<StreamMap> {
         let is_there = |view: &ClusterView| view.map.stream(uid).is_some_and(|map| wanted(map));
-        let view = self.catalog.wait_within(PATIENCE, is_there).await;
-        view.unwrap_or_else(|| panic!("not within {PATIENCE:?}: {:?}", self.stream(uid)))
+        let view = self.catalog.wait_within(TIMEOUT, is_there).await;
+        view.unwrap_or_else(|| panic!("not within {TIMEOUT:?}: {:?}", self.stream(uid)))
             .map
             .stream(uid)
             .cloned()
             .unwrap()
     }
 
-    /// From now on such calls about a stream are never answered: their groups have no majority.
+    /// Makes these calls for the stream hang, as if its groups had no majority.
     pub fn silence(&self, uid: StreamUid, calls: &[Call]) {
-        self.groups.told.lock().unwrap().silent.extend(calls.iter().map(|call| (uid, *call)));
+        self.groups.calls.lock().unwrap().silent.extend(calls.iter().map(|call| (uid, *call)));
     }
 
-    /// From now on the group is told retentions in vain: it has no majority.
+    /// Makes retention changes for the group hang, as if it had no majority.
     pub fn silence_group(&self, group: GroupId) {
-        self.groups.told.lock().unwrap().silent_groups.insert(group);
+        self.groups.calls.lock().unwrap().silent_groups.insert(group);
     }
 
-    /// Every call about the stream is answered again.
-    pub fn answer(&self, uid: StreamUid) {
-        self.groups.told.lock().unwrap().silent.retain(|(silent, _)| *silent != uid);
+    /// Makes new calls for the stream succeed again.
+    pub fn unsilence(&self, uid: StreamUid) {
+        self.groups.calls.lock().unwrap().silent.retain(|(silent, _)| *silent != uid);
     }
 
-    /// Waits until storage was asked for it, whatever it has answered.
+    /// Waits until storage has received such a call.
     pub async fn wait_for_call(&self, call: Call) {
-        while !self.groups.told.lock().unwrap().asked.contains(&call) {
-            self.env.sleep(LOOK_EVERY).await;
+        while !self.groups.calls.lock().unwrap().received.contains(&call) {
+            self.env.sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// The groups that were told to drop a stream.
+    /// The groups that received a stream drop.
     pub fn dropped(&self) -> BTreeSet<GroupId> {
-        self.groups.told.lock().unwrap().dropped.clone()
+        self.groups.calls.lock().unwrap().dropped.clone()
     }
 
-    /// The groups that were told a stream's retention.
+    /// The groups that received a retention change.
     pub fn retained(&self) -> BTreeSet<GroupId> {
-        self.groups.told.lock().unwrap().retained.clone()
+        self.groups.calls.lock().unwrap().retained.clone()
     }
 
-    /// Others use up the room of the log, and give none of it back.
+    /// Fills the log with entries of another group that are never purged.
     pub async fn fill_log(&self) {
         let other = self.log.group(GroupId(99));
         let body = Bytes::from(vec![0; 256 << 10]);
@@ -229,13 +229,13 @@ impl World {
                 return;
             }
             let entry = Entry { id: LogId { term: 1, index }, kind: 0, body: body.clone() };
-            // Refused once it is full.
+            // The append fails once the log is full.
             other.append(vec![entry], Box::new(drop));
-            self.env.sleep(LOOK_EVERY).await;
+            self.env.sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Nothing that is written from now on ever gets to disk.
+    /// Stalls the log's disk permanently.
     pub fn hang_log(&self) {
         self.hangs.store(true, Ordering::Relaxed);
     }
@@ -252,7 +252,7 @@ fn first_node() -> FirstNode {
     }
 }
 
-/// A log of a few MiB, and whether its disk hangs.
+/// Opens a log of a few MiB. Also returns the flag that stalls its disk.
 fn drive_log(dir: &Path, env: &Env) -> (Walog, Arc<AtomicBool>) {
     let sizes = Options { segment_bytes: 1 << 20, entry_bytes_max: 256 << 10, ..Options::default() };
     let (log, mut driver) =
@@ -272,37 +272,37 @@ fn drive_log(dir: &Path, env: &Env) -> (Walog, Arc<AtomicBool>) {
     (log, hangs)
 }
 
-/// Storage of every group: it keeps no record, and remembers what it was told.
+/// Fake storage for all groups. It stores no records and tracks the calls it receives.
 struct Groups {
     env: Env,
-    /// What shards there are.
+    /// Used to look up shards.
     catalog: ViewWatch,
-    told: Mutex<Told>,
+    calls: Mutex<Calls>,
 }
 
 #[derive(Default)]
-struct Told {
+struct Calls {
     silent: BTreeSet<(StreamUid, Call)>,
     silent_groups: BTreeSet<GroupId>,
-    asked: BTreeSet<Call>,
+    received: BTreeSet<Call>,
     dropped: BTreeSet<GroupId>,
     retained: BTreeSet<GroupId>,
 }
 
 impl Groups {
-    /// `answer`, or none ever.
-    fn answer<T: Send + 'static>(
+    /// Returns `reply`, or hangs if the call is silenced.
+    fn respond<T: Send + 'static>(
         &self,
         stream: StreamUid,
         call: Call,
-        answer: T,
+        reply: T,
     ) -> BoxFuture<'static, Result<T, NodeError>> {
-        let mut told = self.told.lock().unwrap();
-        told.asked.insert(call);
-        if told.silent.contains(&(stream, call)) {
+        let mut calls = self.calls.lock().unwrap();
+        calls.received.insert(call);
+        if calls.silent.contains(&(stream, call)) {
             return Box::pin(pending());
         }
-        Box::pin(ready(Ok(answer)))
+        Box::pin(ready(Ok(reply)))
     }
 }
 
@@ -316,11 +316,11 @@ impl StorageNode for Groups {
     }
 
     fn locate(&self, _: GroupId, shard: ShardKey, _: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {
-        self.answer(shard.stream, Call::Locate, Counter::ZERO)
+        self.respond(shard.stream, Call::Locate, Counter::ZERO)
     }
 
     fn create_shards(&self, _: GroupId, new: Arc<NewShards>) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.answer(new.stream, Call::Create, ())
+        self.respond(new.stream, Call::Create, ())
     }
 
     fn seal(
@@ -331,18 +331,18 @@ impl StorageNode for Groups {
     ) -> BoxFuture<'_, Result<Vec<Ending>, NodeError>> {
         let map = self.catalog.load().map.stream(stream).cloned().unwrap();
         let ending = |shard: &ShardId| Ending { epoch: map.shard(*shard).unwrap().epoch(), closed: START };
-        self.answer(stream, Call::Seal, shards.iter().map(ending).collect())
+        self.respond(stream, Call::Seal, shards.iter().map(ending).collect())
     }
 
     fn drop_stream(&self, group: GroupId, _: StreamUid) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.told.lock().unwrap().dropped.insert(group);
+        self.calls.lock().unwrap().dropped.insert(group);
         Box::pin(ready(Ok(())))
     }
 
     fn set_retention(&self, group: GroupId, _: NewRetention) -> BoxFuture<'_, Result<(), NodeError>> {
-        let mut told = self.told.lock().unwrap();
-        told.retained.insert(group);
-        if told.silent_groups.contains(&group) { Box::pin(pending()) } else { Box::pin(ready(Ok(()))) }
+        let mut calls = self.calls.lock().unwrap();
+        calls.retained.insert(group);
+        if calls.silent_groups.contains(&group) { Box::pin(pending()) } else { Box::pin(ready(Ok(()))) }
     }
 
     fn transfer_leader(&self, _: GroupId, _: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>> {
@@ -362,7 +362,7 @@ impl StorageNode for Groups {
     }
 }
 
-/// The pauses that were told as a metric, in seconds.
+/// Records the reshard pause metric, in seconds.
 #[derive(Default)]
 pub struct Pauses(Arc<Seconds>);
 

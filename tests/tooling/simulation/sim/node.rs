@@ -43,7 +43,7 @@ const RETENTION: Duration = Duration::from_secs(24 * 3600);
 /// How often a scheduled clock jump is checked for.
 const CLOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Part of the error that a removed node gets.
-const NOT_A_MEMBER: &str = "the cluster does not take this node";
+const NOT_A_MEMBER: &str = "the cluster rejected this node";
 /// After this long without writes, the log does its idle work.
 const DISK_IDLE_AFTER: Duration = Duration::from_millis(50);
 

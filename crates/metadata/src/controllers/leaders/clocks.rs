@@ -1,25 +1,27 @@
-//! Which nodes have a wrong clock, by what the others' show (D5).
+//! Detects nodes whose clock differs from the others' (D5).
 //!
-//! A leader stamps records with its time. What expires does not depend on it: `Router::agreed_time`.
+//! Such a node should not lead, because a leader stamps records with its own time. Expiry uses `Router::agreed_time`
+//! instead.
 
 use crate::metrics;
 use anabranch_cluster::WallTimes;
 use anabranch_types::{NodeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A clock that is further than this from the median is wrong. Source: D5.
+/// A clock further than this from the median is skewed (D5).
 const SKEWED_ABOVE_MS: u128 = 5_000;
-/// It is right again up to this, so that one at the edge does not flap.
+/// A skewed clock has recovered within this distance. The gap to the threshold prevents flapping.
 const RECOVERED_UP_TO_MS: u128 = 4_000;
 
-/// The nodes whose clock was wrong when it was last looked at.
+/// The nodes whose clock was skewed at the last check.
 #[derive(Debug, Default)]
 pub(crate) struct SkewedClocks(BTreeSet<NodeId>);
 
 impl SkewedClocks {
-    /// Judges what all nodes tell of the time, and says once of each clock that it is wrong, and that it is right
-    /// again. Answers the nodes that should not lead for it. Unless the clocks of most of the `nodes` that there are
-    /// agree nobody knows which are right: then those that were wrong stay so, and no other one is.
+    /// Evaluates the clock readings, logs each change, and returns the nodes that should not lead.
+    ///
+    /// The set changes only if the clocks of a majority of all `nodes` agree. Otherwise there is no way to know which
+    /// are correct.
     pub fn evaluate(&mut self, times: &BTreeMap<NodeId, WallTimes>, nodes: usize) -> BTreeSet<NodeId> {
         let ahead = differences(times);
         metrics::clock_difference(ahead.values().map(|ahead_ms| ahead_ms.unsigned_abs()).max().unwrap_or(0));
@@ -30,10 +32,10 @@ impl SkewedClocks {
             for (node, ahead_ms) in &ahead {
                 if !wrong.contains(node) {
                     if self.0.remove(node) {
-                        tracing::info!(%node, %ahead_ms, "the node's clock agrees with the others' again");
+                        tracing::info!(%node, %ahead_ms, "node clock is no longer skewed");
                     }
                 } else if self.0.insert(*node) {
-                    tracing::warn!(%node, %ahead_ms, "a node's clock differs from the others': it should not lead");
+                    tracing::warn!(%node, %ahead_ms, "node clock is skewed; the node should not lead");
                 }
             }
         }
@@ -41,8 +43,8 @@ impl SkewedClocks {
     }
 }
 
-/// How many milliseconds each clock is ahead of the median, of two in the middle the earlier one. A clock that
-/// has jumped is judged by where it is and by where it was: one of both is wrong.
+/// How many milliseconds each clock is ahead of the lower median. A clock that has jumped has two readings, and the one
+/// further off counts.
 fn differences(times: &BTreeMap<NodeId, WallTimes>) -> BTreeMap<NodeId, i128> {
     let mut stamped: Vec<Timestamp> = times.values().map(|one| one.stamped).collect();
     stamped.sort_unstable();
@@ -62,27 +64,27 @@ pub(crate) mod tests {
 
     const NOON: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 
-    /// Nodes from 1 on, whose clocks are so many seconds after noon.
+    /// Nodes numbered from 1, whose clocks are the given seconds past noon.
     pub fn clocks(seconds: &[u64]) -> BTreeMap<NodeId, WallTimes> {
         let times = seconds.iter().map(|after| NOON.plus(Duration::from_secs(*after)));
         (1..).map(NodeId).zip(times.map(|time| WallTimes { shown: time, stamped: time })).collect()
     }
 
-    /// Of nodes with these clocks, those in `wrong` should not lead.
+    /// Asserts that exactly the nodes in `wrong` are skewed.
     fn check(seconds: &[u64], wrong: &[u64]) {
         let wrong: BTreeSet<NodeId> = wrong.iter().copied().map(NodeId).collect();
         assert_eq!(SkewedClocks::default().evaluate(&clocks(seconds), seconds.len()), wrong, "{seconds:?}");
     }
 
     #[test]
-    fn a_clock_is_wrong_that_is_more_than_five_seconds_from_the_median() {
+    fn a_clock_more_than_five_seconds_from_the_median_is_skewed() {
         check(&[100, 105, 95], &[]);
         check(&[100, 106, 100], &[2]);
         check(&[100, 90_000, 94, 100, 101], &[2, 3]);
     }
 
     #[test]
-    fn unless_most_clocks_are_right_all_may_lead() {
+    fn all_nodes_may_lead_unless_a_majority_of_clocks_agrees() {
         check(&[90_000], &[]);
         check(&[100, 90_000], &[]);
         check(&[100, 90_000, 200], &[]);
@@ -90,7 +92,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_wrong_clock_stays_wrong_while_too_few_others_tell_the_time() {
+    fn a_skewed_clock_stays_skewed_while_too_few_nodes_respond() {
         for seconds in [[0, 72_000, 72_000], [72_000, 0, 0]] {
             let (mut known, mut times) = (SkewedClocks::default(), clocks(&seconds));
             assert_eq!(known.evaluate(&times, 3), BTreeSet::from([NodeId(1)]));
@@ -105,7 +107,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_clock_that_has_jumped_is_wrong_before_its_node_goes_by_it() {
+    fn a_clock_that_jumped_is_skewed_before_its_node_adopts_the_new_time() {
         let mut times = clocks(&[100, 100, 100]);
         times.insert(NodeId(3), WallTimes { shown: NOON, ..times[&NodeId(3)] });
         assert_eq!(SkewedClocks::default().evaluate(&times, 3), BTreeSet::from([NodeId(3)]));

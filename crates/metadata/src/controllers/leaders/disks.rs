@@ -1,7 +1,6 @@
-//! Which replicas should not lead because their nodes take no writes (D3).
+//! Detects replicas that should not lead because their node rejects writes (D3).
 //!
-//! Puts go to leaders only: one without room refuses them, and one whose disk hangs leaves them waiting, though the
-//! other replicas of its group could take them.
+//! All puts go to the leader. A full or stalled disk there blocks puts that the other replicas could accept.
 
 use anabranch_catalog::{Group, ReplicaFault};
 use anabranch_cluster::GroupReport;
@@ -9,54 +8,56 @@ use anabranch_types::{NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// For so long after it took no writes, a node gets no leadership from one that takes some: one at the edge would flap.
+/// For this long after it rejected writes, a node gets no leadership from a healthy one. Prevents flapping on a nearly
+/// full disk.
 const COOLDOWN: Duration = Duration::from_secs(20);
 
-/// What the nodes have told of their disks.
+/// The disk states that the nodes have reported.
 #[derive(Debug, Default)]
 pub(crate) struct StuckDisks {
-    /// The nodes that took writes when they were last asked; none that did not answer.
+    /// The nodes that responded to the last poll and accepted writes.
     writable: BTreeSet<NodeId>,
-    /// When each of the others was last heard to take none, until it has taken some for [`COOLDOWN`].
+    /// When each node last rejected writes. The entry is removed after [`COOLDOWN`].
     stuck: BTreeMap<NodeId, Duration>,
 }
 
 impl StuckDisks {
-    /// Hears what the nodes tell at `now`, time since node start, and says once of each that it takes no writes,
-    /// and that it does again.
+    /// Records the reports at monotonic time `now`, and logs each change.
     pub fn observe(&mut self, reports: &BTreeMap<NodeId, Vec<GroupReport>>, now: Duration) {
         self.writable.clear();
         for (node, replicas) in reports {
             if !replicas.iter().any(|replica| replica.refuses_writes) {
                 self.writable.insert(*node);
             } else if self.stuck.insert(*node, now).is_none() {
-                tracing::warn!(%node, "a node takes no writes: it should not lead");
+                tracing::warn!(%node, "node rejects writes; it should not lead");
             }
         }
         self.stuck.retain(|node, last| {
             let is_back = self.writable.contains(node) && now >= *last + COOLDOWN;
             if is_back {
-                tracing::info!(%node, "the node takes writes again");
+                tracing::info!(%node, "node accepts writes again");
             }
             !is_back
         });
     }
 
-    /// What should keep members of `group` from leading it for their disks, while the one on `leader` does. That one
-    /// may stay once it takes writes again, and where too few others take any: nobody could commit more than it does.
-    pub fn flaws(&self, group: &Group, leader: NodeId) -> impl Iterator<Item = (ReplicaId, ReplicaFault)> {
+    /// The disk faults of the members of `group`, whose leader is on node `leader`.
+    ///
+    /// The leader has no fault if it accepts writes again, or if no majority does, because no other leader could commit
+    /// more then.
+    pub fn faults(&self, group: &Group, leader: NodeId) -> impl Iterator<Item = (ReplicaId, ReplicaFault)> {
         let writable = group.members().filter(|member| self.writable.contains(&member.node)).count();
         let lacks_majority = 2 * writable <= group.members().count();
         group.members().filter_map(move |member| {
             let is_writable = self.writable.contains(&member.node);
-            let flaw = if member.node == leader && (is_writable || lacks_majority) {
+            let fault = if member.node == leader && (is_writable || lacks_majority) {
                 None
             } else if lacks_majority || !is_writable {
                 Some(ReplicaFault::RejectsWrites)
             } else {
                 self.stuck.contains_key(&member.node).then_some(ReplicaFault::RecentlyRejectedWrites)
             };
-            flaw.map(|flaw| (member.id, flaw))
+            fault.map(|fault| (member.id, fault))
         })
     }
 }

@@ -4,7 +4,7 @@ use NodeState::{Active, Decommissioning, Draining};
 use anabranch_catalog::{Group, Replica, ReplicaState};
 use anabranch_consensus::{Progress, Role};
 
-/// Replica 1 leads the catalog, each replica on the node of its number; replica 4 has no vote.
+/// Replica 1 leads the catalog and replica 4 has no vote. Each replica is on the node with its number.
 fn status(lags: &[(u64, u64)]) -> GroupStatus {
     let progress = |(id, lag): &(u64, u64)| Progress {
         replica: ReplicaId(*id),
@@ -37,27 +37,27 @@ fn successor_among(states: [NodeState; 4], down: &[u64], lags: &[(u64, u64)]) ->
 }
 
 #[test]
-fn a_node_that_is_to_stay_leads_on() {
+fn an_active_node_keeps_leading() {
     assert_eq!(successor_among([Active, Active, Draining, Active], &[], &[]), None);
 }
 
 #[test]
-fn a_node_that_is_to_go_hands_over_to_the_voter_that_lacks_least() {
+fn a_leaving_node_hands_over_to_the_voter_with_the_least_lag() {
     for going in [Draining, Decommissioning] {
         assert_eq!(successor_among([going, Active, Active, Active], &[], &[(2, 9), (3, 4), (4, 0)]), Some(3));
     }
 }
 
 #[test]
-fn a_voter_whose_node_is_down_or_is_to_go_as_well_does_not_inherit() {
+fn a_voter_on_a_down_or_leaving_node_is_not_chosen() {
     let lags = [(2, 0), (3, 9), (4, 0)];
     assert_eq!(successor_among([Draining, Draining, Active, Active], &[], &lags), Some(3));
     assert_eq!(successor_among([Draining, Active, Active, Active], &[2], &lags), Some(3));
 }
 
 #[test]
-fn two_nodes_that_are_both_to_go_do_not_hand_over_to_each_other_for_ever() {
-    // Simulated seed 316: neither led for long enough to have its replicas moved.
+fn two_leaving_nodes_do_not_hand_over_to_each_other_forever() {
+    // Otherwise neither leads long enough to move its replicas.
     assert_eq!(successor_among([Decommissioning, Decommissioning, Active, Active], &[3], &[]), None);
 }
 
@@ -71,16 +71,16 @@ fn a_node_whose_clock_is_a_day_ahead_hands_over_until_it_is_right() {
     assert_eq!(successors, [Some(ReplicaId(2)), None]);
 }
 
-/// What a node tells of its disk.
+/// The disk state that a node reports.
 #[derive(Clone, Copy)]
 enum Disk {
     Healthy,
     Full,
-    /// Nothing: the node does not answer.
+    /// The node does not respond.
     Silent,
 }
 
-/// The nodes from 1 on tell of a replica each.
+/// Reports one replica for each of nodes 1 to 3.
 fn observe(disks: &mut StuckDisks, states: [Disk; 3], now_s: u64) {
     let report = |refuses_writes| GroupReport { refuses_writes, ..GroupReport::from(status(&[])) };
     let reports = (1..).map(NodeId).zip(states).filter_map(|(node, disk)| match disk {
@@ -91,25 +91,25 @@ fn observe(disks: &mut StuckDisks, states: [Disk; 3], now_s: u64) {
     disks.observe(&reports.collect(), Duration::from_secs(now_s));
 }
 
-/// What keeps replicas of a group with one on each of these nodes from leading for their disks, while one does.
+/// The disk faults of a group on nodes 1 to 3 that `leader` leads.
 fn of_disks(disks: &StuckDisks, leader: u64) -> BTreeMap<ReplicaId, ReplicaFault> {
     let replica = |id: u64| Replica { id: ReplicaId(id), node: NodeId(id), state: ReplicaState::Member };
     let group = Group { id: GroupId(1), replicas: (1..=3).map(replica).collect(), replacement: None };
-    disks.flaws(&group, NodeId(leader)).collect()
+    disks.faults(&group, NodeId(leader)).collect()
 }
 
 fn unfit(disks: &StuckDisks, leader: u64) -> BTreeSet<ReplicaId> {
     of_disks(disks, leader).into_keys().collect()
 }
 
-/// Who is to lead the catalog after replica 1, whose node is in this state, for the disks' sake.
+/// The successor of replica 1, given the disks and the state of its `own` node.
 fn successor_for(disks: &StuckDisks, own: NodeState) -> Option<ReplicaId> {
     let state_of = |node: NodeId| Some(if node == NodeId(1) { own } else { Active });
     successor(&status(&[]), state_of, &BTreeSet::new(), &of_disks(disks, 1))
 }
 
 #[test]
-fn a_node_whose_disk_is_full_hands_over_and_gets_nothing_back_while_its_disk_is_at_the_edge() {
+fn a_node_with_a_full_disk_hands_over_and_gets_nothing_back_during_the_cooldown() {
     let mut disks = StuckDisks::default();
     observe(&mut disks, [Disk::Full, Disk::Healthy, Disk::Healthy], 100);
     assert_eq!(unfit(&disks, 1), [ReplicaId(1)].into());
@@ -123,7 +123,7 @@ fn a_node_whose_disk_is_full_hands_over_and_gets_nothing_back_while_its_disk_is_
 }
 
 #[test]
-fn a_node_whose_disk_has_room_again_keeps_what_it_still_leads_and_gets_nothing_more_for_a_while() {
+fn a_recovered_node_keeps_its_leaderships_and_gets_no_more_during_the_cooldown() {
     let mut disks = StuckDisks::default();
     observe(&mut disks, [Disk::Full, Disk::Healthy, Disk::Healthy], 100);
     observe(&mut disks, [Disk::Healthy; 3], 102);
@@ -131,7 +131,7 @@ fn a_node_whose_disk_has_room_again_keeps_what_it_still_leads_and_gets_nothing_m
 }
 
 #[test]
-fn a_group_whose_disks_are_mostly_full_keeps_its_leader_also_when_they_have_room_again() {
+fn a_group_whose_disks_are_mostly_full_keeps_its_leader_even_after_they_recover() {
     let mut disks = StuckDisks::default();
     observe(&mut disks, [Disk::Full, Disk::Full, Disk::Healthy], 102);
     assert_eq!((unfit(&disks, 1), successor_for(&disks, Active)), ([2, 3].map(ReplicaId).into(), None));
@@ -140,17 +140,17 @@ fn a_group_whose_disks_are_mostly_full_keeps_its_leader_also_when_they_have_room
 }
 
 #[test]
-fn a_leader_that_takes_no_writes_hands_over_at_once_to_one_that_takes_some_again() {
+fn a_leader_that_rejects_writes_hands_over_at_once_to_a_recovered_node() {
     let mut disks = StuckDisks::default();
     observe(&mut disks, [Disk::Full; 3], 100);
     observe(&mut disks, [Disk::Full, Disk::Healthy, Disk::Healthy], 102);
-    let flaws = of_disks(&disks, 1);
-    assert!(flaws.get(&ReplicaId(2)) < flaws.get(&ReplicaId(1)), "{flaws:?}");
+    let faults = of_disks(&disks, 1);
+    assert!(faults.get(&ReplicaId(2)) < faults.get(&ReplicaId(1)), "{faults:?}");
     assert_eq!(successor_for(&disks, Active), Some(ReplicaId(2)));
 }
 
 #[test]
-fn a_group_keeps_a_leader_whose_disk_is_full_while_too_few_others_answer() {
+fn a_leader_with_a_full_disk_stays_while_too_few_others_respond() {
     let mut disks = StuckDisks::default();
     observe(&mut disks, [Disk::Full, Disk::Healthy, Disk::Silent], 100);
     assert_eq!((unfit(&disks, 1), successor_for(&disks, Active)), ([2, 3].map(ReplicaId).into(), None));
@@ -159,19 +159,19 @@ fn a_group_keeps_a_leader_whose_disk_is_full_while_too_few_others_answer() {
 }
 
 #[test]
-fn a_node_that_is_to_go_hands_over_though_the_disks_of_all_others_are_full() {
+fn a_leaving_node_hands_over_even_if_all_other_disks_are_full() {
     let mut disks = StuckDisks::default();
     observe(&mut disks, [Disk::Healthy, Disk::Full, Disk::Full], 100);
     assert_eq!([Draining, Active].map(|own| successor_for(&disks, own)), [Some(ReplicaId(2)), None]);
 }
 
 #[test]
-fn a_leader_of_which_the_map_does_not_tell_leads_on() {
+fn a_leader_missing_from_the_map_keeps_leading() {
     assert_eq!(successor(&status(&[]), |_| None, &BTreeSet::new(), &BTreeMap::new()), None);
 }
 
 #[test]
-fn a_node_that_has_just_begun_to_lead_calls_none_down_of_which_it_has_not_heard_yet() {
+fn a_new_leader_does_not_count_nodes_as_down_before_it_has_heard_from_them() {
     let catalog = status(&[(2, 0), (3, 0)]);
     assert_eq!(down_nodes(&catalog, false), BTreeSet::new());
     assert_eq!(down_nodes(&catalog, true), [2, 3].map(NodeId).into());
