@@ -1,15 +1,16 @@
-//! What a chunk holds: records of one shard and one log entry, as the leader packed them.
+//! A chunk: records of one shard from one log entry, as the leader packed them.
 //!
 //! ```text
 //! version u8 | flags u8 = 0 | record count u16 | crc32c u32 | records
 //! record, version 1: key length varint | partition key | data length varint | data
-//! record, version 2: length varint | sealed record
+//! record, version 2: length varint | encrypted record
 //! ```
 //!
-//! A chunk has records of one kind: those of version 2 were sealed before they came here, partition key
-//! and all, and are opened by others (docs/internals/formats/shard.md, "Sealed records").
-//! The checksum covers every other byte of the value. The same bytes lie in the log entry and
-//! in storage. An explicit hash key is checked at admission and not kept.
+//! A chunk holds either plain (version 1) or encrypted (version 2) records. The gateway encrypts and decrypts them,
+//! partition key included (docs/internals/formats/shard.md).
+//!
+//! The checksum covers all other bytes of the value. The log entry and the store hold the same bytes. An explicit hash
+//! key is checked at admission and not stored.
 
 use anabranch_types::{Counter, Timestamp};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -21,9 +22,9 @@ use crate::codec::{Malformed, Reader, Writer, varint_len};
 pub const CHUNK_VERSION: u8 = ENCRYPTED;
 /// The format of chunks of plain records.
 const PLAIN: u8 = 1;
-/// The format of chunks of sealed records.
+/// The format of chunks of encrypted records.
 const ENCRYPTED: u8 = 2;
-/// A chunk takes no further record beyond this, unless it is empty.
+/// Maximum size of a chunk, unless it holds a single larger record.
 pub const CHUNK_BYTES_MAX: usize = 64 * 1024;
 /// Bytes before the first record.
 pub(crate) const CHUNK_HEADER_BYTES: usize = 8;
@@ -31,27 +32,27 @@ pub(crate) const CHUNK_HEADER_BYTES: usize = 8;
 /// One record as it was written (I2).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Its place in the shard.
+    /// Its position in the shard.
     pub counter: Counter,
     /// When it arrived.
     pub arrival: Timestamp,
-    /// Its partition key, UTF-8 as it was admitted; none when the record is sealed.
+    /// Its partition key in UTF-8. `None` if the record is encrypted.
     pub partition_key: Option<Bytes>,
-    /// Its bytes, or those of the sealed record.
+    /// Its data, or the whole encrypted record.
     pub data: Bytes,
 }
 
-/// A chunk that cannot be trusted; none of its records may be served.
+/// A chunk is corrupt or unsupported. None of its records may be served.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChunkError {
-    /// A node of a later version wrote it.
+    /// A newer version wrote it.
     #[error("chunk has version {found}, this node reads up to {CHUNK_VERSION}")]
     Version {
         /// The version found.
         found: u8,
     },
-    /// Its bytes are not those that were written.
-    #[error("chunk has checksum {found:08x}, its bytes give {computed:08x}")]
+    /// Its checksum does not match.
+    #[error("chunk checksum mismatch: stored {found:08x}, computed {computed:08x}")]
     Checksum {
         /// The checksum stored.
         found: u32,
@@ -59,7 +60,7 @@ pub enum ChunkError {
         computed: u32,
     },
     /// Its key or its fields do not follow the layout.
-    #[error("chunk is damaged: {0}")]
+    #[error("chunk is corrupt: {0}")]
     Malformed(#[from] Malformed),
 }
 
@@ -95,7 +96,7 @@ fn checksum(value: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(head), &rest[4..])
 }
 
-/// What apply needs of a chunk: its number of records, 1 or more, and its checksum.
+/// Reads a chunk's record count, which is at least 1, and its checksum.
 pub(crate) fn header(value: &Bytes) -> Result<(u16, u32), Malformed> {
     let mut reader = Reader::new(value);
     reader.u8("chunk version")?;
@@ -117,7 +118,7 @@ pub struct ChunkReader {
 }
 
 impl ChunkReader {
-    /// Opens a chunk as storage gave it and checks its bytes against its checksum.
+    /// Opens a stored chunk and verifies its checksum.
     ///
     /// # Errors
     /// [`ChunkError`] when the key or the value is not what was written.
@@ -179,7 +180,7 @@ mod tests {
     use crate::chunk_key::ShardNo;
     use proptest::prelude::*;
 
-    /// A chunk of plain or of sealed records, which have no key beside them.
+    /// Builds a chunk of plain or encrypted records. Encrypted records have no separate key.
     fn chunk_of(records: &[(Vec<u8>, Vec<u8>)], is_encrypted: bool) -> Bytes {
         let mut out = BytesMut::new();
         begin(&mut out, is_encrypted);
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_of_a_later_version_is_refused_by_name() {
+    fn a_chunk_of_a_later_version_is_rejected_with_its_version() {
         let mut value = chunk(&[(vec![1], vec![2])]).to_vec();
         value[0] = 9;
         let error = ChunkReader::open(&key(Counter::new(0, 5, 0)), value.into()).expect_err("version 9");
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_that_is_larger_than_the_counter_allows_is_refused() {
+    fn a_record_count_larger_than_the_counter_allows_is_rejected() {
         let value = chunk(&[(vec![1], vec![2]), (vec![], vec![])]);
         assert!(ChunkReader::open(&key(Counter::ZERO), value).is_err());
     }
@@ -221,8 +222,8 @@ mod tests {
         #[test]
         fn records_read_back_as_they_were_packed(records in records(), is_encrypted: bool) {
             let last = Counter::new(1, 7, records.len() as u16 - 1);
-            let reader = ChunkReader::open(&key(last), chunk_of(&records, is_encrypted)).expect("undamaged");
-            let read: Vec<Record> = reader.collect::<Result<_, _>>().expect("undamaged");
+            let reader = ChunkReader::open(&key(last), chunk_of(&records, is_encrypted)).expect("intact");
+            let read: Vec<Record> = reader.collect::<Result<_, _>>().expect("intact");
             prop_assert_eq!(read.len(), records.len());
             for (position, (record, (key, data))) in read.iter().zip(&records).enumerate() {
                 prop_assert_eq!(record.counter, Counter::new(1, 7, position as u16));

@@ -1,12 +1,12 @@
-//! Where a chunk lies: the key under which storage keeps it.
+//! The key under which a chunk is stored.
 //!
 //! ```text
 //! shard number u32 | counter of the chunk's last record u64 | arrival ms u48     18 bytes
 //! ```
 //!
-//! Big-endian, so keys order by shard and then by counter, and a seek to the key of a counter
-//! finds the chunk that holds it. What only apply knows (counter, arrival) is here, so the
-//! value stays the very bytes of the log entry.
+//! Keys are big-endian, so they sort by shard and then by counter, and a seek to a counter finds the chunk that holds
+//! it. The counter and arrival time are known only at apply. Keeping them in the key lets the value be a slice of the
+//! log entry.
 
 use anabranch_types::{Counter, Timestamp};
 use bytes::{BufMut, Bytes};
@@ -27,7 +27,7 @@ pub struct ChunkKey {
     pub shard: ShardNo,
     /// The counter of the chunk's last record.
     pub last: Counter,
-    /// When the records arrived. Never goes back within a shard.
+    /// When the records arrived. Never decreases within a shard.
     pub arrival: Timestamp,
 }
 
@@ -90,7 +90,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_key_reads_back_as_written_and_no_part_of_it_does(key in key()) {
+        fn a_key_round_trips_and_every_truncation_is_rejected(key in key()) {
             let bytes = key.encode();
             prop_assert_eq!(ChunkKey::decode(&bytes), Ok(key));
             for cut in 0..bytes.len() {

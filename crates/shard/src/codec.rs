@@ -1,12 +1,11 @@
-//! The primitives of every layout in this crate: big-endian integers, LEB128 varints, and
-//! byte strings behind their length.
+//! The primitives of every layout in this crate: big-endian integers, LEB128 varints and length-prefixed byte strings.
 //!
-//! A reader refuses what is cut short or left over and never panics.
+//! A reader rejects truncated input and trailing bytes, and never panics.
 
 use anabranch_types::{HashKey, HashKeyRange, Timestamp};
 use bytes::{BufMut, Bytes};
 
-/// The bytes do not follow the layout: a defect of a writer, or damage.
+/// The bytes do not match the layout, because of corruption or a writer's bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("malformed {what} at byte {at}")]
 pub struct Malformed {
@@ -81,7 +80,7 @@ impl<'a> Reader<'a> {
         Ok(slice)
     }
 
-    /// A byte string behind its varint length.
+    /// A byte string prefixed with its varint length.
     pub(crate) fn string(&mut self, what: &'static str) -> Result<Bytes, Malformed> {
         let length = self.varint(what)?;
         self.slice(length as usize, what)
@@ -107,7 +106,7 @@ pub(crate) const TIMESTAMP_MAX: Timestamp = Timestamp::from_millis((1 << 48) - 1
 
 /// Writes what [`Reader`] reads.
 pub(crate) trait Writer: BufMut {
-    /// A later time than 48 bits hold is written as the latest that they do.
+    /// Saturates at [`TIMESTAMP_MAX`].
     fn timestamp(&mut self, time: Timestamp) {
         self.put_uint(time.min(TIMESTAMP_MAX).as_millis(), 6);
     }
@@ -151,7 +150,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_varint_that_could_be_shorter_or_is_too_large_is_refused() {
+    fn an_overlong_or_oversized_varint_is_rejected() {
         for bad in [&[0x80u8, 0x00][..], &[0xff, 0xff, 0xff, 0xff, 0x10], &[0xff; 6], &[0x80], &[]] {
             assert!(Reader::new(&Bytes::from_static(&[])).varint("x").is_err());
             assert!(Reader::new(&Bytes::copy_from_slice(bad)).varint("x").is_err(), "{bad:?}");
@@ -160,7 +159,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn varints_read_back_as_written_in_the_length_foretold(value: u32) {
+        fn varints_round_trip_with_the_predicted_length(value: u32) {
             let mut bytes = Vec::new();
             bytes.varint(value);
             prop_assert_eq!(bytes.len(), varint_len(value));

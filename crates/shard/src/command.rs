@@ -1,7 +1,7 @@
 //! The commands of a replication group's log.
 //!
-//! Every command begins with its kind and its version, one byte each. A node that does not
-//! know them stops and says so; it never skips an entry (D15).
+//! Every command begins with its kind and its version, one byte each. A node that does not know them stops with an
+//! error. It never skips an entry (D15).
 
 pub(crate) mod create_shards;
 pub(crate) mod drop_stream;
@@ -32,10 +32,10 @@ pub(crate) const TICK: u8 = 5;
 pub(crate) const SET_RETENTION: u8 = 6;
 pub(crate) const PUT: u8 = 7;
 
-/// The version of every command that cannot say more.
+/// The base version of every command.
 pub(crate) const VERSION: u8 = 1;
 
-/// The version of commands that name the change of a retention.
+/// The version of commands that carry a retention change number.
 const CHANGE_VERSION: u8 = 2;
 
 /// The newest version of a command that this node reads.
@@ -43,12 +43,12 @@ const fn newest_version(kind: u8) -> u8 {
     if kind == CREATE_SHARDS || kind == SET_RETENTION { CHANGE_VERSION } else { VERSION }
 }
 
-/// The lowest version that can say `change`.
+/// The lowest version that can encode `change`.
 pub(crate) const fn version_for(change: u64) -> u8 {
     if change == 0 { VERSION } else { CHANGE_VERSION }
 }
 
-/// Ends a command of [`version_for`] the change.
+/// Appends `change` if [`version_for`] requires it.
 pub(crate) fn write_change(out: &mut Vec<u8>, change: u64) {
     if version_for(change) == CHANGE_VERSION {
         out.put_u64(change);
@@ -59,12 +59,12 @@ pub(crate) fn read_change(reader: &mut Reader<'_>, version: u8) -> Result<u64, M
     if version < CHANGE_VERSION {
         return Ok(0);
     }
-    let invalid = reader.malformed("change of the retention, from 1");
-    let change = reader.u64("change of the retention")?;
+    let invalid = reader.malformed("retention change (must not be 0)");
+    let change = reader.u64("retention change")?;
     if change == 0 { Err(invalid) } else { Ok(change) }
 }
 
-/// A command, read.
+/// A decoded command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
     /// Sets the policy and the generation, once.
@@ -73,7 +73,7 @@ pub enum Command {
     CreateShards(CreateShards),
     /// Removes a stream with all its shards.
     DropStream(DropStream),
-    /// Closes a shard for good.
+    /// Closes a shard permanently.
     Seal(Seal),
     /// Moves the trim clock.
     Tick(Tick),
@@ -83,10 +83,10 @@ pub enum Command {
     Put(Put),
 }
 
-/// The entry cannot be applied and the node must stop; nothing was changed.
+/// The entry cannot be applied, so the node must stop. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
-    /// A node of a later version wrote it.
+    /// A newer version wrote it.
     #[error(
         "log entry {log_index} holds command {kind} version {version}, \
          this node knows commands {INIT} to {PUT}, this one up to version {}",
@@ -100,18 +100,18 @@ pub enum ApplyError {
         /// The version found.
         version: u8,
     },
-    /// Its bytes do not follow the layout: a defect of the leader, or damage.
-    #[error("log entry {log_index} is damaged: {malformed}")]
+    /// Its bytes do not match the layout, because of corruption or a bug in the leader.
+    #[error("log entry {log_index} is corrupt: {malformed}")]
     Malformed {
         /// The entry.
         log_index: u64,
-        /// Where and what.
+        /// The field and its offset.
         malformed: Malformed,
     },
 }
 
 impl Command {
-    /// Reads a command; `log_index` is for the error alone.
+    /// Decodes a command. `log_index` is only used in errors.
     ///
     /// # Errors
     /// [`ApplyError`] when its kind or version is unknown, or it does not follow its layout.

@@ -1,11 +1,11 @@
-//! What applied commands change in storage, in order, for the caller to write atomically.
+//! The storage changes of applied commands, for the caller to write atomically and in order.
 
 use crate::chunk_key::{CHUNK_KEY_BYTES, ShardNo};
 use crate::group_state::bucket::BucketId;
 use anabranch_types::{Counter, StreamUid, Timestamp};
 use bytes::Bytes;
 
-/// One change of storage. Rows live in the meta family, chunks in their bucket's family.
+/// One storage change. Rows live in the meta column family, and chunks in their bucket's.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mutation {
     /// Writes a row.
@@ -29,16 +29,16 @@ pub enum Mutation {
     },
     /// Writes a chunk; its bytes are a slice of the command.
     PutChunk {
-        /// Where; created before.
+        /// The bucket, which already exists.
         bucket: BucketId,
         /// The encoded [`ChunkKey`](crate::ChunkKey).
         key: [u8; CHUNK_KEY_BYTES],
         /// The chunk.
         value: Bytes,
     },
-    /// Makes an empty bucket; nothing, when it exists.
+    /// Creates an empty bucket, unless it exists.
     CreateBucket(BucketId),
-    /// Removes a bucket with all that it holds; nothing, when it does not exist.
+    /// Removes a bucket and its chunks, if it exists.
     DropBucket(BucketId),
 }
 
@@ -62,23 +62,23 @@ pub struct Appended {
 pub struct Effects {
     /// The changes, in order.
     pub mutations: Vec<Mutation>,
-    /// Records that became readable: whom to wake, and what a new leader's budgets start from.
+    /// Records that became readable.
     pub appended: Vec<Appended>,
-    /// Shards that were sealed: readers at their end are to be told.
+    /// Shards that were sealed.
     pub sealed: Vec<ShardNo>,
-    /// Streams that were dropped: their readers are to be refused.
+    /// Streams that were dropped.
     pub dropped: Vec<StreamUid>,
-    /// The group's own row after the newest command; replaced by the next one of the batch.
+    /// The group row after the latest command. Each command replaces it.
     pub(crate) group_row: Option<(Bytes, Bytes)>,
 }
 
 impl Effects {
-    /// Nothing yet.
+    /// Creates an empty set of effects.
     pub fn new() -> Self {
         Effects::default()
     }
 
-    /// Takes the changes out, the group's row last and once however many commands there were.
+    /// Takes the mutations, ending with a single write of the group row.
     pub fn take_mutations(&mut self) -> Vec<Mutation> {
         let mut mutations = std::mem::take(&mut self.mutations);
         mutations.extend(self.group_row.take().map(|(key, value)| Mutation::PutRow { key, value }));

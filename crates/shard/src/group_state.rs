@@ -1,7 +1,6 @@
 //! The state of one replication group: a pure function of the log (D5).
 //!
-//! It says what storage is to write and what to answer; it does no I/O and reads no clock.
-//! The records themselves live in storage alone.
+//! Apply returns the writes and the outcome of each command. The records themselves are only in the store.
 
 pub(crate) mod bucket;
 pub(crate) mod digest;
@@ -34,11 +33,11 @@ use std::time::Duration;
 /// `shards` hold the same shards.
 #[derive(Debug, Clone, Default)]
 pub struct GroupState {
-    /// The newest entry that was applied here; other kinds of entries may be newer.
+    /// The index of the last applied command. Raft's own entries may be newer.
     pub(crate) applied: u64,
     pub(crate) generation: u8,
     pub(crate) policy: Option<Policy>,
-    /// Moved by ticks alone, never back.
+    /// Only ticks advance it, and it never decreases.
     pub(crate) trim_clock: Timestamp,
     pub(crate) next_shard: u32,
     pub(crate) streams: BTreeMap<StreamUid, Stream>,
@@ -47,7 +46,7 @@ pub struct GroupState {
     pub(crate) buckets: Buckets,
     pub(crate) requests: RequestTable,
     pub(crate) dropped: DroppedStreams,
-    /// Of every chunk's key and checksum that was ever put.
+    /// The digest of the key and checksum of every chunk ever written.
     pub(crate) digest: Digest,
 }
 
@@ -57,8 +56,8 @@ impl GroupState {
         GroupState::default()
     }
 
-    /// Applies one entry: adds to `effects` what storage is to write, and returns the answer,
-    /// for [`decode_put_outcome`](crate::decode_put_outcome) or [`Outcome::decode`](crate::Outcome::decode).
+    /// Applies one entry and adds its writes to `effects`. Returns the encoded outcome, for
+    /// [`decode_put_outcome`](crate::decode_put_outcome) or [`Outcome::decode`](crate::Outcome::decode).
     ///
     /// # Errors
     /// [`ApplyError`] when this node cannot read the command; the node must stop. Nothing changed.
@@ -97,7 +96,7 @@ impl GroupState {
         self.policy.as_ref()
     }
 
-    /// The time that expiry goes by.
+    /// The time that expiry is based on.
     pub fn trim_clock(&self) -> Timestamp {
         self.trim_clock
     }
@@ -127,13 +126,12 @@ impl GroupState {
         self.shards.values()
     }
 
-    /// Records are on disk at least so long: the longest retention of the group's streams, at least
-    /// the policy's.
+    /// How long records stay on disk at least: the longest retention of the group's streams and its policy.
     ///
     /// # Panics
     /// Before `Init`.
     pub fn kept_for(&self) -> Duration {
-        let policy = self.policy.as_ref().expect("asked of a group that has its policy");
+        let policy = self.policy.as_ref().expect("the group is initialized");
         RetentionRules { policy, streams: &self.streams }.kept_for()
     }
 
@@ -142,32 +140,32 @@ impl GroupState {
         self.buckets.iter()
     }
 
-    /// The bucket that takes chunks now, if one does.
+    /// The open bucket, if any.
     pub fn open_bucket(&self) -> Option<&Bucket> {
         self.buckets.open.as_ref()
     }
 
-    /// What a request was answered within the window: a leader answers its repetition without
-    /// another entry.
+    /// The recorded outcome of a request in the deduplication window. A leader returns it for a retry without a new
+    /// entry.
     ///
     /// # Panics
-    /// When the remembered answer is not one that apply gave.
+    /// If the recorded outcome is malformed.
     pub fn recorded(&self, id: RequestId) -> Option<RequestOutcome> {
         let outcome = self.requests.recorded(id)?;
         Some(RequestOutcome::read(&mut Reader::new(&outcome)).expect("rows are checked when loaded"))
     }
 
-    /// Requests issued before may have been forgotten, and are refused (I12). Never goes back.
+    /// Requests issued before this may have been evicted, and are rejected (I12). Never decreases.
     pub fn requests_from(&self) -> Timestamp {
         self.requests.floor.plus(Duration::from_millis(1))
     }
 
-    /// How many requests are remembered.
+    /// The number of requests in the deduplication table.
     pub fn recorded_request_count(&self) -> usize {
         self.requests.len()
     }
 
-    /// Records of `shard` that arrived before are not served; never goes back (I11).
+    /// Records of `shard` that arrived before this are not served. Never decreases (I11).
     ///
     /// # Panics
     /// When `shard` is not this group's.

@@ -1,9 +1,10 @@
-//! The data state machine of one replication group: append, seal, trim and dedupe for many
-//! shards, as a pure function of the group's log (D5).
+//! The state machine of a data group: appends, seals, trimming and deduplication for many shards, as a pure function of
+//! the group's log (D5).
 //!
-//! [`GroupState::apply`] takes log entries and says what storage is to write; [`GroupState::load`]
-//! brings the state back from those rows. Nothing here does I/O, reads a clock or draws
-//! randomness. Every layout is in docs/internals/formats/shard.md.
+//! It does no I/O, reads no clock and uses no randomness. The storage crate runs it and writes its effects.
+//!
+//! Start with [`GroupState::apply`], which turns a [`Command`] into [`Effects`]. [`GroupState::load`] restores the
+//! state from the stored rows. All layouts are in docs/internals/formats/shard.md.
 
 mod chunk;
 mod chunk_key;

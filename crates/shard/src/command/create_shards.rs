@@ -22,7 +22,7 @@ use anabranch_types::{AccountId, HashKeyRange, ShardEpoch, StreamName, StreamUid
 use bytes::{BufMut, Bytes};
 use std::time::Duration;
 
-/// Adds shards; those that exist already, and are the same, stay as they are.
+/// Adds shards. Identical shards that already exist are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateShards {
     /// The incarnation of the stream.
@@ -33,19 +33,18 @@ pub struct CreateShards {
     pub account: AccountId,
     /// When the stream was created.
     pub created: Timestamp,
-    /// How long it keeps records; for a stream that the group knows, what it knows stands unless
-    /// this is a later change.
+    /// Its retention. For a known stream it applies only if `retention_change` is newer.
     pub retention: Duration,
     /// The shards.
     pub shards: Vec<NewShard>,
-    /// Which of the stream's changes made the retention; 0 for the one it was created with.
+    /// The number of the change that set the retention. 0 for the initial retention.
     pub retention_change: u64,
 }
 
 /// A shard to be added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NewShard {
-    /// Its id, and its creation second above those of its parents.
+    /// Its id and creation second, which is later than its parents'.
     pub epoch: ShardEpoch,
     /// Its part of the hash key space.
     pub range: HashKeyRange,
@@ -84,14 +83,14 @@ impl CreateShards {
         Ok(CreateShards { stream, name, account, created, retention, shards, retention_change })
     }
 
-    /// All of the shards, or none.
+    /// Creates all of the shards or none.
     pub(crate) fn apply(self, state: &mut GroupState, effects: &mut Effects) -> Outcome {
         if let Err(rejection) = self.check(state) {
             return Outcome::Rejected(rejection);
         }
         let (stream, retention, change) = (self.stream, self.retention, self.retention_change);
         if state.streams.get(&stream).is_some_and(|known| known.retention_change < change) {
-            // Its shards here may be so old that nobody told the group of the change.
+            // The group may have missed the change, if its shards of the stream had already expired.
             SetRetention { stream, retention, change }.retain(state, effects);
         }
         if !state.streams.contains_key(&self.stream) {

@@ -18,8 +18,7 @@ use std::collections::VecDeque;
 
 /// The newest version of the row of a dropped stream.
 pub(crate) const DROPPED_ROW_VERSION: u8 = 1;
-/// Dropped streams that are remembered. Part of the determinism of apply: changing it needs a
-/// new version of the command.
+/// How many dropped streams are tracked. Apply depends on this value, so changing it needs a new command version.
 pub(crate) const DROPPED_MAX: usize = 4_096;
 
 /// Removes one incarnation of a stream. Nothing else ever removes shards (D8).
@@ -59,7 +58,7 @@ impl DropStream {
     }
 }
 
-/// The streams that were dropped last: a late `CreateShards` must not bring one back.
+/// The most recently dropped streams, so that a late `CreateShards` cannot re-create one.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DroppedStreams {
     /// By log index.
@@ -86,7 +85,7 @@ impl DroppedStreams {
         }
     }
 
-    /// Takes a row from storage, by log index.
+    /// Loads a stored row. Rows must come in log order.
     pub(crate) fn load(&mut self, log_index: u64, row: &Bytes) -> Result<(), Malformed> {
         let mut reader = Reader::new(row);
         reader.u8("row version")?;

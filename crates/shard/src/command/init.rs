@@ -20,10 +20,9 @@ pub(crate) const POLICY_ROW_VERSION: u8 = 1;
 /// Sets the policy and the generation of a group, once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Init {
-    /// How often the group's log was begun anew after a disaster; at most 127. It stands above
-    /// the log index in every counter.
+    /// How often the group's log was re-created after a disaster, at most 127. It forms the top bits of every counter.
     pub generation: u8,
-    /// How the group rolls buckets, keeps data and remembers requests.
+    /// How the group rolls buckets, retains data and deduplicates requests.
     pub policy: Policy,
 }
 

@@ -1,4 +1,4 @@
-//! What became of a command that is not a Put.
+//! The outcome of any command except Put.
 //!
 //! ```text
 //! version u8 = 1 | tag u8 | fields
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 const OUTCOME_VERSION: u8 = 1;
 
-/// A command's answer, the same on every replica.
+/// A command's outcome, the same on every replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     /// The group has this policy and generation.
@@ -30,9 +30,9 @@ pub enum Outcome {
     },
     /// The shards exist.
     Created {
-        /// Shards that this command made.
+        /// Shards that this command created.
         new: u32,
-        /// Shards that existed, as asked for.
+        /// Shards that already existed.
         existing: u32,
     },
     /// The stream does not exist here any more.
@@ -40,14 +40,14 @@ pub enum Outcome {
         /// Shards that this command removed.
         shards: u32,
     },
-    /// The shard takes no more records.
+    /// The shard is sealed.
     Sealed {
         /// The shard.
         epoch: ShardEpoch,
         /// The time in its ending sequence number.
         closed: Timestamp,
     },
-    /// The trim clock stands here.
+    /// The trim clock was advanced.
     Ticked {
         /// At or after the time of the tick.
         trim_clock: Timestamp,
@@ -81,8 +81,8 @@ pub enum Rejection {
     /// The shard exists with another range, parents, stream name or creation time.
     #[error("{0} exists and differs")]
     ShardDiffers(ShardId),
-    /// The group drops buckets before so long a retention is over.
-    #[error("a stream of this group keeps records for {most:?} at the most")]
+    /// The retention exceeds the group's maximum.
+    #[error("retention exceeds the group's maximum of {most:?}")]
     RetentionTooLong {
         /// The longest retention of the group.
         most: Duration,
@@ -98,7 +98,7 @@ impl Outcome {
         }
     }
 
-    /// The answer's bytes.
+    /// The outcome's bytes.
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = vec![OUTCOME_VERSION];
         match *self {
@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_outcome_reads_back_as_written_and_no_part_of_it_does() {
+    fn every_outcome_round_trips_and_every_truncation_is_rejected() {
         let (time, span) = (Timestamp::from_millis(1 << 40), Duration::from_millis(1 << 41));
         let rejections = [
             Rejection::NotInitialized,

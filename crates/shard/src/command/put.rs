@@ -22,26 +22,26 @@ use crate::group_state::shard::ShardState;
 use anabranch_types::{Counter, HashKeyRange, RequestId, Timestamp};
 use bytes::Bytes;
 
-/// Records of one Put at the most, so that every record of a shard has a 16-bit position.
+/// Maximum records per Put, so that a record's position fits in 16 bits.
 pub const PUT_RECORDS_MAX: u32 = 65_535;
 
-/// A Put, read but for the records in its chunks.
+/// A decoded Put. The records in its chunks stay encoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Put {
     /// The leader's clock when it packed the entry.
     pub arrival: Timestamp,
-    /// Each is applied or answered alone.
+    /// The requests. Each is applied or deduplicated independently.
     pub requests: Vec<PutRequest>,
 }
 
 /// What one client call sends to this group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PutRequest {
-    /// The same on every repetition.
+    /// The same for every attempt.
     pub id: RequestId,
-    /// When the gateway first sent the request, by its clock or the leader's; the same on every repetition.
+    /// When the gateway first sent the request, by its clock or the leader's. The same for every attempt.
     pub issued: Timestamp,
-    /// The shards' parts.
+    /// The records, by shard.
     pub items: Vec<PutItem>,
 }
 
@@ -59,11 +59,11 @@ pub struct PutItem {
 /// One chunk of an item.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PutChunk {
-    /// How many records it says it holds, 1 or more.
+    /// The record count in its header, at least 1.
     pub records: u16,
     /// Its checksum.
     pub checksum: u32,
-    /// All of it, a slice of the command.
+    /// The whole chunk, as a slice of the command.
     pub value: Bytes,
 }
 
@@ -77,11 +77,11 @@ impl Put {
         Ok(Put { arrival, requests })
     }
 
-    /// Applies each request, or answers it as it was answered before.
+    /// Applies each request, or returns its recorded outcome if it is a duplicate.
     pub(crate) fn apply(self, state: &mut GroupState, log_index: u64, effects: &mut Effects) -> Bytes {
         let mut response = put_outcome::begin(self.requests.len());
         let Some(policy) = state.policy else {
-            // Without Init there is no shard, and no window to remember requests by.
+            // Before Init there are no shards and no deduplication window.
             for request in &self.requests {
                 RequestOutcome::Items(vec![ItemOutcome::NotFound; request.items.len()]).write(&mut response);
             }
@@ -128,7 +128,7 @@ impl PutItem {
             return ItemOutcome::OutOfRange;
         }
         let arrival = entry.arrival.max(shard.earliest_arrival(state.trim_clock));
-        // An earlier item of the same shard in this entry is continued.
+        // Continue after an earlier item of the same shard in this entry.
         let first = shard.newest.map_or(start, |newest| newest.last.next().max(start));
         if !entry.has_bucket {
             let rules = RetentionRules { policy: &entry.policy, streams: &state.streams };

@@ -9,13 +9,13 @@ use anabranch_types::{HashKey, RequestId, Timestamp};
 use bytes::{BufMut, Bytes, BytesMut};
 use std::ops::Range;
 
-/// The entry has no room for the request: finish it and begin another.
+/// The request does not fit in this entry. Finish it and begin another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a put of {records} records takes no {rejected} more, the most is {PUT_RECORDS_MAX}")]
+#[error("cannot add {rejected} records to a put of {records}: the limit is {PUT_RECORDS_MAX}")]
 pub struct PutFull {
     /// Records that the entry holds.
     pub records: u32,
-    /// Records of the refused request.
+    /// Records of the rejected request.
     pub rejected: u32,
 }
 
@@ -24,7 +24,7 @@ pub struct PutFull {
 #[derive(Debug)]
 pub struct PutBuilder {
     out: BytesMut,
-    /// `records` counts whole requests: those that were begun, with all they announced.
+    /// The records announced by all requests begun so far.
     records: u32,
     requests: u16,
     request: Option<OpenRequest>,
@@ -51,14 +51,14 @@ struct OpenItem {
 struct OpenChunk {
     length: Range<usize>,
     records: u16,
-    /// Whether its records are sealed: a chunk has records of one kind.
+    /// A chunk holds either encrypted or plain records.
     is_encrypted: bool,
 }
 
 const REQUEST_COUNT: Range<usize> = 8..10;
 
 impl PutBuilder {
-    /// An empty Put that is packed at `arrival`; `capacity_bytes` only spares reallocation.
+    /// Starts an empty Put with time `arrival`. `capacity_bytes` is only an allocation hint.
     pub fn new(arrival: Timestamp, capacity_bytes: usize) -> Self {
         let mut out = BytesMut::with_capacity(capacity_bytes);
         out.put_slice(&[command::PUT, command::VERSION]);
@@ -67,10 +67,10 @@ impl PutBuilder {
         PutBuilder { out, records: 0, requests: 0, request: None }
     }
 
-    /// Begins a request of `records` records, which the following calls bring.
+    /// Begins a request. Exactly `records` records must follow.
     ///
     /// # Errors
-    /// [`PutFull`] when the entry would have too many records; it stays as it was.
+    /// [`PutFull`] if the entry would have too many records. The builder is unchanged.
     ///
     /// # Panics
     /// When the request before lacks records, or this one has none.
@@ -107,12 +107,12 @@ impl PutBuilder {
     /// Appends a record to the shard of the item.
     ///
     /// # Panics
-    /// When no item was begun, or the request has brought all the records it announced.
+    /// If no item was begun, or the request already has all its records.
     pub fn push(&mut self, hash_key: HashKey, partition_key: &[u8], data: &[u8]) {
         self.push_either(hash_key, Some(partition_key), data);
     }
 
-    /// Appends a sealed record, whose partition key is inside.
+    /// Appends an encrypted record, which contains its partition key.
     ///
     /// # Panics
     /// As [`PutBuilder::push`].
@@ -124,7 +124,7 @@ impl PutBuilder {
         let record_bytes = chunk::record_bytes(partition_key, data);
         let length = self.out.len();
         let request = self.request.as_mut().expect("begin_request comes before push");
-        assert!(request.records_left > 0, "the request brings more records than it announced");
+        assert!(request.records_left > 0, "the request has more records than it announced");
         request.records_left -= 1;
         let item = request.item.as_mut().expect("begin_item comes before push");
         item.lowest = item.lowest.min(hash_key);

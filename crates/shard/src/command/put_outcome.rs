@@ -1,4 +1,4 @@
-//! What became of each request of a Put, as it is answered and remembered.
+//! The outcome of each request of a Put, as it is returned and recorded.
 //!
 //! ```text
 //! outcome: version u8 = 1 | request count u16 | requests
@@ -10,9 +10,8 @@
 //!          5 | position varint | records varint      accepted, likewise but for the counter's position
 //! ```
 //!
-//! The records of an entry arrive at one time. Those of its first request begin at one counter, whatever their
-//! shards, those of later ones behind what came before: a request of a hundred shards would else be remembered
-//! in a kilobyte and a half.
+//! All records of an entry share an arrival time, and their counters differ only in position. Item kinds 4 and 5
+//! exploit this. Without them a request to a hundred shards would take 1.5 KB in the deduplication table.
 
 use crate::chunk_key::counter;
 use crate::codec::{Malformed, Reader, Writer};
@@ -24,7 +23,7 @@ pub(crate) const PUT_OUTCOME_VERSION: u8 = 1;
 /// The bits of a counter that differ between the records of one entry.
 const POSITION: u64 = 0xffff;
 
-/// What became of the records of one shard.
+/// The outcome for the records of one shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ItemOutcome {
     /// They are in the shard, at consecutive counters.
@@ -45,13 +44,12 @@ pub enum ItemOutcome {
     OutOfRange,
 }
 
-/// What became of one request.
+/// The outcome of one request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RequestOutcome {
-    /// It was issued outside the window in which a repetition would be noticed, so it was not
-    /// applied (I12).
+    /// Not applied, because it was issued outside the deduplication window (I12).
     TooOld,
-    /// One outcome per item, in the request's order; the recorded one when it came before.
+    /// One outcome per item, in request order. A duplicate gets the recorded outcomes.
     Items(Vec<ItemOutcome>),
 }
 
@@ -156,7 +154,7 @@ impl ItemOutcome {
     }
 }
 
-/// Begins the answer to a Put of `requests` requests; their outcomes follow.
+/// Writes the header of a Put's outcome. The outcomes of its `requests` follow.
 pub(crate) fn begin(requests: usize) -> Vec<u8> {
     let mut out = vec![PUT_OUTCOME_VERSION];
     out.put_u16(u16::try_from(requests).expect("a Put counts its requests in 16 bits"));
@@ -169,7 +167,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn item() -> impl Strategy<Value = ItemOutcome> {
-        // Some of one entry and of one time.
+        // Make some items share an entry and a time.
         let first = prop_oneof![0u64..1 << 63, 0u64..1 << 16];
         let accepted = (first, any::<u32>(), prop_oneof![0u64..1 << 48, Just(9)]).prop_map(|(first, records, ms)| {
             let first = Counter::from_bits(first).expect("63 bits");
@@ -179,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn each_further_shard_that_got_records_of_an_entry_takes_two_bytes() {
+    fn each_further_shard_at_the_same_counter_takes_two_bytes() {
         let (first, arrival) = (Counter::new(0, 7, 0), Timestamp::from_millis(9));
         let request = RequestOutcome::Items(vec![ItemOutcome::Accepted { first, records: 5, arrival }; 100]);
         let mut out = begin(1);
@@ -192,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn each_further_shard_takes_three_bytes_where_others_put_records_into_it_before() {
+    fn each_further_shard_at_another_position_takes_three_bytes() {
         let arrival = Timestamp::from_millis(9);
         let behind = |position| ItemOutcome::Accepted { first: Counter::new(0, 7, position), records: 5, arrival };
         let request = RequestOutcome::Items((0..100).map(behind).collect());
@@ -205,7 +203,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn outcomes_read_back_as_written_and_no_part_of_them_does(
+        fn outcomes_round_trip_and_every_truncation_is_rejected(
             requests in prop::collection::vec(prop::option::of(prop::collection::vec(item(), 0..5)), 0..5),
         ) {
             let requests: Vec<_> =

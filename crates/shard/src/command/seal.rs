@@ -1,4 +1,4 @@
-//! Seal: closes a shard for good and fixes its ending sequence number.
+//! Seal: closes a shard permanently and fixes its ending sequence number.
 //!
 //! ```text
 //! kind u8 = 4 | version u8 = 1 | uid u64 | shard id u32 | closed ms u48
@@ -14,7 +14,7 @@ use crate::group_state::shard::ShardState;
 use anabranch_types::{ShardId, StreamUid, Timestamp};
 use bytes::{BufMut, Bytes};
 
-/// Closes a shard. A repetition gets the first one's answer.
+/// Closes a shard. Repeating it returns the original outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Seal {
     /// The stream.

@@ -19,20 +19,19 @@ use anabranch_types::{StreamUid, Timestamp};
 use bytes::{BufMut, Bytes};
 use std::time::Duration;
 
-/// Changes a stream's retention, up to the longest of the service or of the group's policy.
+/// Changes a stream's retention, up to the larger of the service's and the policy's maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SetRetention {
     /// The stream.
     pub stream: StreamUid,
-    /// How long records are kept from now on. What has expired stays trimmed.
+    /// How long records are kept from now on. Expired records stay expired.
     pub retention: Duration,
-    /// Which of the stream's changes it is: a later one has a higher number. One below what the
-    /// group knows changes nothing, however late it comes.
+    /// The number of this change, increasing per stream. A change older than the group's current one has no effect.
     pub change: u64,
 }
 
 impl SetRetention {
-    /// The command's bytes, in the lowest version that can say it.
+    /// The command's bytes, in the lowest version that can encode it.
     pub fn encode(&self) -> Bytes {
         let mut out = vec![command::SET_RETENTION, command::version_for(self.change)];
         out.put_u64(self.stream.0);
@@ -57,13 +56,13 @@ impl SetRetention {
         Outcome::RetentionSet { retention: self.retain(state, effects) }
     }
 
-    /// The retention of the stream, which is there, afterwards.
+    /// Applies the change to a stream that exists, and returns its resulting retention.
     pub(crate) fn retain(self, state: &mut GroupState, effects: &mut Effects) -> Duration {
         let trim_clock: Timestamp = state.trim_clock;
-        let stream = state.streams.get_mut(&self.stream).expect("the caller looked");
+        let stream = state.streams.get_mut(&self.stream).expect("the caller checked that the stream exists");
         let same = (self.change, self.retention) == (stream.retention_change, stream.retention);
         if !same && self.change >= stream.retention_change {
-            // Under the old retention first, then under the new one: neither gives back.
+            // Raise the floor under both retentions, so that no expired record becomes visible again.
             stream.trim_floor = stream.visible_from(trim_clock);
             stream.retention = self.retention;
             stream.trim_floor = stream.visible_from(trim_clock);
@@ -74,7 +73,7 @@ impl SetRetention {
     }
 }
 
-/// Whether a stream of the group may keep its records so long.
+/// Checks `retention` against the group's maximum.
 pub(crate) fn check_retention(state: &GroupState, retention: Duration) -> Result<(), Rejection> {
     let policy = state.policy.ok_or(Rejection::NotInitialized)?;
     let most = policy.retention_max.max(RETENTION_MAX);

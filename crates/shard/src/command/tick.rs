@@ -4,8 +4,8 @@
 //! kind u8 = 5 | version u8 = 1 | now ms u48
 //! ```
 //!
-//! Nothing else moves the trim clock, and nothing moves it back: a leader asks other nodes for the
-//! time before it ticks (D5).
+//! Only ticks advance the trim clock, and it never goes back. A leader therefore agrees on the time with other nodes
+//! before it ticks (D5).
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::command;
@@ -16,10 +16,10 @@ use crate::group_state::bucket::RetentionRules;
 use anabranch_types::{Counter, Timestamp};
 use bytes::Bytes;
 
-/// Tells the group the time.
+/// Advances the group's trim clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tick {
-    /// What most clocks show.
+    /// The time that a majority of clocks has reached.
     pub now: Timestamp,
 }
 
@@ -42,15 +42,15 @@ impl Tick {
         state.trim_clock = state.trim_clock.max(self.now);
         let end = Counter::new(state.generation, log_index, 0);
         let rules = RetentionRules { policy: &policy, streams: &state.streams };
-        // One that a leader opened by a clock that is ahead is as young as can be, and that leader's next
-        // would be too: each tick would end one. If its clock ran back, the next put ends it.
+        // Skip a bucket opened in the future by a leader whose clock is ahead, or every tick would close one. If that
+        // clock is set back, the next put closes the bucket.
         if state.buckets.open.as_ref().is_some_and(|open| open.opened <= self.now) {
             state.buckets.close_aged(end, self.now, rules, effects);
         }
         let horizon = state.trim_clock.minus(rules.kept_for());
         let dropped = state.buckets.drop_before(horizon, effects);
         if let Some(bucket) = dropped.last() {
-            // Storage forgets these records, so a restart would not find them either.
+            // Match what a restart would load, now that these records are dropped.
             for shard in state.shards.values_mut() {
                 shard.newest = shard.newest.filter(|newest| newest.last >= bucket.end);
             }

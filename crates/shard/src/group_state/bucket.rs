@@ -1,7 +1,7 @@
-//! Time buckets: what storage drops as a whole when everything in it has expired (D4).
+//! Time buckets, which storage drops as a whole once all their records have expired (D4).
 //!
-//! Buckets follow each other without gap in the log, so the oldest one is dropped first. When
-//! one is rolled or dropped is decided here, from the log alone.
+//! Buckets cover consecutive ranges of the log and are dropped oldest first. Only the log determines when one is closed
+//! or dropped.
 
 use crate::chunk_key::{ChunkKey, counter};
 use crate::codec::{Malformed, Reader, Writer};
@@ -14,23 +14,23 @@ use bytes::{BufMut, Bytes};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// A bucket of the group; never reused.
+/// Identifies a bucket within its group. Never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BucketId(pub u32);
 
-/// No disk takes more, so no bucket has it; far from where sums of it end.
+/// A sanity limit: larger than any disk, and far from overflowing.
 const CHUNK_BYTES_SUM_MAX: u64 = 1 << 60;
 
-/// The chunks of a stretch of the log.
+/// The chunks of one range of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bucket {
-    /// Which.
+    /// Its id.
     pub id: BucketId,
     /// At or below the counter of every record in it.
     pub start: Counter,
     /// Above the counter of every record in it; [`Counter::END`] while it is open.
     pub end: Counter,
-    /// The time of the entry that opened it; what its span counts from.
+    /// The time of the entry that opened it. Its span counts from here.
     pub opened: Timestamp,
     /// The earliest arrival of a record in it.
     pub first_arrival: Timestamp,
@@ -65,15 +65,14 @@ impl Bucket {
         if bucket.chunk_bytes > CHUNK_BYTES_SUM_MAX { Err(invalid) } else { Ok(bucket) }
     }
 
-    /// Whether it is `span` old. A clock that ran back by a whole span also ends a bucket: it could
-    /// stay open for years.
+    /// Whether it is `span` old. A clock set back by a whole span also counts, or the bucket could stay open for years.
     fn is_aged(&self, now: Timestamp, span: Duration) -> bool {
         let distance_ms = now.millis_since(self.opened).max(self.opened.millis_since(now));
         u128::from(distance_ms) >= span.as_millis()
     }
 }
 
-/// The group's buckets; `open` is the newest and the only one that takes chunks.
+/// The group's buckets. Only `open`, the newest, accepts chunks.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Buckets {
     /// Oldest first.
@@ -88,8 +87,7 @@ impl Buckets {
         self.closed.iter().chain(&self.open)
     }
 
-    /// Makes sure that a bucket is open which may take the chunks of the entry whose counters
-    /// begin with `start`. `rules` is what [`Buckets::close_aged`] needs.
+    /// Ensures that a bucket is open for the entry whose counters begin at `start`. First closes a full or aged one.
     pub(crate) fn open_for(
         &mut self,
         start: Counter,
@@ -120,7 +118,7 @@ impl Buckets {
     /// Puts a chunk into the open bucket.
     ///
     /// # Panics
-    /// When none is open: the caller opened one for this entry.
+    /// If no bucket is open.
     pub(crate) fn put(&mut self, key: ChunkKey, value: Bytes, effects: &mut Effects) {
         let open = self.open.as_mut().expect("opened for this entry");
         open.first_arrival = open.first_arrival.min(key.arrival);
@@ -129,7 +127,7 @@ impl Buckets {
         effects.mutations.push(Mutation::PutChunk { bucket: open.id, key: key.encode(), value });
     }
 
-    /// Closes the open bucket when its span is over; its records lie below `end`.
+    /// Closes the open bucket if its span is over. Its records lie below `end`.
     pub(crate) fn close_aged(
         &mut self,
         end: Counter,
@@ -137,7 +135,7 @@ impl Buckets {
         rules: RetentionRules<'_>,
         effects: &mut Effects,
     ) {
-        // Most are not even as old as the shortest span: only for the others the streams are asked.
+        // Check the minimum span first, to avoid iterating over the streams for most entries.
         let aged = |open: &Bucket| {
             open.is_aged(now, rules.policy.bucket_span) && open.is_aged(now, rules.policy.span_for(rules.kept_for()))
         };
@@ -166,7 +164,7 @@ impl Buckets {
     }
 }
 
-/// What says how long a group keeps its records.
+/// The inputs that determine how long a group keeps records.
 #[derive(Clone, Copy)]
 pub(crate) struct RetentionRules<'a> {
     pub(crate) policy: &'a Policy,
@@ -174,7 +172,7 @@ pub(crate) struct RetentionRules<'a> {
 }
 
 impl RetentionRules<'_> {
-    /// Nothing younger is dropped: the longest retention of the streams, at least the policy's.
+    /// The longest retention of the streams and the policy. No younger record is dropped.
     pub(crate) fn kept_for(&self) -> Duration {
         let longest = self.streams.values().map(|stream| stream.retention).max().unwrap_or_default();
         longest.max(self.policy.retention_max)

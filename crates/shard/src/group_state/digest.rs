@@ -1,6 +1,6 @@
 //! A 64-bit digest (FNV-1a) that is the same on every node and in every version.
 //!
-//! It finds replicas that differ by defect or damage, not by malice.
+//! It detects replicas that differ through bugs or corruption. It is not cryptographic.
 
 /// The digest of the bytes that were added, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! The group's own row: all that changes with every Put, in about a hundred bytes.
+//! The group row: everything that changes with every Put, in about a hundred bytes.
 //!
 //! ```text
 //! version u8 = 1 | applied u64 | generation u8 | trim clock ms u48 | next shard u32 | next bucket u32
@@ -40,7 +40,7 @@ impl GroupState {
         (RowKey::Group.encode(), row.into())
     }
 
-    /// Takes the fields of the row over; the other fields stay.
+    /// Loads the row's fields, leaving the others unchanged.
     pub(crate) fn load_group_row(&mut self, row: &Bytes) -> Result<(), Malformed> {
         let mut reader = Reader::new(row);
         reader.u8("row version")?;
@@ -66,8 +66,8 @@ impl GroupState {
         reader.end("group row")
     }
 
-    /// The digest of the whole logical state: equal on all replicas at the same applied index
-    /// (I9). Takes time in proportion to shards and remembered requests.
+    /// The digest of the whole logical state, equal on all replicas at the same applied index (I9). Takes time
+    /// proportional to the number of shards and recorded requests.
     pub fn hash(&self) -> u64 {
         let mut digest = Digest::default();
         digest.add(&self.group_row().1);

@@ -1,4 +1,4 @@
-//! Brings a group's state back from its rows, as it was when they were written.
+//! Restores a group's state from its stored rows.
 
 use crate::chunk_key::{ChunkKey, ShardNo};
 use crate::codec::{Malformed, Reader};
@@ -18,17 +18,17 @@ use anabranch_types::Counter;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Shards and buckets are numbered in 32 bits. A group that came so far has no future worth loading; below it, apply
-/// never lacks a number.
+/// Shard and bucket numbers have 32 bits. A state above this limit is rejected, which leaves apply a reserve of
+/// numbers.
 const NUMBERS_MAX: u32 = u32::MAX - (1 << 16);
 
-/// The rows are not the state of a group that this node can serve.
+/// The stored rows are not a valid group state.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError<E> {
-    /// A key that is not of this crate, or of a later version of it.
+    /// A row key is unknown to this version.
     #[error("row key {0:02x?} is unknown")]
     UnknownKey(Bytes),
-    /// A node of a later version wrote the row.
+    /// A newer version wrote the row.
     #[error("row {key:02x?} has version {found}, this node reads version {known}")]
     Version {
         /// The row's key.
@@ -39,26 +39,26 @@ pub enum LoadError<E> {
         known: u8,
     },
     /// The row does not follow its layout.
-    #[error("row {key:02x?} is damaged: {malformed}")]
+    #[error("row {key:02x?} is corrupt: {malformed}")]
     Malformed {
         /// The row's key.
         key: Bytes,
-        /// Where and what.
+        /// The field and its offset.
         malformed: Malformed,
     },
-    /// Rows exist that need another one, which does not.
+    /// A row that other rows depend on is missing.
     #[error("{what} is missing")]
     Missing {
-        /// What is not there.
+        /// The missing row.
         what: String,
     },
-    /// Rows that no history writes together.
+    /// No sequence of commands could have written these rows.
     #[error("the rows contradict each other: {what}")]
     Contradiction {
-        /// What cannot be.
+        /// The contradiction.
         what: String,
     },
-    /// Storage could not be asked for a shard's newest chunk, or its answer was damaged.
+    /// Looking up a shard's newest chunk failed.
     #[error("newest chunk of shard number {shard} in bucket {bucket}: {reason}")]
     NewestChunk {
         /// The shard's number.
@@ -68,7 +68,7 @@ pub enum LoadError<E> {
         /// What went wrong.
         reason: E,
     },
-    /// The key that storage gave is not a chunk's key of that shard or a lower one.
+    /// The store returned a key that is not a chunk key of that shard or a lower one.
     #[error("newest chunk {key:02x?} is not one of shard number {shard} or below")]
     ForeignChunk {
         /// The shard's number.
@@ -79,15 +79,15 @@ pub enum LoadError<E> {
 }
 
 impl GroupState {
-    /// The state whose rows are all of `rows`: those from `ROWS_FROM` to below `ROWS_TO` of one
-    /// atomic view of storage. No rows are the state before the first entry.
+    /// Restores the state from `rows`, which are all rows from `ROWS_FROM` up to `ROWS_TO` in one atomic view of the
+    /// store. No rows yield the initial state.
     ///
-    /// `newest_chunk` gives the last chunk key within a bucket of the same view that is a shard's or a
-    /// lower shard's, so that no Put has to write a row for each of its shards. Where the bucket is
-    /// gone, so is the memory of the arrival; the trim clock, which is above it, takes its place.
+    /// `newest_chunk` returns the last chunk key in a bucket that belongs to the given shard or a lower one, from the
+    /// same view. This saves every Put from writing a row per shard. If a shard's last bucket was dropped, the trim
+    /// clock replaces its last arrival time.
     ///
     /// # Errors
-    /// [`LoadError`] when a row is damaged, missing, or of a later version.
+    /// [`LoadError`] if a row is corrupt, missing or from a newer version.
     pub fn load<E>(
         rows: impl IntoIterator<Item = (Bytes, Bytes)>,
         mut newest_chunk: impl FnMut(BucketId, ShardNo) -> Result<Option<Vec<u8>>, E>,
@@ -143,7 +143,7 @@ impl GroupState {
         Ok(())
     }
 
-    /// What apply relies on, so that damaged rows are refused here and not met there.
+    /// Checks the invariants that apply relies on, so that corrupt rows fail at load.
     fn check_relations<E>(&self) -> Result<(), LoadError<E>> {
         let missing = |what: String| Err(LoadError::Missing { what });
         let contradiction = |what: String| Err(LoadError::Contradiction { what });
@@ -154,7 +154,7 @@ impl GroupState {
             return missing(format!("stream {} of shard number {}", shard.stream, shard.no.0));
         }
         if let Some(no) = self.shards.keys().find(|no| no.0 >= self.next_shard) {
-            return contradiction(format!("shard number {} was never given out", no.0));
+            return contradiction(format!("shard number {} was never allocated", no.0));
         }
         if self.numbers.len() != self.shards.len() {
             return contradiction("one shard has two numbers".to_owned());
@@ -178,7 +178,7 @@ impl GroupState {
             return Some("there are buckets and no policy".to_owned());
         }
         if let Some(bucket) = self.buckets.iter().find(|bucket| bucket.id.0 >= self.buckets.next) {
-            return Some(format!("bucket {} was never given out", bucket.id.0));
+            return Some(format!("bucket {} was never allocated", bucket.id.0));
         }
         let mut following = self.buckets.iter().zip(self.buckets.iter().skip(1));
         if following.any(|(older, newer)| older.end > newer.start || older.id >= newer.id) {
@@ -187,42 +187,42 @@ impl GroupState {
         let wrong = |bucket: &&Bucket| {
             let is_open = self.buckets.open.is_some_and(|open| open.id == bucket.id);
             let ends = if is_open { bucket.end == Counter::END } else { bucket.end <= self.counters_end() };
-            // A bucket is made for a chunk.
+            // A bucket is never empty, because it is created for a chunk.
             !ends || bucket.start >= bucket.end.min(self.counters_end()) || bucket.first_arrival > bucket.last_arrival
         };
         let wrong = self.buckets.iter().find(wrong)?;
-        Some(format!("bucket {} holds what no entry can have put there", wrong.id.0))
+        Some(format!("bucket {} has impossible bounds", wrong.id.0))
     }
 
     fn invalid_stream(&self) -> Option<String> {
         let too_long = |stream: &&Stream| check_retention(self, stream.retention).is_err();
         if let Some(stream) = self.streams.values().find(too_long) {
-            return Some(format!("stream {} keeps records longer than any may", stream.uid));
+            return Some(format!("stream {} exceeds the maximum retention", stream.uid));
         }
         let mut dropped = BTreeSet::new();
         let twice = self.dropped.iter().find(|(_, uid)| !dropped.insert(*uid) || self.streams.contains_key(uid));
         if let Some((_, uid)) = twice {
-            return Some(format!("stream {uid} was dropped and is there, or was dropped twice"));
+            return Some(format!("stream {uid} was dropped but exists, or was dropped twice"));
         }
-        (dropped.len() > DROPPED_MAX).then(|| "more streams were dropped than are remembered".to_owned())
+        (dropped.len() > DROPPED_MAX).then(|| "too many dropped streams are recorded".to_owned())
     }
 
-    /// Rows of entries that were not applied, and requests that are remembered twice.
+    /// Finds rows of unapplied entries, and requests recorded twice.
     fn invalid_log_index(&self) -> Option<String> {
         let newest = self.requests.rows().map(|(log_index, _)| log_index).last();
         let newest = newest.max(self.dropped.iter().map(|(log_index, _)| *log_index).last());
         if let Some(log_index) = newest.filter(|newest| *newest > self.applied) {
-            return Some(format!("a row is of entry {log_index}, {} were applied", self.applied));
+            return Some(format!("a row belongs to entry {log_index}, but the last applied is {}", self.applied));
         }
         if self.requests.deleted_to > self.requests.kept_from || self.requests.kept_from > self.applied + 1 {
             return Some("the table of requests is ahead of the log".to_owned());
         }
         let count_in_rows = self.requests.count_in_rows();
-        (count_in_rows != self.requests.len()).then(|| "a request is remembered twice".to_owned())
+        (count_in_rows != self.requests.len()).then(|| "a request is recorded twice".to_owned())
     }
 
-    /// Goes down each bucket from shard to shard that is in it, the newest bucket first: most shards may be idle,
-    /// and are in none.
+    /// Finds each shard's newest record. Walks the buckets from newest to oldest and seeks only to shards that have
+    /// chunks there, because most shards may be idle.
     fn load_newest<E>(
         &mut self,
         newest_chunk: &mut impl FnMut(BucketId, ShardNo) -> Result<Option<Vec<u8>>, E>,
@@ -248,9 +248,11 @@ impl GroupState {
                 let arrivals = bucket.first_arrival..=bucket.last_arrival;
                 if !counters.contains(&decoded.last) || !arrivals.contains(&decoded.arrival) {
                     let what = format!("newest chunk of shard number {} in bucket {}", decoded.shard.0, bucket.id.0);
-                    return Err(LoadError::Contradiction { what: format!("{what} is of no entry that put into it") });
+                    return Err(LoadError::Contradiction {
+                        what: format!("{what} is outside the bounds of the bucket"),
+                    });
                 }
-                let shard = self.shards.get_mut(&decoded.shard).expect("what is left are shards");
+                let shard = self.shards.get_mut(&decoded.shard).expect("the set holds only known shards");
                 shard.newest = Some(Newest { last: decoded.last, arrival: decoded.arrival });
             }
         }
@@ -275,7 +277,7 @@ fn check_version<E>(key: &Bytes, row: &Bytes, known: u8) -> Result<(), LoadError
         Some(found) if !(1..=known).contains(found) => {
             Err(LoadError::Version { key: key.clone(), found: *found, known })
         }
-        // An empty row is refused by its reader.
+        // The row's reader rejects an empty row.
         Some(_) | None => Ok(()),
     }
 }

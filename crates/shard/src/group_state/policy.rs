@@ -1,28 +1,27 @@
-//! The numbers that steer apply, replicated so that every node of every version uses the same.
+//! The parameters of apply. They are replicated, so that every node and version uses the same values.
 
 use crate::codec::{Malformed, Reader, Writer};
 use anabranch_types::{Timestamp, limits};
 use bytes::BufMut;
 use std::time::Duration;
 
-/// How a group rolls buckets, keeps data and remembers requests. Set once, by `Init`.
+/// How a group rolls buckets, retains data and deduplicates requests. Set once, by `Init`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Policy {
-    /// A bucket is closed when entries this far from its first one arrive, or a 24th part of the
-    /// group's longest retention if that is more.
+    /// A bucket is closed at this age, or at 1/24 of the group's longest retention if that is longer.
     pub bucket_span: Duration,
     /// A bucket is closed when its chunks take this many bytes.
     pub bucket_bytes: u64,
     /// A bucket is dropped when its newest record is older than this and than the longest
     /// retention of the group's streams.
     pub retention_max: Duration,
-    /// Requests that are remembered at the most; of the last tenth of the window four times as many.
+    /// Maximum requests in the deduplication table. Four times as many are allowed from the last tenth of the window.
     pub requests_max: u32,
-    /// How long requests are remembered, and how old one may be when it is first applied.
+    /// The deduplication window, and the maximum age of a request when it is first applied.
     pub request_window: Duration,
     /// How far a gateway's clock may be ahead of the leader's.
     pub request_skew: Duration,
-    /// Bytes that the rows of remembered requests take at the most, likewise: one has some for each shard that it
+    /// Maximum bytes of the deduplication table, with the same allowance. A request's size grows with the shards it
     /// wrote to.
     pub requests_bytes_max: u64,
 }
@@ -41,12 +40,12 @@ impl Default for Policy {
     }
 }
 
-/// Buckets of the longest retention, as long as none is full before its span is over: a retention
-/// of a year must not make thousands. Source: docs/internals/adr/0002-state-layout.md, families per database.
+/// Buckets per longest retention, unless they fill up early. Keeps a one-year retention from creating thousands of
+/// column families (docs/internals/adr/0002-state-layout.md).
 const BUCKETS_PER_RETENTION: u32 = 24;
 
 impl Policy {
-    /// How far from its first entry a bucket is closed, when the group keeps records for `kept_for`.
+    /// The age at which a bucket is closed, if the group keeps records for `kept_for`.
     pub(crate) fn span_for(&self, kept_for: Duration) -> Duration {
         self.bucket_span.max(kept_for / BUCKETS_PER_RETENTION)
     }
@@ -74,7 +73,7 @@ impl Policy {
     }
 }
 
-/// Whole milliseconds in 48 bits; longer spans are written as the longest that they hold.
+/// Writes whole milliseconds in 48 bits, saturating.
 pub(crate) fn write_span(out: &mut Vec<u8>, span: Duration) {
     out.timestamp(Timestamp::EPOCH.plus(span));
 }

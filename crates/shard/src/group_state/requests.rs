@@ -1,12 +1,12 @@
-//! Requests that were applied, and what was answered: a repetition changes nothing (I12).
+//! The deduplication table: applied requests and their outcomes, so that a retry changes nothing (I12).
 //!
 //! ```text
 //! row of one Put: version u8 = 1 | entry time ms u48 | requests
 //! request: id u128 | issued ms u48 | outcome length varint | outcome (see put_outcome.rs)
 //! ```
 //!
-//! The table is bounded by count, by bytes and by entry time. What it forgets raises a floor: a request
-//! that was issued at or before it is refused, because it might be one of the forgotten.
+//! The table is bounded by count, bytes and age. Evicting a request raises a floor to its issue time. A request issued
+//! at or before the floor is rejected, because it might have been evicted.
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::command::put_outcome::RequestOutcome;
@@ -19,13 +19,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The newest version of a row of requests.
 pub(crate) const REQUESTS_ROW_VERSION: u8 = 1;
-/// What came within this part of the window is remembered beyond the policy's bounds, up to
-/// [`YOUNG_TIMES`] as much: what is forgotten refuses all that was issued before it, and with it whatever comes
-/// from a gateway whose clock is behind. Part of the determinism of apply, as below.
+/// Requests from the last tenth of the window may exceed the policy's bounds by the factor [`YOUNG_TIMES`]. Evicting
+/// them would raise the floor enough to reject a gateway whose clock is slightly behind. Apply depends on both values,
+/// as on [`DELETE_SPAN`].
 const YOUNG_PART: u32 = 10;
 const YOUNG_TIMES: u64 = 4;
-/// Forgotten rows are deleted together, once they span this much of the log. Part of the
-/// determinism of apply: changing it needs a new version of the commands.
+/// Evicted rows are deleted together once they span this many entries. Apply depends on this value, so changing it
+/// needs a new command version.
 const DELETE_SPAN: u64 = 1024;
 
 #[derive(Debug, Clone)]
@@ -35,7 +35,6 @@ struct Row {
     value: Bytes,
 }
 
-/// One remembered request.
 struct RecordedRequest {
     id: RequestId,
     issued: Timestamp,
@@ -46,22 +45,22 @@ struct RecordedRequest {
 pub(crate) struct RequestTable {
     /// By log index.
     rows: VecDeque<Row>,
-    /// Of all rows.
+    /// Total bytes of `rows`.
     rows_bytes: u64,
     /// The log index of each request's row.
     found: BTreeMap<RequestId, u64>,
     /// The row of the entry that is being applied; empty between entries.
     current: Vec<u8>,
-    /// Requests issued at or before may have been forgotten. Never goes back.
+    /// Requests issued at or before this may have been evicted. Never decreases.
     pub(crate) floor: Timestamp,
-    /// Rows below this log index are forgotten.
+    /// Rows below this log index are evicted.
     pub(crate) kept_from: u64,
     /// Rows below this log index are deleted; `deleted_to <= kept_from`.
     pub(crate) deleted_to: u64,
 }
 
 impl RequestTable {
-    /// What was answered to `id`, within the window.
+    /// The recorded outcome of `id`, if it is still in the table.
     pub(crate) fn recorded(&self, id: RequestId) -> Option<Bytes> {
         let log_index = *self.found.get(&id)?;
         let row = match self.rows.binary_search_by_key(&log_index, |row| row.log_index) {
@@ -72,7 +71,7 @@ impl RequestTable {
         requests.into_iter().find(|request| request.id == id).map(|request| request.outcome)
     }
 
-    /// Whether a repetition of a request would surely be noticed.
+    /// Whether a duplicate of a request issued at `issued` would certainly be detected.
     pub(crate) fn covers(&self, issued: Timestamp, now: Timestamp, policy: &Policy) -> bool {
         issued > self.floor && issued.plus(policy.request_window) >= now && issued <= now.plus(policy.request_skew)
     }
@@ -88,10 +87,10 @@ impl RequestTable {
         self.found.insert(id, log_index);
     }
 
-    /// Ends the entry: keeps its requests, and forgets what is too much or too old.
+    /// Stores the current entry's requests, and evicts those beyond the bounds.
     pub(crate) fn commit(&mut self, log_index: u64, now: Timestamp, policy: &Policy, effects: &mut Effects) {
         if !self.current.is_empty() {
-            // It stays for minutes, and would keep the room that it grew by.
+            // The row lives for minutes, so drop its spare capacity.
             self.current.shrink_to_fit();
             let value = Bytes::from(std::mem::take(&mut self.current));
             let key = RowKey::Requests(log_index).encode();
@@ -125,7 +124,7 @@ impl RequestTable {
         self.kept_from = row.log_index + 1;
     }
 
-    /// Takes a row from storage, by log index; a forgotten one is left out.
+    /// Loads a stored row, skipping an evicted one. Rows must come in log order.
     pub(crate) fn load(&mut self, log_index: u64, value: Bytes) -> Result<(), Malformed> {
         let (entered, requests) = read_row(&value)?;
         for request in &requests {
@@ -144,12 +143,12 @@ impl RequestTable {
         Ok(())
     }
 
-    /// How many requests are remembered.
+    /// The number of recorded requests.
     pub(crate) fn len(&self) -> usize {
         self.found.len()
     }
 
-    /// How many requests the rows hold; as many as [`RequestTable::len`], unless one is in two of them.
+    /// The number of requests in the rows. Equals [`RequestTable::len`] unless one is recorded twice.
     ///
     /// # Panics
     /// When a row is not one that this table wrote or checked.
@@ -158,7 +157,7 @@ impl RequestTable {
         self.rows.iter().map(requests).sum()
     }
 
-    /// The rows that are remembered, by log index.
+    /// The retained rows, in log order.
     pub(crate) fn rows(&self) -> impl Iterator<Item = (u64, &Bytes)> {
         self.rows.iter().map(|row| (row.log_index, &row.value))
     }

@@ -1,4 +1,4 @@
-//! Keys of the rows that a group's state lives in between restarts.
+//! Keys of the rows that store a group's state.
 //!
 //! ```text
 //! S g                  the group: counters, clock, the open bucket
@@ -10,7 +10,7 @@
 //! S d | log index u64  a dropped stream
 //! ```
 //!
-//! Other users of the meta family stay out of the keys that begin with `S`.
+//! Other users of the meta column family must not use keys that begin with `S`.
 
 use crate::chunk_key::ShardNo;
 use crate::group_state::bucket::BucketId;
@@ -22,7 +22,7 @@ pub const ROWS_FROM: &[u8] = b"S";
 /// Above the last of the keys that belong to a group's state.
 pub const ROWS_TO: &[u8] = b"T";
 
-/// One key, read.
+/// A decoded row key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RowKey {
     Group,

@@ -1,4 +1,4 @@
-//! One shard: its place in its stream, its state, and where its records end.
+//! A shard's lineage, state and newest record.
 
 use crate::chunk_key::ShardNo;
 use crate::codec::{Malformed, Reader, Writer};
@@ -16,16 +16,16 @@ pub enum Parents {
     None,
     /// It is a half of a split shard.
     Split(ShardId),
-    /// It took the place of two adjacent shards.
+    /// It replaced two adjacent shards.
     Merge(ShardId, ShardId),
 }
 
-/// Whether a shard takes records.
+/// Whether a shard accepts records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShardState {
-    /// It does.
+    /// It accepts records.
     Open,
-    /// It never will again.
+    /// It is permanently closed.
     Sealed {
         /// At or after the arrival of its last record: the time in its ending sequence number.
         closed: Timestamp,
@@ -45,9 +45,9 @@ pub struct Shard {
     pub range: HashKeyRange,
     /// Where it came from.
     pub parents: Parents,
-    /// Whether it takes records.
+    /// Whether it accepts records.
     pub state: ShardState,
-    /// Its newest record that storage holds; not in the row, storage is asked at a restart.
+    /// Its newest stored record. Not part of the row: load reads it from the chunks.
     pub newest: Option<Newest>,
 }
 
@@ -81,14 +81,14 @@ impl Shard {
         Ok(Shard { no, stream, epoch, range, parents, state, newest: None })
     }
 
-    /// A record that is taken now arrives no earlier. The trim clock is above the arrival of
-    /// whatever storage no longer holds, so this is the same before and after a restart.
+    /// The earliest arrival time for a new record. The trim clock is later than every dropped record, so the result is
+    /// the same after a restart.
     pub(crate) fn earliest_arrival(&self, trim_clock: Timestamp) -> Timestamp {
         self.newest.map_or(trim_clock, |newest| newest.arrival.max(trim_clock))
     }
 }
 
-/// What a sequence number has room for: of more it would carry a part only, and two shards could have the same.
+/// The largest creation second that fits in a sequence number. A truncated one could collide with another shard's.
 const CREATED_SECONDS_MAX: u64 = (1 << 36) - 1;
 
 pub(crate) fn write_shard(out: &mut Vec<u8>, epoch: ShardEpoch, range: HashKeyRange, parents: Parents) {

@@ -1,4 +1,4 @@
-//! A stream as one group knows it: what its shards here share.
+//! The state that a stream's shards in one group share.
 //!
 //! Together with its shards' rows it is enough to rebuild a catalog that was lost (D8).
 
@@ -24,10 +24,9 @@ pub struct Stream {
     pub created: Timestamp,
     /// How long it keeps records.
     pub retention: Duration,
-    /// Records that arrived before are trimmed for good: what had expired when the retention
-    /// was last changed. Never goes back.
+    /// Records that arrived before this had expired at the last retention change, and stay expired. Never decreases.
     pub trim_floor: Timestamp,
-    /// Which change made its retention; 0 for the one it was created with. Never goes back.
+    /// The number of the change that set its retention. 0 for the initial retention. Never decreases.
     pub retention_change: u64,
 }
 
@@ -58,8 +57,8 @@ impl Stream {
             retention_change: 0,
         };
         if version > 1 {
-            let invalid = reader.malformed("change of the retention, from 1");
-            stream.retention_change = reader.u64("change of the retention")?;
+            let invalid = reader.malformed("retention change (must not be 0)");
+            stream.retention_change = reader.u64("retention change")?;
             if stream.retention_change == 0 {
                 return Err(invalid);
             }
@@ -68,7 +67,7 @@ impl Stream {
         Ok(stream)
     }
 
-    /// Records that arrived before are not served.
+    /// Records that arrived before this are not served.
     pub(crate) fn visible_from(&self, trim_clock: Timestamp) -> Timestamp {
         self.trim_floor.max(trim_clock.minus(self.retention))
     }

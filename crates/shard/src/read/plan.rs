@@ -1,4 +1,4 @@
-//! Which keys of which buckets hold the records of a shard from a position on.
+//! Finds the key ranges that hold a shard's records from a given position.
 
 use crate::chunk::{ChunkError, ChunkReader, Record};
 use crate::chunk_key::{CHUNK_KEY_BYTES, ChunkKey, ShardNo};
@@ -18,9 +18,9 @@ pub struct ReadStep {
     pub to: [u8; CHUNK_KEY_BYTES],
 }
 
-/// How to read a shard on from a position: step by step, and each chunk through
-/// [`ReadPlan::open`]. Holds for the state it was made from and every later one, except that
-/// buckets may be dropped in between; their records have expired.
+/// The key ranges to scan for a read. Decode each chunk with [`ReadPlan::open`].
+///
+/// A plan stays valid in later states, except that buckets with only expired records may be dropped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadPlan {
     /// The shard.
@@ -52,8 +52,8 @@ impl ReadPlan {
 }
 
 impl GroupState {
-    /// How to read `shard` from the first visible record at or above `from`; none when the
-    /// group has no such shard. [`Counter::ZERO`] is TRIM_HORIZON, [`latest`](Self::latest) LATEST.
+    /// Plans a read of `shard` from the first visible record at or above `from`. `None` if the group has no such shard.
+    /// [`Counter::ZERO`] is TRIM_HORIZON and [`latest`](Self::latest) is LATEST.
     pub fn read_plan(&self, shard: ShardNo, from: Counter) -> Option<ReadPlan> {
         let visible_from = self.visible_from(self.shard_by_no(shard)?);
         let steps = self

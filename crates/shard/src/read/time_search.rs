@@ -1,7 +1,7 @@
-//! Finds where an AT_TIMESTAMP iterator starts, by asking storage for single keys.
+//! Finds the start of an AT_TIMESTAMP iterator with single-key seeks.
 //!
-//! The arrival is in every chunk's key and never goes back within a shard, so bisecting over
-//! counters works: about twenty seeks for a bucket of a million entries.
+//! Every chunk's key holds its arrival time, which never decreases within a shard. A binary search over counters takes
+//! about twenty seeks for a bucket of a million entries.
 
 use crate::chunk_key::{ChunkKey, ShardNo};
 use crate::codec::Malformed;
@@ -11,30 +11,30 @@ use crate::read::plan::ReadStep;
 use anabranch_types::{Counter, Timestamp};
 use std::collections::VecDeque;
 
-/// A search in progress: answer each [`probe`](Self::probe) through [`found`](Self::found)
-/// until there is none, then take the [`result`](Self::result).
+/// A search in progress. Pass the result of each [`probe`](Self::probe) to [`found`](Self::found) until there are no
+/// more, then take the [`result`](Self::result).
 #[derive(Debug, Clone)]
 pub struct TimeSearch {
     shard: ShardNo,
     at: Timestamp,
-    /// Those that are left, oldest first; the first is being searched.
+    /// The remaining ranges, oldest first. The first is being searched.
     ranges: VecDeque<SearchRange>,
-    /// Where nothing arrived at or after the time.
+    /// The result if no record arrived at or after `at`.
     otherwise: Counter,
 }
 
-/// The start lies within `low..=high`; at `high` if nothing below arrived in time.
+/// The result lies in `low..=high`. It is `high` if every lower record is too old.
 #[derive(Debug, Clone, Copy)]
 struct SearchRange {
     bucket: BucketId,
     low: u64,
     high: u64,
-    /// Whether a chunk that arrived in time was seen.
+    /// Whether a chunk at or after the time was found.
     hit: bool,
 }
 
 impl TimeSearch {
-    /// Asks for the first chunk key of this range; none when the search is over.
+    /// The next range whose first key is needed. `None` when the search is over.
     pub fn probe(&self) -> Option<ReadStep> {
         let range = self.ranges.front().filter(|range| range.low < range.high)?;
         Some(ReadStep {
@@ -44,10 +44,10 @@ impl TimeSearch {
         })
     }
 
-    /// Takes the first key at or after the probe, or that there is none.
+    /// Supplies the first key of the probed range, or `None` if it is empty.
     ///
     /// # Errors
-    /// [`Malformed`] when `key` is no chunk's key of the shard; the search stays as it was.
+    /// [`Malformed`] if `key` is not a chunk key of the shard. The search is unchanged.
     pub fn found(&mut self, key: Option<&[u8]>) -> Result<(), Malformed> {
         let Some(range) = self.ranges.front_mut() else {
             return Ok(());
@@ -78,8 +78,8 @@ impl TimeSearch {
 }
 
 impl SearchRange {
-    /// Between the bounds, at the beginning of a log entry where one lies between: an entry's
-    /// chunks of a shard share their arrival.
+    /// The midpoint, rounded down to the start of a log entry, because a shard's chunks in one entry share their
+    /// arrival time.
     fn middle(&self) -> Counter {
         let middle = (self.low + (self.high - self.low) / 2) & !0xffff;
         Counter::from_bits(middle.max(self.low)).expect("bounds of a bucket have 63 bits")

@@ -1,4 +1,4 @@
-//! Every command reads back as written; no part of one, and no noise, is taken for another.
+//! Every command round-trips, and truncated or random bytes are rejected.
 
 use crate::world::{POLICY, World, steps};
 use anabranch_shard::*;
@@ -111,7 +111,7 @@ proptest! {
     }
 
     #[test]
-    fn a_command_cut_short_or_prolonged_is_refused((_, bytes) in command()) {
+    fn a_truncated_or_extended_command_is_rejected((_, bytes) in command()) {
         for cut in 0..bytes.len() {
             prop_assert!(Command::decode(1, &bytes.slice(..cut)).is_err());
         }
@@ -147,9 +147,9 @@ proptest! {
                 prop_assert_eq!(Some(read.hash_keys.end()), hash_keys().max());
                 let last = Counter::new(0, 1, records.len() as u16 - 1);
                 let key = ChunkKey { shard: read.shard, last, arrival };
-                let chunk = ChunkReader::open(&key.encode(), read.chunks[0].value.clone()).expect("undamaged");
+                let chunk = ChunkReader::open(&key.encode(), read.chunks[0].value.clone()).expect("intact");
                 for (read, (_, key, data)) in chunk.zip(records) {
-                    let read = read.expect("undamaged");
+                    let read = read.expect("intact");
                     prop_assert_eq!((read.partition_key.as_deref(), &read.data[..]), (Some(&key[..]), &data[..]));
                 }
             }
@@ -157,7 +157,7 @@ proptest! {
     }
 
     #[test]
-    fn noise_is_refused_without_panic(
+    fn random_bytes_are_rejected_without_panic(
         kind in 1u8..8, version in 1u8..3, noise in prop::collection::vec(any::<u8>(), 0..200), key in prop::collection::vec(any::<u8>(), 0..20),
     ) {
         let command = [&[kind, version][..], &noise].concat();
@@ -168,7 +168,7 @@ proptest! {
     }
 
     #[test]
-    fn rows_that_were_damaged_are_refused_without_panic(
+    fn corrupt_rows_are_rejected_without_panic(
         steps in steps(20), at in any::<prop::sample::Index>(), byte in any::<prop::sample::Index>(), flip in 1u8..,
     ) {
         let mut world = World::new();
@@ -188,7 +188,7 @@ proptest! {
 }
 
 #[test]
-fn rows_of_a_later_version_unknown_keys_and_missing_rows_are_refused_by_name() {
+fn later_versions_unknown_keys_and_missing_rows_are_rejected_by_name() {
     let mut world = World::new();
     world.run(&crate::world::create(1, 1, Duration::from_secs(1)).encode());
     let rejection = |change: &dyn Fn(&mut Rows)| {
@@ -208,12 +208,12 @@ fn rows_of_a_later_version_unknown_keys_and_missing_rows_are_refused_by_name() {
         let shard = rows.iter().find(|(key, _)| key.starts_with(b"Ss")).expect("one shard").1.clone();
         rows.push((Bytes::from_static(b"Ss\0\0\0\x09"), shard));
     };
-    assert_eq!(rejection(&twice), "the rows contradict each other: shard number 9 was never given out");
+    assert_eq!(rejection(&twice), "the rows contradict each other: shard number 9 was never allocated");
 }
 
 #[test]
-fn groups_of_builds_that_forgot_requests_by_other_rules_are_refused() {
-    // One had no bound for their bytes, the next one wrote version 2.
+fn groups_with_older_deduplication_formats_are_rejected() {
+    // One older format had no byte limit, and the next one wrote version 2.
     let of_those = |bytes: &Bytes, version_at: usize| {
         let mut of_version_2 = bytes.to_vec();
         of_version_2[version_at] = 2;
@@ -231,7 +231,7 @@ fn groups_of_builds_that_forgot_requests_by_other_rules_are_refused() {
 }
 
 #[test]
-fn rows_that_no_history_writes_together_are_refused() {
+fn contradictory_rows_are_rejected() {
     let mut world = World::new();
     world.run(&crate::world::create(1, 1, Duration::from_secs(1)).encode());
     let entries = world.log_index;
@@ -245,8 +245,8 @@ fn rows_that_no_history_writes_together_are_refused() {
             rows.insert(Bytes::from_static(key), row.clone().into());
         }
     };
-    // The numbers that are given out next stand at bytes 16 and 20 of the group's row.
-    let given_out = |at: usize, next: u32| {
+    // The next shard and bucket numbers are at bytes 16 and 20 of the group row.
+    let next_number = |at: usize, next: u32| {
         move |rows: &mut std::collections::BTreeMap<Bytes, Bytes>| {
             let mut row = rows[&b"Sg"[..]].to_vec();
             row[at..at + 4].copy_from_slice(&next.to_be_bytes());
@@ -261,21 +261,21 @@ fn rows_that_no_history_writes_together_are_refused() {
     };
     let with_bucket = |row: Vec<u8>| {
         rejection(&|rows| {
-            given_out(20, 1)(rows);
+            next_number(20, 1)(rows);
             put(b"Sb\0\0\0\0", row.clone())(rows);
         })
     };
     assert!(with_bucket(bucket(1, 1, 2, 5, 9)).contains("bucket of this key"));
     assert!(with_bucket(bucket(0, 1, 2, 5, u64::MAX)).contains("bucket bytes"));
-    let nothing = "bucket 0 holds what no entry can have put there";
+    let nothing = "bucket 0 has impossible bounds";
     assert!(with_bucket(bucket(0, 1, entries + 2, 5, 9)).ends_with(nothing), "beyond the log");
     assert!(with_bucket(bucket(0, 2, 2, 5, 9)).ends_with(nothing), "empty");
     assert!(with_bucket(bucket(0, 1, 2, 6, 9)).ends_with(nothing), "its first record arrived after its last");
-    assert!(rejection(&given_out(16, u32::MAX)).ends_with("no number for another shard or bucket is left"));
-    assert!(rejection(&given_out(20, u32::MAX)).ends_with("no number for another shard or bucket is left"));
+    assert!(rejection(&next_number(16, u32::MAX)).ends_with("no number for another shard or bucket is left"));
+    assert!(rejection(&next_number(20, u32::MAX)).ends_with("no number for another shard or bucket is left"));
     let dropped = |uid: u64| [&[1], &uid.to_be_bytes()[..]].concat();
-    assert!(rejection(&put(b"Sd\0\0\0\0\0\0\0\x63", dropped(9))).contains("a row is of entry 99"));
-    assert!(rejection(&put(b"Sd\0\0\0\0\0\0\0\x01", dropped(1))).contains("stream 1 was dropped and is there"));
+    assert!(rejection(&put(b"Sd\0\0\0\0\0\0\0\x63", dropped(9))).contains("a row belongs to entry 99"));
+    assert!(rejection(&put(b"Sd\0\0\0\0\0\0\0\x01", dropped(1))).contains("stream 1 was dropped but exists"));
     let no_request = [1, 0, 0, 0, 0, 0, 9].to_vec();
     assert!(rejection(&put(b"Sq\0\0\0\0\0\0\0\x01", no_request)).contains("malformed requests"));
     let request = [&[1, 0, 0, 0, 0, 0, 9][..], &[7; 16], &[0, 0, 0, 0, 0, 8, 1, 0]].concat();
@@ -283,7 +283,7 @@ fn rows_that_no_history_writes_together_are_refused() {
         put(b"Sq\0\0\0\0\0\0\0\x01", request.clone())(rows);
         put(b"Sq\0\0\0\0\0\0\0\x02", request.clone())(rows);
     };
-    assert!(rejection(&twice).ends_with("a request is remembered twice"));
+    assert!(rejection(&twice).ends_with("a request is recorded twice"));
     let wide = |at: usize| {
         move |rows: &mut std::collections::BTreeMap<Bytes, Bytes>| {
             let mut row = rows[&b"Ss\0\0\0\0"[..]].to_vec();
@@ -296,7 +296,7 @@ fn rows_that_no_history_writes_together_are_refused() {
 }
 
 #[test]
-fn a_newest_chunk_that_no_entry_put_is_refused() {
+fn a_newest_chunk_outside_its_bucket_is_rejected() {
     let mut world = World::new();
     world.run(&crate::world::create(1, 1, Duration::from_secs(1)).encode());
     let (from, to) = (1u64 << 16, 2u64 << 16);
@@ -315,6 +315,6 @@ fn a_newest_chunk_that_no_entry_put_is_refused() {
     assert!(load(from, 3).is_ok() && load(to - 1, 5).is_ok());
     for (last, arrival) in [(from - 1, 3), (to, 3), (from, 2), (from, 6), ((1 << 63) - 1, 5)] {
         let rejection = load(last, arrival).expect_err("no such entry").to_string();
-        assert!(rejection.ends_with("is of no entry that put into it"), "{rejection}");
+        assert!(rejection.ends_with("is outside the bounds of the bucket"), "{rejection}");
     }
 }

@@ -1,4 +1,4 @@
-//! Each command by example: what it answers, also the second time, and what it refuses.
+//! Each command by example: its outcome, its outcome when repeated, and what it rejects.
 
 use crate::world::{POLICY, World, create, outcomes, put_one};
 use anabranch_shard::*;
@@ -11,8 +11,8 @@ const KEPT: Duration = Duration::from_secs(4);
 
 fn with_shards(shards: u32) -> World {
     let mut world = World::new();
-    let answer = run(&mut world, create(1, shards, KEPT).encode());
-    assert_eq!(answer, Outcome::Created { new: shards, existing: 0 });
+    let outcome = run(&mut world, create(1, shards, KEPT).encode());
+    assert_eq!(outcome, Outcome::Created { new: shards, existing: 0 });
     world
 }
 
@@ -51,7 +51,7 @@ fn read(world: &World, shard: u32) -> Vec<Record> {
 }
 
 #[test]
-fn a_record_is_stored_as_the_very_bytes_of_the_command() {
+fn a_record_is_stored_as_a_slice_of_the_command() {
     let mut world = with_shards(1);
     let command = put_one(1, world.now_ms, 0, HashKey::MIN, b"data");
     let mut effects = Effects::new();
@@ -89,24 +89,24 @@ fn a_bucket_is_created_before_its_first_chunk_and_the_group_row_comes_last() {
 }
 
 #[test]
-fn plain_and_sealed_records_lie_in_chunks_of_their_own_and_are_read_in_their_order() {
+fn plain_and_encrypted_records_use_separate_chunks_and_are_read_in_order() {
     let mut world = with_shards(1);
     let now = Timestamp::from_millis(world.now_ms);
     let mut builder = PutBuilder::new(now, 0);
     builder.begin_request(RequestId(1), now, 4).expect("few");
     builder.begin_item(ShardNo(0));
     builder.push(HashKey(1), b"a", b"1");
-    builder.push_encrypted(HashKey(2), b"sealed 2");
-    builder.push_encrypted(HashKey(3), b"sealed 3");
+    builder.push_encrypted(HashKey(2), b"cipher 2");
+    builder.push_encrypted(HashKey(3), b"cipher 3");
     builder.push(HashKey(4), b"d", b"4");
-    let answer = outcomes(&world.run(&builder.finish()));
+    let outcome = outcomes(&world.run(&builder.finish()));
     let first = Counter::new(3, 3, 0);
-    assert_eq!(answer, [RequestOutcome::Items(vec![ItemOutcome::Accepted { first, records: 4, arrival: now }])]);
+    assert_eq!(outcome, [RequestOutcome::Items(vec![ItemOutcome::Accepted { first, records: 4, arrival: now }])]);
     let records = read(&world, 0);
-    let told: Vec<_> = records.iter().map(|record| (record.partition_key.as_deref(), &record.data[..])).collect();
+    let found: Vec<_> = records.iter().map(|record| (record.partition_key.as_deref(), &record.data[..])).collect();
     let expected: [(Option<&[u8]>, &[u8]); 4] =
-        [(Some(b"a"), b"1"), (None, b"sealed 2"), (None, b"sealed 3"), (Some(b"d"), b"4")];
-    assert_eq!(told, expected);
+        [(Some(b"a"), b"1"), (None, b"cipher 2"), (None, b"cipher 3"), (Some(b"d"), b"4")];
+    assert_eq!(found, expected);
     assert!(records.windows(2).all(|pair| pair[0].counter.next() == pair[1].counter));
 }
 
@@ -123,10 +123,10 @@ fn items_of_one_shard_in_one_entry_continue_the_positions() {
             builder.push(HashKey(2), b"b", b"2");
         }
     }
-    let answer = outcomes(&world.run(&builder.finish()));
+    let outcome = outcomes(&world.run(&builder.finish()));
     let at = |position| Counter::new(3, 3, position);
     let item = |position| ItemOutcome::Accepted { first: at(position), records: 2, arrival: now };
-    assert_eq!(answer, [RequestOutcome::Items(vec![item(0), item(2)]), RequestOutcome::Items(vec![item(4)])]);
+    assert_eq!(outcome, [RequestOutcome::Items(vec![item(0), item(2)]), RequestOutcome::Items(vec![item(4)])]);
     let counters: Vec<_> = read(&world, 0).iter().map(|record| record.counter).collect();
     assert_eq!(counters, (0..6).map(at).collect::<Vec<_>>());
 }
@@ -163,7 +163,7 @@ fn chunks_are_cut_at_64_kib_and_a_larger_record_has_its_own() {
 }
 
 #[test]
-fn a_put_takes_no_more_records_than_positions() {
+fn a_put_holds_no_more_records_than_there_are_positions() {
     let mut builder = PutBuilder::new(Timestamp::EPOCH, 0);
     builder.begin_request(RequestId(1), Timestamp::EPOCH, PUT_RECORDS_MAX).expect("all of them");
     builder.begin_item(ShardNo(0));
@@ -178,7 +178,7 @@ fn a_put_takes_no_more_records_than_positions() {
 }
 
 #[test]
-fn a_repeated_request_is_answered_as_before_and_changes_nothing() {
+fn a_repeated_request_returns_the_same_outcome_and_changes_nothing() {
     let mut world = with_shards(1);
     let first = put(&mut world, 7, 0);
     world.state = world.disk.load();
@@ -199,8 +199,8 @@ fn a_request_that_comes_twice_in_one_entry_is_applied_once() {
         builder.begin_item(ShardNo(0));
         builder.push(HashKey(1), b"a", b"1");
     }
-    let answer = outcomes(&world.run(&builder.finish()));
-    assert_eq!(answer[0], answer[1]);
+    let outcome = outcomes(&world.run(&builder.finish()));
+    assert_eq!(outcome[0], outcome[1]);
     assert_eq!(read(&world, 0).len(), 1);
 }
 
@@ -219,7 +219,7 @@ fn a_request_from_outside_the_window_is_not_applied() {
 }
 
 #[test]
-fn a_request_that_was_forgotten_is_refused_not_applied_again() {
+fn an_evicted_request_is_rejected_and_not_applied_again() {
     let mut world = with_shards(1);
     let first_ms = world.now_ms;
     put(&mut world, 1, 0);
@@ -233,7 +233,7 @@ fn a_request_that_was_forgotten_is_refused_not_applied_again() {
 }
 
 #[test]
-fn i12_requests_beyond_the_bytes_for_them_are_forgotten_and_refused() {
+fn i12_requests_beyond_the_byte_limit_are_evicted_and_rejected() {
     let mut world = World::of(Policy { requests_max: 1_000, requests_bytes_max: 1_000, ..POLICY });
     run(&mut world, create(1, 1, KEPT).encode());
     let first_ms = world.now_ms;
@@ -254,7 +254,7 @@ fn i12_requests_beyond_the_bytes_for_them_are_forgotten_and_refused() {
 }
 
 #[test]
-fn a_busy_group_does_not_refuse_a_gateway_whose_clock_is_a_little_behind() {
+fn a_busy_group_accepts_a_gateway_whose_clock_is_slightly_behind() {
     let mut world = World::of(Policy { requests_max: 10, requests_bytes_max: 480, ..POLICY });
     run(&mut world, create(1, 1, KEPT).encode());
     for id in 0..20 {
@@ -267,13 +267,13 @@ fn a_busy_group_does_not_refuse_a_gateway_whose_clock_is_a_little_behind() {
     builder.begin_item(ShardNo(0));
     builder.push(HashKey(1), b"a", b"1");
     let log_index = world.log_index + 1;
-    let answer = outcomes(&world.run(&builder.finish()));
-    assert_eq!(answer, [accepted(Counter::new(3, log_index, 0), 1, world.now_ms)]);
+    let outcome = outcomes(&world.run(&builder.finish()));
+    assert_eq!(outcome, [accepted(Counter::new(3, log_index, 0), 1, world.now_ms)]);
     assert_eq!(world.state.recorded_request_count(), 21);
 }
 
 #[test]
-fn forgotten_requests_are_deleted_from_storage_in_ranges() {
+fn evicted_requests_are_deleted_from_storage_in_ranges() {
     let mut world = with_shards(1);
     for id in 0..3_000 {
         world.now_ms += 100;
@@ -284,7 +284,7 @@ fn forgotten_requests_are_deleted_from_storage_in_ranges() {
 }
 
 #[test]
-fn a_put_is_refused_item_by_item() {
+fn a_put_is_rejected_item_by_item() {
     let mut world = with_shards(3);
     run(&mut world, seal(1, 0));
     let now = Timestamp::from_millis(world.now_ms);
@@ -294,14 +294,14 @@ fn a_put_is_refused_item_by_item() {
         builder.begin_item(ShardNo(shard));
         hash_keys.iter().for_each(|hash_key| builder.push(HashKey(*hash_key), b"a", b"1"));
     }
-    let answer = outcomes(&world.run(&builder.finish()));
+    let outcome = outcomes(&world.run(&builder.finish()));
     let ok = ItemOutcome::Accepted { first: Counter::new(3, 4, 0), records: 2, arrival: now };
     let rejected = [ItemOutcome::Closed, ItemOutcome::NotFound, ItemOutcome::OutOfRange];
-    assert_eq!(answer, [RequestOutcome::Items([&[ok][..], &rejected].concat())]);
+    assert_eq!(outcome, [RequestOutcome::Items([&[ok][..], &rejected].concat())]);
 }
 
 #[test]
-fn one_record_outside_the_range_refuses_its_item() {
+fn one_record_outside_the_range_rejects_its_item() {
     let mut world = with_shards(1);
     let now = Timestamp::from_millis(world.now_ms);
     let mut builder = PutBuilder::new(now, 0);
@@ -327,7 +327,7 @@ fn arrival_times_never_run_back_in_a_shard() {
 }
 
 #[test]
-fn a_sealed_shard_refuses_puts_and_repeats_its_ending_number() {
+fn a_sealed_shard_rejects_puts_and_repeats_its_ending_number() {
     let mut world = with_shards(2);
     put(&mut world, 1, 0);
     let sealed = run(&mut world, seal(0, 5));
@@ -344,7 +344,7 @@ fn a_sealed_shard_refuses_puts_and_repeats_its_ending_number() {
 }
 
 #[test]
-fn creating_shards_again_changes_nothing_and_a_different_one_is_refused() {
+fn creating_shards_again_changes_nothing_and_a_different_one_is_rejected() {
     let mut world = with_shards(2);
     let hash = world.state.shards().cloned().collect::<Vec<_>>();
     assert_eq!(run(&mut world, create(1, 3, HOUR).encode()), Outcome::Created { new: 1, existing: 2 });
@@ -370,7 +370,7 @@ fn a_dropped_stream_is_gone_at_once_and_does_not_come_back() {
     assert_eq!(world.state.shards().map(|shard| shard.stream).collect::<Vec<_>>(), [StreamUid(2)]);
     let rows = world.disk.rows.keys().filter(|key| key.starts_with(b"Ss") || key.starts_with(b"St")).count();
     assert_eq!(rows, 2);
-    // Numbers are not used again: they are the prefix of the dropped records.
+    // Shard numbers are not reused, because they prefix the keys of the dropped records.
     run(&mut world, create(3, 1, KEPT).encode());
     assert_eq!(world.state.shard(StreamUid(3), ShardId(0)).expect("created").no, ShardNo(4));
 }
@@ -417,12 +417,12 @@ fn trimmed_records_stay_trimmed_when_the_retention_is_raised() {
 }
 
 #[test]
-fn a_retention_beyond_the_longest_of_the_service_is_refused() {
+fn a_retention_beyond_the_service_maximum_is_rejected() {
     let mut world = with_shards(1);
     let (most, longer) = (limits::RETENTION_MAX, limits::RETENTION_MAX + HOUR);
     assert_eq!(run(&mut world, retain(longer)), Outcome::Rejected(Rejection::RetentionTooLong { most }));
-    let answer = run(&mut world, create(2, 1, longer).encode());
-    assert_eq!(answer, Outcome::Rejected(Rejection::RetentionTooLong { most }));
+    let outcome = run(&mut world, create(2, 1, longer).encode());
+    assert_eq!(outcome, Outcome::Rejected(Rejection::RetentionTooLong { most }));
     assert_eq!(run(&mut world, retain(most)), Outcome::RetentionSet { retention: most });
     assert_eq!(run(&mut world, create(2, 1, most).encode()), Outcome::Created { new: 1, existing: 0 });
     world.state = world.disk.load();
@@ -435,7 +435,7 @@ fn records_written_before_a_raise_outlive_the_shorter_retention() {
     let start_ms = world.now_ms;
     put(&mut world, 1, 0);
     assert_eq!(run(&mut world, retain_by(1, HOUR)), Outcome::RetentionSet { retention: HOUR });
-    // Far beyond what the policy drops buckets by.
+    // Far beyond the policy's own retention.
     let trim_clock = Timestamp::from_millis(start_ms + 3_600_000);
     assert_eq!(run(&mut world, tick(start_ms + 3_600_000)), Outcome::Ticked { trim_clock, dropped_buckets: 0 });
     world.state = world.disk.load();
@@ -446,7 +446,7 @@ fn records_written_before_a_raise_outlive_the_shorter_retention() {
 }
 
 #[test]
-fn a_stream_that_keeps_records_long_does_not_keep_those_of_others_in_sight() {
+fn a_long_retention_does_not_keep_the_records_of_other_streams_visible() {
     let mut world = with_shards(1);
     let start_ms = world.now_ms;
     run(&mut world, create(2, 1, HOUR).encode());
@@ -458,7 +458,7 @@ fn a_stream_that_keeps_records_long_does_not_keep_those_of_others_in_sight() {
     assert_eq!(world.disk.buckets.len(), 1);
     run(&mut world, DropStream { stream: StreamUid(2) }.encode());
     run(&mut world, tick(start_ms + 60_001));
-    assert_eq!(world.disk.buckets.len(), 0, "nobody keeps it any more");
+    assert_eq!(world.disk.buckets.len(), 0, "no stream retains it any more");
 }
 
 #[test]
@@ -490,22 +490,23 @@ fn an_earlier_change_of_the_retention_that_comes_late_changes_nothing() {
     assert_eq!(run(&mut world, retain_by(1, KEPT)), set);
     let (now, before) = (world.state.stream(StreamUid(1)).cloned(), hash);
     assert_eq!(now.map(|stream| (stream.retention, stream.retention_change)), Some((HOUR, 2)));
-    assert_ne!(world.state.hash(), before, "it stands at another entry");
+    assert_ne!(world.state.hash(), before, "the applied index differs");
 }
 
 #[test]
-fn a_group_that_nobody_told_of_a_change_learns_of_it_with_the_next_shard() {
+fn a_group_that_missed_a_retention_change_learns_of_it_with_the_next_shard() {
     let mut world = with_shards(1);
     put(&mut world, 1, 0);
-    let told = |shards, retention, retention_change| CreateShards { retention_change, ..create(1, shards, retention) };
-    run(&mut world, told(2, HOUR, 7).encode());
+    let create_with =
+        |shards, retention, retention_change| CreateShards { retention_change, ..create(1, shards, retention) };
+    run(&mut world, create_with(2, HOUR, 7).encode());
     let keeps = |world: &World| world.state.stream(StreamUid(1)).map(|stream| stream.retention);
     assert_eq!(keeps(&world), Some(HOUR));
-    run(&mut world, told(3, KEPT, 6).encode());
+    run(&mut world, create_with(3, KEPT, 6).encode());
     assert_eq!(keeps(&world), Some(HOUR), "an earlier one");
     let (most, longer) = (limits::RETENTION_MAX, limits::RETENTION_MAX + HOUR);
     let rejected = Outcome::Rejected(Rejection::RetentionTooLong { most });
-    assert_eq!(run(&mut world, told(4, longer, 8).encode()), rejected);
+    assert_eq!(run(&mut world, create_with(4, longer, 8).encode()), rejected);
     assert_eq!(world.state.shards().count(), 3);
 }
 
@@ -516,8 +517,8 @@ fn buckets_of_a_long_retention_are_few() {
     // A 24th part of an hour is 150 s.
     for (id, seconds) in [(1, 0), (2, 149), (3, 150), (4, 299), (5, 300)] {
         let now_ms = world.now_ms + seconds * 1_000;
-        let answer = outcomes(&world.run(&put_one(id, now_ms, 0, HashKey::MIN, b"data"))).remove(0);
-        assert!(matches!(answer, RequestOutcome::Items(_)));
+        let outcome = outcomes(&world.run(&put_one(id, now_ms, 0, HashKey::MIN, b"data"))).remove(0);
+        assert!(matches!(outcome, RequestOutcome::Items(_)));
     }
     assert_eq!(world.state.buckets().count(), 3);
 }
@@ -535,7 +536,7 @@ fn a_leader_whose_clock_is_ahead_does_not_open_a_bucket_after_each_tick() {
 }
 
 #[test]
-fn a_command_that_names_no_change_has_the_bytes_it_always_had() {
+fn a_command_without_a_retention_change_keeps_its_version_1_bytes() {
     assert_eq!(&retain(KEPT)[..2], [6, 1]);
     assert_eq!(&retain_by(1, KEPT)[..2], [6, 2]);
     assert_eq!(&create(1, 1, KEPT).encode()[..2], [2, 1]);
@@ -564,11 +565,12 @@ fn a_group_is_initialized_once_and_nothing_works_before() {
 fn an_unknown_command_or_version_names_both_sides_and_changes_nothing() {
     let mut world = with_shards(1);
     let hash = world.state.hash();
-    for (bytes, said) in [(vec![99, 1], "command 99 version 1"), (vec![5, 2, 0, 0, 0, 0, 0, 0], "command 5 version 2")]
+    for (bytes, expected) in
+        [(vec![99, 1], "command 99 version 1"), (vec![5, 2, 0, 0, 0, 0, 0, 0], "command 5 version 2")]
     {
         let error = world.state.apply(50, &bytes.into(), &mut Effects::new()).expect_err("unknown");
         let text = error.to_string();
-        assert!(text.contains(said) && text.contains("knows commands 1 to 7, this one up to version 1"), "{text}");
+        assert!(text.contains(expected) && text.contains("knows commands 1 to 7, this one up to version 1"), "{text}");
     }
     assert_eq!(world.state.hash(), hash);
 }
@@ -581,7 +583,7 @@ fn an_entry_is_not_applied_twice() {
 }
 
 #[test]
-fn latest_is_above_what_is_there_and_at_or_below_what_comes() {
+fn latest_lies_between_existing_and_future_records() {
     let mut world = with_shards(1);
     put(&mut world, 1, 0);
     let latest = world.state.latest();
@@ -600,9 +602,9 @@ fn a_restart_does_not_look_for_idle_shards_in_every_bucket() {
         put(&mut world, (100 + id).into(), 500 + id as u32);
     }
     assert_eq!(world.state.buckets().count(), 4);
-    let (loaded, looks) = world.disk.load_counted();
+    let (loaded, seeks) = world.disk.load_counted();
     assert_eq!(loaded.hash(), world.state.hash());
-    assert!(looks <= 4 * 3, "two shards are in each of four buckets, and below them is nothing: {looks}");
+    assert!(seeks <= 4 * 3, "two shards are in each of four buckets, and below them is nothing: {seeks}");
 }
 
 #[test]

@@ -27,15 +27,15 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn a_replica_that_restarts_answers_and_stores_like_one_that_does_not(
+    fn a_replica_that_restarts_responds_and_stores_like_one_that_does_not(
         steps in steps(60), restarts in prop::collection::vec(prop::bool::weighted(0.3), 60),
     ) {
         let mut world = World::new();
         let mut twin = Twin { state: world.disk.load(), disk: world.disk.clone(), effects: Effects::new() };
         for (step, restart) in steps.iter().zip(restarts) {
             let (command, _) = world.command(step);
-            let answer = world.run(&command);
-            prop_assert_eq!(twin.apply(world.log_index, &command), answer);
+            let outcome = world.run(&command);
+            prop_assert_eq!(twin.apply(world.log_index, &command), outcome);
             if restart {
                 twin.restart();
             }

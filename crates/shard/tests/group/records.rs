@@ -8,23 +8,23 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
-/// What must be true, kept by the simplest means.
+/// A minimal reference model.
 #[derive(Default)]
 struct Model {
     /// Every record that was ever accepted.
     records: BTreeMap<ShardNo, Vec<Record>>,
-    answered: BTreeMap<RequestId, RequestOutcome>,
+    recorded: BTreeMap<RequestId, RequestOutcome>,
     /// The latest time before which a stream's records had expired at any moment.
     horizons: BTreeMap<StreamUid, Timestamp>,
 }
 
 impl Model {
-    fn take_put(&mut self, command: &Bytes, ids: &[RequestId], answer: &Bytes) {
+    fn record_put(&mut self, command: &Bytes, ids: &[RequestId], response: &Bytes) {
         let Command::Put(put) = Command::decode(0, command).expect("a put") else { panic!("not a put") };
-        for ((request, id), outcome) in put.requests.into_iter().zip(ids).zip(outcomes(answer)) {
+        for ((request, id), outcome) in put.requests.into_iter().zip(ids).zip(outcomes(response)) {
             let RequestOutcome::Items(items) = &outcome else { continue };
-            if let Some(first) = self.answered.get(id) {
-                assert_eq!(first, &outcome, "a repetition is answered as the first time");
+            if let Some(first) = self.recorded.get(id) {
+                assert_eq!(first, &outcome, "a retry gets the original outcome");
                 continue;
             }
             for (item, outcome) in request.items.iter().zip(items) {
@@ -32,7 +32,7 @@ impl Model {
                     self.take_item(item, first, records, arrival);
                 }
             }
-            self.answered.insert(*id, outcome);
+            self.recorded.insert(*id, outcome);
         }
     }
 
@@ -47,8 +47,8 @@ impl Model {
         for chunk in &item.chunks {
             let last = Counter::from_bits(counter.bits() + u64::from(chunk.records) - 1).expect("63 bits");
             let key = ChunkKey { shard: item.shard, last, arrival };
-            let read = ChunkReader::open(&key.encode(), chunk.value.clone()).expect("undamaged");
-            records.extend(read.map(|record| record.expect("undamaged")));
+            let read = ChunkReader::open(&key.encode(), chunk.value.clone()).expect("intact");
+            records.extend(read.map(|record| record.expect("intact")));
             counter = last.next();
         }
         assert_eq!(records.len() - before, count as usize);
@@ -100,9 +100,9 @@ fn run(world: &mut World, model: &mut Model, step: &Step) {
     let before = world.state.trim_clock();
     let (command, ids) = world.command(step);
     let latest = world.state.latest();
-    let answer = world.run(&command);
+    let response = world.run(&command);
     if matches!(step.1, Op::Put { .. }) {
-        model.take_put(&command, &ids, &answer);
+        model.record_put(&command, &ids, &response);
         for records in model.records.values() {
             let new = records.iter().rev().take_while(|record| record.counter >= latest);
             assert!(new.into_iter().all(|record| record.counter.log_index() == world.log_index));

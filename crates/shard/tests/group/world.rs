@@ -37,24 +37,24 @@ impl Disk {
         self.load_counted().0
     }
 
-    /// And how often it looked for newest chunks.
+    /// Also returns the number of lookups of newest chunks.
     pub fn load_counted(&self) -> (GroupState, usize) {
-        let mut looks = 0;
+        let mut seeks = 0;
         let rows = self.rows.iter().map(|(key, value)| (key.clone(), value.clone()));
         let state = GroupState::load::<Infallible>(rows, |bucket, shard| {
-            looks += 1;
+            seeks += 1;
             let chunks = self.buckets[&bucket].range(..ChunkKey::end_of(shard).to_vec());
             Ok(chunks.map(|(key, _)| key.clone()).next_back())
         });
-        (state.expect("what apply wrote can be loaded"), looks)
+        (state.expect("what apply wrote can be loaded"), seeks)
     }
 
     pub fn read(&self, plan: &ReadPlan) -> Vec<Record> {
         let mut records = Vec::new();
         for step in &plan.steps {
             for (key, value) in self.buckets[&step.bucket].range(step.from.to_vec()..step.to.to_vec()) {
-                let chunk = plan.open(key, value.clone()).expect("undamaged");
-                records.extend(chunk.map(|record| record.expect("undamaged")));
+                let chunk = plan.open(key, value.clone()).expect("intact");
+                records.extend(chunk.map(|record| record.expect("intact")));
             }
         }
         records
@@ -172,9 +172,9 @@ impl World {
         let mut effects = Effects::new();
         self.log_index += 1;
         self.log.push(command.clone());
-        let answer = self.state.apply(self.log_index, command, &mut effects).expect("a known command");
+        let response = self.state.apply(self.log_index, command, &mut effects).expect("a known command");
         self.disk.write(&mut effects);
-        answer
+        response
     }
 
     /// The command of a step, and the ids of its requests when it is a Put.
@@ -255,6 +255,6 @@ pub fn put_one(id: u128, now_ms: u64, shard: u32, hash_key: HashKey, data: &[u8]
     builder.finish()
 }
 
-pub fn outcomes(answer: &Bytes) -> Vec<RequestOutcome> {
-    decode_put_outcome(answer).expect("the answer to a put")
+pub fn outcomes(response: &Bytes) -> Vec<RequestOutcome> {
+    decode_put_outcome(response).expect("the outcome of a put")
 }
