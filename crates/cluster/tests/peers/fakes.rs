@@ -123,6 +123,8 @@ pub struct Script {
     pub calls: Mutex<Vec<String>>,
     /// If set, each read sends a signal here and never returns.
     pub holds_reads: Option<mpsc::Sender<()>>,
+    /// If set, calls never return, and each sends a signal here when it is cancelled.
+    pub hangs: Option<mpsc::Sender<()>>,
 }
 
 impl Default for Script {
@@ -137,6 +139,7 @@ impl Default for Script {
             joined: Mutex::new(Ok(JoinReply::NoCluster)),
             calls: Mutex::default(),
             holds_reads: None,
+            hangs: None,
         }
     }
 }
@@ -145,7 +148,14 @@ impl Script {
     fn record<T: Clone + Send + 'static>(&self, what: String, reply: &Mutex<T>) -> BoxFuture<'static, T> {
         self.calls.lock().push(what);
         let reply = reply.lock().clone();
-        async move { reply }.boxed()
+        let signal = self.hangs.clone().map(DropSignal);
+        async move {
+            match signal {
+                Some(_held) => pending().await,
+                None => reply,
+            }
+        }
+        .boxed()
     }
 }
 
@@ -243,61 +253,5 @@ impl MetadataNode for Script {
 impl JoinNode for Script {
     fn join(&self, request: JoinRequest) -> BoxFuture<'_, Result<JoinReply, NodeError>> {
         self.record(format!("{request:?}"), &self.joined)
-    }
-}
-
-/// A storage role that never responds, and signals when a call is cancelled.
-pub struct Silent(pub mpsc::Sender<()>);
-
-impl StorageNode for Silent {
-    fn put(&self, _: Arc<PutRequest>, _: Attempt) -> BoxFuture<'_, Result<PutReply, NodeError>> {
-        self.wait()
-    }
-
-    fn read(&self, _: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
-        self.wait()
-    }
-
-    fn locate(&self, _: GroupId, _: ShardKey, _: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {
-        self.wait()
-    }
-
-    fn create_shards(&self, _: GroupId, _: Arc<NewShards>) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.wait()
-    }
-
-    fn seal(&self, _: GroupId, _: StreamUid, _: Arc<[ShardId]>) -> BoxFuture<'_, Result<Vec<Ending>, NodeError>> {
-        self.wait()
-    }
-
-    fn drop_stream(&self, _: GroupId, _: StreamUid) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.wait()
-    }
-
-    fn set_retention(&self, _: GroupId, _: NewRetention) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.wait()
-    }
-
-    fn transfer_leader(&self, _: GroupId, _: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.wait()
-    }
-
-    fn state_hash(&self, _: GroupId) -> BoxFuture<'_, Result<StateHash, NodeError>> {
-        self.wait()
-    }
-
-    fn report(&self) -> BoxFuture<'_, Result<Vec<GroupReport>, NodeError>> {
-        self.wait()
-    }
-}
-
-impl Silent {
-    fn wait<T: Send + 'static>(&self) -> BoxFuture<'_, Result<T, NodeError>> {
-        let signal = DropSignal(self.0.clone());
-        async move {
-            let _held = signal;
-            pending().await
-        }
-        .boxed()
     }
 }

@@ -1,6 +1,6 @@
 //! Remote roles respond like local ones, and report whether a failed call may have been executed.
 
-use crate::fakes::{Script, Silent, storing};
+use crate::fakes::{Script, storing};
 use crate::net::{identity, pair, pair_with, soon};
 use anabranch_cluster::{
     Attempt, CreateStreamReply, GroupReport, MemberReport, MetadataNode, NewRetention, NewShards, NodeError,
@@ -349,7 +349,8 @@ async fn a_sent_call_without_a_response_has_an_unknown_outcome() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deadline_reaches_the_node_that_is_called() {
     let (cancelled, mut cancellations) = mpsc::channel(8);
-    let (caller, callee, _) = pair(storing(Arc::new(Silent(cancelled)))).await;
+    let script = Script { hangs: Some(cancelled), ..Script::default() };
+    let (caller, callee, _) = pair(storing(Arc::new(script))).await;
     let remote: Arc<dyn StorageNode> = Arc::new(caller.links.storage(NodeId(2)));
     let router = Router::new(BTreeMap::from([(NodeId(2), remote)]), caller.env.clone());
     let deadline = caller.env.clock.monotonic() + Duration::from_millis(300);

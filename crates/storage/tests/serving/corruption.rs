@@ -1,7 +1,6 @@
 //! Corrupt or unreadable records on one replica: another replica serves the read if there is one.
 
-#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
-
+use crate::doubles::TestStore;
 use anabranch_catalog::{Parents, Shard};
 use anabranch_cluster::{
     Attempt, NewShards, NodeError, PutItem, PutRecordIn, PutRequest, ReadReply, ReadRequest, Router, ShardKey,
@@ -15,8 +14,7 @@ use anabranch_runtime::Env;
 use anabranch_runtime::fs::StdFs;
 use anabranch_storage::{HostParts, ShardMachine, Storage, StorageOptions};
 use anabranch_store::{
-    Batch, Direction, Family, RocksProvider, SharedOptions, SharedResources, StateDirs, Store, StoreError,
-    StoreOptions, StoreStats, Visitor,
+    Batch, Direction, Family, RocksProvider, SharedOptions, SharedResources, StateDirs, Store, StoreOptions,
 };
 use anabranch_types::{
     AccountId, Counter, GroupId, HashKey, HashKeyRange, MapVersion, NodeId, PartitionKey, ReplicaId, RequestId,
@@ -32,7 +30,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::ControlFlow;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -94,72 +92,9 @@ impl Transport for LocalTransport {
     }
 }
 
-/// A store with injectable disk failures.
-struct Disk {
-    store: Arc<dyn Store>,
-    is_failing: AtomicBool,
-    /// If set, the next scan blocks until the sender is dropped and then reports corruption.
-    bad_sector: Mutex<Option<mpsc::Receiver<()>>>,
-}
-
-impl Disk {
-    fn check(&self, operation: &'static str) -> Result<(), StoreError> {
-        let failure = || StoreError::Engine { operation, reason: "the disk took too long".to_owned() };
-        if self.is_failing.load(Ordering::Relaxed) { Err(failure()) } else { Ok(()) }
-    }
-}
-
-impl Store for Disk {
-    fn write(&self, batch: Batch) -> Result<(), StoreError> {
-        self.store.write(batch)
-    }
-
-    fn flush(&self) -> Result<(), StoreError> {
-        self.store.flush()
-    }
-
-    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.store.get(family, key)
-    }
-
-    fn scan(
-        &self,
-        family: Family,
-        from: &[u8],
-        to: &[u8],
-        direction: Direction,
-        visit: &mut Visitor<'_>,
-    ) -> Result<(), StoreError> {
-        self.check("scan")?;
-        let bad_sector = self.bad_sector.lock().take();
-        if let Some(receiver) = bad_sector {
-            let _ = receiver.recv();
-            return Err(StoreError::Corrupt { operation: "scan", reason: "a bad sector".to_owned() });
-        }
-        self.store.scan(family, from, to, direction, visit)
-    }
-
-    fn buckets(&self) -> Vec<u32> {
-        self.store.buckets()
-    }
-
-    fn unflushed_bytes(&self) -> u64 {
-        self.store.unflushed_bytes()
-    }
-
-    fn checkpoint(&self, dir: &Path, row: &[u8], is_wanted: &dyn Fn() -> bool) -> Result<Option<Bytes>, StoreError> {
-        self.check("checkpoint")?;
-        self.store.checkpoint(dir, row, is_wanted)
-    }
-
-    fn stats(&self) -> StoreStats {
-        self.store.stats()
-    }
-}
-
 struct Node {
     storage: Arc<Storage>,
-    store: Arc<Disk>,
+    store: Arc<TestStore>,
     log: Walog,
     env: Env,
 }
@@ -183,8 +118,7 @@ impl Node {
         let shared = Arc::new(SharedResources::new(&SharedOptions::default()).unwrap());
         let uncompressed = StoreOptions { compress: false, ..StoreOptions::default() };
         let home = RocksProvider::new(StateDirs::new(&groups, "00001"), uncompressed, shared);
-        let (store, is_failing, bad_sector) = (home.open().unwrap(), AtomicBool::new(false), Mutex::default());
-        let store = Arc::new(Disk { store, is_failing, bad_sector });
+        let store = Arc::new(TestStore::new(home.open().unwrap()));
         let replica = ReplicaId(id);
         let parts = HostParts {
             group: GROUP,

@@ -1,0 +1,13 @@
+//! Tests of the storage role through its public interface.
+
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+
+mod corruption;
+mod doubles;
+mod limits;
+mod maintenance;
+mod puts;
+mod reads;
+mod retention;
+mod seals;
+mod world;
