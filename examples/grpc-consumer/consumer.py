@@ -29,7 +29,9 @@ def main(address: str, stream: str, group: str, worker: str) -> None:
     # A record can have 10 MiB, which is more than gRPC's default limit.
     groups = rpc.ConsumerGroupsStub(grpc.insecure_channel(address, [("grpc.max_receive_message_length", 16 << 20)]))
     while True:
-        events = groups.Consume(pb.ConsumeRequest(group={"stream": {"name": stream}, "name": group}, worker_name=worker))
+        events = groups.Consume(
+            pb.ConsumeRequest(group={"stream": {"name": stream}, "name": group}, worker_name=worker)
+        )
         try:
             for event in events:
                 handle(groups, event)

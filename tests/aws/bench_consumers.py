@@ -58,7 +58,9 @@ class _Group:
         self.workers, self.changed = [], asyncio.Event()
 
     def add(self):
-        self.workers.append(_Worker(self.apis[len(self.workers) % len(self.apis)], self.stream, self.name, self.changed))
+        self.workers.append(
+            _Worker(self.apis[len(self.workers) % len(self.apis)], self.stream, self.name, self.changed)
+        )
         return self.workers[-1]
 
     async def seconds_until(self, condition):
@@ -111,7 +113,10 @@ async def _write(api, writer, started, latencies):
             "TableName": "leases",
             "Key": {"leaseKey": {"S": f"shard-{item}"}},
             "Expected": {"leaseCounter": {"Value": {"N": str(counter)}} if counter else {"Exists": False}},
-            "AttributeUpdates": {"leaseCounter": {"Value": {"N": str(counter + 1)}}, "leaseOwner": {"Value": {"S": "w"}}},
+            "AttributeUpdates": {
+                "leaseCounter": {"Value": {"N": str(counter + 1)}},
+                "leaseOwner": {"Value": {"S": "w"}},
+            },
         }
         body, due = json.dumps(update), started + nth / WRITES_PER_SECOND
         await asyncio.sleep(due - time.monotonic())
@@ -143,13 +148,19 @@ async def _measure(apis):
     started, latencies = time.monotonic() + 0.5, []
     await asyncio.gather(*(_write(apis[writer % len(apis)], writer, started, latencies) for writer in range(WRITERS)))
     rate, percentiles = len(latencies) / (time.monotonic() - started), statistics.quantiles(latencies, n=100)
-    print(f"conditional writes: {rate:.0f} a second, p50 {percentiles[49] * 1e3:.1f} ms, p99 {percentiles[98] * 1e3:.1f} ms")
+    print(
+        f"conditional writes: {rate:.0f} a second, p50 {percentiles[49] * 1e3:.1f} ms, p99 {percentiles[98] * 1e3:.1f} ms"
+    )
 
     report("1,000 shards balanced over 50 workers", [await _balance(apis, f"group-{nth}") for nth in range(ROUNDS)])
 
 
 def coordination_on_three_nodes(start_cluster):
-    apis = start_cluster("--stream", "pair:2", "--stream", "wide:1000").apis()
+    cluster = start_cluster("--stream", "pair:2", "--stream", "wide:1000")
+    apis = cluster.apis()
     for hash_key in [0, 2**127]:
-        clients.kinesis(apis[0]).put_record(StreamName="pair", PartitionKey="k", ExplicitHashKey=str(hash_key), Data=b"x")
+        clients.kinesis(apis[0]).put_record(
+            StreamName="pair", PartitionKey="k", ExplicitHashKey=str(hash_key), Data=b"x"
+        )
     asyncio.run(_measure(apis))
+    cluster.groups += 1

@@ -8,11 +8,11 @@ import sys
 
 import boto3
 import clients
+import cluster as clusters
 import grpc
 import grpc_stubs
 import pytest
-from cluster import page, wait_until
-from grpc_stubs import consumer_groups, pb
+from grpc_stubs import pb
 
 CALL_SECONDS_MAX = 120
 SHARD_0 = "shardId-000000000000"
@@ -26,7 +26,7 @@ class _Worker:
     """Reads one event at a time, so that a test decides when the worker responds."""
 
     def __init__(self, api, stream, name, group="billing", **request):
-        self.stub = consumer_groups(api)
+        self.stub = grpc_stubs.consumer_groups(api)
         request = pb.ConsumeRequest(group=_ref(stream, group), worker_name=name, **request)
         self.events = self.stub.Consume(request, timeout=CALL_SECONDS_MAX)
         self.worker = next(self.events).heartbeat.worker
@@ -64,7 +64,9 @@ def _put(client, stream, data, hash_key=0):
 
 
 def _describe(api, stream, name="billing", kcl=False):
-    return consumer_groups(api).DescribeConsumerGroup(pb.DescribeConsumerGroupRequest(group=_ref(stream, name), kcl=kcl))
+    return grpc_stubs.consumer_groups(api).DescribeConsumerGroup(
+        pb.DescribeConsumerGroupRequest(group=_ref(stream, name), kcl=kcl)
+    )
 
 
 def the_old_owner_checkpoints_before_a_handover_and_is_fenced_after_it(node, client, new_name):
@@ -159,7 +161,10 @@ def a_worker_keeps_its_lease_and_checkpoint_when_the_coordination_leader_is_kill
     processed = _put(clients.kinesis(cluster.apis()[0], attempts=10), "orders", b"processed")
     data_groups = set(cluster.leaders())
     _Worker(cluster.apis()[0], "orders", "a", lease_time={"seconds": 3600}).events.cancel()
-    [coordination] = wait_until(lambda: set(cluster.leaders()) - data_groups, "the coordination group in a status")
+    [coordination] = clusters.wait_until(
+        lambda: set(cluster.leaders()) - data_groups, "the coordination group in a status"
+    )
+    cluster.groups += 1
     leader = cluster.leader(coordination)
     survivor = next(member for member in cluster.running() if member is not leader)
     worker = _Worker(survivor.api, "orders", "a")
@@ -205,9 +210,13 @@ def lag_is_described_and_reported_as_a_metric_without_any_worker(node, client, s
 
     def lag():
         series = f'anabranch_consumer_group_lag_seconds{{stream="{stream}",group="billing"}} '
-        return sum(float(line.removeprefix(series)) for line in page(node.api, "/metrics").splitlines() if series in line)
+        return sum(
+            float(line.removeprefix(series))
+            for line in clusters.page(node.api, "/metrics").splitlines()
+            if series in line
+        )
 
-    wait_until(lag, "a lag above 0")
+    clusters.wait_until(lag, "a lag above 0")
 
 
 def a_kcl_application_is_described_from_its_lease_table(node, client, stream):
@@ -261,7 +270,8 @@ def invalid_requests_name_their_cause_and_change_nothing(node, client, new_name)
 def a_policy_that_denies_reading_rejects_new_and_running_workers(node, client, stream):
     worker = _Worker(node.api, stream, "only")
     arn = client.describe_stream(StreamName=stream)["StreamDescription"]["StreamARN"]
-    statement = {"Effect": "Deny", "Principal": "*", "Action": "kinesis:GetRecords", "Resource": arn}
+    account = {"AWS": "arn:aws:iam::000000000000:root"}
+    statement = {"Effect": "Deny", "Principal": account, "Action": "kinesis:GetRecords", "Resource": arn}
     client.put_resource_policy(ResourceARN=arn, Policy=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
     assert _error(_Worker, node.api, stream, "new")[0] == "PERMISSION_DENIED"
     assert _error(worker.stub.Renew, pb.RenewRequest(worker=worker.worker))[0] == "PERMISSION_DENIED"
@@ -287,7 +297,9 @@ def the_example_consumer_follows_a_split_and_resumes_after_its_checkpoint(node, 
         client.get_waiter("stream_exists").wait(StreamName=stream, WaiterConfig={"Delay": 0.05, "MaxAttempts": 1000})
         last = _put(client, stream, b"child")
         assert output.readline() == b"key child\n"
-        wait_until(lambda: _describe(node.api, stream).shards[0].checkpoint.sequence_number == last, "the checkpoint")
+        clusters.wait_until(
+            lambda: _describe(node.api, stream).shards[0].checkpoint.sequence_number == last, "the checkpoint"
+        )
     _put(client, stream, b"next")
     with _example(node, stream) as output:
         assert output.readline() == b"key next\n"

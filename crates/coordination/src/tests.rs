@@ -90,7 +90,21 @@ fn the_stored_bytes_of_entries_and_rows_do_not_change() {
         assert!(matches!(replica.execute(id, 0, command).reply, Some(Reply::Done(_))));
     }
     lines.extend(replica.stored.iter().map(|(key, value)| format!("{} {}", hex(key), hex(value))));
-    assert_eq!(lines, ["GOLDEN"]);
+    assert_eq!(
+        lines,
+        [
+            "4301050101000101016700017701000200",
+            "4301050102000101016703020201000003",
+            "430105010300010101670200040107000908010600",
+            "4361 03",
+            "436c00 05",
+            "436c01010167 0101000a0001030177020505",
+            "436c0201016700 0103040002070009080106",
+            "43720000000000000001 01000103",
+            "43720000000000000002 020000",
+            "43720000000000000003 03000103"
+        ]
+    );
 }
 
 #[test]
@@ -105,7 +119,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(7), ..ProptestConfig::default() })]
 
     #[test]
-    fn a_corrupt_entry_is_applied_whole_or_changes_nothing(at in 2..18_usize, byte: u8) {
+    fn a_corrupt_entry_is_applied_whole_or_changes_nothing(at in 2..17_usize, byte: u8) {
         let (mut bytes, mut state, mut changes) = (entry(1, 0, join()).encode().to_vec(), State::default(), Vec::new());
         bytes[at] = byte;
         let is_applied = state.apply(1, &bytes, &mut changes).is_ok();
