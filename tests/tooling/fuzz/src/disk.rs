@@ -1,4 +1,4 @@
-//! A file system in memory, whose files a target may damage.
+//! An in-memory file system whose files a target can corrupt.
 
 use anabranch_runtime::fs::{File, Fs};
 use parking_lot::Mutex;
@@ -7,10 +7,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A longer file finds no room.
+/// Beyond this size, writes fail with `StorageFull`.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// Files by their path. Everything is durable at once: what a power cut leaves is for the crash simulations.
+/// Files by path. Every write is durable immediately. The simulator covers power cuts.
 #[derive(Debug, Default)]
 pub struct MemoryFs {
     files: Mutex<BTreeMap<PathBuf, Arc<MemoryFile>>>,
@@ -26,13 +26,13 @@ impl MemoryFs {
         self.files.lock().iter().map(|(path, file)| (path.clone(), file.0.lock().clone())).collect()
     }
 
-    /// Puts a file there, in place of one that had the name.
+    /// Creates or replaces a file.
     pub fn put(&self, path: PathBuf, bytes: Vec<u8>) {
         self.files.lock().insert(path, Arc::new(MemoryFile(Mutex::new(bytes))));
     }
 
-    /// Takes a file away.
-    pub fn take(&self, path: &Path) {
+    /// Removes a file.
+    pub fn remove(&self, path: &Path) {
         self.files.lock().remove(path);
     }
 

@@ -1,7 +1,7 @@
 //! Cuts a fuzzer's bytes into the parts that a target needs.
 
-/// Bytes that are taken from the front. What is not there reads as zero or as nothing, so that every input means
-/// something and a mutation at its end changes only what comes last.
+/// Reads bytes from the front. Missing bytes read as zero or empty, so every input is valid and a mutation at its end
+/// affects only the last part.
 pub struct Input<'a> {
     rest: &'a [u8],
 }
@@ -52,7 +52,7 @@ impl<'a> Input<'a> {
         self.take(usize::from(length))
     }
 
-    /// `bytes` with others in place of some of them, so many times.
+    /// Returns `bytes` with `times` ranges overwritten from the input.
     pub fn edited(&mut self, bytes: &[u8], times: u8) -> Vec<u8> {
         let mut bytes = bytes.to_vec();
         for _ in 0..times {

@@ -1,8 +1,8 @@
-//! The targets under libFuzzer. The environment says which: libFuzzer has the arguments for itself.
+//! Runs a target under libFuzzer. An environment variable selects it, because libFuzzer consumes the arguments.
 //!
-//! Without a name it lists the targets, one a line.
+//! Without the variable, it lists the targets.
 #![no_main]
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program speaks to its terminal")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command-line program")]
 
 use anabranch_fuzz::{TARGETS, Target, target};
 use libfuzzer_sys::fuzz_target;
@@ -23,7 +23,7 @@ fuzz_target!(
     }
 );
 
-/// The target that is named; else this is the end.
+/// Returns the selected target, or exits.
 fn choose() -> &'static Target {
     let Ok(name) = std::env::var(VARIABLE) else {
         for target in TARGETS {
@@ -32,7 +32,7 @@ fn choose() -> &'static Target {
         exit(0);
     };
     target(&name).unwrap_or_else(|| {
-        eprintln!("no target is called {name:?}");
+        eprintln!("there is no target named {name:?}");
         exit(2);
     })
 }

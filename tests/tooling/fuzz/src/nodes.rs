@@ -1,4 +1,4 @@
-//! The roles of a node: they keep what they were asked, and answer what the input says.
+//! Fake node roles that record their requests and build their responses from the fuzz input.
 
 use crate::input::Input;
 use anabranch_catalog::Ending;
@@ -20,80 +20,80 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What a role was asked.
+/// A request that a role received.
 #[derive(Debug, Clone)]
-pub enum Heard {
-    /// Records are to be written.
+pub enum NodeCall {
+    /// `put`.
     Put(Arc<PutRequest>, Attempt),
-    /// Records are to be read.
+    /// `read`.
     Read(ReadRequest),
-    /// A place in a shard is looked for.
+    /// `locate`.
     Locate(GroupId, ShardKey, ReadStart),
-    /// Shards are to be made.
+    /// `create_shards`.
     Create(GroupId, Arc<NewShards>),
-    /// Shards are to be closed.
+    /// `seal`.
     Seal(GroupId, StreamUid, Arc<[ShardId]>),
-    /// A stream's shards are to be dropped.
+    /// `drop_stream`.
     Drop(GroupId, StreamUid),
-    /// A stream's records are to be kept so long.
+    /// `set_retention`.
     Retain(GroupId, NewRetention),
-    /// The load of streams is to be told.
+    /// `loads`.
     Loads(GroupId, Arc<[StreamUid]>),
-    /// A leader is to hand over.
+    /// `transfer_leader`.
     Transfer(GroupId, ReplicaId),
-    /// A replica's state is to be told.
+    /// `state_hash`.
     Hash(GroupId),
-    /// All replicas are to be told of.
+    /// `report`.
     Report,
-    /// The time is to be told.
+    /// `wall_times`.
     Time,
-    /// A stream is to be made.
+    /// `create_stream`.
     CreateStream(RequestId, AccountId, StreamName, NonZeroU32),
-    /// A stream is to be deleted.
+    /// `delete_stream`.
     DeleteStream(AccountId, StreamName),
-    /// A command is to be replicated.
+    /// `propose`.
     Propose(Bytes),
-    /// The catalog's version is to be told.
+    /// `version`.
     Version,
-    /// A directory wants to join.
+    /// `join`.
     Join(JoinRequest),
 }
 
 /// All roles of one node.
 #[derive(Default)]
 pub struct Nodes {
-    heard: Mutex<Vec<Heard>>,
-    told: Mutex<String>,
-    answers: Vec<u8>,
+    calls: Mutex<Vec<NodeCall>>,
+    last_response: Mutex<String>,
+    script: Vec<u8>,
 }
 
 impl Nodes {
-    /// Roles that answer what `answers` says.
+    /// Creates roles that build their responses from `script`.
     #[must_use]
-    pub fn answering(answers: &[u8]) -> Self {
-        Nodes { answers: answers.to_vec(), ..Nodes::default() }
+    pub fn scripted(script: &[u8]) -> Self {
+        Nodes { script: script.to_vec(), ..Nodes::default() }
     }
 
-    /// What was asked since the last look.
-    pub fn take_heard(&self) -> Vec<Heard> {
-        std::mem::take(&mut self.heard.lock())
+    /// Returns the requests since the last call.
+    pub fn take_calls(&self) -> Vec<NodeCall> {
+        std::mem::take(&mut self.calls.lock())
     }
 
-    /// The last answer, printed.
-    pub fn last_told(&self) -> String {
-        self.told.lock().clone()
+    /// Returns the last response in debug format.
+    pub fn last_response(&self) -> String {
+        self.last_response.lock().clone()
     }
 
-    fn answer<T: std::fmt::Debug + Send + 'static>(
+    fn respond<T: std::fmt::Debug + Send + 'static>(
         &self,
-        heard: Heard,
+        call: NodeCall,
         make: impl FnOnce(&mut Input<'_>) -> T,
     ) -> BoxFuture<'_, Result<T, NodeError>> {
-        self.heard.lock().push(heard);
-        let mut input = Input::new(&self.answers);
-        let answer = if input.byte() == 255 { Err(error(&mut input)) } else { Ok(make(&mut input)) };
-        *self.told.lock() = format!("{answer:?}");
-        ready(answer).boxed()
+        self.calls.lock().push(call);
+        let mut input = Input::new(&self.script);
+        let response = if input.byte() == 255 { Err(error(&mut input)) } else { Ok(make(&mut input)) };
+        *self.last_response.lock() = format!("{response:?}");
+        ready(response).boxed()
     }
 }
 
@@ -126,7 +126,7 @@ fn time(input: &mut Input<'_>) -> Timestamp {
     Timestamp::from_millis(input.u64())
 }
 
-fn fate(input: &mut Input<'_>) -> RecordResult {
+fn outcome(input: &mut Input<'_>) -> RecordResult {
     match input.byte() % 4 {
         0 => RecordResult::Stored { counter: counter(input), arrival: time(input) },
         1 => RecordResult::Closed,
@@ -135,12 +135,12 @@ fn fate(input: &mut Input<'_>) -> RecordResult {
     }
 }
 
-/// Reads never go back: no record is before `from`.
+/// Reads never go backwards, so no record precedes `from`.
 fn record(input: &mut Input<'_>, from: Counter) -> RecordOut {
     RecordOut {
         counter: counter(input).max(from),
         arrival: time(input),
-        // Whoever wrote it checked that it is a text.
+        // Partition keys were validated as UTF-8 when they were written.
         partition_key: (input.byte() > 0).then(|| Bytes::from(text(input))),
         data: Bytes::copy_from_slice(input.short()),
     }
@@ -182,11 +182,13 @@ fn load(input: &mut Input<'_>) -> ShardLoad {
 
 impl StorageNode for Nodes {
     fn put(&self, request: Arc<PutRequest>, attempt: Attempt) -> BoxFuture<'_, Result<PutReply, NodeError>> {
-        self.answer(Heard::Put(request, attempt), |input| PutReply { results: many(input, |input| many(input, fate)) })
+        self.respond(NodeCall::Put(request, attempt), |input| PutReply {
+            results: many(input, |input| many(input, outcome)),
+        })
     }
 
     fn read(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
-        self.answer(Heard::Read(request), |input| ReadReply {
+        self.respond(NodeCall::Read(request), |input| ReadReply {
             records: many(input, |input| record(input, request.from)),
             next: counter(input).max(request.from),
             millis_behind_latest: input.u64(),
@@ -195,11 +197,11 @@ impl StorageNode for Nodes {
     }
 
     fn locate(&self, group: GroupId, shard: ShardKey, start: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {
-        self.answer(Heard::Locate(group, shard, start), counter)
+        self.respond(NodeCall::Locate(group, shard, start), counter)
     }
 
     fn create_shards(&self, group: GroupId, new: Arc<NewShards>) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.answer(Heard::Create(group, new), |_| ())
+        self.respond(NodeCall::Create(group, new), |_| ())
     }
 
     fn seal(
@@ -212,15 +214,15 @@ impl StorageNode for Nodes {
             let epoch = ShardEpoch { created_s: input.u64(), shard: ShardId(input.u32()) };
             Ending { epoch, closed: time(input) }
         };
-        self.answer(Heard::Seal(group, stream, shards), |input| many(input, ending))
+        self.respond(NodeCall::Seal(group, stream, shards), |input| many(input, ending))
     }
 
     fn drop_stream(&self, group: GroupId, stream: StreamUid) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.answer(Heard::Drop(group, stream), |_| ())
+        self.respond(NodeCall::Drop(group, stream), |_| ())
     }
 
     fn set_retention(&self, group: GroupId, new: NewRetention) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.answer(Heard::Retain(group, new), |_| ())
+        self.respond(NodeCall::Retain(group, new), |_| ())
     }
 
     fn loads(&self, group: GroupId, streams: Arc<[StreamUid]>) -> BoxFuture<'_, Result<Vec<StreamLoad>, NodeError>> {
@@ -229,23 +231,23 @@ impl StorageNode for Nodes {
             watched_for: Duration::from_millis(input.u64()),
             shards: many(input, |input| (ShardId(input.u32()), load(input))),
         };
-        self.answer(Heard::Loads(group, streams), |input| many(input, stream))
+        self.respond(NodeCall::Loads(group, streams), |input| many(input, stream))
     }
 
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.answer(Heard::Transfer(group, to), |_| ())
+        self.respond(NodeCall::Transfer(group, to), |_| ())
     }
 
     fn state_hash(&self, group: GroupId) -> BoxFuture<'_, Result<StateHash, NodeError>> {
-        self.answer(Heard::Hash(group), |input| StateHash { applied: input.u64(), hash: input.u64() })
+        self.respond(NodeCall::Hash(group), |input| StateHash { applied: input.u64(), hash: input.u64() })
     }
 
     fn report(&self) -> BoxFuture<'_, Result<Vec<GroupReport>, NodeError>> {
-        self.answer(Heard::Report, |input| many(input, report))
+        self.respond(NodeCall::Report, |input| many(input, report))
     }
 
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {
-        self.answer(Heard::Time, |input| WallTimes { shown: time(input), stamped: time(input) })
+        self.respond(NodeCall::Time, |input| WallTimes { shown: time(input), stamped: time(input) })
     }
 }
 
@@ -257,7 +259,7 @@ impl MetadataNode for Nodes {
         name: StreamName,
         shards: NonZeroU32,
     ) -> BoxFuture<'_, Result<CreateStreamReply, NodeError>> {
-        self.answer(Heard::CreateStream(request, account, name, shards), |input| match input.byte() % 3 {
+        self.respond(NodeCall::CreateStream(request, account, name, shards), |input| match input.byte() % 3 {
             0 => CreateStreamReply::Created,
             1 => CreateStreamReply::Exists,
             _ => CreateStreamReply::ShardLimit { current: input.u64(), limit: input.u64() },
@@ -265,21 +267,21 @@ impl MetadataNode for Nodes {
     }
 
     fn delete_stream(&self, account: AccountId, name: StreamName) -> BoxFuture<'_, Result<bool, NodeError>> {
-        self.answer(Heard::DeleteStream(account, name), |input| input.byte() & 1 != 0)
+        self.respond(NodeCall::DeleteStream(account, name), |input| input.byte() & 1 != 0)
     }
 
     fn propose(&self, command: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        self.answer(Heard::Propose(command), |input| Bytes::copy_from_slice(input.short()))
+        self.respond(NodeCall::Propose(command), |input| Bytes::copy_from_slice(input.short()))
     }
 
     fn version(&self) -> BoxFuture<'_, Result<MapVersion, NodeError>> {
-        self.answer(Heard::Version, |input| MapVersion(input.u64()))
+        self.respond(NodeCall::Version, |input| MapVersion(input.u64()))
     }
 }
 
 impl JoinNode for Nodes {
     fn join(&self, request: JoinRequest) -> BoxFuture<'_, Result<JoinReply, NodeError>> {
-        self.answer(Heard::Join(request), |input| match input.byte() % 3 {
+        self.respond(NodeCall::Join(request), |input| match input.byte() % 3 {
             0 => JoinReply::NoCluster,
             1 => JoinReply::Rejected { reason: text(input) },
             _ => JoinReply::Welcome(Welcome {

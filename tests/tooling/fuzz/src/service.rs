@@ -1,4 +1,4 @@
-//! A service behind a door: it keeps what it was asked, and answers what the input says.
+//! A fake Kinesis service that records its requests and builds its responses from the fuzz input.
 
 use crate::input::Input;
 use anabranch_api::*;
@@ -11,12 +11,12 @@ use parking_lot::Mutex;
 use std::fmt::Debug;
 use std::time::Duration;
 
-/// A reader who follows a shard reads for ever: after so many answers it gets no other one.
+/// A follower would read forever, so reads hang after this many requests.
 const READS_MAX: usize = 8;
 
-/// What was asked.
+/// A request that the service received.
 #[derive(Debug, Clone)]
-pub enum Asked {
+pub enum ApiCall {
     /// `CreateStream`.
     Create(CreateStream),
     /// `DeleteStream`.
@@ -97,10 +97,10 @@ pub enum Asked {
     UpdateAccount(UpdateAccountSettings),
 }
 
-/// The last answer that an operation of reading or writing was given.
+/// The last output of the operations whose encoding is checked.
 #[derive(Debug, Clone, Default)]
-pub enum Told {
-    /// None of those below.
+pub enum ApiOutput {
+    /// Any other operation.
     #[default]
     Other,
     /// Of `GetRecords`.
@@ -114,18 +114,18 @@ pub enum Told {
 /// The service.
 #[derive(Default)]
 pub struct Service {
-    asked: Mutex<Vec<Asked>>,
-    told: Mutex<Told>,
-    answers: Vec<u8>,
+    calls: Mutex<Vec<ApiCall>>,
+    last_output: Mutex<ApiOutput>,
+    script: Vec<u8>,
 }
 
-/// The account whose streams there are.
+/// The account that owns the streams.
 #[must_use]
 pub fn account() -> AccountId {
     AccountId::parse("000000000042").expect("twelve digits")
 }
 
-/// A call with time enough.
+/// A request context without a deadline.
 #[must_use]
 pub fn context() -> RequestContext {
     RequestContext {
@@ -138,26 +138,26 @@ pub fn context() -> RequestContext {
 }
 
 impl Service {
-    /// One that answers what `answers` says.
+    /// Creates a service that builds its responses from `script`.
     #[must_use]
-    pub fn answering(answers: &[u8]) -> Self {
-        Service { answers: answers.to_vec(), ..Service::default() }
+    pub fn scripted(script: &[u8]) -> Self {
+        Service { script: script.to_vec(), ..Service::default() }
     }
 
-    /// What was asked since the last look.
-    pub fn take_asked(&self) -> Vec<Asked> {
-        std::mem::take(&mut self.asked.lock())
+    /// Returns the requests since the last call.
+    pub fn take_calls(&self) -> Vec<ApiCall> {
+        std::mem::take(&mut self.calls.lock())
     }
 
-    /// What was answered since the last look.
-    pub fn take_told(&self) -> Told {
-        std::mem::take(&mut self.told.lock())
+    /// Returns the last output since the last call.
+    pub fn take_output(&self) -> ApiOutput {
+        std::mem::take(&mut self.last_output.lock())
     }
 
-    /// Keeps `asked`; the answer, or an error in its place.
-    fn answer<T>(&self, asked: Asked, make: impl FnOnce(&mut Input<'_>) -> T) -> Result<T, ApiError> {
-        self.asked.lock().push(asked);
-        let mut input = Input::new(&self.answers);
+    /// Records the request, and builds a response or an error from the script.
+    fn respond<T>(&self, call: ApiCall, make: impl FnOnce(&mut Input<'_>) -> T) -> Result<T, ApiError> {
+        self.calls.lock().push(call);
+        let mut input = Input::new(&self.script);
         if input.byte() == 255 { Err(error(&mut input)) } else { Ok(make(&mut input)) }
     }
 }
@@ -176,7 +176,7 @@ fn error(input: &mut Input<'_>) -> ApiError {
 }
 
 fn time(input: &mut Input<'_>) -> Timestamp {
-    // As far as clocks go: times of the service are not read from anywhere.
+    // Limited to plausible times, because the service's timestamps come from its own clock.
     Timestamp::from_millis(input.u64() >> 22)
 }
 
@@ -238,7 +238,7 @@ fn mode(input: &mut Input<'_>) -> StreamMode {
 }
 
 fn metrics(input: &mut Input<'_>) -> ShardMetrics {
-    ShardMetrics::from_bits(input.byte() & ShardMetrics::ALL.to_bits()).expect("those that there are")
+    ShardMetrics::from_bits(input.byte() & ShardMetrics::ALL.to_bits()).expect("masked to known metrics")
 }
 
 fn key(input: &mut Input<'_>) -> Option<KmsKeyId> {
@@ -293,11 +293,11 @@ impl Kinesis for Service {
     }
 
     async fn create_stream(&self, _: &RequestContext, request: CreateStream) -> Result<(), ApiError> {
-        self.answer(Asked::Create(request), |_| ())
+        self.respond(ApiCall::Create(request), |_| ())
     }
 
     async fn delete_stream(&self, _: &RequestContext, request: DeleteStream) -> Result<(), ApiError> {
-        self.answer(Asked::Delete(request), |_| ())
+        self.respond(ApiCall::Delete(request), |_| ())
     }
 
     async fn describe_stream(
@@ -305,7 +305,7 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: DescribeStream,
     ) -> Result<StreamDescription, ApiError> {
-        self.answer(Asked::Describe(request), |input| StreamDescription {
+        self.respond(ApiCall::Describe(request), |input| StreamDescription {
             arn: arn(input),
             status: status(input),
             shards: many(input, shard),
@@ -323,7 +323,7 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: DescribeStreamSummary,
     ) -> Result<StreamDescriptionSummary, ApiError> {
-        self.answer(Asked::Summarize(request), |input| StreamDescriptionSummary {
+        self.respond(ApiCall::Summarize(request), |input| StreamDescriptionSummary {
             arn: arn(input),
             status: status(input),
             retention: Duration::from_secs(u64::from(input.u32())),
@@ -345,27 +345,27 @@ impl Kinesis for Service {
             mode: mode(input),
             created: time(input),
         };
-        self.answer(Asked::Streams(request), |input| ListStreamsOutput {
+        self.respond(ApiCall::Streams(request), |input| ListStreamsOutput {
             streams: many(input, one),
             next_token: (input.byte() & 1 != 0).then(|| text(input)),
         })
     }
 
     async fn list_shards(&self, _: &RequestContext, request: ListShards) -> Result<ListShardsOutput, ApiError> {
-        let output = self.answer(Asked::Shards(request), |input| ListShardsOutput {
+        let output = self.respond(ApiCall::Shards(request), |input| ListShardsOutput {
             shards: many(input, shard),
             next_token: (input.byte() & 1 != 0).then(|| text(input)),
         })?;
-        *self.told.lock() = Told::Shards(output.clone());
+        *self.last_output.lock() = ApiOutput::Shards(output.clone());
         Ok(output)
     }
 
     async fn split_shard(&self, _: &RequestContext, request: SplitShard) -> Result<(), ApiError> {
-        self.answer(Asked::Split(request), |_| ())
+        self.respond(ApiCall::Split(request), |_| ())
     }
 
     async fn merge_shards(&self, _: &RequestContext, request: MergeShards) -> Result<(), ApiError> {
-        self.answer(Asked::Merge(request), |_| ())
+        self.respond(ApiCall::Merge(request), |_| ())
     }
 
     async fn update_shard_count(
@@ -373,7 +373,7 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: UpdateShardCount,
     ) -> Result<UpdateShardCountOutput, ApiError> {
-        self.answer(Asked::Scale(request), |input| UpdateShardCountOutput {
+        self.respond(ApiCall::Scale(request), |input| UpdateShardCountOutput {
             arn: arn(input),
             current: input.u32(),
             target: input.u32(),
@@ -385,7 +385,7 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: IncreaseStreamRetentionPeriod,
     ) -> Result<(), ApiError> {
-        self.answer(Asked::Increase(request), |_| ())
+        self.respond(ApiCall::Increase(request), |_| ())
     }
 
     async fn decrease_stream_retention_period(
@@ -393,15 +393,15 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: DecreaseStreamRetentionPeriod,
     ) -> Result<(), ApiError> {
-        self.answer(Asked::Decrease(request), |_| ())
+        self.respond(ApiCall::Decrease(request), |_| ())
     }
 
     async fn update_max_record_size(&self, _: &RequestContext, request: UpdateMaxRecordSize) -> Result<(), ApiError> {
-        self.answer(Asked::Resize(request), |_| ())
+        self.respond(ApiCall::Resize(request), |_| ())
     }
 
     async fn put_record(&self, _: &RequestContext, request: PutRecord) -> Result<PutRecordOutput, ApiError> {
-        self.answer(Asked::Put(request), |input| PutRecordOutput {
+        self.respond(ApiCall::Put(request), |input| PutRecordOutput {
             shard: shard_id(input),
             sequence_number: number(input),
             is_encrypted: input.byte() & 1 != 0,
@@ -410,7 +410,7 @@ impl Kinesis for Service {
 
     async fn put_records(&self, _: &RequestContext, request: PutRecords) -> Result<PutRecordsOutput, ApiError> {
         let count = request.entries.len();
-        let output = self.answer(Asked::Puts(request), |input| {
+        let output = self.respond(ApiCall::Puts(request), |input| {
             let mut one = || match input.byte() {
                 255 => Err(error(input)),
                 byte => {
@@ -420,7 +420,7 @@ impl Kinesis for Service {
             };
             PutRecordsOutput { results: (0..count).map(|_| one()).collect() }
         })?;
-        *self.told.lock() = Told::Puts(output.clone());
+        *self.last_output.lock() = ApiOutput::Puts(output.clone());
         Ok(output)
     }
 
@@ -429,20 +429,20 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: GetShardIterator,
     ) -> Result<ShardIterator, ApiError> {
-        self.answer(Asked::Iterator(request), |input| ShardIterator(text(input)))
+        self.respond(ApiCall::Iterator(request), |input| ShardIterator(text(input)))
     }
 
     async fn get_records(&self, _: &RequestContext, request: GetRecords) -> Result<GetRecordsOutput, ApiError> {
-        if self.asked.lock().len() >= READS_MAX {
+        if self.calls.lock().len() >= READS_MAX {
             return std::future::pending().await;
         }
-        let output = self.answer(Asked::Records(request), |input| GetRecordsOutput {
+        let output = self.respond(ApiCall::Records(request), |input| GetRecordsOutput {
             records: many(input, record),
             next: (input.byte() & 1 != 0).then(|| ShardIterator(text(input))),
             millis_behind_latest: input.u64(),
             child_shards: many(input, child),
         })?;
-        *self.told.lock() = Told::Records(output.clone());
+        *self.last_output.lock() = ApiOutput::Records(output.clone());
         Ok(output)
     }
 
@@ -451,7 +451,7 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: RegisterStreamConsumer,
     ) -> Result<Consumer, ApiError> {
-        self.answer(Asked::RegisterConsumer(request), consumer)
+        self.respond(ApiCall::RegisterConsumer(request), consumer)
     }
 
     async fn deregister_stream_consumer(
@@ -459,7 +459,7 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: DeregisterStreamConsumer,
     ) -> Result<(), ApiError> {
-        self.answer(Asked::DeregisterConsumer(request), |_| ())
+        self.respond(ApiCall::DeregisterConsumer(request), |_| ())
     }
 
     async fn describe_stream_consumer(
@@ -467,7 +467,7 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: DescribeStreamConsumer,
     ) -> Result<Consumer, ApiError> {
-        self.answer(Asked::DescribeConsumer(request), consumer)
+        self.respond(ApiCall::DescribeConsumer(request), consumer)
     }
 
     async fn list_stream_consumers(
@@ -475,14 +475,14 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: ListStreamConsumers,
     ) -> Result<ListStreamConsumersOutput, ApiError> {
-        self.answer(Asked::Consumers(request), |input| ListStreamConsumersOutput {
+        self.respond(ApiCall::Consumers(request), |input| ListStreamConsumersOutput {
             consumers: many(input, consumer),
             next_token: (input.byte() & 1 != 0).then(|| text(input)),
         })
     }
 
     async fn subscribe_to_shard(&self, _: &RequestContext, request: SubscribeToShard) -> Result<(), ApiError> {
-        self.answer(Asked::Subscribe(request), |_| ())
+        self.respond(ApiCall::Subscribe(request), |_| ())
     }
 
     async fn next_event(&self, _: &mut ()) -> Result<Option<SubscribeToShardEvent>, ApiError> {
@@ -490,11 +490,11 @@ impl Kinesis for Service {
     }
 
     async fn add_tags_to_stream(&self, _: &RequestContext, request: AddTagsToStream) -> Result<(), ApiError> {
-        self.answer(Asked::AddTags(request), |_| ())
+        self.respond(ApiCall::AddTags(request), |_| ())
     }
 
     async fn remove_tags_from_stream(&self, _: &RequestContext, request: RemoveTagsFromStream) -> Result<(), ApiError> {
-        self.answer(Asked::RemoveTags(request), |_| ())
+        self.respond(ApiCall::RemoveTags(request), |_| ())
     }
 
     async fn list_tags_for_stream(
@@ -502,26 +502,26 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: ListTagsForStream,
     ) -> Result<ListTagsForStreamOutput, ApiError> {
-        self.answer(Asked::ListTags(request), |input| ListTagsForStreamOutput {
+        self.respond(ApiCall::ListTags(request), |input| ListTagsForStreamOutput {
             tags: tags(input).into_iter().collect(),
             has_more_tags: input.byte() & 1 != 0,
         })
     }
 
     async fn tag_resource(&self, _: &RequestContext, request: TagResource) -> Result<(), ApiError> {
-        self.answer(Asked::Tag(request), |_| ())
+        self.respond(ApiCall::Tag(request), |_| ())
     }
 
     async fn untag_resource(&self, _: &RequestContext, request: UntagResource) -> Result<(), ApiError> {
-        self.answer(Asked::Untag(request), |_| ())
+        self.respond(ApiCall::Untag(request), |_| ())
     }
 
     async fn list_tags_for_resource(&self, _: &RequestContext, request: ListTagsForResource) -> Result<Tags, ApiError> {
-        self.answer(Asked::TagsOf(request), tags)
+        self.respond(ApiCall::TagsOf(request), tags)
     }
 
     async fn describe_limits(&self, _: &RequestContext) -> Result<AccountLimits, ApiError> {
-        self.answer(Asked::Limits, |input| AccountLimits {
+        self.respond(ApiCall::Limits, |input| AccountLimits {
             open_shards: input.u32(),
             shard_limit: input.u32(),
             on_demand_streams: input.u32(),
@@ -530,7 +530,7 @@ impl Kinesis for Service {
     }
 
     async fn update_stream_mode(&self, _: &RequestContext, request: UpdateStreamMode) -> Result<(), ApiError> {
-        self.answer(Asked::Mode(request), |_| ())
+        self.respond(ApiCall::Mode(request), |_| ())
     }
 
     async fn update_stream_warm_throughput(
@@ -538,22 +538,22 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: UpdateStreamWarmThroughput,
     ) -> Result<UpdateStreamWarmThroughputOutput, ApiError> {
-        self.answer(Asked::Warm(request), |input| UpdateStreamWarmThroughputOutput {
+        self.respond(ApiCall::Warm(request), |input| UpdateStreamWarmThroughputOutput {
             arn: arn(input),
             warm_throughput: warm_throughput(input),
         })
     }
 
     async fn put_resource_policy(&self, _: &RequestContext, request: PutResourcePolicy) -> Result<(), ApiError> {
-        self.answer(Asked::PutPolicy(request), |_| ())
+        self.respond(ApiCall::PutPolicy(request), |_| ())
     }
 
     async fn get_resource_policy(&self, _: &RequestContext, request: GetResourcePolicy) -> Result<String, ApiError> {
-        self.answer(Asked::GetPolicy(request), text)
+        self.respond(ApiCall::GetPolicy(request), text)
     }
 
     async fn delete_resource_policy(&self, _: &RequestContext, request: DeleteResourcePolicy) -> Result<(), ApiError> {
-        self.answer(Asked::DeletePolicy(request), |_| ())
+        self.respond(ApiCall::DeletePolicy(request), |_| ())
     }
 
     async fn start_stream_encryption(
@@ -561,11 +561,11 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: StartStreamEncryption,
     ) -> Result<(), ApiError> {
-        self.answer(Asked::StartEncryption(request), |_| ())
+        self.respond(ApiCall::StartEncryption(request), |_| ())
     }
 
     async fn stop_stream_encryption(&self, _: &RequestContext, request: StopStreamEncryption) -> Result<(), ApiError> {
-        self.answer(Asked::StopEncryption(request), |_| ())
+        self.respond(ApiCall::StopEncryption(request), |_| ())
     }
 
     async fn enable_enhanced_monitoring(
@@ -573,7 +573,7 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: EnableEnhancedMonitoring,
     ) -> Result<EnhancedMonitoringOutput, ApiError> {
-        self.answer(Asked::EnableMonitoring(request), monitoring)
+        self.respond(ApiCall::EnableMonitoring(request), monitoring)
     }
 
     async fn disable_enhanced_monitoring(
@@ -581,11 +581,11 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: DisableEnhancedMonitoring,
     ) -> Result<EnhancedMonitoringOutput, ApiError> {
-        self.answer(Asked::DisableMonitoring(request), monitoring)
+        self.respond(ApiCall::DisableMonitoring(request), monitoring)
     }
 
     async fn describe_account_settings(&self, _: &RequestContext) -> Result<AccountSettings, ApiError> {
-        self.answer(Asked::AccountSettings, account_settings)
+        self.respond(ApiCall::AccountSettings, account_settings)
     }
 
     async fn update_account_settings(
@@ -593,6 +593,6 @@ impl Kinesis for Service {
         _: &RequestContext,
         request: UpdateAccountSettings,
     ) -> Result<AccountSettings, ApiError> {
-        self.answer(Asked::UpdateAccount(request), account_settings)
+        self.respond(ApiCall::UpdateAccount(request), account_settings)
     }
 }

@@ -1,4 +1,4 @@
-//! Calls of gRPC over a connection in memory, a byte at a time if need be: nothing here judges what is sent.
+//! A raw gRPC client over an in-memory connection. It does not validate what it sends.
 #![allow(clippy::disallowed_methods, reason = "both ends of a connection are tasks of their target")]
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -8,7 +8,7 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::DuplexStream;
 
-/// Bytes on their way in each direction.
+/// The buffer size in each direction.
 pub const PIPE_BYTES: usize = 64 << 10;
 
 /// The client's end of a connection.
@@ -17,20 +17,20 @@ pub struct Client {
     sender: SendRequest<Full<Bytes>>,
 }
 
-/// What came back of a call.
+/// The response to a call.
 #[derive(Debug)]
-pub struct Answer {
-    /// `grpc-status`, wherever it was.
+pub struct GrpcResponse {
+    /// `grpc-status`, from the headers or the trailers.
     pub status: u16,
-    /// All of the body.
+    /// The whole body.
     pub body: Bytes,
 }
 
 impl Client {
-    /// Shakes hands over `io`.
+    /// Performs the HTTP/2 handshake over `io`.
     ///
     /// # Panics
-    /// When the other end is none of HTTP/2.
+    /// If the other end does not speak HTTP/2.
     pub async fn over(io: DuplexStream) -> Self {
         let (sender, connection) =
             Builder::new(TokioExecutor::new()).handshake(TokioIo::new(io)).await.expect("HTTP/2");
@@ -38,28 +38,28 @@ impl Client {
         Client { sender }
     }
 
-    /// Calls `path`; none when a header's text is none of HTTP.
+    /// Calls `path`. Returns `None` if a header value is not valid HTTP.
     ///
     /// # Panics
-    /// When the call is not answered as gRPC wants it: whatever was sent, the server says what it thinks of it.
-    pub async fn call(&mut self, path: &str, headers: &[(&str, &[u8])], body: Bytes) -> Option<Answer> {
+    /// If the response is not valid gRPC. The server must return a status for any input.
+    pub async fn call(&mut self, path: &str, headers: &[(&str, &[u8])], body: Bytes) -> Option<GrpcResponse> {
         let mut builder = Request::post(format!("http://node{path}"));
         for (name, value) in [("content-type", &b"application/grpc"[..]), ("te", b"trailers")].iter().chain(headers) {
             builder = builder.header(*name, *value);
         }
         let request = builder.body(Full::new(body)).ok()?;
-        let response = self.sender.send_request(request).await.expect("a call is answered");
+        let response = self.sender.send_request(request).await.expect("a call gets a response");
         assert_eq!(response.status(), 200, "{path}");
         let (parts, body) = response.into_parts();
-        let collected = body.collect().await.expect("an answer is whole");
+        let collected = body.collect().await.expect("a response is complete");
         let status = |headers: &HeaderMap| headers.get("grpc-status")?.to_str().ok()?.parse().ok();
         let status: Option<u16> = status(&parts.headers).or_else(|| collected.trailers().and_then(status));
-        let status = status.filter(|status| *status <= 16).expect("an answer has a status of gRPC");
-        Some(Answer { status, body: collected.to_bytes() })
+        let status = status.filter(|status| *status <= 16).expect("a response has a gRPC status");
+        Some(GrpcResponse { status, body: collected.to_bytes() })
     }
 }
 
-/// A message as gRPC frames it: whether it is compressed, its length, itself.
+/// Frames a message for gRPC: the compression flag, the length and the bytes.
 #[must_use]
 pub fn framed(message: &[u8]) -> Bytes {
     let mut frame = BytesMut::with_capacity(5 + message.len());
@@ -72,12 +72,12 @@ pub fn framed(message: &[u8]) -> Bytes {
 /// The messages of a whole body.
 ///
 /// # Panics
-/// When they are not framed, or compressed.
+/// If the framing is invalid or a message is compressed.
 #[must_use]
 pub fn messages(mut body: &[u8]) -> Vec<&[u8]> {
     let mut messages = Vec::new();
     while let Some((head, rest)) = body.split_first_chunk::<5>() {
-        assert_eq!(head[0], 0, "nobody asked for compression");
+        assert_eq!(head[0], 0, "compression was not requested");
         let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
         let (message, rest) = rest.split_at_checked(length).expect("a frame is whole");
         messages.push(message);

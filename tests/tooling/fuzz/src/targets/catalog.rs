@@ -14,13 +14,12 @@ use std::num::NonZeroU32;
 
 type Rows = BTreeMap<Bytes, Bytes>;
 
-/// Rows that a catalog accepts are the rows that it has: nothing is dropped, changed or made up. Whatever it accepts, it
-/// can go on from.
+/// If the catalog loads a set of rows, it has exactly those rows and can apply further commands.
 pub fn rows(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let mut given = if input.byte() & 1 == 0 { Rows::new() } else { Replica::seeded().stored };
     for _ in 0..input.byte() % 16 {
-        twist(&mut given, &mut input);
+        mutate(&mut given, &mut input);
     }
     let Ok(catalog) = Catalog::load(given.clone().into_iter()) else { return };
     let kept: Rows = catalog.rows().collect();
@@ -32,17 +31,17 @@ pub fn rows(bytes: &[u8]) {
     replica.apply_all(&mut input);
 }
 
-/// A catalog stays whole whatever the log says, and its rows are always the whole of it.
+/// The catalog stays consistent under any commands, and its stored rows always describe it completely.
 pub fn commands(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let mut replica = if input.byte() & 1 == 0 { Replica::default() } else { Replica::seeded() };
     replica.apply_all(&mut input);
     let loaded = Catalog::load(replica.stored.into_iter()).expect("what apply wrote can be loaded");
-    assert_eq!(loaded, replica.catalog, "what was stored and what was not are the same");
+    assert_eq!(loaded, replica.catalog, "the stored state equals the state in memory");
 }
 
 /// Adds, changes or removes a row.
-fn twist(rows: &mut Rows, input: &mut Input<'_>) {
+fn mutate(rows: &mut Rows, input: &mut Input<'_>) {
     let how = input.byte();
     let Some(key) = rows.keys().nth(usize::from(input.byte()) % rows.len().max(1)).cloned() else {
         rows.insert(Bytes::copy_from_slice(input.short()), Bytes::copy_from_slice(input.long()));
@@ -62,7 +61,7 @@ fn twist(rows: &mut Rows, input: &mut Input<'_>) {
     }
 }
 
-/// A key or a value with others of its bytes.
+/// Returns a key or value with some bytes overwritten.
 fn edited(bytes: &Bytes, input: &mut Input<'_>) -> Bytes {
     let times = input.byte() % 4;
     input.edited(bytes, times).into()

@@ -1,5 +1,4 @@
-//! Consensus: what it keeps in the log, in the store and beside them, and what replicas say to each other. Whatever is
-//! accepted is what would be written.
+//! Consensus formats on disk and on the wire. Whatever decodes must encode to the same bytes.
 
 use crate::input::Input;
 use anabranch_consensus::{AppliedState, fuzzing};
@@ -29,14 +28,14 @@ pub fn log(bytes: &[u8]) {
     }
 }
 
-/// The row that says how far a group has applied.
+/// The row that holds a group's applied state.
 pub fn applied(bytes: &[u8]) {
     let Ok(state) = AppliedState::from_row(Bytes::copy_from_slice(bytes)) else { return };
     assert_eq!(state.to_row(), bytes, "{state:?}");
-    assert!(state.last.is_none_or(|last| last.index < u64::MAX), "the log goes on behind it");
+    assert!(state.last.is_none_or(|last| last.index < u64::MAX), "the log can continue after it");
 }
 
-/// The manifest of a snapshot that is pulled, from the disk or from a peer, with a right checksum.
+/// A snapshot manifest with a valid checksum, from the disk or a peer.
 pub fn manifest(bytes: &[u8]) {
     let mut manifest = bytes.to_vec();
     manifest.extend(crc32c::crc32c(bytes).to_le_bytes());
@@ -44,11 +43,11 @@ pub fn manifest(bytes: &[u8]) {
     assert!(fuzzing::manifest(&manifest).is_none_or(|again| again == manifest));
 }
 
-/// A message of one replica to another, or an answer.
+/// A request or response between replicas.
 pub fn messages(bytes: &[u8]) {
     let bytes = Bytes::copy_from_slice(bytes);
     for again in fuzzing::messages(&bytes) {
-        // The reason of a failure is cut where it is written: what is longer comes from nobody of ours.
+        // Encoding truncates a failure's reason, so a longer one does not round-trip.
         let is_cut = bytes.len() > again.len() && bytes.starts_with(&again);
         assert!(again == bytes || is_cut, "{bytes:?} is written as {again:?}");
     }

@@ -1,8 +1,8 @@
-//! What clients of the gRPC door send: messages in frames, on calls of every method.
-#![allow(clippy::disallowed_methods, reason = "the door's end of a connection is a task of its target")]
+//! Arbitrary messages to every method of the gRPC frontend.
+#![allow(clippy::disallowed_methods, reason = "the server's end of a connection is a task of its target")]
 
 use crate::input::Input;
-use crate::service::{Asked, Service, account};
+use crate::service::{ApiCall, Service, account};
 use crate::time;
 use crate::wire::{Client, PIPE_BYTES, framed, messages};
 use anabranch_aws_api::KinesisService;
@@ -19,20 +19,20 @@ use std::time::Duration;
 /// 20150830T123600Z.
 const NOW: Timestamp = Timestamp::from_millis(1_440_938_160_000);
 
-/// Longer than any call is granted here.
-const PATIENCE: Duration = Duration::from_secs(7200);
+/// Longer than the default deadline here.
+const TIMEOUT: Duration = Duration::from_secs(7200);
 
-/// Of the port; far above what an input needs.
+/// The memory budget, far above what an input needs.
 const MEMORY_BYTES: usize = 64 << 20;
 
-/// A method, and whether bytes are an answer of it.
+/// A method's path, and a check that bytes are a valid response of it.
 type Method = (&'static str, fn(&[u8]) -> bool);
 
 fn reads<M: Message + Default>(bytes: &[u8]) -> bool {
     M::decode(bytes).is_ok()
 }
 
-/// Health and reflection are not ours, but their requests are read by what is.
+/// Health and reflection are standard services, but our code decodes their requests.
 const METHODS: [Method; 40] = [
     ("/anabranch.v1.Records/PutRecord", reads::<proto::PutRecordResponse>),
     ("/anabranch.v1.Records/PutRecords", reads::<proto::PutRecordsResponse>),
@@ -76,35 +76,35 @@ const METHODS: [Method; 40] = [
     ("/anabranch.v1.Account/UpdateAccountSettings", reads::<proto::UpdateAccountSettingsResponse>),
 ];
 
-/// A call of any messages is answered with a status, and where it is good with messages of its method; it keeps no
-/// memory. A call that grants no time of its own is broken off after an hour: streams last for as long as their clients like.
+/// Every call ends with a status, returns only valid messages of its method, and leaks no memory. A call without a
+/// deadline gets one of an hour, because streams can otherwise last forever.
 pub fn calls(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let (path, reads) = METHODS[usize::from(input.byte()) % METHODS.len()];
-    let (flags, answers, timeout) = (input.byte(), input.short(), input.short());
+    let (flags, script, timeout) = (input.byte(), input.short(), input.short());
     let mut body = Vec::new();
     while flags & 1 != 0 && !input.is_empty() {
         body.extend_from_slice(&framed(input.long()));
     }
     body.extend_from_slice(&if flags & 2 == 0 { framed(input.rest()) } else { Bytes::copy_from_slice(input.rest()) });
     time::run(async {
-        let service = Arc::new(Service::answering(answers));
+        let service = Arc::new(Service::scripted(script));
         let memory = MemoryBudget::new(MEMORY_BYTES);
         let mut client = connect(&service, &memory).await;
         let granted = if timeout.is_empty() { &b"1H"[..] } else { timeout };
         let headers = [("grpc-timeout", granted)];
         let called = client.call(path, &headers, body.into());
-        let Ok(answer) = tokio::time::timeout(PATIENCE, called).await else {
-            // A text that is no time grants as much as there is.
+        let Ok(response) = tokio::time::timeout(TIMEOUT, called).await else {
+            // A malformed `grpc-timeout` means no deadline.
             return assert!(path.ends_with("Produce") || path.ends_with("Follow") || path.contains("grpc."), "{path}");
         };
-        let Some(answer) = answer else { return };
-        let told = messages(&answer.body);
-        assert!(told.iter().all(|message| reads(message)), "{path} answered {told:?}");
-        service.take_asked().iter().for_each(within_limits);
-        // The tasks of the call end after its answer has.
+        let Some(response) = response else { return };
+        let returned = messages(&response.body);
+        assert!(returned.iter().all(|message| reads(message)), "{path} returned {returned:?}");
+        service.take_calls().iter().for_each(within_limits);
+        // The call's tasks end after its response.
         tokio::time::sleep(Duration::from_secs(1)).await;
-        assert_eq!(memory.free_bytes(), MEMORY_BYTES, "{path} keeps memory");
+        assert_eq!(memory.free_bytes(), MEMORY_BYTES, "{path} leaks memory");
     });
 }
 
@@ -115,53 +115,53 @@ async fn connect(service: &Arc<Service>, memory: &MemoryBudget) -> Client {
     let grpc = GrpcApi::new(backend.clone(), GrpcOptions::new(account(), Verification::FormOnly), env.clone());
     let memory = memory.clone();
     let options = HttpOptions { memory, ..HttpOptions::new(account(), Verification::FormOnly) };
-    let door = HttpServer::new(KinesisService::new(backend), options, env).with_protocol(grpc);
+    let frontend = HttpServer::new(KinesisService::new(backend), options, env).with_protocol(grpc);
     let (client, server) = tokio::io::duplex(PIPE_BYTES);
-    tokio::spawn(Arc::new(door).serve_connection(server));
+    tokio::spawn(Arc::new(frontend).serve_connection(server));
     Client::over(client).await
 }
 
-fn within_limits(asked: &Asked) {
-    let count = |count: Option<usize>| assert!(count.is_none_or(|count| (1..=10_000).contains(&count)), "{asked:?}");
-    match asked {
-        Asked::Describe(request) => count(request.limit),
-        Asked::Streams(request) => count(request.limit),
-        Asked::Shards(request) => count(request.max_results),
-        Asked::Records(request) => count(request.limit),
-        Asked::Puts(request) => assert!((1..=5_000).contains(&request.entries.len()), "{asked:?}"),
-        Asked::Split(request) => assert!(HashKey::parse(&request.at).is_ok(), "{asked:?}"),
-        Asked::Resize(request) => assert!((1_024..=10_240).contains(&request.max_record_kib), "{asked:?}"),
-        Asked::Create(_)
-        | Asked::Delete(_)
-        | Asked::Summarize(_)
-        | Asked::Merge(_)
-        | Asked::Scale(_)
-        | Asked::Increase(_)
-        | Asked::Decrease(_)
-        | Asked::Put(_)
-        | Asked::Iterator(_) => {}
-        Asked::Consumers(request) => count(request.max_results),
-        Asked::Tag(request) => assert!((1..=200).contains(&request.tags.len()), "{asked:?}"),
-        Asked::Untag(request) => assert!((1..=50).contains(&request.keys.len()), "{asked:?}"),
-        Asked::EnableMonitoring(request) => assert!(!request.metrics.is_empty(), "{asked:?}"),
-        Asked::DisableMonitoring(request) => assert!(!request.metrics.is_empty(), "{asked:?}"),
-        Asked::RegisterConsumer(_)
-        | Asked::DeregisterConsumer(_)
-        | Asked::DescribeConsumer(_)
-        | Asked::Subscribe(_)
-        | Asked::TagsOf(_)
-        | Asked::Limits
-        | Asked::Mode(_)
-        | Asked::Warm(_)
-        | Asked::PutPolicy(_)
-        | Asked::GetPolicy(_)
-        | Asked::DeletePolicy(_)
-        | Asked::StartEncryption(_)
-        | Asked::StopEncryption(_)
-        | Asked::AccountSettings
-        | Asked::UpdateAccount(_) => {}
-        Asked::AddTags(_) | Asked::RemoveTags(_) | Asked::ListTags(_) => {
-            panic!("tags are those of resources here: {asked:?}")
+fn within_limits(call: &ApiCall) {
+    let count = |count: Option<usize>| assert!(count.is_none_or(|count| (1..=10_000).contains(&count)), "{call:?}");
+    match call {
+        ApiCall::Describe(request) => count(request.limit),
+        ApiCall::Streams(request) => count(request.limit),
+        ApiCall::Shards(request) => count(request.max_results),
+        ApiCall::Records(request) => count(request.limit),
+        ApiCall::Puts(request) => assert!((1..=5_000).contains(&request.entries.len()), "{call:?}"),
+        ApiCall::Split(request) => assert!(HashKey::parse(&request.at).is_ok(), "{call:?}"),
+        ApiCall::Resize(request) => assert!((1_024..=10_240).contains(&request.max_record_kib), "{call:?}"),
+        ApiCall::Create(_)
+        | ApiCall::Delete(_)
+        | ApiCall::Summarize(_)
+        | ApiCall::Merge(_)
+        | ApiCall::Scale(_)
+        | ApiCall::Increase(_)
+        | ApiCall::Decrease(_)
+        | ApiCall::Put(_)
+        | ApiCall::Iterator(_) => {}
+        ApiCall::Consumers(request) => count(request.max_results),
+        ApiCall::Tag(request) => assert!((1..=200).contains(&request.tags.len()), "{call:?}"),
+        ApiCall::Untag(request) => assert!((1..=50).contains(&request.keys.len()), "{call:?}"),
+        ApiCall::EnableMonitoring(request) => assert!(!request.metrics.is_empty(), "{call:?}"),
+        ApiCall::DisableMonitoring(request) => assert!(!request.metrics.is_empty(), "{call:?}"),
+        ApiCall::RegisterConsumer(_)
+        | ApiCall::DeregisterConsumer(_)
+        | ApiCall::DescribeConsumer(_)
+        | ApiCall::Subscribe(_)
+        | ApiCall::TagsOf(_)
+        | ApiCall::Limits
+        | ApiCall::Mode(_)
+        | ApiCall::Warm(_)
+        | ApiCall::PutPolicy(_)
+        | ApiCall::GetPolicy(_)
+        | ApiCall::DeletePolicy(_)
+        | ApiCall::StartEncryption(_)
+        | ApiCall::StopEncryption(_)
+        | ApiCall::AccountSettings
+        | ApiCall::UpdateAccount(_) => {}
+        ApiCall::AddTags(_) | ApiCall::RemoveTags(_) | ApiCall::ListTags(_) => {
+            panic!("tags are those of resources here: {call:?}")
         }
     }
 }

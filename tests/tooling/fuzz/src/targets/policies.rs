@@ -6,7 +6,8 @@ use anabranch_types::{AccountId, Region, Tags, Timestamp};
 
 const ARN: &str = "arn:aws:kinesis:us-east-1:000000000000:stream/a";
 
-/// A text is a policy that judges any call, or is refused with a reason; what is new and good is good afterwards.
+/// A text either parses to a policy that can evaluate any request, or is rejected with a reason. A policy that is
+/// accepted on write also parses on load.
 pub fn policies(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let (chosen, millis) = (usize::from(input.byte()), input.u64() >> 20);
@@ -29,14 +30,14 @@ pub fn policies(bytes: &[u8]) {
     for actions in [STREAM_ACTIONS, CONSUMER_ACTIONS] {
         match Policy::validate_resource(text, ARN, actions) {
             Ok(new) => assert_eq!(kept.as_ref(), Ok(&new)),
-            Err(refused) => assert!(!refused.to_string().is_empty()),
+            Err(error) => assert!(!error.to_string().is_empty()),
         }
     }
     let identity = Policy::parse_identity(text);
     assert!(identity.is_err() || kept.is_err(), "nothing is a policy of both kinds");
     for policy in [identity, kept].into_iter().flatten() {
         let alone = decide(Some(std::slice::from_ref(&policy)), None, &request);
-        let beside = decide::<Policy>(None, Some(&policy), &request);
-        assert!(alone.is_err() || beside.is_ok(), "what is allowed is not denied");
+        let as_resource_policy = decide::<Policy>(None, Some(&policy), &request);
+        assert!(alone.is_err() || as_resource_policy.is_ok(), "what is allowed is not denied");
     }
 }

@@ -13,21 +13,21 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-/// A group stays whole whatever its log says: what it stores is always the whole of it.
+/// A group stays consistent under any commands, and what it stores always describes it completely.
 pub fn commands(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let mut replica = if input.byte() & 1 == 0 { Replica::default() } else { Replica::seeded() };
     replica.apply_all(&mut input);
     let loaded = replica.disk.load().expect("what apply wrote can be loaded");
-    assert_eq!(loaded.hash(), replica.state.hash(), "what was stored and what was not are the same");
+    assert_eq!(loaded.hash(), replica.state.hash(), "the stored state equals the state in memory");
 }
 
-/// Rows that are accepted are a state that can go on: it applies what comes and finds itself again.
+/// A state that loads from arbitrary rows can apply further commands and be loaded again.
 pub fn rows(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let mut disk = if input.byte() & 1 == 0 { Disk::default() } else { Replica::seeded().disk };
     for _ in 0..input.byte() % 16 {
-        disk.twist(&mut input);
+        disk.mutate(&mut input);
     }
     let Ok(state) = disk.load() else { return };
     let mut replica = Replica { index: state.applied(), state, disk };
@@ -35,14 +35,14 @@ pub fn rows(bytes: &[u8]) {
         replica.apply(&command);
     }
     replica.apply_all(&mut input);
-    // Chunks that no row told of may be in the way of the shard that got their number.
+    // Orphaned chunks may collide with a new shard that gets their shard number.
     match replica.disk.load() {
-        Ok(loaded) => assert_eq!(loaded.hash(), replica.state.hash(), "what was stored and what was not are the same"),
+        Ok(loaded) => assert_eq!(loaded.hash(), replica.state.hash(), "the stored state equals the state in memory"),
         Err(error) => assert!(error.to_string().contains("newest chunk") || error.to_string().contains("is left")),
     }
 }
 
-/// A chunk with a right checksum is read to its end or refused.
+/// A chunk with a valid checksum is read completely or rejected.
 pub fn chunk(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let key = input.take(anabranch_shard::CHUNK_KEY_BYTES).to_vec();
@@ -57,7 +57,7 @@ pub fn chunk(bytes: &[u8]) {
     assert!(records.windows(2).all(|pair| pair[0].counter < pair[1].counter), "counters grow");
 }
 
-/// Writes the checksum that the page of formats gives.
+/// Writes the checksum as docs/internals/formats/shard.md specifies it.
 fn seal(value: &mut [u8]) {
     if value.len() >= 8 {
         let checksum = crc32c::crc32c_append(crc32c::crc32c(&value[..4]), &value[8..]);
@@ -70,8 +70,8 @@ fn seal(value: &mut [u8]) {
 struct Disk {
     rows: BTreeMap<Bytes, Bytes>,
     buckets: BTreeMap<u32, BTreeMap<Vec<u8>, Bytes>>,
-    /// Rows were changed, which may no longer tell of chunks that are there.
-    is_twisted: bool,
+    /// Rows were mutated, so there may be orphaned chunks.
+    is_mutated: bool,
 }
 
 impl Disk {
@@ -83,7 +83,7 @@ impl Disk {
                 Mutation::DeleteRows { from, to } => self.rows.retain(|key, _| *key < from || *key >= to),
                 Mutation::PutChunk { bucket, key, value } => {
                     let old = self.buckets.entry(bucket.0).or_default().insert(key.to_vec(), value);
-                    assert!(old.is_none() || self.is_twisted, "no chunk is written twice");
+                    assert!(old.is_none() || self.is_mutated, "no chunk is written twice");
                 }
                 Mutation::CreateBucket(id) => drop(self.buckets.entry(id.0).or_default()),
                 Mutation::DropBucket(id) => drop(self.buckets.remove(&id.0)),
@@ -100,8 +100,8 @@ impl Disk {
     }
 
     /// Adds, changes or removes a row, or adds a chunk.
-    fn twist(&mut self, input: &mut Input<'_>) {
-        self.is_twisted = true;
+    fn mutate(&mut self, input: &mut Input<'_>) {
+        self.is_mutated = true;
         let how = input.byte();
         let nth = usize::from(input.byte()) % self.rows.len().max(1);
         match (how % 6, self.rows.keys().nth(nth).cloned()) {
@@ -125,7 +125,7 @@ impl Disk {
     }
 }
 
-/// A key or a value with others of its bytes.
+/// Returns a key or value with some bytes overwritten.
 fn edited(bytes: &Bytes, input: &mut Input<'_>) -> Bytes {
     let times = input.byte() % 3 + 1;
     input.edited(bytes, times).into()
@@ -187,7 +187,7 @@ impl Replica {
     }
 }
 
-/// A Put whose frame is right: chunks with records and checksums, shards that may be there.
+/// Builds a well-framed Put, with valid chunk checksums and shard numbers that may exist.
 fn put(input: &mut Input<'_>) -> Vec<u8> {
     let mut out = vec![7, 1];
     out.extend(time(input));

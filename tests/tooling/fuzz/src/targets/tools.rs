@@ -1,22 +1,22 @@
-//! What the tools of the tests read: histories and commands.
+//! The inputs of the test tools: histories and proxy commands.
 
 use anabranch_checker::{Checker, Event, FINDINGS_MAX};
 use anabranch_fault_proxy::command::Command;
 
-/// A history of any lines is judged or refused; its events read back as they are written.
+/// Any history is checked or rejected, and its events round-trip.
 pub fn histories(bytes: &[u8]) {
     for line in bytes.split(|byte| *byte == b'\n') {
         let Ok(event) = serde_json::from_slice::<Event>(line) else { continue };
         let written = serde_json::to_string(&event).expect("an event is JSON");
         assert_eq!(serde_json::from_str::<Event>(&written).expect("what was written"), event);
     }
-    if let Ok(report) = Checker::judge(bytes) {
-        let told = report.findings.violations.len();
-        assert_eq!(told as u64, report.findings.count.min(FINDINGS_MAX as u64));
+    if let Ok(report) = Checker::check(bytes) {
+        let reported = report.findings.violations.len();
+        assert_eq!(reported as u64, report.findings.count.min(FINDINGS_MAX as u64));
     }
 }
 
-/// A command of any line is obeyed or refused: what it sets can be added to a time.
+/// Any line parses or is rejected. A parsed delay never overflows an `Instant`.
 pub fn commands(bytes: &[u8]) {
     let Ok(line) = std::str::from_utf8(bytes) else { return };
     match line.parse::<Command>() {
@@ -27,6 +27,6 @@ pub fn commands(bytes: &[u8]) {
         }
         Ok(Command::Listen { node, .. }) => assert!(!node.is_empty(), "{line:?}"),
         Ok(_) => {}
-        Err(misuse) => assert!(!misuse.to_string().is_empty()),
+        Err(error) => assert!(!error.to_string().is_empty()),
     }
 }

@@ -1,28 +1,28 @@
-//! A client's half of SigV4, written from what a request means: parts that are not encoded yet.
+//! The client side of SigV4, computed from a request's unencoded parts.
 //!
 //! Source: AWS Signature Version 4, "Create a signed request".
 
 use aws_lc_rs::{digest, hmac};
 
-/// Day and region of every signature here.
+/// The credential scope of every signature here.
 pub const SCOPE: &str = "20150830/us-east-1/kinesis/aws4_request";
 
-/// What is signed. Nothing is encoded.
+/// The unencoded parts of a request to sign.
 #[derive(Debug, Clone, Default)]
-pub struct Meaning {
-    /// Neither empty nor dots.
+pub struct RequestParts {
+    /// The path segments. None is empty, `.` or `..`.
     pub segments: Vec<Vec<u8>>,
     /// Whether the path ends with a slash.
     pub is_open: bool,
     /// The query, in its order.
     pub pairs: Vec<(Vec<u8>, Vec<u8>)>,
-    /// Names in lower case; one may be there twice.
+    /// Lower-case names, which may repeat.
     pub headers: Vec<(String, Vec<u8>)>,
-    /// All of it.
+    /// The whole body.
     pub body: Vec<u8>,
 }
 
-/// Percent-encoded but for what URIs do not reserve. Source: RFC 3986, 2.3.
+/// Percent-encodes everything except unreserved characters. Source: RFC 3986, 2.3.
 pub fn encoded(bytes: &[u8]) -> String {
     let one = |byte: &u8| match byte {
         b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => char::from(*byte).to_string(),
@@ -40,7 +40,7 @@ pub fn sha256(bytes: &[u8]) -> String {
     hex(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
-impl Meaning {
+impl RequestParts {
     fn path(&self, encode: impl Fn(&[u8]) -> String) -> String {
         let segments: Vec<String> = self.segments.iter().map(|segment| encode(segment)).collect();
         let end = if self.is_open && !segments.is_empty() { "/" } else { "" };
@@ -57,7 +57,7 @@ impl Meaning {
         if self.pairs.is_empty() { path } else { format!("{path}?{}", self.query().join("&")) }
     }
 
-    /// The names of all headers, as a signature lists them.
+    /// The `SignedHeaders` list.
     pub fn names(&self) -> String {
         let mut names: Vec<&str> = self.headers.iter().map(|(name, _)| name.as_str()).collect();
         names.sort_unstable();
@@ -70,7 +70,7 @@ impl Meaning {
             self.pairs.iter().map(|(name, value)| (encoded(name), encoded(value))).collect();
         pairs.sort();
         let query: Vec<String> = pairs.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        // Each segment is encoded once more than it is when sent.
+        // The canonical path is encoded twice.
         let path = self.path(|segment| encoded(encoded(segment).as_bytes()));
         let mut text = format!("POST\n{path}\n{}\n", query.join("&")).into_bytes();
         let names = self.names();
@@ -96,7 +96,7 @@ impl Meaning {
     }
 }
 
-/// Without spaces at the ends, and one where there are several.
+/// Trims the value and collapses runs of spaces.
 fn unspaced(value: &[u8]) -> Vec<u8> {
     let words: Vec<&[u8]> = value.split(|byte| *byte == b' ').filter(|word| !word.is_empty()).collect();
     words.join(&b' ')
@@ -107,15 +107,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_sent_is_encoded_once_and_what_is_signed_twice() {
-        let meaning = Meaning {
+    fn a_path_is_encoded_once_for_sending_and_twice_for_signing() {
+        let parts = RequestParts {
             segments: vec![b"a b".to_vec()],
             pairs: vec![(b"z".to_vec(), b"/".to_vec()), (b"a".to_vec(), Vec::new())],
             headers: vec![("host".to_owned(), b" x  y ".to_vec()), ("a".to_owned(), b"1".to_vec())],
-            ..Meaning::default()
+            ..RequestParts::default()
         };
-        assert_eq!(meaning.target(), "/a%20b?z=%2F&a=");
+        assert_eq!(parts.target(), "/a%20b?z=%2F&a=");
         let lines = format!("POST\n/a%2520b\na=&z=%2F\na:1\nhost:x y\n\na;host\n{}", sha256(b""));
-        assert_eq!(String::from_utf8(meaning.canonical()).expect("ASCII"), lines);
+        assert_eq!(String::from_utf8(parts.canonical()).expect("ASCII"), lines);
     }
 }

@@ -1,5 +1,5 @@
-//! The bytes of a connection to the port of both doors.
-#![allow(clippy::disallowed_methods, reason = "the port's end of a connection is a task of its target")]
+//! Raw bytes on a connection to the client port.
+#![allow(clippy::disallowed_methods, reason = "the server's end of a connection is a task of its target")]
 
 use super::heads::{NOW, OneKey};
 use crate::input::Input;
@@ -13,8 +13,8 @@ use anabranch_runtime::Env;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// Whatever is said, in pieces that may come apart: the connection ends soon after its client has, and nobody was let
-/// in. Numbers of pieces stand in front of each.
+/// Sends arbitrary bytes in length-prefixed chunks. The connection must close soon after the client does, and no
+/// request may reach the service.
 pub fn connections(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     time::run(async {
@@ -23,20 +23,20 @@ pub fn connections(bytes: &[u8]) {
         let backend = Backend::<Service>::ready(Arc::clone(&service));
         let grpc = GrpcApi::new(backend.clone(), GrpcOptions::new(account(), verification.clone()), env.clone());
         let options = HttpOptions::new(account(), verification);
-        let door = Arc::new(HttpServer::new(KinesisService::new(backend), options, env).with_protocol(grpc));
+        let frontend = Arc::new(HttpServer::new(KinesisService::new(backend), options, env).with_protocol(grpc));
         let (mut client, server) = tokio::io::duplex(PIPE_BYTES);
-        let serving = tokio::spawn(Arc::clone(&door).serve_connection(server));
+        let serving = tokio::spawn(Arc::clone(&frontend).serve_connection(server));
         while !input.is_empty() {
-            // Who has been shown the door need not listen.
+            // The server may already have closed the connection.
             if client.write_all(input.long()).await.is_err() {
                 break;
             }
             tokio::task::yield_now().await;
         }
         drop(client.shutdown().await);
-        let mut answer = Vec::new();
-        client.read_to_end(&mut answer).await.expect("a pipe does not break");
+        let mut response = Vec::new();
+        client.read_to_end(&mut response).await.expect("a pipe does not break");
         serving.await.expect("nothing panics");
-        assert!(service.take_asked().is_empty(), "somebody was let in");
+        assert!(service.take_calls().is_empty(), "a request reached the service");
     });
 }

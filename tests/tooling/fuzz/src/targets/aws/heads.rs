@@ -1,6 +1,6 @@
-//! Whole requests at the AWS door: only one that is signed rightly gets past it.
+//! Whole requests to the AWS frontend. Only correctly signed ones may reach the service.
 
-use super::canonical::{Meaning, SCOPE, sha256};
+use super::canonical::{RequestParts, SCOPE, sha256};
 use crate::input::Input;
 use crate::service::{Service, account};
 use crate::time;
@@ -13,12 +13,12 @@ use http::{HeaderName, HeaderValue, Method, Request, Response, Version};
 use http_body_util::{BodyExt, Full};
 use std::sync::Arc;
 
-/// 20150830T123600Z, the date of AWS's published examples; so are the keys.
+/// 20150830T123600Z. The date and the keys are from AWS's published examples.
 pub(super) const NOW: Timestamp = Timestamp::from_millis(1_440_938_160_000);
 const ACCESS_KEY: &str = "AKIDEXAMPLE";
 const SECRET: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 
-/// Whoever has the key of the examples is known.
+/// Knows only the example key.
 pub(super) struct OneKey;
 
 impl Credentials for OneKey {
@@ -27,21 +27,21 @@ impl Credentials for OneKey {
     }
 }
 
-/// The answer of a door that verifies signatures, and how often its service was asked.
-fn ask(request: Request<Full<Bytes>>) -> (Response<ResponseBody>, usize) {
+/// Sends a request to a frontend that verifies signatures. Returns the response and the number of service calls.
+fn send(request: Request<Full<Bytes>>) -> (Response<ResponseBody>, usize) {
     time::run(async {
         let options = HttpOptions::new(account(), Verification::Full(Arc::new(OneKey)));
         let service = Arc::new(Service::default());
         let kinesis = KinesisService::<Service>::new(Backend::ready(Arc::clone(&service)));
-        let door = HttpServer::new(kinesis, options, Env::simulated(NOW, 1));
-        let response = door.handle(request).await;
-        let asked = service.take_asked().len();
-        (response, asked)
+        let frontend = HttpServer::new(kinesis, options, Env::simulated(NOW, 1));
+        let response = frontend.handle(request).await;
+        let calls = service.take_calls().len();
+        (response, calls)
     })
 }
 
-/// A request as it comes: nobody can sign by chance. One that is signed rightly is served; changed afterwards in any
-/// part that counts, it is not.
+/// An arbitrary request is never authenticated. A correctly signed one is served, unless a signed part is changed
+/// afterwards.
 pub fn heads(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     match input.byte() % 3 {
@@ -52,7 +52,7 @@ pub fn heads(bytes: &[u8]) {
 }
 
 const METHODS: [Method; 6] = [Method::POST, Method::GET, Method::OPTIONS, Method::PUT, Method::HEAD, Method::DELETE];
-/// Headers that mean something to the door.
+/// Headers that the frontend interprets.
 const NAMES: [&str; 14] = [
     "authorization",
     "x-amz-date",
@@ -83,27 +83,27 @@ fn unsigned(input: &mut Input<'_>) {
     }
     let Ok(request) = builder.body(Full::new(Bytes::copy_from_slice(input.rest()))) else { return };
     let shown = format!("{request:?}");
-    let (response, asked) = ask(request);
-    assert_eq!(asked, 0, "{shown} was let in");
-    let (parts, body) = response.into_parts();
+    let (response, calls) = send(request);
+    assert_eq!(calls, 0, "{shown} reached the service");
+    let (head, body) = response.into_parts();
     let body = body.collect();
-    let bytes = time::run(body).expect("an answer is whole").to_bytes();
-    let length = parts.headers.get("content-length").and_then(|length| length.to_str().ok()?.parse().ok());
-    assert_eq!(length.unwrap_or(0), bytes.len(), "{parts:?}");
+    let bytes = time::run(body).expect("a response is complete").to_bytes();
+    let length = head.headers.get("content-length").and_then(|length| length.to_str().ok()?.parse().ok());
+    assert_eq!(length.unwrap_or(0), bytes.len(), "{head:?}");
 }
 
-/// Bytes that a header may have, tabs aside, which the specification does not speak of.
+/// Replaces control characters with spaces. That includes tabs, for which SigV4 is unspecified.
 fn header_value(bytes: &[u8]) -> Vec<u8> {
     bytes.iter().map(|byte| if *byte < b' ' || *byte == 0x7f { b' ' } else { *byte }).collect()
 }
 
-/// A date within five minutes of the door's, both ways.
+/// A date within five minutes of the server's clock.
 fn date(input: &mut Input<'_>) -> String {
     let second = u64::from(input.u16()) % 601;
     format!("20150830T12{:02}{:02}Z", 31 + second / 60, second % 60)
 }
 
-fn meaning(input: &mut Input<'_>, has_host: bool) -> Meaning {
+fn parts(input: &mut Input<'_>, has_host: bool) -> RequestParts {
     let flags = input.byte();
     let segments = (0..flags & 3).map(|_| input.short().to_vec());
     let dots = |segment: &Vec<u8>| matches!(&segment[..], b"" | b"." | b"..");
@@ -111,7 +111,7 @@ fn meaning(input: &mut Input<'_>, has_host: bool) -> Meaning {
     let mut pairs = Vec::new();
     for _ in 0..flags >> 2 & 3 {
         let pair = (input.short().to_vec(), input.short().to_vec());
-        // Those of presigned requests are for them alone.
+        // These parameters are reserved for presigned requests.
         if !pair.0.starts_with(b"X-Amz-") {
             pairs.push(pair);
         }
@@ -131,37 +131,37 @@ fn meaning(input: &mut Input<'_>, has_host: bool) -> Meaning {
     if flags & 64 != 0 {
         headers.push(("x-amz-content-sha256".to_owned(), sha256(&body).into_bytes()));
     }
-    Meaning { segments, is_open: flags & 128 != 0, pairs, headers, body }
+    RequestParts { segments, is_open: flags & 128 != 0, pairs, headers, body }
 }
 
-/// What is sent, with where its host is.
+/// A request as it is sent. With HTTP/2 its host is in the URI.
 struct Sent {
-    meaning: Meaning,
+    parts: RequestParts,
     authorization: Option<String>,
     over_http2: bool,
 }
 
 impl Sent {
     fn request(&self) -> Option<Request<Full<Bytes>>> {
-        let mut builder = Request::post(self.meaning.target());
+        let mut builder = Request::post(self.parts.target());
         if self.over_http2 {
-            builder = Request::post(format!("http://broker{}", self.meaning.target())).version(Version::HTTP_2);
+            builder = Request::post(format!("http://broker{}", self.parts.target())).version(Version::HTTP_2);
         }
-        for (name, value) in &self.meaning.headers {
+        for (name, value) in &self.parts.headers {
             let value = HeaderValue::from_bytes(value).ok()?;
             builder = builder.header(HeaderName::try_from(name).ok()?, value);
         }
         if let Some(authorization) = &self.authorization {
             builder = builder.header("authorization", authorization);
         }
-        builder.body(Full::new(Bytes::from(self.meaning.body.clone()))).ok()
+        builder.body(Full::new(Bytes::from(self.parts.body.clone()))).ok()
     }
 }
 
 fn signed(input: &mut Input<'_>, presigned: bool) {
     let (change, at, over_http2) = (input.byte() % 12, input.byte(), input.byte() & 1 != 0);
     let date = date(input);
-    let mut meaning = meaning(input, !over_http2);
+    let mut parts = parts(input, !over_http2);
     let (access_key, secret) = match change {
         1 => ("AKIDANOTHER", SECRET),
         2 => (ACCESS_KEY, "another"),
@@ -169,7 +169,7 @@ fn signed(input: &mut Input<'_>, presigned: bool) {
     };
     let credential = format!("{access_key}/{SCOPE}");
     if presigned {
-        let names = signed_names(&meaning, over_http2);
+        let names = signed_names(&parts, over_http2);
         for (name, value) in [
             ("X-Amz-Algorithm", "AWS4-HMAC-SHA256"),
             ("X-Amz-Credential", &credential),
@@ -177,12 +177,12 @@ fn signed(input: &mut Input<'_>, presigned: bool) {
             ("X-Amz-Expires", "600"),
             ("X-Amz-SignedHeaders", &names),
         ] {
-            meaning.pairs.push((name.into(), value.into()));
+            parts.pairs.push((name.into(), value.into()));
         }
     } else {
-        meaning.headers.push(("x-amz-date".to_owned(), date.clone().into_bytes()));
+        parts.headers.push(("x-amz-date".to_owned(), date.clone().into_bytes()));
     }
-    let mut as_signed = meaning.clone();
+    let mut as_signed = parts.clone();
     if over_http2 {
         as_signed.headers.push(("host".to_owned(), b"broker".to_vec()));
     }
@@ -191,31 +191,31 @@ fn signed(input: &mut Input<'_>, presigned: bool) {
         signature = with_another_digit(&signature, at);
     }
     let authorization = if presigned {
-        meaning.pairs.push((b"X-Amz-Signature".to_vec(), signature.into()));
+        parts.pairs.push((b"X-Amz-Signature".to_vec(), signature.into()));
         None
     } else {
         Some(format!("AWS4-HMAC-SHA256 Credential={credential}, SignedHeaders={names}, Signature={signature}"))
     };
-    let mut sent = Sent { meaning, authorization, over_http2 };
-    let is_changed = change >= 1 && (change <= 3 || changed(&mut sent.meaning, change, at));
+    let mut sent = Sent { parts, authorization, over_http2 };
+    let is_changed = change >= 1 && (change <= 3 || changed(&mut sent.parts, change, at));
     let Some(request) = sent.request() else { return };
-    let (response, asked) = ask(request);
+    let (response, calls) = send(request);
     if is_changed {
-        assert_eq!(asked, 0, "changed by {change}, and let in: {:?}", sent.meaning);
+        assert_eq!(calls, 0, "accepted despite change {change}: {:?}", sent.parts);
     } else {
-        assert_eq!(asked, 1, "signed rightly, and refused: {:?}: {}", sent.meaning, response.status());
+        assert_eq!(calls, 1, "rejected despite a valid signature: {:?}: {}", sent.parts, response.status());
     }
 }
 
-fn signed_names(meaning: &Meaning, over_http2: bool) -> String {
-    let mut with_host = meaning.clone();
+fn signed_names(parts: &RequestParts, over_http2: bool) -> String {
+    let mut with_host = parts.clone();
     if over_http2 {
         with_host.headers.push(("host".to_owned(), Vec::new()));
     }
     with_host.names()
 }
 
-/// Another signature.
+/// Changes one digit of the signature.
 fn with_another_digit(signature: &str, at: u8) -> String {
     let mut digits = signature.as_bytes().to_vec();
     let at = usize::from(at) % digits.len();
@@ -223,21 +223,21 @@ fn with_another_digit(signature: &str, at: u8) -> String {
     String::from_utf8(digits).expect("digits are ASCII")
 }
 
-/// Changes what was signed; whether there was something to change.
-fn changed(meaning: &mut Meaning, change: u8, at: u8) -> bool {
-    let header = usize::from(at) % meaning.headers.len();
+/// Changes a signed part. Returns whether there was anything to change.
+fn changed(parts: &mut RequestParts, change: u8, at: u8) -> bool {
+    let header = usize::from(at) % parts.headers.len();
     match change {
-        4 => meaning.body = b"{ }".to_vec(),
-        5 => drop(meaning.headers.remove(header)),
-        6 => meaning.headers[header].1.push(b'x'),
-        7 => meaning.pairs.push((vec![at], Vec::new())),
-        8 => meaning.segments.push(vec![b'a', at]),
-        9 => meaning.headers.push(("x-amz-more".to_owned(), Vec::new())),
+        4 => parts.body = b"{ }".to_vec(),
+        5 => drop(parts.headers.remove(header)),
+        6 => parts.headers[header].1.push(b'x'),
+        7 => parts.pairs.push((vec![at], Vec::new())),
+        8 => parts.segments.push(vec![b'a', at]),
+        9 => parts.headers.push(("x-amz-more".to_owned(), Vec::new())),
         10 => {
-            let (name, _) = meaning.headers[header].clone();
-            meaning.headers.push((name, vec![b'y']));
+            let (name, _) = parts.headers[header].clone();
+            parts.headers.push((name, vec![b'y']));
         }
-        _ => match meaning.pairs.first_mut() {
+        _ => match parts.pairs.first_mut() {
             Some((_, value)) => value.push(b'z'),
             None => return false,
         },

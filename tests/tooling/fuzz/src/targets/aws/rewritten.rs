@@ -1,6 +1,6 @@
-//! A request as the JSON that asks it.
+//! Encodes a decoded request as JSON again.
 
-use crate::service::Asked;
+use crate::service::ApiCall;
 use anabranch_api::{
     ConsumerPage, ConsumerSelector, DisableEnhancedMonitoring, EnableEnhancedMonitoring, GetShardIterator,
     IteratorStart, ListShards, ListStreamConsumers, PutEntry, ResourceArn, ShardFilter, ShardPage,
@@ -83,7 +83,7 @@ fn iterator(members: &mut Members, request: &GetShardIterator) {
     start(members, request.start, ["ShardIteratorType", "StartingSequenceNumber"]);
 }
 
-/// Where to begin, by the names that type and number have.
+/// Adds a starting position, with `names` as the member names of its type and sequence number.
 fn start(members: &mut Members, start: IteratorStart, names: [&str; 2]) {
     let (kind, number, time) = match start {
         IteratorStart::AtSequenceNumber(number) => ("AT_SEQUENCE_NUMBER", Some(number), None),
@@ -112,67 +112,67 @@ fn consumers(members: &mut Members, request: &ListStreamConsumers) {
     }
 }
 
-/// An iterator in quotes where it needs them: one pair is taken off.
+/// Quotes an iterator if needed, because decoding strips one pair of quotes.
 fn quoted(iterator: &str) -> String {
     let needs = iterator.is_empty() || (iterator.len() > 1 && iterator.starts_with('"') && iterator.ends_with('"'));
     if needs { format!("\"{iterator}\"") } else { iterator.to_owned() }
 }
 
 /// The members of a request that is about tags.
-fn of_tags(members: &mut Members, asked: &Asked) {
-    match asked {
-        Asked::AddTags(request) => {
+fn of_tags(members: &mut Members, call: &ApiCall) {
+    match call {
+        ApiCall::AddTags(request) => {
             stream(members, &request.stream);
             tags(members, &request.tags);
         }
-        Asked::RemoveTags(request) => {
+        ApiCall::RemoveTags(request) => {
             stream(members, &request.stream);
             keys(members, &request.keys);
         }
-        Asked::ListTags(request) => {
+        ApiCall::ListTags(request) => {
             stream(members, &request.stream);
             put(members, "ExclusiveStartTagKey", request.after.as_ref().map(ToString::to_string));
             put(members, "Limit", request.limit);
         }
-        Asked::Tag(request) => {
+        ApiCall::Tag(request) => {
             resource(members, &request.resource);
             tags(members, &request.tags);
         }
-        Asked::Untag(request) => {
+        ApiCall::Untag(request) => {
             resource(members, &request.resource);
             keys(members, &request.keys);
         }
-        Asked::TagsOf(request) => resource(members, &request.resource),
+        ApiCall::TagsOf(request) => resource(members, &request.resource),
         other => panic!("not about tags: {other:?}"),
     }
 }
 
 /// A request that changes a stream's shards or settings.
-fn of_changes(members: &mut Members, asked: &Asked) {
-    match asked {
-        Asked::Increase(request) => {
+fn of_changes(members: &mut Members, call: &ApiCall) {
+    match call {
+        ApiCall::Increase(request) => {
             stream(members, &request.stream);
             put(members, "RetentionPeriodHours", Some(request.hours));
         }
-        Asked::Decrease(request) => {
+        ApiCall::Decrease(request) => {
             stream(members, &request.stream);
             put(members, "RetentionPeriodHours", Some(request.hours));
         }
-        Asked::Resize(request) => {
+        ApiCall::Resize(request) => {
             stream(members, &request.stream);
             put(members, "MaxRecordSizeInKiB", Some(request.max_record_kib));
         }
-        Asked::Split(request) => {
+        ApiCall::Split(request) => {
             stream(members, &request.stream);
             put(members, "ShardToSplit", Some(request.shard.as_str()));
             put(members, "NewStartingHashKey", Some(request.at.as_str()));
         }
-        Asked::Merge(request) => {
+        ApiCall::Merge(request) => {
             stream(members, &request.stream);
             put(members, "ShardToMerge", Some(request.shard.as_str()));
             put(members, "AdjacentShardToMerge", Some(request.adjacent.as_str()));
         }
-        Asked::Scale(request) => {
+        ApiCall::Scale(request) => {
             stream(members, &request.stream);
             put(members, "TargetShardCount", Some(request.target.get()));
             put(members, "ScalingType", Some("UNIFORM_SCALING"));
@@ -181,62 +181,62 @@ fn of_changes(members: &mut Members, asked: &Asked) {
     }
 }
 
-/// A request that changes what is settled for a stream or an account.
-fn of_settings(members: &mut Members, asked: &Asked) {
-    match asked {
-        Asked::Mode(request) => {
+/// A request that changes the settings of a stream or the account.
+fn of_settings(members: &mut Members, call: &ApiCall) {
+    match call {
+        ApiCall::Mode(request) => {
             stream(members, &request.stream);
             put(members, "StreamModeDetails", Some(json!({"StreamMode": request.mode.as_str()})));
             put(members, "WarmThroughputMiBps", request.warm_throughput_mibps);
         }
-        Asked::Warm(request) => {
+        ApiCall::Warm(request) => {
             stream(members, &request.stream);
             put(members, "WarmThroughputMiBps", Some(request.warm_throughput_mibps));
         }
-        Asked::StartEncryption(StartStreamEncryption { stream: named, key })
-        | Asked::StopEncryption(StopStreamEncryption { stream: named, key }) => {
+        ApiCall::StartEncryption(StartStreamEncryption { stream: named, key })
+        | ApiCall::StopEncryption(StopStreamEncryption { stream: named, key }) => {
             stream(members, named);
             put(members, "EncryptionType", Some("KMS"));
             put(members, "KeyId", Some(key.as_str()));
         }
-        Asked::EnableMonitoring(EnableEnhancedMonitoring { stream: named, metrics })
-        | Asked::DisableMonitoring(DisableEnhancedMonitoring { stream: named, metrics }) => {
+        ApiCall::EnableMonitoring(EnableEnhancedMonitoring { stream: named, metrics })
+        | ApiCall::DisableMonitoring(DisableEnhancedMonitoring { stream: named, metrics }) => {
             stream(members, named);
             put(members, "ShardLevelMetrics", Some(metrics.iter().map(ShardMetric::as_str).collect::<Vec<_>>()));
         }
-        Asked::UpdateAccount(request) => {
+        ApiCall::UpdateAccount(request) => {
             let status = if request.is_committed { "ENABLED" } else { "DISABLED" };
             put(members, "MinimumThroughputBillingCommitment", Some(json!({"Status": status})));
         }
-        other => panic!("settles nothing: {other:?}"),
+        other => panic!("not about settings: {other:?}"),
     }
 }
 
 /// A request about the policy of a resource.
-fn of_policies(members: &mut Members, asked: &Asked) {
-    match asked {
-        Asked::PutPolicy(request) => {
+fn of_policies(members: &mut Members, call: &ApiCall) {
+    match call {
+        ApiCall::PutPolicy(request) => {
             resource(members, &request.resource);
             put(members, "Policy", Some(request.policy.as_str()));
         }
-        Asked::GetPolicy(request) => resource(members, &request.resource),
-        Asked::DeletePolicy(request) => resource(members, &request.resource),
+        ApiCall::GetPolicy(request) => resource(members, &request.resource),
+        ApiCall::DeletePolicy(request) => resource(members, &request.resource),
         other => panic!("not about policies: {other:?}"),
     }
 }
 
 /// A request about consumers.
-fn of_consumers(members: &mut Members, asked: &Asked) {
-    match asked {
-        Asked::RegisterConsumer(request) => {
+fn of_consumers(members: &mut Members, call: &ApiCall) {
+    match call {
+        ApiCall::RegisterConsumer(request) => {
             put(members, "StreamARN", Some(request.stream.to_string()));
             put(members, "ConsumerName", Some(request.name.as_str()));
             tags(members, &request.tags);
         }
-        Asked::DeregisterConsumer(request) => consumer(members, &request.consumer),
-        Asked::DescribeConsumer(request) => consumer(members, &request.consumer),
-        Asked::Consumers(request) => consumers(members, request),
-        Asked::Subscribe(request) => {
+        ApiCall::DeregisterConsumer(request) => consumer(members, &request.consumer),
+        ApiCall::DescribeConsumer(request) => consumer(members, &request.consumer),
+        ApiCall::Consumers(request) => consumers(members, request),
+        ApiCall::Subscribe(request) => {
             put(members, "ConsumerARN", Some(request.consumer.to_string()));
             put(members, "ShardId", Some(request.shard.as_str()));
             let mut position = Members::new();
@@ -247,11 +247,11 @@ fn of_consumers(members: &mut Members, asked: &Asked) {
     }
 }
 
-/// The JSON of a request that asks for `asked` and nothing else.
-pub fn rewritten(asked: &Asked) -> Value {
+/// Returns JSON that decodes to exactly this request.
+pub fn rewritten(call: &ApiCall) -> Value {
     let mut members = Members::new();
-    match asked {
-        Asked::Create(request) => {
+    match call {
+        ApiCall::Create(request) => {
             put(&mut members, "StreamName", Some(request.name.as_str()));
             let is_counted = request.mode == StreamMode::Provisioned;
             put(&mut members, "ShardCount", is_counted.then_some(request.shard_count.get()));
@@ -260,28 +260,28 @@ pub fn rewritten(asked: &Asked) -> Value {
             put(&mut members, "MaxRecordSizeInKiB", Some(request.max_record_kib));
             tags(&mut members, &request.tags);
         }
-        Asked::Delete(request) => {
+        ApiCall::Delete(request) => {
             stream(&mut members, &request.stream);
             put(&mut members, "EnforceConsumerDeletion", Some(request.enforce_consumer_deletion));
         }
-        Asked::Describe(request) => {
+        ApiCall::Describe(request) => {
             stream(&mut members, &request.stream);
             put(&mut members, "Limit", request.limit);
             put(&mut members, "ExclusiveStartShardId", request.after.map(|shard| shard.to_string()));
         }
-        Asked::Summarize(request) => stream(&mut members, &request.stream),
-        Asked::Streams(request) => {
+        ApiCall::Summarize(request) => stream(&mut members, &request.stream),
+        ApiCall::Streams(request) => {
             put(&mut members, "Limit", request.limit);
             put(&mut members, "ExclusiveStartStreamName", request.after.as_ref().map(ToString::to_string));
             put(&mut members, "NextToken", request.next_token.as_deref());
         }
-        Asked::Shards(request) => shards(&mut members, request),
-        Asked::Put(request) => {
+        ApiCall::Shards(request) => shards(&mut members, request),
+        ApiCall::Put(request) => {
             stream(&mut members, &request.stream);
             entry(&mut members, &request.entry);
             put(&mut members, "SequenceNumberForOrdering", request.above.map(|number| number.to_string()));
         }
-        Asked::Puts(request) => {
+        ApiCall::Puts(request) => {
             stream(&mut members, &request.stream);
             let entries = request.entries.iter().map(|one| {
                 let mut members = Members::new();
@@ -290,23 +290,25 @@ pub fn rewritten(asked: &Asked) -> Value {
             });
             put(&mut members, "Records", Some(entries.collect::<Vec<Value>>()));
         }
-        Asked::Iterator(request) => iterator(&mut members, request),
-        Asked::Records(request) => {
+        ApiCall::Iterator(request) => iterator(&mut members, request),
+        ApiCall::Records(request) => {
             put(&mut members, "ShardIterator", Some(quoted(&request.iterator.0)));
             put(&mut members, "Limit", request.limit);
             put(&mut members, "StreamARN", request.stream_arn.as_ref().map(ToString::to_string));
         }
-        Asked::Increase(_) | Asked::Decrease(_) | Asked::Resize(_) => of_changes(&mut members, asked),
-        Asked::Split(_) | Asked::Merge(_) | Asked::Scale(_) => of_changes(&mut members, asked),
-        Asked::RegisterConsumer(_) | Asked::DeregisterConsumer(_) => of_consumers(&mut members, asked),
-        Asked::DescribeConsumer(_) | Asked::Consumers(_) | Asked::Subscribe(_) => of_consumers(&mut members, asked),
-        Asked::AddTags(_) | Asked::RemoveTags(_) | Asked::ListTags(_) => of_tags(&mut members, asked),
-        Asked::Tag(_) | Asked::Untag(_) | Asked::TagsOf(_) => of_tags(&mut members, asked),
-        Asked::Mode(_) | Asked::Warm(_) | Asked::UpdateAccount(_) => of_settings(&mut members, asked),
-        Asked::StartEncryption(_) | Asked::StopEncryption(_) => of_settings(&mut members, asked),
-        Asked::EnableMonitoring(_) | Asked::DisableMonitoring(_) => of_settings(&mut members, asked),
-        Asked::PutPolicy(_) | Asked::GetPolicy(_) | Asked::DeletePolicy(_) => of_policies(&mut members, asked),
-        Asked::Limits | Asked::AccountSettings => {}
+        ApiCall::Increase(_) | ApiCall::Decrease(_) | ApiCall::Resize(_) => of_changes(&mut members, call),
+        ApiCall::Split(_) | ApiCall::Merge(_) | ApiCall::Scale(_) => of_changes(&mut members, call),
+        ApiCall::RegisterConsumer(_) | ApiCall::DeregisterConsumer(_) => of_consumers(&mut members, call),
+        ApiCall::DescribeConsumer(_) | ApiCall::Consumers(_) | ApiCall::Subscribe(_) => {
+            of_consumers(&mut members, call)
+        }
+        ApiCall::AddTags(_) | ApiCall::RemoveTags(_) | ApiCall::ListTags(_) => of_tags(&mut members, call),
+        ApiCall::Tag(_) | ApiCall::Untag(_) | ApiCall::TagsOf(_) => of_tags(&mut members, call),
+        ApiCall::Mode(_) | ApiCall::Warm(_) | ApiCall::UpdateAccount(_) => of_settings(&mut members, call),
+        ApiCall::StartEncryption(_) | ApiCall::StopEncryption(_) => of_settings(&mut members, call),
+        ApiCall::EnableMonitoring(_) | ApiCall::DisableMonitoring(_) => of_settings(&mut members, call),
+        ApiCall::PutPolicy(_) | ApiCall::GetPolicy(_) | ApiCall::DeletePolicy(_) => of_policies(&mut members, call),
+        ApiCall::Limits | ApiCall::AccountSettings => {}
     }
     members.into()
 }

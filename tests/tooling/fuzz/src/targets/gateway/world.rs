@@ -1,6 +1,6 @@
 //! A gateway of a cluster with one encrypted stream, and its storage.
 
-use crate::nodes::{Heard, Nodes};
+use crate::nodes::{NodeCall, Nodes};
 use crate::service::context;
 use anabranch_api::{ApiError, GetRecords, GetRecordsOutput, Kinesis, RequestContext, ShardIterator};
 use anabranch_catalog::{
@@ -22,18 +22,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub const NOW: Timestamp = Timestamp::from_millis(1_742_000_000_000);
-/// Seals tokens.
+/// The key for tokens.
 pub const TOKEN_SECRET: [u8; 32] = [7; 32];
-/// The stream's only data key, in the clear.
+/// The stream's only data key, in plaintext.
 pub const DATA_KEY: [u8; 32] = [9; 32];
-/// The first one of a cluster.
+/// The UID of a cluster's first stream.
 pub const STREAM: StreamUid = StreamUid(1);
 
-/// Unwraps any data key to the one that there is.
+/// Unwraps every data key to [`DATA_KEY`].
 #[derive(Debug)]
-struct Keeper;
+struct FakeKms;
 
-impl Kms for Keeper {
+impl Kms for FakeKms {
     fn generate_data_key<'a>(&'a self, key: &'a KmsKeyId, _: StreamUid) -> BoxFuture<'a, Result<WrappedKey, KmsError>> {
         ready(Ok(WrappedKey { master: key.clone(), bytes: Vec::new() })).boxed()
     }
@@ -49,30 +49,30 @@ pub struct World {
 }
 
 impl World {
-    /// One whose storage answers what `answers` says.
-    pub fn new(answers: &[u8]) -> Self {
+    /// Creates a world whose storage builds its responses from `script`.
+    pub fn new(script: &[u8]) -> Self {
         let env = Env::simulated(NOW, 1);
-        let nodes = Arc::new(Nodes::answering(answers));
+        let nodes = Arc::new(Nodes::scripted(script));
         let catalog = catalog();
         let keys = catalog.token_keys().cloned();
         let view = ViewWatch::new(ClusterView { map: catalog.shard_map(), keys, feature_level: FEATURE_LEVEL });
         let storage: Arc<dyn StorageNode> = nodes.clone();
         let router = Router::new(BTreeMap::from([(NodeId(1), storage)]), env.clone());
-        let options = GatewayOptions { kms: Arc::new(Keeper), ..GatewayOptions::default() };
+        let options = GatewayOptions { kms: Arc::new(FakeKms), ..GatewayOptions::default() };
         World { gateway: Gateway::new(view, router, nodes.clone(), env, options), nodes }
     }
 
-    /// What GetRecords answers.
+    /// Calls GetRecords.
     pub async fn read(&self, iterator: &str) -> Result<GetRecordsOutput, ApiError> {
         let iterator = ShardIterator(iterator.to_owned());
         let read = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max: Duration::ZERO };
         self.gateway.get_records(&of_default_account(), read).await
     }
 
-    /// The first counter that storage was asked for since the last look; none when nothing was read.
+    /// Returns the start of the first storage read since the last call, if any.
     pub fn take_read_from(&self) -> Option<u64> {
-        self.nodes.take_heard().into_iter().find_map(|heard| match heard {
-            Heard::Read(request) => Some(request.from.bits()),
+        self.nodes.take_calls().into_iter().find_map(|call| match call {
+            NodeCall::Read(request) => Some(request.from.bits()),
             _ => None,
         })
     }
@@ -124,5 +124,5 @@ fn catalog() -> Catalog {
 
 fn applied<C: Command<Error: std::fmt::Debug>>(catalog: &mut Catalog, index: u64, command: &C) -> C::Output {
     let outcome = catalog.apply(index, &command.encode(), &mut Vec::new()).expect("a command");
-    C::decode_outcome(&outcome).expect("an outcome").expect("not refused")
+    C::decode_outcome(&outcome).expect("an outcome").expect("not rejected")
 }

@@ -1,8 +1,8 @@
-//! Calls of a node, as the called one reads them.
+//! Arbitrary calls from a peer, as the called node decodes them.
 
-use super::world::{Book, CALLEE, CALLER, caller, greeting, identity, network};
+use super::world::{BothNodes, CALLEE, CALLER, caller, greeting, identity, network};
 use crate::input::Input;
-use crate::nodes::{Heard, Nodes};
+use crate::nodes::{NodeCall, Nodes};
 use crate::time;
 use crate::wire::{Client, framed};
 use anabranch_cluster::{
@@ -20,7 +20,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a directory waits to be let in.
+/// The timeout of a join.
 const JOIN_MAX: Duration = Duration::from_secs(5);
 
 const METHODS: [&str; 21] = [
@@ -49,7 +49,7 @@ const METHODS: [&str; 21] = [
 const GREET: &str = "/anabranch.peer.v1.Greeting/Greet";
 const JOIN: &str = "/anabranch.peer.v1.Joining/Join";
 
-/// Replica 2 of group 1, which says what it heard.
+/// Replica 2 of group 1, which echoes its requests.
 struct Echo;
 
 impl Replica for Echo {
@@ -74,23 +74,23 @@ impl Replica for Echo {
     }
 }
 
-/// A call of any message is answered with a status; what a role is asked is the same when it is asked again by a node
-/// of ours, and so is what it answers. Without the secret, or as somebody else, nobody is let in.
+/// Every call ends with a status. A decoded request and its response survive a round trip through our own client. A
+/// caller without the secret never reaches a role.
 pub fn calls(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let path = METHODS[usize::from(input.byte()) % METHODS.len()];
-    let (kind, answers) = (input.byte() % 8, input.short());
+    let (kind, script) = (input.byte() % 8, input.short());
     let header = if kind < 2 { Some(input.short()) } else { None };
     let body = framed(input.rest());
     time::run(async {
-        let nodes = Arc::new(Nodes::answering(answers));
+        let nodes = Arc::new(Nodes::scripted(script));
         let (network, listener) = network();
         let mut options = network.options();
         if kind == 0 {
-            options.secret = Some(SharedSecret::new(b"nobody guesses this").expect("it is long enough"));
+            options.secret = Some(SharedSecret::new(b"an unguessable secret").expect("it is long enough"));
         }
         let env = Env::simulated(Timestamp::EPOCH, 1);
-        let server = PeerServer::new(identity(CALLEE), served(&nodes), Arc::new(Book), options, env.clone());
+        let server = PeerServer::new(identity(CALLEE), served(&nodes), Arc::new(BothNodes), options, env.clone());
         env.tasks.spawn("listener", OnFailure::Log, Arc::new(server).serve(listener));
         let mut client = Client::over(network.open()).await;
         let (name, of_node) = match path {
@@ -100,13 +100,13 @@ pub fn calls(bytes: &[u8]) {
         };
         let header = header.unwrap_or(of_node.as_bytes());
         let Some(answer) = client.call(path, &[(name, header)], body).await else { return };
-        assert!(kind > 0 || answer.status > 0, "{path}: who does not know the secret is answered");
-        let (heard, told) = (nodes.take_heard(), nodes.last_told());
-        assert!(heard.len() <= 1 && (kind > 0 || heard.is_empty()), "{path}: {heard:?}");
-        if let Some(heard) = heard.into_iter().next() {
-            let again = ask(&heard, network.options(), &env).await;
-            assert_eq!(again.as_ref().unwrap_or(&told), &told, "what was told of {heard:?}");
-            assert_eq!(format!("{:?}", nodes.take_heard()), format!("{:?}", [heard]));
+        assert!(kind > 0 || answer.status > 0, "{path}: a caller without the secret succeeded");
+        let (calls, response) = (nodes.take_calls(), nodes.last_response());
+        assert!(calls.len() <= 1 && (kind > 0 || calls.is_empty()), "{path}: {calls:?}");
+        if let Some(call) = calls.into_iter().next() {
+            let again = repeat(&call, network.options(), &env).await;
+            assert_eq!(again.as_ref().unwrap_or(&response), &response, "the response to {call:?}");
+            assert_eq!(format!("{:?}", nodes.take_calls()), format!("{:?}", [call]));
         }
         env.tasks.shutdown(Duration::from_secs(60)).await.expect("all tasks end");
     });
@@ -127,32 +127,32 @@ fn shown<T: Debug>(result: Result<T, NodeError>) -> String {
     format!("{result:?}")
 }
 
-/// Asks it again, over the links of node 1; the answer, printed, but for errors of joining.
-async fn ask(heard: &Heard, options: PeerOptions, env: &Env) -> Option<String> {
-    let links = PeerLinks::new(identity(CALLER), Arc::new(Book), options.clone(), env.clone());
+/// Repeats the request over node 1's links. Returns the response in debug format, or `None` for a failed join.
+async fn repeat(call: &NodeCall, options: PeerOptions, env: &Env) -> Option<String> {
+    let links = PeerLinks::new(identity(CALLER), Arc::new(BothNodes), options.clone(), env.clone());
     let (storage, metadata) = (links.storage(CALLEE), links.metadata(CALLEE));
-    Some(match heard.clone() {
-        Heard::Put(request, attempt) => shown(storage.put(request, attempt).await),
-        Heard::Read(request) => shown(storage.read(request).await),
-        Heard::Locate(group, shard, start) => shown(storage.locate(group, shard, start).await),
-        Heard::Create(group, new) => shown(storage.create_shards(group, new).await),
-        Heard::Seal(group, stream, shards) => shown(storage.seal(group, stream, shards).await),
-        Heard::Drop(group, stream) => shown(storage.drop_stream(group, stream).await),
-        Heard::Retain(group, new) => shown(storage.set_retention(group, new).await),
-        Heard::Loads(group, streams) => shown(storage.loads(group, streams).await),
-        Heard::Transfer(group, to) => shown(storage.transfer_leader(group, to).await),
-        Heard::Hash(group) => shown(storage.state_hash(group).await),
-        Heard::Report => shown(storage.report().await),
-        Heard::Time => shown(storage.wall_times().await),
-        Heard::CreateStream(request, account, name, shards) => {
+    Some(match call.clone() {
+        NodeCall::Put(request, attempt) => shown(storage.put(request, attempt).await),
+        NodeCall::Read(request) => shown(storage.read(request).await),
+        NodeCall::Locate(group, shard, start) => shown(storage.locate(group, shard, start).await),
+        NodeCall::Create(group, new) => shown(storage.create_shards(group, new).await),
+        NodeCall::Seal(group, stream, shards) => shown(storage.seal(group, stream, shards).await),
+        NodeCall::Drop(group, stream) => shown(storage.drop_stream(group, stream).await),
+        NodeCall::Retain(group, new) => shown(storage.set_retention(group, new).await),
+        NodeCall::Loads(group, streams) => shown(storage.loads(group, streams).await),
+        NodeCall::Transfer(group, to) => shown(storage.transfer_leader(group, to).await),
+        NodeCall::Hash(group) => shown(storage.state_hash(group).await),
+        NodeCall::Report => shown(storage.report().await),
+        NodeCall::Time => shown(storage.wall_times().await),
+        NodeCall::CreateStream(request, account, name, shards) => {
             shown(metadata.create_stream(request, account, name, shards).await)
         }
-        Heard::DeleteStream(account, name) => shown(metadata.delete_stream(account, name).await),
-        Heard::Propose(command) => shown(metadata.propose(command).await),
-        Heard::Version => shown(metadata.version().await),
-        Heard::Join(request) => match join("node:1", &request, options, env, JOIN_MAX).await {
+        NodeCall::DeleteStream(account, name) => shown(metadata.delete_stream(account, name).await),
+        NodeCall::Propose(command) => shown(metadata.propose(command).await),
+        NodeCall::Version => shown(metadata.version().await),
+        NodeCall::Join(request) => match join("node:1", &request, options, env, JOIN_MAX).await {
             Ok(reply) => shown(Ok(reply)),
-            // What it says in its place is for people.
+            // A join error is converted to a message, so it does not round-trip.
             Err(_) => return None,
         },
     })

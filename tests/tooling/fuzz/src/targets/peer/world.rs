@@ -1,4 +1,4 @@
-//! Node 1, which calls, and node 2, which answers, over connections in memory.
+//! Node 1 calls node 2 over in-memory connections.
 
 use crate::wire::PIPE_BYTES;
 use anabranch_cluster::{NodeIdentity, PeerAddress, PeerListener, PeerNetwork, PeerOptions, PeerStream, Peers};
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tokio::io::{DuplexStream, duplex};
 use tokio::sync::mpsc;
 
-/// Of both ends: on one machine, where a secret need not be.
+/// The address of both ends. It is loopback, so no secret is required.
 fn address() -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], 4600))
 }
@@ -25,10 +25,10 @@ pub fn identity(node: NodeId) -> NodeIdentity {
     NodeIdentity { cluster: ClusterId(42), node, incarnation: Incarnation(1000 + u128::from(node.0)) }
 }
 
-/// Both nodes are known.
-pub struct Book;
+/// Knows both nodes.
+pub struct BothNodes;
 
-impl Peers for Book {
+impl Peers for BothNodes {
     fn peer(&self, node: NodeId) -> Option<PeerAddress> {
         let known = node == CALLER || node == CALLEE;
         known.then(|| PeerAddress { address: address().to_string(), incarnation: identity(node).incarnation })
@@ -54,7 +54,7 @@ pub fn network() -> (Network, Listener) {
 impl Network {
     pub fn open(&self) -> DuplexStream {
         let (client, server) = duplex(PIPE_BYTES);
-        self.0.try_send(server).expect("there is room");
+        self.0.try_send(server).expect("there is enough space");
         client
     }
 
@@ -87,7 +87,7 @@ fn uint128(number: u128) -> Option<proto::Uint128> {
     Some(proto::Uint128 { high: (number >> 64) as u64, low: number as u64 })
 }
 
-/// What node 1, or a directory that is no node yet, says of itself to `to`, as a header has it.
+/// Encodes the caller header that `this` sends to `to`.
 pub fn caller(this: NodeIdentity, to: NodeId) -> String {
     let caller = proto::Caller {
         cluster: uint128(this.cluster.0),
@@ -99,7 +99,7 @@ pub fn caller(this: NodeIdentity, to: NodeId) -> String {
     base64_simd::STANDARD_NO_PAD.encode_to_string(caller.encode_to_vec())
 }
 
-/// What node 2 says of itself.
+/// Encodes node 2's identity header.
 pub fn answerer() -> String {
     let this = identity(CALLEE);
     let answerer = proto::Answerer {
@@ -110,7 +110,7 @@ pub fn answerer() -> String {
     base64_simd::STANDARD_NO_PAD.encode_to_string(answerer.encode_to_vec())
 }
 
-/// What `node` sends in a greeting, with `proof` for one; node 0 asks.
+/// Encodes the greeting of `node` with `proof` as its authentication tag. Node 0 is the initiator.
 pub fn greeting(node: NodeId, proof: &[u8]) -> String {
     let greeting = proto::Greeting { node: node.0, nonce: uint128(7), proof: proof.to_vec().into() };
     base64_simd::STANDARD_NO_PAD.encode_to_string(greeting.encode_to_vec())

@@ -1,6 +1,6 @@
-//! Writes segments by docs/internals/formats/walog.md, right or wrong, with checksums that are always right.
+//! Writes valid and invalid segments, always with correct checksums. It follows docs/internals/formats/walog.md.
 //!
-//! It shares no code with the log: two who read the page must agree.
+//! It shares no code with the log, so it also checks that page.
 
 pub const BLOCK_BYTES: usize = 4096;
 const BATCH_HEADER_BYTES: usize = 64;
@@ -16,7 +16,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// The first block of the file, with the copies that are wanted.
+    /// Returns the first block of the file, with the selected copies of the header.
     pub fn block(&self, copies: [bool; 2]) -> Vec<u8> {
         let mut copy = b"ANABRLOG\0\0\0\0".to_vec();
         copy.extend(self.format.to_le_bytes());
@@ -48,7 +48,7 @@ pub struct Frame {
     pub body: Vec<u8>,
 }
 
-/// Where a group stands, for a roster.
+/// A group's state in a roster.
 #[derive(Clone, Default)]
 pub struct Row {
     pub group: u32,

@@ -1,4 +1,4 @@
-//! What a log that was opened says of itself.
+//! Reads back the state of an opened log.
 
 use super::{DIR, options};
 use crate::disk::MemoryFs;
@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-/// One group, as far as it is served.
+/// The readable state of one group.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Served {
     pub purged: Option<(u64, u64)>,
@@ -22,23 +22,23 @@ pub struct Served {
 /// A whole log.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Observed {
-    /// None where the group is quarantined.
+    /// `None` for a quarantined group.
     pub groups: BTreeMap<u32, Option<Served>>,
-    /// Groups that the log does not know are quarantined.
+    /// Whether groups that the log does not know are quarantined.
     pub unknown: bool,
 }
 
 impl Observed {
-    /// What the log makes of `group`.
+    /// Returns the state of `group`, or `None` if it is quarantined.
     pub fn group(&self, group: u32) -> Option<Served> {
         self.groups.get(&group).cloned().unwrap_or_else(|| (!self.unknown).then(Served::default))
     }
 
-    /// Nothing that was served changes and nothing that was refused is served, but for groups in `changed`.
-    pub fn lasts(&self, later: &Observed, changed: &BTreeSet<u32>) {
-        assert_eq!(self.unknown, later.unknown, "the verdict about unknown groups lasts");
+    /// Asserts that `later` has the same states and quarantines, except for the groups in `changed`.
+    pub fn assert_unchanged(&self, later: &Observed, changed: &BTreeSet<u32>) {
+        assert_eq!(self.unknown, later.unknown, "the quarantine of unknown groups is unchanged");
         for group in self.groups.keys().chain(later.groups.keys()).filter(|group| !changed.contains(group)) {
-            assert_eq!(self.group(*group), later.group(*group), "what is known of group {group} lasts");
+            assert_eq!(self.group(*group), later.group(*group), "the state of group {group} is unchanged");
         }
     }
 }
@@ -90,8 +90,8 @@ fn entries(log: &Walog, id: GroupId) -> Vec<Entry> {
     }
 }
 
-/// Appends an entry to every group that is served, where there are indexes left; tells to which.
-pub fn go_on(log: &Walog, driver: &mut Driver, observed: &mut Observed) {
+/// Appends an entry to every readable group that has indexes left, and updates `observed`.
+pub fn append_to_all(log: &Walog, driver: &mut Driver, observed: &mut Observed) {
     for (group, served) in &mut observed.groups {
         let Some(served) = served else { continue };
         let last = served.last.unwrap_or((0, 0));
@@ -99,7 +99,7 @@ pub fn go_on(log: &Walog, driver: &mut Driver, observed: &mut Observed) {
         let entry = Entry { id: LogId { term: last.0, index }, kind: 7, body: Bytes::from_static(b"on") };
         served.last = Some((last.0, index));
         served.entries.push((last.0, index, 7, b"on".to_vec()));
-        log.group(GroupId(*group)).append(vec![entry], Box::new(|result| result.expect("there is room")));
+        log.group(GroupId(*group)).append(vec![entry], Box::new(|result| result.expect("there is enough space")));
     }
     while driver.step() == Step::Wrote {}
 }

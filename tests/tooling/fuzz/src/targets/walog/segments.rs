@@ -1,7 +1,7 @@
-//! Segments that somebody else wrote: every checksum is right, what they say need not be.
+//! Foreign segments with valid checksums and arbitrary contents.
 
 use super::format::{Frame, Header, Row, SegmentWriter, roster};
-use super::observe::{go_on, observe, open};
+use super::observe::{append_to_all, observe, open};
 use super::{DIR, SALT, SEGMENT_BYTES, segment_path};
 use crate::disk::MemoryFs;
 use crate::input::Input;
@@ -12,13 +12,13 @@ use std::sync::Arc;
 const SEGMENTS_MAX: usize = 5;
 const BATCHES_MAX: usize = 6;
 const FRAMES_MAX: usize = 6;
-/// Where the log's counts end.
+/// The upper bound of the log's counters.
 const COUNT_MAX: u64 = u64::MAX >> 1;
 /// Groups are numbered from 1.
 const GROUPS: u8 = 3;
 
-/// Opening ends in an error or in a log that serves only what a frame said, loses nothing of it later, and does not
-/// overwrite the newest segment where it is sound.
+/// Opening either fails or gives a log that serves only entries from frames and keeps them across a reopen. It never
+/// overwrites a valid newest segment.
 pub fn segments(bytes: &[u8]) {
     let mut writer = Writer::default();
     let (fs, mut input) = (Arc::new(MemoryFs::default()), Input::new(bytes));
@@ -35,35 +35,35 @@ pub fn segments(bytes: &[u8]) {
     let mut first = observe(&log);
     for (group, served) in &first.groups {
         for (term, index, kind, body) in served.iter().flat_map(|served| &served.entries) {
-            let said = writer.entries.contains(&(*group, *term, *index, *kind, body.clone()));
-            assert!(said, "no frame tells of entry {term}/{index} of group {group}");
+            let is_known = writer.entries.contains(&(*group, *term, *index, *kind, body.clone()));
+            assert!(is_known, "no frame contains entry {term}/{index} of group {group}");
         }
     }
-    if let Some(end) = writer.sound_to
+    if let Some(end) = writer.valid_to
         && let (Some(before), Some(after)) = (newest, fs.contents().get(&path))
     {
-        assert!(after.len() >= end && after[..end] == before[..end], "a sound segment was overwritten");
+        assert!(after.len() >= end && after[..end] == before[..end], "a valid segment was overwritten");
     }
-    go_on(&log, &mut driver, &mut first);
+    append_to_all(&log, &mut driver, &mut first);
     drop((log, driver));
     let (log, _driver) = open(&fs).expect("what was opened once is opened again");
-    first.lasts(&observe(&log), &BTreeSet::new());
+    first.assert_unchanged(&observe(&log), &BTreeSet::new());
 }
 
-/// Where the log would stand if everything were right.
+/// Tracks the state that the log would have if all fields were valid.
 #[derive(Default)]
 struct Writer {
     number: u64,
     next_batch: u64,
     rows: BTreeMap<u32, Row>,
-    /// What frames tell: group, term, index, kind, body.
+    /// The entries in frames: group, term, index, kind and body.
     entries: BTreeSet<(u32, u64, u64, u8, Vec<u8>)>,
     newest: u64,
-    /// How far the newest segment is what a log writes, if its first batch is.
-    sound_to: Option<usize>,
+    /// The length of the newest segment's valid prefix, if its first batch is valid.
+    valid_to: Option<usize>,
 }
 
-/// The right number, or another: near it, or near the end of all numbers.
+/// Returns `right`, a number near it, or one near `u64::MAX`.
 fn near(right: u64, input: &mut Input<'_>) -> u64 {
     match input.byte() {
         0 => right,
@@ -84,11 +84,11 @@ impl Writer {
         let header = Header { format, number, salt, segment_bytes, first_batch };
         let mut segment = SegmentWriter { salt, number, bytes: header.block([how & 8 == 0, how & 16 == 0]) };
         self.next_batch = first_batch;
-        let mut sound = None;
+        let mut valid = None;
         for nth in 0..usize::from(input.byte()) % BATCHES_MAX {
             let right = self.batch(nth == 0, input, &mut segment);
             if nth == 0 && right && how & 31 == 0 {
-                sound = Some(segment.bytes.len());
+                valid = Some(segment.bytes.len());
             }
         }
         if how & 32 == 0 {
@@ -96,23 +96,23 @@ impl Writer {
         } else {
             let cut = usize::from(input.u16());
             segment.bytes.truncate(cut);
-            sound = sound.filter(|end| *end <= cut);
+            valid = valid.filter(|end| *end <= cut);
         }
         if how & 64 != 0 {
             let (at, value) = (usize::from(input.u16()), input.byte());
             if let Some(byte) = segment.bytes.get_mut(at) {
                 *byte ^= value;
-                sound = None;
+                valid = None;
             }
         }
         if number >= self.newest {
-            (self.newest, self.sound_to) = (number, sound);
+            (self.newest, self.valid_to) = (number, valid);
         }
         self.number = number;
         fs.put(segment_path(number), segment.bytes);
     }
 
-    /// Whether everything about the batch is right.
+    /// Writes a batch and returns whether it is entirely valid.
     fn batch(&mut self, first: bool, input: &mut Input<'_>, segment: &mut SegmentWriter) -> bool {
         let right = self.next_batch;
         let ordinal = near(right, input);
@@ -137,10 +137,10 @@ impl Writer {
         if how & 1 != 0 {
             let row = usize::from(input.byte());
             if let Some(row) = rows.get_mut(row) {
-                Self::twist(row, input);
+                Self::mutate(row, input);
             } else {
                 let mut row = Row { group: u32::from(input.byte() % (GROUPS + 1)), ..Row::default() };
-                Self::twist(&mut row, input);
+                Self::mutate(&mut row, input);
                 rows.push(row);
             }
         }
@@ -151,7 +151,7 @@ impl Writer {
         Frame { group: 0, kind: 7, flag: 0, ordinal: 0, term: 0, index: 0, body }
     }
 
-    fn twist(row: &mut Row, input: &mut Input<'_>) {
+    fn mutate(row: &mut Row, input: &mut Input<'_>) {
         row.frames = near(row.frames, input);
         let mut mark = |mark: Option<(u64, u64)>| match input.byte() {
             0 => mark,

@@ -1,8 +1,8 @@
 //! What nodes send each other.
 
-mod answers;
 mod calls;
+mod responses;
 mod world;
 
-pub use answers::answers;
 pub use calls::calls;
+pub use responses::responses;

@@ -10,5 +10,5 @@ pub mod peer;
 pub mod policies;
 pub mod shard;
 pub mod tools;
+pub mod values;
 pub mod walog;
-pub mod words;

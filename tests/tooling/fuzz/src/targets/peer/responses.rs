@@ -1,7 +1,7 @@
-//! Answers of a node, as the calling one reads them.
+//! Arbitrary responses from a peer, as the calling node decodes them.
 #![allow(clippy::disallowed_methods, reason = "the called node's end of a connection is a task of its target")]
 
-use super::world::{Book, CALLEE, CALLER, Network, answerer, greeting, identity, network};
+use super::world::{BothNodes, CALLEE, CALLER, Network, answerer, greeting, identity, network};
 use crate::input::Input;
 use crate::time;
 use crate::wire::framed;
@@ -29,15 +29,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::DuplexStream;
 
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What the called node says to every call.
+/// The response of the fake peer to every call.
 #[derive(Clone)]
-struct Said {
+struct FakeResponse {
     body: Bytes,
-    /// Who it is.
+    /// Its identity header.
     answerer: HeaderValue,
-    /// The same, where it is greeted.
+    /// Its greeting header.
     greeting: HeaderValue,
     status: Option<HeaderValue>,
     /// The details of a status.
@@ -46,47 +46,47 @@ struct Said {
     status_first: bool,
 }
 
-async fn say(io: DuplexStream, said: Said) {
+async fn serve_fake(io: DuplexStream, fake: FakeResponse) {
     let service = service_fn(move |_| {
-        let said = said.clone();
+        let fake = fake.clone();
         async move {
             let (mut headers, mut trailers) = (HeaderMap::new(), HeaderMap::new());
-            let texts = [("grpc-status", said.status), ("grpc-status-details-bin", said.details)];
-            let status = if said.status_first { &mut headers } else { &mut trailers };
+            let texts = [("grpc-status", fake.status), ("grpc-status-details-bin", fake.details)];
+            let status = if fake.status_first { &mut headers } else { &mut trailers };
             for (name, value) in texts {
                 value.map(|value| status.insert(name, value));
             }
-            let body = Full::new(said.body).with_trailers(async { Some(Ok::<_, Infallible>(trailers)) });
+            let body = Full::new(fake.body).with_trailers(async { Some(Ok::<_, Infallible>(trailers)) });
             let mut response = Response::new(body);
             *response.headers_mut() = headers;
             response.headers_mut().insert("content-type", HeaderValue::from_static("application/grpc"));
-            response.headers_mut().insert("anabranch-greeting-bin", said.greeting);
-            response.headers_mut().insert("anabranch-answerer-bin", said.answerer);
+            response.headers_mut().insert("anabranch-greeting-bin", fake.greeting);
+            response.headers_mut().insert("anabranch-answerer-bin", fake.answerer);
             Ok::<_, Infallible>(response)
         }
     });
-    // It ends when the caller lets go of it, or finds that it is none.
+    // This ends when the caller disconnects or the connection fails.
     drop(Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(io), service).await);
 }
 
-/// The way to somebody who says that on every connection.
-fn saying(said: Said) -> Network {
+/// Returns a network on which every connection gets this response.
+fn responding_with(fake: FakeResponse) -> Network {
     let (network, mut listener) = network();
     tokio::spawn(async move {
         while let Some(io) = listener.0.recv().await {
-            tokio::spawn(say(io, said.clone()));
+            tokio::spawn(serve_fake(io, fake.clone()));
         }
     });
     network
 }
 
 fn secret() -> SharedSecret {
-    SharedSecret::new(b"nobody guesses this").expect("it is long enough")
+    SharedSecret::new(b"an unguessable secret").expect("it is long enough")
 }
 
-/// Any answer of a node to any call is one of ours, or an error; what is read of a shard are texts and bytes. Where
-/// there is a secret, which the node does not know, it is an error.
-pub fn answers(bytes: &[u8]) {
+/// Any response decodes to a valid reply or an error, and partition keys are UTF-8. If the caller has a secret that the
+/// peer does not know, it is always an error.
+pub fn responses(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let (call, flags) = (input.byte() % 15, input.byte());
     let answerer = if flags & 1 == 0 { Some(answerer().into_bytes()) } else { None };
@@ -95,16 +95,17 @@ pub fn answers(bytes: &[u8]) {
     let details = if flags & 4 == 0 { None } else { text(input.short()) };
     let Ok(answerer) = HeaderValue::try_from(answerer) else { return };
     let rest = input.rest();
-    // The node's own, with a proof that is as good as any other.
+    // A well-formed greeting with an arbitrary authentication tag.
     let greeting = if flags & 1 == 0 { text(greeting(CALLEE, rest).as_bytes()) } else { None };
     let greeting = greeting.unwrap_or_else(|| answerer.clone());
     let body = if flags & 8 == 0 { framed(rest) } else { Bytes::copy_from_slice(rest) };
     time::run(async {
-        let network = saying(Said { body, answerer, greeting, status, details, status_first: flags & 32 != 0 });
+        let network =
+            responding_with(FakeResponse { body, answerer, greeting, status, details, status_first: flags & 32 != 0 });
         let secret = (flags & 16 != 0).then(secret);
         let is_secret = secret.is_some();
-        let is_answered = ask(call, PeerOptions { secret, ..network.options() }).await;
-        assert!(!(is_secret && is_answered), "call {call} was answered by somebody who does not know the secret");
+        let succeeded = make_call(call, PeerOptions { secret, ..network.options() }).await;
+        assert!(!(is_secret && succeeded), "call {call} succeeded although the peer does not know the secret");
     });
 }
 
@@ -112,13 +113,13 @@ fn text(bytes: &[u8]) -> Option<HeaderValue> {
     HeaderValue::from_bytes(bytes).ok()
 }
 
-/// Makes one of the calls; however it ends, it ends. Whether it was answered.
-async fn ask(call: u8, options: PeerOptions) -> bool {
+/// Makes one call, which must terminate. Returns whether it succeeded.
+async fn make_call(call: u8, options: PeerOptions) -> bool {
     let env = Env::simulated(Timestamp::EPOCH, 1);
-    let links = PeerLinks::new(identity(CALLER), Arc::new(Book), options.clone(), env.clone());
+    let links = PeerLinks::new(identity(CALLER), Arc::new(BothNodes), options.clone(), env.clone());
     let (storage, metadata, group) = (links.storage(CALLEE), links.metadata(CALLEE), GroupId(1));
     let shard = ShardKey { stream: StreamUid(1), shard: ShardId(1) };
-    let is_answered = match call {
+    let succeeded = match call {
         0 => storage.put(Arc::new(put(shard)), Attempt::First).await.is_ok(),
         1 => read(&storage, shard).await,
         2 => storage.locate(group, shard, ReadStart::Latest).await.is_ok(),
@@ -132,13 +133,13 @@ async fn ask(call: u8, options: PeerOptions) -> bool {
         10 => {
             let addresses = NodeAddresses::new("a:1", "a:2").expect("two addresses");
             let request = JoinRequest { caller: NodeIdentity::joining(Incarnation(7)), addresses, feature_level: 1 };
-            join("node:1", &request, options, &env, PATIENCE).await.is_ok()
+            join("node:1", &request, options, &env, TIMEOUT).await.is_ok()
         }
         14 => storage.seal(group, shard.stream, Arc::new([shard.shard])).await.is_ok(),
         _ => carry(call, &links).await,
     };
-    env.tasks.shutdown(PATIENCE).await.expect("all tasks end");
-    is_answered
+    env.tasks.shutdown(TIMEOUT).await.expect("all tasks end");
+    succeeded
 }
 
 fn name() -> StreamName {
@@ -163,22 +164,22 @@ async fn read(storage: &RemoteStorage, shard: ShardKey) -> bool {
     let Ok(reply) = storage.read(request).await else { return false };
     let keys = reply.records.iter().filter_map(|record| record.partition_key.as_deref());
     let texts = keys.map(std::str::from_utf8).all(|key| key.is_ok());
-    assert!(texts, "keys are texts: {reply:?}");
+    assert!(texts, "keys are UTF-8: {reply:?}");
     true
 }
 
-/// What consensus sends.
+/// Makes one of the consensus calls.
 async fn carry(call: u8, links: &PeerLinks) -> bool {
     let to = Peer { group: GroupId(1), replica: ReplicaId(2), node: CALLEE };
     match call {
-        11 => links.request(to, MessageKind::Vote, Bytes::new(), PATIENCE).await.is_ok(),
-        12 => links.fetch(to, Bytes::new(), PATIENCE).await.is_ok(),
+        11 => links.request(to, MessageKind::Vote, Bytes::new(), TIMEOUT).await.is_ok(),
+        12 => links.fetch(to, Bytes::new(), TIMEOUT).await.is_ok(),
         _ => {
             let messages = futures::stream::iter([AppendMessage::new(Bytes::new(), Vec::new())]).boxed();
-            let Ok(answers) = links.append(to, messages, PATIENCE).await else { return false };
-            let answers: Vec<_> = answers.collect().await;
-            let errors = answers.iter().filter(|answer| answer.is_err()).count();
-            assert!(errors <= 1, "a stream ends with its first error: {answers:?}");
+            let Ok(replies) = links.append(to, messages, TIMEOUT).await else { return false };
+            let replies: Vec<_> = replies.collect().await;
+            let errors = replies.iter().filter(|result| result.is_err()).count();
+            assert!(errors <= 1, "a stream ends with its first error: {replies:?}");
             true
         }
     }
@@ -189,21 +190,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_does_not_know_the_secret_is_refused_for_his_proof_alone() {
+    fn a_peer_without_the_secret_is_rejected_for_its_authentication_tag() {
         let answerer = text(answerer().as_bytes()).expect("base64");
         let greeting = text(greeting(CALLEE, b"guessed").as_bytes()).expect("base64");
         let (body, status) = (framed(&[]), text(b"0"));
-        let said = Said { body, answerer, greeting, status, details: None, status_first: false };
-        let answer = time::run(async {
-            let options = PeerOptions { secret: Some(secret()), ..saying(said).options() };
+        let fake = FakeResponse { body, answerer, greeting, status, details: None, status_first: false };
+        let result = time::run(async {
+            let options = PeerOptions { secret: Some(secret()), ..responding_with(fake).options() };
             let env = Env::simulated(Timestamp::EPOCH, 1);
-            let links = PeerLinks::new(identity(CALLER), Arc::new(Book), options, env.clone());
+            let links = PeerLinks::new(identity(CALLER), Arc::new(BothNodes), options, env.clone());
             let to = Peer { group: GroupId(1), replica: ReplicaId(2), node: CALLEE };
-            let answer = links.request(to, MessageKind::Vote, Bytes::new(), PATIENCE).await;
-            env.tasks.shutdown(PATIENCE).await.expect("all tasks end");
-            answer
+            let result = links.request(to, MessageKind::Vote, Bytes::new(), TIMEOUT).await;
+            env.tasks.shutdown(TIMEOUT).await.expect("all tasks end");
+            result
         });
-        let refused = answer.expect_err("nobody guesses it").to_string();
-        assert!(refused.contains("rejected (secret)"), "{refused}");
+        let error = result.expect_err("the peer does not know the secret").to_string();
+        assert!(error.contains("rejected (secret)"), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! What clients of the AWS door send.
+//! Targets for the AWS frontend.
 
 mod bodies;
 mod canonical;

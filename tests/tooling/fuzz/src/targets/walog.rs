@@ -1,22 +1,22 @@
-//! The shared log: what it makes of segments that it did not write, or that were damaged since.
+//! Targets for the shared log: foreign segments and corrupt segments.
 
-mod damage;
+mod corruption;
 mod format;
 mod observe;
 mod segments;
 
-pub use damage::damage;
+pub use corruption::corruption;
 pub use segments::segments;
 
 use anabranch_walog::Options;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Where the log lies.
+/// The log's directory.
 const DIR: &str = "/log";
-/// Enters every checksum.
+/// Part of every checksum.
 const SALT: u64 = 0x5a17;
-/// The smallest that the log takes: a header and seven blocks.
+/// The smallest valid size: a header and seven blocks.
 const SEGMENT_BYTES: u64 = 8 * 4096;
 
 fn options() -> Options {

@@ -1,8 +1,8 @@
-//! A log that was written well, and files that were damaged since.
+//! A correctly written log whose files are then corrupted.
 
 use super::SEGMENT_BYTES;
 use super::format::BLOCK_BYTES;
-use super::observe::{Served, go_on, observe, open};
+use super::observe::{Served, append_to_all, observe, open};
 use crate::disk::MemoryFs;
 use crate::input::Input;
 use anabranch_types::GroupId;
@@ -13,24 +13,24 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 const STEPS_MAX: usize = 48;
-const HURTS_MAX: usize = 4;
+const CORRUPTIONS_MAX: usize = 4;
 const GROUPS: u8 = 3;
-/// An entry fills up to so many bytes for each of the byte that says how large it is.
+/// An entry's size is an input byte times this.
 const BODY_UNIT: usize = 12;
 
 type Contents = BTreeMap<PathBuf, Vec<u8>>;
 
-/// A group is quarantined or as it was at some time; as it was at the end, if the damage spared the last batch, which
-/// proves all before it (I1). What was once said of it lasts.
-pub fn damage(bytes: &[u8]) {
+/// Each group is quarantined or is in a state that it once had. If the last batch is intact, that must be its final
+/// state, because the batch shows that all earlier ones were synced (I1). Reopening gives the same result.
+pub fn corruption(bytes: &[u8]) {
     let (fs, mut input) = (Arc::new(MemoryFs::default()), Input::new(bytes));
     let mut history = History::default();
     let old = history.write(&mut input, &fs);
-    let proof = Proof::of(&fs.contents());
-    for _ in 0..=usize::from(input.byte()) % HURTS_MAX {
-        hurt(&mut input, &fs, &old);
+    let witness = Witness::of(&fs.contents());
+    for _ in 0..=usize::from(input.byte()) % CORRUPTIONS_MAX {
+        corrupt(&mut input, &fs, &old);
     }
-    let is_proven = proof.is_some_and(|proof| proof.stands(&fs.contents()));
+    let witness_is_intact = witness.is_some_and(|witness| witness.is_intact(&fs.contents()));
     let Ok((log, mut driver)) = open(&fs) else { return };
     let mut first = observe(&log);
     for group in 1..=u32::from(GROUPS) {
@@ -39,26 +39,29 @@ pub fn damage(bytes: &[u8]) {
         let now = states.last().cloned().unwrap_or_default();
         let was = served == Served::default() || states.contains(&served);
         assert!(was, "group {group} never was {served:?}, but {states:?}");
-        assert!(!is_proven || served == now, "group {group} was {now:?} and is {served:?}, and nothing tells of it");
+        assert!(
+            !witness_is_intact || served == now,
+            "group {group} was {now:?} and is {served:?}, without any sign of corruption"
+        );
     }
-    go_on(&log, &mut driver, &mut first);
+    append_to_all(&log, &mut driver, &mut first);
     drop((log, driver));
     let (log, _driver) = open(&fs).expect("what was opened once is opened again");
-    first.lasts(&observe(&log), &BTreeSet::new());
+    first.assert_unchanged(&observe(&log), &BTreeSet::new());
 }
 
-/// What was asked of the log, group by group, after each step.
+/// The expected state of each group after each step.
 #[derive(Default)]
 struct History {
     states: BTreeMap<u32, Vec<Served>>,
 }
 
 fn done() -> Done {
-    Box::new(|result| result.expect("there is room"))
+    Box::new(|result| result.expect("there is enough space"))
 }
 
 impl History {
-    /// Writes a log as `input` says, proves its last batch, and returns the files as they were at some time before.
+    /// Writes a log according to `input` and ends it with a witness batch. Returns an earlier copy of the files.
     fn write(&mut self, input: &mut Input<'_>, fs: &Arc<MemoryFs>) -> Contents {
         let mut opened = open(fs).expect("an empty log can be made");
         let (steps, old_at) = (usize::from(input.byte()) % STEPS_MAX, usize::from(input.byte()) % STEPS_MAX);
@@ -119,7 +122,7 @@ impl History {
             }
             13 => {
                 opened.1.step();
-                *opened = open(fs).expect("nothing is damaged yet");
+                *opened = open(fs).expect("nothing is corrupt yet");
             }
             _ => {
                 opened.1.step();
@@ -129,24 +132,24 @@ impl History {
     }
 }
 
-/// The last batch: it was written when all before it was synced.
-struct Proof {
+/// The last batch. It was written after all earlier ones were synced.
+struct Witness {
     path: PathBuf,
     at: usize,
     block: Vec<u8>,
 }
 
-impl Proof {
+impl Witness {
     fn of(contents: &Contents) -> Option<Self> {
         let (path, bytes) = segments(contents).next_back()?;
-        // A file that was used before holds older batches behind the last one.
+        // A recycled file holds older batches after the last one.
         let batches = bytes.chunks_exact(BLOCK_BYTES).enumerate().filter(|(_, block)| block.starts_with(b"WBAT"));
         let ordinal = |block: &[u8]| block[16..24].iter().rev().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
         let (number, block) = batches.max_by_key(|(_, block)| ordinal(block))?;
         Some(Self { path: path.clone(), at: number * BLOCK_BYTES, block: block.to_vec() })
     }
 
-    fn stands(&self, contents: &Contents) -> bool {
+    fn is_intact(&self, contents: &Contents) -> bool {
         let bytes = contents.get(&self.path).and_then(|bytes| bytes.get(self.at..self.at + BLOCK_BYTES));
         bytes == Some(&self.block)
     }
@@ -156,8 +159,8 @@ fn segments(contents: &Contents) -> impl DoubleEndedIterator<Item = (&PathBuf, &
     contents.iter().filter(|(path, _)| path.to_string_lossy().contains("/segment-"))
 }
 
-/// Damages one segment.
-fn hurt(input: &mut Input<'_>, fs: &MemoryFs, old: &Contents) {
+/// Corrupts one segment.
+fn corrupt(input: &mut Input<'_>, fs: &MemoryFs, old: &Contents) {
     let contents = fs.contents();
     let all: Vec<(&PathBuf, &Vec<u8>)> = segments(&contents).collect();
     let one = |input: &mut Input<'_>| all[usize::from(input.byte()) % all.len()];
@@ -182,7 +185,7 @@ fn hurt(input: &mut Input<'_>, fs: &MemoryFs, old: &Contents) {
             }
         }
         3 => bytes.truncate(usize::from(input.u16())),
-        4 => return fs.take(path),
+        4 => return fs.remove(path),
         5 => {
             let (_, other) = one(input);
             let from = usize::from(input.byte()) % blocks * BLOCK_BYTES;
@@ -214,9 +217,9 @@ mod tests {
         let fs = Arc::new(MemoryFs::default());
         History::default().write(&mut Input::new(&[3, 0, 0, 9, 12, 0, 9]), &fs);
         let mut contents = fs.contents();
-        let proof = Proof::of(&contents).expect("a log has a batch");
-        assert!(proof.stands(&contents) && proof.path == segment_path(1));
-        contents.get_mut(&proof.path).expect("the segment")[proof.at + 9] ^= 1;
-        assert!(!proof.stands(&contents));
+        let witness = Witness::of(&contents).expect("a log has a batch");
+        assert!(witness.is_intact(&contents) && witness.path == segment_path(1));
+        contents.get_mut(&witness.path).expect("the segment")[witness.at + 9] ^= 1;
+        assert!(!witness.is_intact(&contents));
     }
 }

@@ -1,4 +1,4 @@
-//! The words of requests: names, numbers and keys that clients write.
+//! The names, numbers and keys in requests.
 
 use crate::input::Input;
 use anabranch_types::{
@@ -7,7 +7,7 @@ use anabranch_types::{
 };
 use std::fmt::{Debug, Display};
 
-/// What is read from a text prints as a text that reads as the same.
+/// Checks that a parsed value round-trips through its display form.
 fn reads_back<T: Debug + PartialEq + Display>(read: impl Fn(&str) -> Option<T>, text: &str) -> Option<T> {
     let value = read(text)?;
     let printed = value.to_string();
@@ -15,14 +15,14 @@ fn reads_back<T: Debug + PartialEq + Display>(read: impl Fn(&str) -> Option<T>, 
     Some(value)
 }
 
-/// The same, where there is one way only to write a value.
+/// The same for types with only one valid spelling.
 fn reads_as_written<T: Debug + PartialEq + Display>(read: impl Fn(&str) -> Option<T>, text: &str) -> Option<T> {
     let value = reads_back(read, text)?;
     assert_eq!(value.to_string(), text, "{value:?} is written in two ways");
     Some(value)
 }
 
-/// Any text as each of the words.
+/// Parses arbitrary text as each type.
 pub fn texts(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     reads_as_written(|text| SequenceNumber::parse(text).ok(), text);
@@ -43,7 +43,7 @@ fn number(input: &mut Input<'_>) -> SequenceNumber {
     SequenceNumber::of_record(epoch, counter, Timestamp::from_millis(input.u64()))
 }
 
-/// Numbers order as their prints do, and read back; so does a print of which a digit is another.
+/// Sequence numbers sort like their decimal forms and round-trip, also after one digit is changed.
 pub fn numbers(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let (left, right) = (number(&mut input), number(&mut input));
