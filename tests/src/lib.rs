@@ -1,8 +1,8 @@
-//! Proofs about whole processes: starts the real binary and speaks to it as a client would.
+//! A harness for process-level tests. It starts the real binary and talks to it as a client.
 //!
-//! The client here is written apart from the house: it shares no code with the doors, so that
-//! two readings of the protocol are compared. The proofs themselves are in `tests/tests`.
-#![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
+//! Its client shares no code with the API frontends, so the tests compare two independent implementations of the
+//! protocol. The tests are in `tests/tests`. Start reading at [`node`] and [`client`].
+#![allow(clippy::disallowed_methods, reason = "real processes need real time")]
 
 pub mod client;
 pub mod deadline;

@@ -1,6 +1,6 @@
-//! Puts under way from several connections, and the book of what was acknowledged.
+//! Concurrent puts, and a ledger of the acknowledged records.
 //!
-//! Every value is sent once, so a record that is read twice was written twice.
+//! Every value is sent only once, so a record that is read twice was written twice.
 
 use crate::client::Client;
 use crate::node::Node;
@@ -11,26 +11,26 @@ use std::io;
 use std::net::SocketAddr;
 
 /// Where a record was acknowledged: its shard and its sequence number.
-pub type Place = (String, String);
+pub type Position = (String, String);
 
 /// A record as it was put.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PutRecord {
     /// Its partition key.
     pub key: String,
-    /// Its data: the writer, the key and the count of the key's earlier records, then filling.
+    /// Its data: the writer, the key and a per-key counter, then padding.
     pub data: Vec<u8>,
 }
 
-/// What was acknowledged so far.
+/// The records acknowledged so far.
 #[derive(Debug, Default)]
-pub struct Book {
-    acknowledged: HashMap<Place, PutRecord>,
-    /// Records that were neither acknowledged nor read yet: they may be there or not.
+pub struct Ledger {
+    acknowledged: HashMap<Position, PutRecord>,
+    /// The number of records with an unknown outcome.
     unknown: usize,
 }
 
-/// One connection's worth of puts: each call puts one record for each of the writer's keys.
+/// The puts of one connection. Each call puts one record for each of the writer's keys.
 pub struct Writer {
     name: usize,
     keys: usize,
@@ -38,31 +38,31 @@ pub struct Writer {
     calls: usize,
 }
 
-/// What one call came to.
+/// The outcome of one call.
 #[derive(Debug)]
 pub enum Outcome {
-    /// Every record has its number.
+    /// Every record was acknowledged.
     Acknowledged,
-    /// The node refused the whole call, with this status and code.
-    Refused(u16, String),
-    /// Some records were refused, with these codes.
+    /// The node rejected the whole call with this status and code.
+    Rejected(u16, String),
+    /// Some records failed, with these codes.
     Partly(Vec<String>),
 }
 
 impl Writer {
-    /// A writer with a name of its own; its records hold at least `data_bytes`.
+    /// Creates a writer with a unique `name`. Its records have at least `data_bytes` bytes.
     pub fn new(name: usize, keys: usize, data_bytes: usize) -> Self {
         Writer { name, keys, data_bytes, calls: 0 }
     }
 
-    /// One PutRecords call; what was acknowledged is entered into `book`.
+    /// Makes one PutRecords call and enters the acknowledged records in `ledger`.
     ///
     /// # Errors
-    /// When the connection breaks: the call's outcome is unknown, and entered as such.
+    /// The connection broke. The ledger counts the records as unknown.
     ///
     /// # Panics
-    /// When an answer does not fit its request.
-    pub fn put(&mut self, client: &mut Client, stream: &str, book: &mut Book) -> io::Result<Outcome> {
+    /// If the response does not match the request.
+    pub fn put(&mut self, client: &mut Client, stream: &str, ledger: &mut Ledger) -> io::Result<Outcome> {
         let records: Vec<PutRecord> = (0..self.keys).map(|key| self.record(key)).collect();
         self.calls += 1;
         let encoded = |record: &PutRecord| {
@@ -70,22 +70,24 @@ impl Writer {
             json!({"Data": data, "PartitionKey": record.key})
         };
         let request: Vec<Value> = records.iter().map(encoded).collect();
-        book.unknown += records.len();
-        let answer = client.call("PutRecords", &json!({"StreamName": stream, "Records": request}))?;
-        if answer.status != 200 {
-            return Ok(Outcome::Refused(answer.status, answer.code()));
+        ledger.unknown += records.len();
+        let response = client.call("PutRecords", &json!({"StreamName": stream, "Records": request}))?;
+        if response.status != 200 {
+            return Ok(Outcome::Rejected(response.status, response.code()));
         }
-        let answer = answer.json();
-        let answers = answer["Records"].as_array().expect("Records is a list");
-        assert_eq!(answers.len(), records.len(), "one answer for each record");
-        let mut refused = Vec::new();
-        for (record, answer) in records.into_iter().zip(answers) {
-            match (answer["ShardId"].as_str(), answer["SequenceNumber"].as_str()) {
-                (Some(shard), Some(number)) => book.enter((shard.to_owned(), number.to_owned()), record),
-                _ => refused.push(answer["ErrorCode"].as_str().expect("a refused record says why").to_owned()),
+        let response = response.json();
+        let results = response["Records"].as_array().expect("Records is a list");
+        assert_eq!(results.len(), records.len(), "one result for each record");
+        let mut rejected = Vec::new();
+        for (record, response) in records.into_iter().zip(results) {
+            match (response["ShardId"].as_str(), response["SequenceNumber"].as_str()) {
+                (Some(shard), Some(number)) => ledger.enter((shard.to_owned(), number.to_owned()), record),
+                _ => {
+                    rejected.push(response["ErrorCode"].as_str().expect("a failed record has an error code").to_owned())
+                }
             }
         }
-        Ok(if refused.is_empty() { Outcome::Acknowledged } else { Outcome::Partly(refused) })
+        Ok(if rejected.is_empty() { Outcome::Acknowledged } else { Outcome::Partly(rejected) })
     }
 
     fn record(&self, key: usize) -> PutRecord {
@@ -96,11 +98,11 @@ impl Writer {
     }
 }
 
-impl Book {
-    fn enter(&mut self, place: Place, record: PutRecord) {
+impl Ledger {
+    fn enter(&mut self, position: Position, record: PutRecord) {
         self.unknown -= 1;
-        let earlier = self.acknowledged.insert(place.clone(), record);
-        assert_eq!(earlier, None, "{place:?} was acknowledged twice (I3)");
+        let earlier = self.acknowledged.insert(position.clone(), record);
+        assert_eq!(earlier, None, "{position:?} was acknowledged twice (I3)");
     }
 
     /// Acknowledged records.
@@ -113,22 +115,21 @@ impl Book {
         self.acknowledged.is_empty()
     }
 
-    /// Records whose call failed or broke off: they may be there or not.
+    /// The number of records with an unknown outcome.
     pub fn unknown(&self) -> usize {
         self.unknown
     }
 
-    /// Takes over what another book holds.
-    pub fn merge(&mut self, other: Book) {
+    /// Adds the entries of another ledger.
+    pub fn merge(&mut self, other: Ledger) {
         self.unknown += other.unknown + other.len();
-        for (place, record) in other.acknowledged {
-            self.enter(place, record);
+        for (position, record) in other.acknowledged {
+            self.enter(position, record);
         }
     }
 
-    /// Reads the whole stream and compares: each acknowledged record once, at its number, as it
-    /// was put; numbers rise; a key's records are in the order they were put (I1, I2, I3, I4).
-    /// Returns how many records were read.
+    /// Reads the whole stream and returns its record count. Checks that each acknowledged record appears once,
+    /// unchanged and at its position, that sequence numbers increase, and that each key keeps its order (I1 to I4).
     ///
     /// # Panics
     /// When anything differs.
@@ -142,9 +143,9 @@ impl Book {
             for record in records {
                 let put = PutRecord { key: record.partition_key, data: record.data };
                 assert!(values.insert(put.data.clone()), "{put:?} was read twice");
-                let place = (shard.id.clone(), record.sequence_number);
-                if let Some(acknowledged) = self.acknowledged.get(&place) {
-                    assert_eq!(&put, acknowledged, "another record is at {place:?} (I2)");
+                let position = (shard.id.clone(), record.sequence_number);
+                if let Some(acknowledged) = self.acknowledged.get(&position) {
+                    assert_eq!(&put, acknowledged, "another record is at {position:?} (I2)");
                     found += 1;
                 }
             }
@@ -162,29 +163,34 @@ fn check_order(records: &[ReadRecord]) {
         assert!(number(&pair[0]) < number(&pair[1]), "numbers rise (I3)");
     }
     for record in records {
-        // The count has a fixed width, so the order of bytes is the order of puts.
+        // The counter has a fixed width, so byte order is put order.
         let earlier = newest.insert(&record.partition_key, &record.data);
         let is_later = earlier.is_none_or(|earlier| earlier < record.data.as_slice());
         assert!(is_later, "key {} is out of order (I4)", record.partition_key);
     }
 }
 
-/// Runs `writers` at once, each on its own connection, until `go_on` says no or its connection
-/// breaks; gives them back with what they were acknowledged.
+/// Runs `writers` concurrently, each on its own connection, until `keep_going` returns false or the connection breaks.
+/// Returns the acknowledged records.
 ///
 /// # Panics
-/// When `go_on` does, in any of them.
-pub fn run(address: SocketAddr, stream: &str, writers: &mut [Writer], go_on: impl Fn(&Outcome) -> bool + Sync) -> Book {
+/// If `keep_going` panics.
+pub fn run(
+    address: SocketAddr,
+    stream: &str,
+    writers: &mut [Writer],
+    keep_going: impl Fn(&Outcome) -> bool + Sync,
+) -> Ledger {
     let write = |writer: &mut Writer| {
-        let (mut client, mut book) = (Client::new(address), Book::default());
-        while writer.put(&mut client, stream, &mut book).is_ok_and(|outcome| go_on(&outcome)) {}
-        book
+        let (mut client, mut ledger) = (Client::new(address), Ledger::default());
+        while writer.put(&mut client, stream, &mut ledger).is_ok_and(|outcome| keep_going(&outcome)) {}
+        ledger
     };
-    let mut all = Book::default();
+    let mut all = Ledger::default();
     std::thread::scope(|scope| {
         let running: Vec<_> = writers.iter_mut().map(|writer| scope.spawn(|| write(writer))).collect();
-        for book in running {
-            all.merge(book.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        for ledger in running {
+            all.merge(ledger.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
         }
     });
     all

@@ -1,7 +1,7 @@
-//! One node as a process of its own: started, stopped, killed and restarted on its directory.
+//! Runs a node as a child process, and stops, kills and restarts it.
 
 use crate::client::{ACCESS_KEY, Client, SECRET_KEY};
-use crate::deadline::{self, PATIENCE};
+use crate::deadline::{self, TIMEOUT};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read};
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 
-/// Lines of the node's log that a failed proof shows.
+/// The log lines that a failed test prints.
 const LOG_LINES_SHOWN: usize = 40;
 
 /// How to start a node, always on free ports of loopback.
@@ -23,7 +23,7 @@ pub struct NodeSpec {
 /// A running node. Killed when it is dropped.
 pub struct Node {
     child: Child,
-    /// Kept open: a node that prints into a closed pipe would be told so.
+    /// Kept open, so that the node does not log a write error.
     _stdout: BufReader<ChildStdout>,
     address: SocketAddr,
     log: PathBuf,
@@ -38,9 +38,8 @@ impl NodeSpec {
         NodeSpec { arguments, log: folder.join("node.log") }
     }
 
-    /// `anabranch server` with its configuration and its log in `folder` and its data in
-    /// `data_dir`; it has the credentials of [`Client::new`], no limits, and
-    /// less state in memory than a twentieth of the small disk of a proof.
+    /// `anabranch server` with its configuration and log in `folder` and its data in `data_dir`. It has the credentials
+    /// of [`Client::new`] and no limits. Its memtables are smaller than a twentieth of the tests' small disk.
     ///
     /// # Panics
     /// When the configuration cannot be written.
@@ -58,7 +57,7 @@ impl NodeSpec {
     /// Starts the node and waits until it serves.
     ///
     /// # Panics
-    /// When there is no binary, or the node does not get ready.
+    /// If the binary is missing or the node does not become ready.
     pub fn start(&self) -> Node {
         let log = File::options().create(true).append(true).open(&self.log).expect("the log's folder is there");
         let mut command = Command::new(binary());
@@ -71,11 +70,11 @@ impl NodeSpec {
         let stdout = child.stdout.take().expect("stdout is a pipe");
         match first_line(stdout) {
             Some((line, stdout)) if ready_address(&line).is_some() => {
-                let address = ready_address(&line).expect("looked at above");
+                let address = ready_address(&line).expect("checked above");
                 Node { child, _stdout: stdout, address, log: self.log.clone() }
             }
             _ => {
-                // It may have ended by itself.
+                // It may already have exited.
                 let _killed = child.kill();
                 let status = child.wait().expect("a child can be waited for");
                 panic!("the node did not get ready, {status}; its log:\n{}", tail(&self.log));
@@ -95,17 +94,17 @@ impl Node {
         Client::new(self.address)
     }
 
-    /// The number of its process.
+    /// Its process ID.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Whether the process has not ended.
+    /// Whether the process is still running.
     ///
     /// # Panics
-    /// When the kernel does not know its own child.
+    /// If `waitpid` fails.
     pub fn is_alive(&mut self) -> bool {
-        self.child.try_wait().expect("a child can be asked for").is_none()
+        self.child.try_wait().expect("try_wait succeeds").is_none()
     }
 
     /// The end of its log.
@@ -113,28 +112,28 @@ impl Node {
         tail(&self.log)
     }
 
-    /// SIGTERM: it drains and ends well.
+    /// Sends SIGTERM and waits for a clean exit.
     ///
     /// # Panics
-    /// When it does not.
+    /// If the exit is not clean.
     pub fn stop(mut self) {
         kill_process(Pid::from_child(&self.child), Signal::TERM).expect("the process is ours");
         let status: ExitStatus =
-            deadline::until("the node's end", || self.child.try_wait().expect("a child can be asked for"));
+            deadline::until("the node's end", || self.child.try_wait().expect("try_wait succeeds"));
         assert!(status.success(), "SIGTERM ended the node with {status}; its log:\n{}", self.log());
     }
 
-    /// kill -9: nothing is flushed, nothing is said.
+    /// Sends SIGKILL.
     ///
     /// # Panics
-    /// When it has ended before.
+    /// If the node had already exited.
     pub fn kill(mut self) {
-        assert!(self.is_alive(), "the node ended by itself; its log:\n{}", self.log());
+        assert!(self.is_alive(), "the node exited on its own; its log:\n{}", self.log());
         self.end();
     }
 
     fn end(&mut self) {
-        // Both fail only when it has been waited for already.
+        // Both fail only if the child has already been reaped.
         let _killed = self.child.kill();
         let _waited = self.child.wait();
     }
@@ -144,7 +143,7 @@ impl Drop for Node {
     fn drop(&mut self) {
         self.end();
         if std::thread::panicking() {
-            crate::settings::tell(&format!("the node's log ends with:\n{}", self.log()));
+            crate::settings::report(&format!("the node's log ends with:\n{}", self.log()));
         }
     }
 }
@@ -160,17 +159,17 @@ fn binary() -> PathBuf {
     binary
 }
 
-/// The first line of a node's stdout, in time.
+/// Reads the first line of a node's stdout, with a timeout.
 fn first_line(stdout: ChildStdout) -> Option<(String, BufReader<ChildStdout>)> {
     let (sender, receiver) = mpsc::channel();
     std::thread::spawn(move || {
         let mut stdout = BufReader::new(stdout);
         let mut line = String::new();
-        // No line at all is told by an empty one; nobody listens once the time is over.
+        // A read error leaves the line empty. The receiver is gone after a timeout.
         let _read = (&mut stdout).take(64 << 10).read_line(&mut line);
         let _sent = sender.send((line, stdout));
     });
-    receiver.recv_timeout(PATIENCE).ok()
+    receiver.recv_timeout(TIMEOUT).ok()
 }
 
 /// The address of `anabranch ready api=http://ADDRESS …`.

@@ -1,4 +1,4 @@
-//! What the kernel says about a process. Source: proc_pid_stat(5), proc_pid_status(5).
+//! Process statistics from /proc. Source: proc_pid_stat(5), proc_pid_status(5).
 
 use std::fs;
 use std::time::Duration;
@@ -14,34 +14,34 @@ pub fn resident_bytes(pid: u32) -> u64 {
     kibibytes * 1024
 }
 
-/// Processor time used so far by all threads, user and system.
+/// The user and system CPU time of all threads.
 ///
 /// # Panics
 /// When the process is gone.
-pub fn processor_time(pid: u32) -> Duration {
+pub fn cpu_time(pid: u32) -> Duration {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("the process lives");
     time_of(&stat)
 }
 
-/// What one thread has used so far.
+/// The CPU time of one thread.
 #[derive(Debug, Clone)]
 pub struct ThreadTime {
-    /// Its number.
+    /// The thread ID.
     pub thread: String,
     /// Its name, cut to 15 bytes by the kernel.
     pub name: String,
-    /// Processor time, user and system.
+    /// User and system CPU time.
     pub time: Duration,
 }
 
-/// Processor time of each thread so far.
+/// The CPU time of each thread.
 ///
 /// # Panics
 /// When the process is gone.
-pub fn processor_time_by_thread(pid: u32) -> Vec<ThreadTime> {
+pub fn cpu_time_by_thread(pid: u32) -> Vec<ThreadTime> {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).expect("the process lives");
     let of_thread = |entry: fs::DirEntry| {
-        // A thread may end between the listing and the look.
+        // The thread may have exited since the listing.
         let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
         let name = stat.split_once('(')?.1.rsplit_once(')')?.0.to_owned();
         Some(ThreadTime { thread: entry.file_name().to_string_lossy().into_owned(), name, time: time_of(&stat) })
@@ -49,8 +49,7 @@ pub fn processor_time_by_thread(pid: u32) -> Vec<ThreadTime> {
     threads.filter_map(Result::ok).filter_map(of_thread).collect()
 }
 
-/// Fields 14 and 15. The name in field 2 may hold spaces and parentheses, so fields are counted
-/// from the last one that closes.
+/// Sums fields 14 and 15. The name in field 2 may contain spaces and parentheses, so counting starts at the last `)`.
 fn time_of(stat: &str) -> Duration {
     let (_, after_name) = stat.rsplit_once(')').expect("the name is in parentheses");
     let ticks = after_name.split_ascii_whitespace().skip(14 - 3).take(2);

@@ -1,11 +1,11 @@
-//! The size of a proof: small in every test run, full in `cargo xtask show`.
+//! Test sizes: small by default, and full under `cargo xtask show`.
 
 use std::io::Write;
 
-/// The number in the environment variable `name`, or `otherwise` where it is not set.
+/// Returns the number in the environment variable `name`, or `otherwise` if it is not set.
 ///
 /// # Panics
-/// When the variable holds anything but a number: a show must not run at another size than asked.
+/// If the variable is not a number. A long-running test must not silently run at the wrong size.
 pub fn number(name: &str, otherwise: u64) -> u64 {
     match std::env::var(name) {
         Ok(text) => text.parse().unwrap_or_else(|_| panic!("{name} must be a number, not {text:?}")),
@@ -13,8 +13,8 @@ pub fn number(name: &str, otherwise: u64) -> u64 {
     }
 }
 
-/// Tells the terminal something that must be seen even when the test passes.
-pub fn tell(line: &str) {
-    // Straight to the descriptor: the test harness keeps what is printed by macros to itself.
+/// Prints a line that is visible even if the test passes.
+pub fn report(line: &str) {
+    // Write directly, because the test harness captures the print macros.
     writeln!(std::io::stderr(), "   {line}").expect("stderr is open");
 }

@@ -1,17 +1,17 @@
-//! A client's half of AWS Signature Version 4: headers only, `POST /` only.
+//! The client side of AWS Signature Version 4, for header-signed `POST /` requests only.
 //!
-//! Everything that is signed can be set, so that every part can be wrong.
-//! Source: AWS Signature Version 4, "Create a signed request".
+//! Every signed part is configurable, so that tests can make it wrong. Source: AWS Signature Version 4, "Create a
+//! signed request".
 
 use aws_lc_rs::{digest, hmac};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Whose key signs, and for what.
+/// The credentials and scope of a signature.
 #[derive(Debug, Clone)]
 pub struct Signer {
-    /// The public half of the key.
+    /// The access key ID.
     pub access_key: String,
-    /// The secret half.
+    /// The secret key.
     pub secret_key: String,
     /// The region of the scope.
     pub region: String,
@@ -22,7 +22,7 @@ pub struct Signer {
 }
 
 impl Signer {
-    /// Signs rightly with this key.
+    /// Creates a signer that produces valid signatures for this key.
     pub fn new(access_key: &str, secret_key: &str) -> Self {
         Signer {
             access_key: access_key.to_owned(),

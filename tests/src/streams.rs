@@ -1,4 +1,4 @@
-//! What every proof does with streams: create one, list shards, read a shard from its beginning.
+//! Stream helpers for tests: create a stream, list its shards, read a shard.
 
 use crate::client::Client;
 use crate::deadline;
@@ -24,10 +24,10 @@ pub struct ReadRecord {
     pub data: Vec<u8>,
 }
 
-/// Creates `stream` and waits until it takes records.
+/// Creates `stream` and waits until it is active.
 ///
 /// # Panics
-/// When the node refuses, or the stream does not become active.
+/// If the call fails or the stream does not become active.
 pub fn create(client: &mut Client, stream: &str, shards: u32) {
     client.must("CreateStream", &json!({"StreamName": stream, "ShardCount": shards}));
     deadline::until("an active stream", || {
@@ -39,7 +39,7 @@ pub fn create(client: &mut Client, stream: &str, shards: u32) {
 /// All shards of `stream`.
 ///
 /// # Panics
-/// When the node refuses to list them.
+/// If the call fails.
 pub fn shards(client: &mut Client, stream: &str) -> Vec<ShardRow> {
     let mut rows = Vec::new();
     let mut request = json!({"StreamName": stream});
@@ -61,27 +61,27 @@ pub fn shards(client: &mut Client, stream: &str) -> Vec<ShardRow> {
 /// An iterator that starts at the oldest record of a shard.
 ///
 /// # Panics
-/// When the node refuses to give one.
+/// If the call fails.
 pub fn oldest(client: &mut Client, stream: &str, shard: &str) -> String {
     let request = json!({"StreamName": stream, "ShardId": shard, "ShardIteratorType": "TRIM_HORIZON"});
     text(&client.must("GetShardIterator", &request)["ShardIterator"])
 }
 
-/// Reads once; gives the records and the iterator behind them. The stream must have no limits.
+/// Reads once. Returns the records, the next iterator and whether it reached the tip. Shard limits must be off.
 ///
 /// # Panics
-/// When the node refuses.
+/// If a call fails.
 pub fn read(client: &mut Client, iterator: &str) -> (Vec<ReadRecord>, String, bool) {
-    let answer = client.must("GetRecords", &json!({"ShardIterator": iterator}));
-    let records = answer["Records"].as_array().expect("Records is a list");
-    let at_tip = answer["MillisBehindLatest"] == 0;
-    (records.iter().map(record).collect(), text(&answer["NextShardIterator"]), at_tip)
+    let response = client.must("GetRecords", &json!({"ShardIterator": iterator}));
+    let records = response["Records"].as_array().expect("Records is a list");
+    let at_tip = response["MillisBehindLatest"] == 0;
+    (records.iter().map(record).collect(), text(&response["NextShardIterator"]), at_tip)
 }
 
 /// Reads a shard from its oldest record to its tip.
 ///
 /// # Panics
-/// When the node refuses.
+/// If a call fails.
 pub fn read_all(client: &mut Client, stream: &str, shard: &str) -> Vec<ReadRecord> {
     let mut iterator = oldest(client, stream, shard);
     let mut records = Vec::new();
@@ -101,7 +101,7 @@ fn record(row: &Value) -> ReadRecord {
     ReadRecord { sequence_number: text(&row["SequenceNumber"]), partition_key: text(&row["PartitionKey"]), data }
 }
 
-/// The text of a member that is always there.
+/// Returns a required string field.
 fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_else(|| panic!("a text is expected, not {value}")).to_owned()
+    value.as_str().unwrap_or_else(|| panic!("expected a string, got {value}")).to_owned()
 }

@@ -1,4 +1,4 @@
-//! Takes a history line by line.
+//! Dispatches a history's events to the individual checks.
 
 use crate::catalog::Catalog;
 use crate::digest;
@@ -6,92 +6,92 @@ use crate::event::{Event, FORMAT, Limit};
 use crate::limits::{self, Limited};
 use crate::progress::Progress;
 use crate::puts::{Outcome, Puts, Sent};
-use crate::reads::{Answer, Reads};
-use crate::shard::{Place, Shard};
+use crate::reads::{ReadResponse, Reads};
+use crate::shard::{ReadStart, Shard};
 use crate::tiling;
 use crate::violation::{Findings, Invariant};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
 
-/// A history is not one of this format.
+/// The history cannot be parsed.
 #[derive(Debug, thiserror::Error)]
-pub enum Unreadable {
-    /// It cannot be read.
+pub enum HistoryError {
+    /// An I/O error.
     #[error("line {line} cannot be read: {source}")]
     Io {
-        /// From 1.
+        /// The line number, from 1.
         line: u64,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// It is no event.
-    #[error("line {line} is no event: {source}")]
+    /// A line is not a valid event.
+    #[error("line {line} is not a valid event: {source}")]
     Line {
-        /// From 1.
+        /// The line number, from 1.
         line: u64,
-        /// Why.
+        /// The underlying error.
         source: serde_json::Error,
     },
-    /// The first line names another version, or none.
-    #[error("the first line has to be {{\"event\":\"begin\",\"format\":{FORMAT}}}")]
+    /// The first line does not declare the supported format version.
+    #[error("the first line must be {{\"event\":\"begin\",\"format\":{FORMAT}}}")]
     Format,
 }
 
-/// What a whole history shows.
+/// The result of checking a history.
 #[derive(Debug)]
 pub struct Report {
-    /// What is wrong.
+    /// The violations.
     pub findings: Findings,
-    /// Lines.
+    /// The number of lines.
     pub lines: u64,
     /// Puts that were acknowledged.
     pub stored: u64,
-    /// Records that readers were answered.
+    /// Records that readers received.
     pub read: u64,
-    /// The longest that a probe went unacknowledged while a majority was well.
+    /// The longest wait of a probe while a majority was healthy.
     pub longest_wait_ms: u64,
-    /// Calls about streams whose answer told what was there.
+    /// The number of catalog calls whose response revealed the stream's state.
     pub calls: u64,
-    /// Where limits were told, the most that any shard needed of a burst, in per cent.
+    /// The highest share of the burst allowance that any shard used, if the history has limits.
     pub burst_percent: Option<u64>,
 }
 
-/// Judges one history.
+/// Checks one history.
 #[derive(Debug, Default)]
 pub struct Checker {
     puts: Puts,
     reads: Reads,
     progress: Progress,
     catalog: Catalog,
-    /// Of records and of bytes.
+    /// The limits on records and on bytes.
     limits: Option<(Limit, Limit)>,
     shards: BTreeMap<u32, Shard>,
-    /// By group and newest command, the hash that was told first.
+    /// The first hash reported for each group and applied index.
     replicas: BTreeMap<(u32, u64), u64>,
     findings: Findings,
     lines: u64,
 }
 
 impl Checker {
-    /// Judges all lines of `history`.
+    /// Checks all lines of `history`.
     ///
     /// # Errors
-    /// [`Unreadable`] at the first line that is no event.
-    pub fn judge(history: impl BufRead) -> Result<Report, Unreadable> {
+    /// [`HistoryError`] at the first invalid line.
+    pub fn check(history: impl BufRead) -> Result<Report, HistoryError> {
         let mut checker = Checker::default();
         for (text, line) in history.lines().zip(1..) {
-            let text = text.map_err(|source| Unreadable::Io { line, source })?;
-            let event = serde_json::from_str(&text).map_err(|source| Unreadable::Line { line, source })?;
+            let text = text.map_err(|source| HistoryError::Io { line, source })?;
+            let event = serde_json::from_str(&text).map_err(|source| HistoryError::Line { line, source })?;
             if line == 1 && event != (Event::Begin { format: FORMAT }) {
-                return Err(Unreadable::Format);
+                return Err(HistoryError::Format);
             }
-            checker.take(event);
+            checker.record(event);
         }
         Ok(checker.finish())
     }
 
-    /// Takes the next event.
-    pub fn take(&mut self, event: Event) {
+    /// Checks the next event.
+    pub fn record(&mut self, event: Event) {
         self.lines += 1;
         let (line, findings) = (self.lines, &mut self.findings);
         match event {
@@ -105,17 +105,17 @@ impl Checker {
                     self.progress.acknowledge(sent.client);
                 }
             }
-            Event::Refused { op } => self.puts.end(line, op, Outcome::Refused, &mut self.shards, findings),
+            Event::Refused { op } => self.puts.end(line, op, Outcome::Rejected, &mut self.shards, findings),
             Event::Unknown { op } => self.puts.end(line, op, Outcome::Unknown, &mut self.shards, findings),
             Event::Read { op, reader, shard, after } => {
-                self.reads.begin(line, op, (reader, shard, Place::Behind(after)), findings);
+                self.reads.begin(line, op, (reader, shard, ReadStart::After(after)), findings);
             }
             Event::ReadSince { op, reader, shard, since_ms } => {
-                self.reads.begin(line, op, (reader, shard, Place::Since(since_ms)), findings);
+                self.reads.begin(line, op, (reader, shard, ReadStart::Since(since_ms)), findings);
             }
             Event::Seen { op, records, tip, ended } => {
-                let answer = Answer { records, tip, ended };
-                self.reads.end(line, op, answer, &mut self.puts, &mut self.shards, findings);
+                let response = ReadResponse { records, tip, ended };
+                self.reads.end(line, op, response, &mut self.puts, &mut self.shards, findings);
             }
             Event::Open { shards } => tiling::check(line, shards, findings),
             Event::Limits { records, bytes } => self.limits = Some((records, bytes)),
@@ -134,12 +134,12 @@ impl Checker {
         }
     }
 
-    /// What is wrong with what was told so far.
+    /// Returns the violations found so far.
     pub fn findings(&self) -> &Findings {
         &self.findings
     }
 
-    /// What the whole history shows. A history without a final mark tells nothing of what is lost.
+    /// Runs the checks that need the whole history. Lost records are detected only if it has [`Event::Final`].
     pub fn finish(mut self) -> Report {
         for (number, shard) in &self.shards {
             shard.finish(*number, self.lines, self.reads.is_final, &mut self.findings);
@@ -152,14 +152,14 @@ impl Checker {
             findings: self.findings,
             lines: self.lines,
             stored: self.puts.stored,
-            read: self.reads.answered,
+            read: self.reads.received,
             longest_wait_ms: self.progress.longest_wait_ms,
             calls: self.catalog.decided,
             burst_percent,
         }
     }
 
-    /// The most that any shard needed of a burst, in per cent.
+    /// Checks each shard's limits, and returns the highest percentage of the burst allowance used.
     fn check_limits(&mut self, records: Limit, bytes: Limit) -> u64 {
         let mut most = 0;
         for (&shard, known) in &self.shards {

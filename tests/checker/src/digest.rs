@@ -1,8 +1,8 @@
-//! Short stand-ins for texts, so that a history of millions fits in memory.
+//! Hashes that stand in for strings, so that a history of millions of records fits in memory.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// The same for the same text within one run.
+/// Hashes `text`. The result is stable only within one run.
 pub(crate) fn of(text: &str) -> u64 {
     let mut hasher = DefaultHasher::new();
     text.hash(&mut hasher);

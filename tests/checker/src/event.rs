@@ -1,7 +1,7 @@
-//! What clients tell, one JSON object a line, in the order in which it happened.
+//! The history format: one JSON object per line, in the order in which the events happened.
 //!
-//! Several clients' lines are merged by time before they are judged: the order of lines is the order
-//! of events. Sequence numbers and hash keys are decimal strings, as they do not fit a JSON number.
+//! The lines of all clients are merged by time before they are checked. Sequence numbers and hash keys are decimal
+//! strings, because they do not fit in a JSON number.
 
 use crate::sequence::Sequence;
 use serde::{Deserialize, Serialize};
@@ -18,71 +18,71 @@ pub enum Event {
         /// [`FORMAT`] of the writer.
         format: u32,
     },
-    /// A put begins. Each record has a number of its own.
+    /// A put starts. Each record counts as one put.
     Put {
-        /// Which put; never used again.
+        /// A unique number for the put.
         op: u64,
-        /// Who: a client's own puts are ordered by their partition key (I4).
+        /// The client. Its puts are ordered per partition key (I4).
         client: u64,
         /// The partition key.
         key: String,
-        /// Of the record's bytes.
+        /// A hash of the record's data.
         digest: u64,
-        /// Of its data and its partition key together, which is what a limit counts. Needed beside [`Event::Limits`].
+        /// The size of the data and partition key together. Required with [`Event::Limits`].
         #[serde(default)]
         bytes: u64,
     },
     /// The put was acknowledged.
     Stored {
-        /// Which.
+        /// The operation's number.
         op: u64,
-        /// Where.
+        /// The shard number.
         shard: u32,
         /// The record's sequence number.
         sequence: Sequence,
     },
-    /// The put was refused: the record was certainly not written.
+    /// The put was rejected, and the record was definitely not written.
     Refused {
-        /// Which.
+        /// The operation's number.
         op: u64,
     },
-    /// Nobody knows whether the record was written.
+    /// The put's outcome is unknown.
     Unknown {
-        /// Which.
+        /// The operation's number.
         op: u64,
     },
     /// A read begins.
     Read {
-        /// Which read; never used again.
+        /// A unique number for the read.
         op: u64,
-        /// Who: its reads of a shard never go back (I5).
+        /// The reader. Its reads of a shard never go backwards (I5).
         reader: u64,
-        /// Of which shard.
+        /// The shard number.
         shard: u32,
-        /// What lies behind this is asked for; nothing asks for all from the oldest record on.
+        /// The read starts after this record, or at the oldest record if absent.
         #[serde(default)]
         after: Option<Sequence>,
     },
-    /// A read begins that asks for what has arrived since a moment (AT_TIMESTAMP), which a known record has.
+    /// A read starts at a timestamp (AT_TIMESTAMP), which is the arrival time of a known record.
     ReadSince {
-        /// Which read; never used again.
+        /// A unique number for the read.
         op: u64,
-        /// Who.
+        /// The reader.
         reader: u64,
-        /// Of which shard.
+        /// The shard number.
         shard: u32,
         /// In milliseconds, as `arrival_ms` of records.
         since_ms: u64,
     },
-    /// A read was answered.
+    /// A read returned.
     Seen {
-        /// Which read.
+        /// The read's number.
         op: u64,
-        /// In the answer's order.
+        /// In response order.
         records: Vec<Record>,
-        /// The answer reaches the shard's newest record.
+        /// The response reaches the shard's newest record.
         tip: bool,
-        /// The shard is closed, and the answer reaches its end.
+        /// The shard is closed, and the response reaches its end.
         #[serde(default)]
         ended: bool,
     },
@@ -91,65 +91,65 @@ pub enum Event {
         /// Their hash key ranges.
         shards: Vec<OpenShard>,
     },
-    /// What every shard may take, throughout the history (I8). Only records that were read count.
+    /// The write limits of every shard throughout the history (I8). Only records that were read are counted.
     Limits {
         /// In records.
         records: Limit,
         /// In bytes.
         bytes: Limit,
     },
-    /// A call that changes the catalog begins. At the history's begin there is no stream of its name.
+    /// A call that changes the catalog starts. The stream must not exist at the start of the history.
     Call {
-        /// Which call; never used again.
+        /// A unique number for the call.
         op: u64,
         /// The stream's name.
         stream: String,
-        /// What is asked for.
+        /// The operation.
         operation: Operation,
     },
-    /// The call has ended.
+    /// A catalog call ended.
     Answered {
-        /// Which.
+        /// The operation's number.
         op: u64,
-        /// How.
-        verdict: Verdict,
+        /// Its outcome.
+        verdict: CallOutcome,
     },
-    /// From here on a client tries one node after the other until a put of its own is acknowledged.
+    /// A client starts to try one node after another until one of its puts is acknowledged.
     Probe {
-        /// Who.
+        /// The client.
         client: u64,
     },
-    /// What time it is. How long probes wait is known as finely as this is told.
+    /// The current time. Probe waits are measured at the resolution of these events.
     Clock {
-        /// In milliseconds since any moment, the same for the whole history.
+        /// Milliseconds since an arbitrary origin that is fixed for the history.
         now_ms: u64,
-        /// Most replicas of every group run, reach each other and have disks that work.
+        /// A majority of every group's replicas is running, connected and has working disks.
         majority_is_well: bool,
     },
-    /// From here on until the end, reads that begin at the oldest record say what there is.
+    /// From here on, reads from the oldest record define the final contents of a shard.
     Final,
-    /// What a replica had applied, and the hash of its state (I9).
+    /// A replica's applied index and the hash of its state (I9).
     Replica {
         /// The group.
         group: u32,
-        /// The newest command applied.
+        /// The index of the last applied command.
         applied: u64,
-        /// Of its logical state.
+        /// A hash of its logical state.
         hash: u64,
     },
 }
 
-/// In any span of time at most `per_second` for each of its seconds, and `burst`.
+/// A rate limit: any interval allows `per_second` for each of its seconds, plus `burst`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Limit {
     /// The steady rate.
     pub per_second: u64,
-    /// What may come beyond it.
+    /// The allowance beyond the steady rate.
     pub burst: u64,
 }
 
-/// What a call asks of the catalog.
+/// An operation on the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
@@ -161,19 +161,19 @@ pub enum Operation {
     Delete,
 }
 
-/// How a call has ended.
+/// The outcome of a catalog call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Verdict {
+pub enum CallOutcome {
     /// It was acknowledged.
     Done,
     /// CreateStream found the name taken.
     Exists,
-    /// DeleteStream or SplitShard found no stream of the name.
+    /// DeleteStream or SplitShard found no such stream.
     NotFound,
-    /// Nothing was done, for any other reason.
+    /// It was rejected for another reason and had no effect.
     Refused,
-    /// Nobody knows whether it has taken effect, or still will.
+    /// It may have taken effect, or may still.
     Unknown,
 }
 
@@ -191,7 +191,7 @@ pub struct OpenShard {
     pub end: u128,
 }
 
-/// Numbers as decimal texts.
+/// Serializes numbers as decimal strings.
 mod decimal {
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
@@ -210,11 +210,11 @@ mod decimal {
 pub struct Record {
     /// Its sequence number.
     pub sequence: Sequence,
-    /// The put that wrote it, as its data says.
+    /// The number of the put that wrote it, taken from its data.
     pub op: u64,
     /// The partition key.
     pub key: String,
-    /// Of its bytes.
+    /// A hash of its data.
     pub digest: u64,
     /// Approximate time of arrival in milliseconds.
     pub arrival_ms: u64,
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_as_it_was() {
+    fn events_round_trip() {
         let sequence = "18446744073709551616".parse().expect("a number");
         let record = Record { sequence, op: 7, key: "k".to_owned(), digest: 3, arrival_ms: 4 };
         let read = |after| Event::Read { op: 8, reader: 1, shard: 2, after };
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_with_an_unknown_member_is_refused() {
+    fn a_line_with_an_unknown_field_is_rejected() {
         assert!(serde_json::from_str::<Event>(r#"{"event":"refused","op":7,"why":"?"}"#).is_err());
     }
 }

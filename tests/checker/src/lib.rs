@@ -1,9 +1,11 @@
-//! Judges what clients saw of Anabranch against its invariants. It shares no code with the broker, so
-//! that a mistake in one is not made in the other as well.
+//! Checks what clients observed against Anabranch's invariants. It shares no code with the broker, so that the two do
+//! not share bugs.
 //!
-//! A history is a file of JSON lines ([`Event`]); [`Checker`] reads it once, and keeps some hundred
-//! bytes for each record. What it does not judge: leases, and limits of reads. No history lasts as long as a
-//! retention, so a record that expires early (I11) is told as lost (I1).
+//! A history is a file of JSON lines. Start reading at [`Event`] for its format, and at [`Checker`], which reads it in
+//! one pass and keeps a few hundred bytes per record.
+//!
+//! It does not check leases or read limits. No history lasts as long as a retention period, so a record that expires
+//! early (I11) is reported as lost (I1).
 
 mod catalog;
 mod checker;
@@ -19,8 +21,8 @@ mod tiling;
 mod violation;
 
 pub use catalog::OPEN_CALLS_MAX;
-pub use checker::{Checker, Report, Unreadable};
-pub use event::{Event, FORMAT, Limit, OpenShard, Operation, Record, Verdict};
+pub use checker::{Checker, HistoryError, Report};
+pub use event::{CallOutcome, Event, FORMAT, Limit, OpenShard, Operation, Record};
 pub use progress::WAIT_MS_MAX;
-pub use sequence::{NoSequence, Sequence};
+pub use sequence::{InvalidSequence, Sequence};
 pub use violation::{FINDINGS_MAX, Findings, Invariant, Violation};

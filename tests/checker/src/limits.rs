@@ -1,11 +1,11 @@
-//! Whether a shard took no more than its limits allow (I8), by the times at which its records arrived.
+//! Checks a shard's write limits (I8) against the arrival times of its records.
 
 use crate::event::Limit;
 use crate::violation::{Findings, Invariant};
 
 const MS_PER_SECOND: u128 = 1_000;
 
-/// A shard's limit, and what it counts.
+/// A shard's limit and its unit.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limited {
     pub shard: u32,
@@ -13,15 +13,16 @@ pub(crate) struct Limited {
     pub unit: &'static str,
 }
 
-/// In no span of time more has come than the rate allows for it, and the burst. `arrivals` are milliseconds and units,
-/// in the shard's order. Answers how much of the burst was needed, in per cent.
+/// Checks that no interval exceeds the rate plus the burst. `arrivals` yields milliseconds and units, in shard order.
+/// Returns the percentage of the burst that was used.
 pub(crate) fn check(
     line: u64,
     Limited { shard, limit, unit }: Limited,
     arrivals: impl Iterator<Item = (u64, u64)>,
     findings: &mut Findings,
 ) -> u64 {
-    // A leaky bucket, in thousandths of a unit: its level is the most by which any span up to now exceeds the rate.
+    // A leaky bucket in thousandths of a unit. Its level is the largest excess over the rate of any interval that ends
+    // now.
     let (mut level, mut leaked_until_ms) = (0u128, 0);
     let (mut highest, mut highest_at_ms) = (0, 0);
     for (at_ms, units) in arrivals {
@@ -35,8 +36,8 @@ pub(crate) fn check(
     let (excess, Limit { per_second, burst }) = (highest.div_ceil(MS_PER_SECOND), limit);
     if excess > u128::from(burst) {
         let what = format!(
-            "up to {highest_at_ms} ms shard {shard} took {excess} {unit} beyond {per_second} a second, \
-             and its burst is {burst}"
+            "up to {highest_at_ms} ms shard {shard} accepted {excess} {unit} beyond {per_second} per second, \
+             but its burst is {burst}"
         );
         findings.add(Invariant::I8, line, what);
     }

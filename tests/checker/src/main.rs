@@ -1,14 +1,14 @@
-//! `anabranch-checker [FILE]`: judges a history, by default that on stdin. Exit code 0 when it keeps all
-//! invariants, 1 when it does not, 2 when it cannot be read.
+//! `anabranch-checker [FILE]` checks a history, by default from stdin. It exits with 0 if all invariants hold, 1 if one
+//! is violated, and 2 if the history cannot be read.
 
-use anabranch_checker::{Checker, Report, Unreadable};
+use anabranch_checker::{Checker, HistoryError, Report};
 use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    match judge(std::env::args().nth(1).as_deref()) {
-        Ok(report) => tell(&report).unwrap_or(ExitCode::from(2)),
+    match check(std::env::args().nth(1).as_deref()) {
+        Ok(report) => print_report(&report).unwrap_or(ExitCode::from(2)),
         Err(error) => {
             let _ = writeln!(io::stderr(), "anabranch-checker: {error}");
             ExitCode::from(2)
@@ -16,17 +16,17 @@ fn main() -> ExitCode {
     }
 }
 
-fn judge(file: Option<&str>) -> Result<Report, Unreadable> {
+fn check(file: Option<&str>) -> Result<Report, HistoryError> {
     match file {
-        None | Some("-") => Checker::judge(io::stdin().lock()),
+        None | Some("-") => Checker::check(io::stdin().lock()),
         Some(path) => {
-            let opened = File::open(path).map_err(|source| Unreadable::Io { line: 0, source })?;
-            Checker::judge(BufReader::new(opened))
+            let opened = File::open(path).map_err(|source| HistoryError::Io { line: 0, source })?;
+            Checker::check(BufReader::new(opened))
         }
     }
 }
 
-fn tell(report: &Report) -> io::Result<ExitCode> {
+fn print_report(report: &Report) -> io::Result<ExitCode> {
     let mut out = io::stdout().lock();
     for violation in &report.findings.violations {
         writeln!(out, "{violation}")?;

@@ -1,16 +1,17 @@
-//! While faults concern a minority of the nodes, who keeps trying has a record acknowledged in bounded time.
+//! Checks liveness: while only a minority of nodes is faulty, a retrying client gets an acknowledgement in bounded
+//! time.
 
 use crate::violation::{Findings, Invariant};
 use std::collections::BTreeMap;
 
-/// How long a probe may go unacknowledged while a majority is well. It tells a group that stands still from one that
-/// recovers, also on a busy machine: docs/internals/testing.md has the longest waits that were seen.
+/// How long a probe may wait while a majority is healthy. The bound separates a stalled group from a recovering one,
+/// even on a busy machine (docs/internals/testing.md).
 pub const WAIT_MS_MAX: u64 = 15_000;
 
-/// The probes that wait.
+/// The waiting probes.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
-    /// By client, the first time that was told since it waits and a majority is well.
+    /// For each client, the first clock reading of its wait with a healthy majority.
     waiting: BTreeMap<u64, Option<u64>>,
     pub longest_wait_ms: u64,
 }
@@ -24,7 +25,7 @@ impl Progress {
         self.waiting.remove(&client);
     }
 
-    /// A wait that has become too long is told once.
+    /// Advances the clock. Each wait that exceeds the limit is reported once.
     pub fn tick(&mut self, line: u64, now_ms: u64, majority_is_well: bool, findings: &mut Findings) {
         self.waiting.retain(|client, since_ms| {
             *since_ms = majority_is_well.then(|| since_ms.unwrap_or(now_ms));
@@ -32,7 +33,7 @@ impl Progress {
             self.longest_wait_ms = self.longest_wait_ms.max(waited_ms);
             let is_in_time = waited_ms <= WAIT_MS_MAX;
             if !is_in_time {
-                let what = format!("at {now_ms} ms client {client} has tried for {waited_ms} ms with a majority well");
+                let what = format!("at {now_ms} ms client {client} has waited {waited_ms} ms with a healthy majority");
                 findings.add(Invariant::Progress, line, what);
             }
             is_in_time

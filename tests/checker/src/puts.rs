@@ -1,20 +1,20 @@
-//! What was put, and what became of it.
+//! Tracks puts and their outcomes.
 
 use crate::sequence::Sequence;
 use crate::shard::{Entry, Shard};
 use crate::violation::{Findings, Invariant};
 use std::collections::{BTreeMap, HashMap};
 
-/// What a client was told of a put.
+/// The outcome of a put, as its client saw it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// Nothing yet.
+    /// No response yet.
     Open,
-    /// It is at this place.
+    /// It was acknowledged at this position.
     Stored { shard: u32, sequence: Sequence },
     /// It was not written.
-    Refused,
-    /// Nobody knows.
+    Rejected,
+    /// It may have been written.
     Unknown,
 }
 
@@ -22,7 +22,7 @@ pub(crate) enum Outcome {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sent {
     pub client: u64,
-    /// Of the partition key.
+    /// A hash of the partition key.
     pub key: u64,
     pub digest: u64,
     pub bytes: u64,
@@ -37,10 +37,10 @@ struct Put {
     seen: Option<(u32, Sequence)>,
 }
 
-/// The last put of a key that its client saw acknowledged.
+/// A client's last acknowledged put of a key.
 #[derive(Debug, Clone, Copy)]
 struct LastOfKey {
-    told: u64,
+    acknowledged_at: u64,
     shard: u32,
     sequence: Sequence,
 }
@@ -62,12 +62,12 @@ impl Puts {
         }
     }
 
-    /// What the put was, if anybody began it.
+    /// Returns what put `op` sent, if it started.
     pub fn sent(&self, op: u64) -> Option<Sent> {
         self.puts.get(&op).map(|put| put.sent)
     }
 
-    /// Notes the end of a put; where it was stored, in the shard as well.
+    /// Records a put's outcome, and adds an acknowledged record to its shard.
     pub fn end(
         &mut self,
         line: u64,
@@ -81,9 +81,9 @@ impl Puts {
         };
         put.outcome = outcome;
         match outcome {
-            Outcome::Refused => {
+            Outcome::Rejected => {
                 if let Some((shard, sequence)) = put.seen {
-                    let what = format!("put {op} was refused, and its record was seen in shard {shard} at {sequence}");
+                    let what = format!("put {op} was rejected, but its record was seen in shard {shard} at {sequence}");
                     findings.add(Invariant::I12, line, what);
                 }
             }
@@ -92,22 +92,37 @@ impl Puts {
                 self.stored += 1;
                 let entry = Entry { op, key: put.sent.key, digest: put.sent.digest, arrival_ms: None };
                 let (begun, of_key) = (put.begun, (put.sent.client, put.sent.key));
-                self.place(line, shard, sequence, &entry, findings);
-                let places = shards.entry(shard).or_default();
-                places.note(line, shard, sequence, entry, findings);
-                places.acknowledge(line, shard, sequence, begun, findings);
-                self.follow(line, op, of_key, LastOfKey { told: line, shard, sequence }, begun, findings);
+                self.check_position(line, shard, sequence, &entry, findings);
+                let positions = shards.entry(shard).or_default();
+                positions.note(line, shard, sequence, entry, findings);
+                positions.acknowledge(line, shard, sequence, begun, findings);
+                self.check_key_order(
+                    line,
+                    op,
+                    of_key,
+                    LastOfKey { acknowledged_at: line, shard, sequence },
+                    begun,
+                    findings,
+                );
             }
         }
     }
 
-    /// A put of a key that began after the last one was acknowledged comes after it (I4), in another shard
-    /// as well: a key moves to children only, whose numbers are above those of their parents.
-    fn follow(&mut self, line: u64, op: u64, of_key: (u64, u64), this: LastOfKey, begun: u64, findings: &mut Findings) {
+    /// A put that started after the key's last acknowledgement must have a higher sequence number (I4). This holds
+    /// across shards too: a key only moves to a child, whose numbers are above its parents'.
+    fn check_key_order(
+        &mut self,
+        line: u64,
+        op: u64,
+        of_key: (u64, u64),
+        this: LastOfKey,
+        begun: u64,
+        findings: &mut Findings,
+    ) {
         let last = self.last.entry(of_key).or_insert(this);
-        if last.told < begun && last.sequence >= this.sequence {
+        if last.acknowledged_at < begun && last.sequence >= this.sequence {
             let what = format!(
-                "put {op} of client {} is at {} in shard {}, behind it an earlier put of its key at {} in shard {}",
+                "put {op} of client {} is at {} in shard {}, not after an earlier put of its key at {} in shard {}",
                 of_key.0, this.sequence, this.shard, last.sequence, last.shard
             );
             findings.add(Invariant::I4, line, what);
@@ -115,19 +130,26 @@ impl Puts {
         *last = this;
     }
 
-    /// A record that somebody saw: it was put, not refused, and is in one place only.
-    pub fn place(&mut self, line: u64, shard: u32, sequence: Sequence, entry: &Entry, findings: &mut Findings) {
+    /// Checks an observed record: it was put, was not rejected, and exists at only one position.
+    pub fn check_position(
+        &mut self,
+        line: u64,
+        shard: u32,
+        sequence: Sequence,
+        entry: &Entry,
+        findings: &mut Findings,
+    ) {
         let op = entry.op;
         let Some(put) = self.puts.get_mut(&op) else {
-            let what = format!("shard {shard} has a record of put {op} at {sequence}, which nobody made");
+            let what = format!("shard {shard} has a record of put {op} at {sequence}, but that put never started");
             return findings.add(Invariant::I5, line, what);
         };
         if (put.sent.key, put.sent.digest) != (entry.key, entry.digest) {
             let what = format!("the record of put {op} in shard {shard} at {sequence} is not the one that was put");
             findings.add(Invariant::I2, line, what);
         }
-        if put.outcome == Outcome::Refused {
-            let what = format!("put {op} was refused, and its record is in shard {shard} at {sequence}");
+        if put.outcome == Outcome::Rejected {
+            let what = format!("put {op} was rejected, but its record is in shard {shard} at {sequence}");
             findings.add(Invariant::I12, line, what);
         }
         let (first_shard, first) = *put.seen.get_or_insert((shard, sequence));

@@ -1,10 +1,10 @@
-//! What readers asked for and were answered.
+//! Tracks reads and their responses.
 
 use crate::digest;
 use crate::event::Record;
 use crate::puts::Puts;
 use crate::sequence::Sequence;
-use crate::shard::{Entry, Place, Shard, Slice};
+use crate::shard::{Entry, ReadStart, Shard, Slice};
 use crate::violation::{Findings, Invariant};
 use std::collections::{BTreeMap, HashMap};
 
@@ -12,14 +12,14 @@ use std::collections::{BTreeMap, HashMap};
 struct Read {
     reader: u64,
     shard: u32,
-    from: Place,
+    from: ReadStart,
     begun: u64,
     is_final: bool,
 }
 
-/// What a reader was answered.
+/// The response to a read.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ReadResponse {
     pub records: Vec<Record>,
     pub tip: bool,
     pub ended: bool,
@@ -29,15 +29,15 @@ pub(crate) struct Answer {
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     open: HashMap<u64, Read>,
-    /// How far each reader came in each shard.
+    /// The last sequence number that each reader received from each shard.
     reached: HashMap<(u64, u32), Sequence>,
-    pub answered: u64,
-    /// Whether reads that begin now tell what there is in the end.
+    pub received: u64,
+    /// Whether reads that start now are final reads.
     pub is_final: bool,
 }
 
 impl Reads {
-    pub fn begin(&mut self, line: u64, op: u64, (reader, shard, from): (u64, u32, Place), findings: &mut Findings) {
+    pub fn begin(&mut self, line: u64, op: u64, (reader, shard, from): (u64, u32, ReadStart), findings: &mut Findings) {
         let read = Read { reader, shard, from, begun: line, is_final: self.is_final };
         if self.open.insert(op, read).is_some() {
             findings.add(Invariant::Format, line, format!("read {op} begins a second time"));
@@ -48,7 +48,7 @@ impl Reads {
         &mut self,
         line: u64,
         op: u64,
-        Answer { records, tip, ended }: Answer,
+        ReadResponse { records, tip, ended }: ReadResponse,
         puts: &mut Puts,
         shards: &mut BTreeMap<u32, Shard>,
         findings: &mut Findings,
@@ -56,7 +56,7 @@ impl Reads {
         let Some(read) = self.open.remove(&op) else {
             return findings.add(Invariant::Format, line, format!("read {op} ends without having begun, or twice"));
         };
-        self.answered += records.len() as u64;
+        self.received += records.len() as u64;
         let shard = shards.entry(read.shard).or_default();
         let after = read.from.after();
         let mut last = after;
@@ -68,15 +68,15 @@ impl Reads {
             last = last.max(Some(record.sequence));
             let (key, arrival_ms) = (digest::of(&record.key), Some(record.arrival_ms));
             let entry = Entry { op: record.op, key, digest: record.digest, arrival_ms };
-            puts.place(line, read.shard, record.sequence, &entry, findings);
+            puts.check_position(line, read.shard, record.sequence, &entry, findings);
             shard.note(line, read.shard, record.sequence, entry, findings);
         }
-        let due = shard.told_before(read.begun);
+        let due = shard.highest_seen_before(read.begun);
         let tip = tip || ended;
-        // An answer that says it reaches the tip holds all that anybody was told of before it was asked for.
+        // A response that reaches the tip must include everything that any client saw before the read started.
         if tip && due > last {
             let what = format!(
-                "read {op} says that it reaches the tip of shard {} at {}, where {} was acknowledged or read before",
+                "read {op} claims to reach the tip of shard {} at {}, but {} was acknowledged or read earlier",
                 read.shard,
                 shown(last),
                 shown(due)
@@ -85,20 +85,20 @@ impl Reads {
         }
         if let ([first, ..], Some(last)) = (&records[..], last) {
             let (first, records) = (first.sequence, records.len() as u64);
-            shard.tell(line, last);
+            shard.observe(line, last);
             shard.slices.push(Slice { line, from: read.from, first, last, records });
-            self.goes_on(line, op, read, last, findings);
+            self.check_monotonic(line, op, read, last, findings);
         }
         if ended {
             shard.end(line, last);
         }
-        if let (true, Place::Behind(after)) = (read.is_final, read.from) {
+        if let (true, ReadStart::After(after)) = (read.is_final, read.from) {
             let sequences = records.iter().map(|record| record.sequence);
             shard.found.entry(read.reader).or_default().take(after, sequences, tip);
         }
     }
 
-    fn goes_on(&mut self, line: u64, op: u64, read: Read, last: Sequence, findings: &mut Findings) {
+    fn check_monotonic(&mut self, line: u64, op: u64, read: Read, last: Sequence, findings: &mut Findings) {
         let reached = self.reached.entry((read.reader, read.shard)).or_insert(last);
         if read.from.after().is_some() && *reached > last {
             let what = format!(

@@ -1,10 +1,10 @@
-//! Sequence numbers as clients see them: decimal numbers of up to 76 digits, of which AWS uses 56.
+//! Sequence numbers as clients see them: decimal numbers of up to 76 digits. AWS uses 56.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use std::fmt;
 use std::str::FromStr;
 
-/// Digits of the lower part: as many as every `u128` can hold.
+/// The digits in the lower half: as many as always fit in a `u128`.
 const LOW_DIGITS: usize = 38;
 
 /// A sequence number. Ordered as a number.
@@ -14,10 +14,10 @@ pub struct Sequence {
     low: u128,
 }
 
-/// The text is no decimal number, or one of too many digits.
+/// The text is not a decimal number, or has too many digits.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no sequence number")]
-pub struct NoSequence(String);
+#[error("{0:?} is not a sequence number")]
+pub struct InvalidSequence(String);
 
 impl From<u64> for Sequence {
     fn from(number: u64) -> Self {
@@ -26,12 +26,12 @@ impl From<u64> for Sequence {
 }
 
 impl FromStr for Sequence {
-    type Err = NoSequence;
+    type Err = InvalidSequence;
 
-    fn from_str(text: &str) -> Result<Self, NoSequence> {
+    fn from_str(text: &str) -> Result<Self, InvalidSequence> {
         let is_number = !text.is_empty() && text.len() <= 2 * LOW_DIGITS && text.bytes().all(|b| b.is_ascii_digit());
         if !is_number {
-            return Err(NoSequence(text.to_owned()));
+            return Err(InvalidSequence(text.to_owned()));
         }
         let (high, low) = text.split_at(text.len().saturating_sub(LOW_DIGITS));
         let part = |digits: &str| digits.bytes().fold(0, |number, digit| number * 10 + u128::from(digit - b'0'));
@@ -64,13 +64,13 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_number_of_aws_keeps_its_digits() {
+    fn an_aws_sequence_number_round_trips() {
         let text = "49590338271490256608559692538361571095921575989136588898";
         assert_eq!(text.parse::<Sequence>().expect("a number").to_string(), text);
     }
 
     #[test]
-    fn what_is_no_number_is_refused() {
+    fn malformed_numbers_are_rejected() {
         for text in ["", "-1", "+1", " 1", "1.0", "0x1", &"1".repeat(77)] {
             assert!(text.parse::<Sequence>().is_err(), "{text:?}");
         }

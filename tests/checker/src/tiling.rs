@@ -1,12 +1,12 @@
-//! Whether open shards share the hash key space among them (I6).
+//! Checks that the open shards partition the hash key space (I6).
 
 use crate::event::OpenShard;
 use crate::violation::{Findings, Invariant};
 
-/// Each hash key belongs to exactly one of `shards`.
+/// Checks that each hash key belongs to exactly one of `shards`.
 pub(crate) fn check(line: u64, mut shards: Vec<OpenShard>, findings: &mut Findings) {
     shards.sort_by_key(|shard| shard.start);
-    // None once the highest hash key is taken.
+    // `None` once the highest hash key is covered.
     let mut next = Some(0);
     for OpenShard { shard, start, end } in shards {
         if next != Some(start) || end < start {

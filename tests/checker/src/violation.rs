@@ -1,42 +1,42 @@
-//! What is wrong with a history.
+//! The violations found in a history.
 
 use std::fmt;
 
-/// The invariant that does not hold. docs/internals/guarantees.md has them.
+/// An invariant. docs/internals/guarantees.md defines them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Invariant {
     /// Nothing acknowledged is lost.
     I1,
-    /// A record is read as it was written, where it was acknowledged.
+    /// A record is read unchanged, at the position where it was acknowledged.
     I2,
-    /// Sequence numbers are unique and rise with time.
+    /// Sequence numbers are unique and increase over time.
     I3,
-    /// Puts of a key that follow each other keep their order, and nothing follows the end of a shard.
+    /// Consecutive puts of a key keep their order, and no record follows the end of a shard.
     I4,
-    /// Reads see what is committed, without gaps, and never go back.
+    /// Reads see committed records without gaps, and never go backwards.
     I5,
-    /// Open shards share the hash key space among them.
+    /// The open shards partition the hash key space.
     I6,
-    /// A shard takes no more than its limits and its burst.
+    /// A shard accepts no more than its rate limits plus its burst.
     I8,
     /// Replicas agree.
     I9,
-    /// A put is applied at most once, and not at all when it was refused.
+    /// A put is applied at most once, and never if it was rejected.
     I12,
-    /// Calls that change the catalog take effect one after the other, each between its begin and its answer.
+    /// Catalog calls take effect in a total order, each between its start and its response.
     Linearizable,
-    /// Faults of a minority of the nodes keep no shard from taking records.
+    /// Every shard accepts records while only a minority of nodes is faulty.
     Progress,
-    /// The history breaks the rules of its format: whoever wrote it is wrong.
+    /// The history itself is malformed, which is a bug in its writer.
     Format,
 }
 
-/// One fault.
+/// One violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
     /// Which invariant.
     pub invariant: Invariant,
-    /// The line that shows it, from 1; the last line for what only the end shows.
+    /// The line that shows it, from 1. Checks of the whole history report the last line.
     pub line: u64,
     /// What was expected and what was seen.
     pub what: String,
@@ -48,16 +48,16 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Collects faults: the first of each invariant in words, and how many there are.
+/// Collects violations.
 #[derive(Debug, Default)]
 pub struct Findings {
-    /// The first ones, [`FINDINGS_MAX`] at the most.
+    /// The first [`FINDINGS_MAX`] violations.
     pub violations: Vec<Violation>,
-    /// All of them.
+    /// The total number of violations.
     pub count: u64,
 }
 
-/// More than these are counted only: after a real fault there may be millions.
+/// Further violations are only counted, because one bug can cause millions.
 pub const FINDINGS_MAX: usize = 1_000;
 
 impl Findings {

@@ -1,13 +1,13 @@
-//! Each invariant, broken in one place of a history that keeps all of them otherwise.
+//! Each test violates one invariant in an otherwise correct history.
 
 use anabranch_checker::{Checker, Event, Invariant, Limit, OpenShard, Record, Sequence, WAIT_MS_MAX};
 use proptest::prelude::*;
 
-/// A history in the making: puts of one client into two shards, each acknowledged before the next begins.
+/// Builds a history in which one client puts sequentially into two shards.
 #[derive(Default)]
 struct History {
     events: Vec<Event>,
-    /// By shard, what is there.
+    /// The records of each shard.
     log: [Vec<Record>; 2],
     ops: u64,
 }
@@ -31,7 +31,7 @@ impl History {
         op
     }
 
-    /// Writes the record of a put; in the log it is, whoever is told.
+    /// Writes a put's record to its shard without acknowledging it.
     fn write(&mut self, op: u64, key: u8) -> (u32, Sequence) {
         let shard = u32::from(key % 2);
         let log = &mut self.log[shard as usize];
@@ -60,27 +60,27 @@ impl History {
         (0..2).for_each(|shard| self.read(FINAL_READER, shard, None));
     }
 
-    /// What is found in it.
-    fn judged(self) -> Vec<Invariant> {
+    /// Returns the violated invariants.
+    fn violated(self) -> Vec<Invariant> {
         let mut checker = Checker::default();
-        self.events.into_iter().for_each(|event| checker.take(event));
+        self.events.into_iter().for_each(|event| checker.record(event));
         let mut found: Vec<_> = checker.finish().findings.violations.iter().map(|found| found.invariant).collect();
         found.sort();
         found.dedup();
         found
     }
 
-    fn records_of(&mut self, nth_answer: usize) -> &mut Vec<Record> {
-        let answers = self.events.iter_mut().filter_map(|event| match event {
+    fn records_of(&mut self, nth_response: usize) -> &mut Vec<Record> {
+        let responses = self.events.iter_mut().filter_map(|event| match event {
             Event::Seen { records, .. } => Some(records),
             _ => None,
         });
-        answers.into_iter().nth(nth_answer).expect("so many answers")
+        responses.into_iter().nth(nth_response).expect("enough responses")
     }
 }
 
-/// Twelve puts, a reader that follows shard 0, and a final read.
-fn sound() -> History {
+/// Builds a correct history: twelve puts, a reader that follows shard 0, and a final read.
+fn correct() -> History {
     let mut history = History::new();
     (0..6).for_each(|key| history.stored(key));
     history.read(1, 0, None);
@@ -92,22 +92,22 @@ fn sound() -> History {
 }
 
 #[test]
-fn a_sound_history_is_found_sound() {
-    assert_eq!(sound().judged(), []);
+fn a_correct_history_has_no_violations() {
+    assert_eq!(correct().violated(), []);
 }
 
 #[test]
 fn i1_a_lost_record_is_found() {
-    let mut history = sound();
+    let mut history = correct();
     history.records_of(2).pop();
-    assert!(history.judged().contains(&Invariant::I1));
+    assert!(history.violated().contains(&Invariant::I1));
 }
 
 #[test]
 fn i2_a_changed_record_is_found() {
-    let mut history = sound();
+    let mut history = correct();
     history.records_of(2)[1].digest += 1;
-    assert!(history.judged().contains(&Invariant::I2));
+    assert!(history.violated().contains(&Invariant::I2));
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn i3_one_number_for_two_records_is_found() {
     for op in [first, second] {
         history.events.push(Event::Stored { op, shard: 0, sequence: 10.into() });
     }
-    assert!(history.judged().contains(&Invariant::I3));
+    assert!(history.violated().contains(&Invariant::I3));
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn i3_a_later_put_at_a_smaller_number_is_found() {
         let op = history.put(key);
         history.events.push(Event::Stored { op, shard: 0, sequence: Sequence::from(sequence) });
     }
-    assert_eq!(history.judged(), [Invariant::I3]);
+    assert_eq!(history.violated(), [Invariant::I3]);
 }
 
 #[test]
@@ -137,18 +137,18 @@ fn i4_puts_of_a_key_out_of_order_are_found() {
         let op = history.put(0);
         history.events.push(Event::Stored { op, shard: 0, sequence: Sequence::from(sequence) });
     }
-    assert_eq!(history.judged(), [Invariant::I3, Invariant::I4]);
+    assert_eq!(history.violated(), [Invariant::I3, Invariant::I4]);
 }
 
 #[test]
-fn i5_a_record_that_nobody_put_is_found() {
-    let mut history = sound();
+fn i5_a_record_that_was_never_put_is_found() {
+    let mut history = correct();
     history.records_of(0)[1].op = 1_000_000;
-    assert!(history.judged().contains(&Invariant::I5));
+    assert!(history.violated().contains(&Invariant::I5));
 }
 
 #[test]
-fn i5_a_read_that_lacks_what_another_reader_has_seen_is_found_though_nobody_acknowledged_it() {
+fn i5_a_read_that_lacks_an_unacknowledged_record_that_another_reader_saw_is_found() {
     let mut history = History::new();
     let op = history.put(0);
     history.write(op, 0);
@@ -156,57 +156,57 @@ fn i5_a_read_that_lacks_what_another_reader_has_seen_is_found_though_nobody_ackn
     history.read(1, 0, None);
     history.read(2, 0, None);
     history.records_of(1).clear();
-    assert_eq!(history.judged(), [Invariant::I5]);
+    assert_eq!(history.violated(), [Invariant::I5]);
 }
 
 #[test]
 fn i5_a_gap_in_a_read_is_found() {
-    let mut history = sound();
+    let mut history = correct();
     let _ = history.records_of(1).remove(1);
-    assert_eq!(history.judged(), [Invariant::I5]);
+    assert_eq!(history.violated(), [Invariant::I5]);
 }
 
 #[test]
 fn i5_a_gap_in_a_read_from_the_oldest_record_on_is_found_and_a_later_beginning_is_not() {
-    let mut history = sound();
+    let mut history = correct();
     let _ = history.records_of(0).remove(0);
     history.events.retain(|event| *event != Event::Final);
-    assert_eq!(history.judged(), [], "the first one may have expired");
-    let mut history = sound();
+    assert_eq!(history.violated(), [], "the first one may have expired");
+    let mut history = correct();
     let _ = history.records_of(0).remove(0);
-    assert_eq!(history.judged(), [Invariant::I5], "it is there in the end");
-    let mut history = sound();
+    assert_eq!(history.violated(), [Invariant::I5], "it is there in the end");
+    let mut history = correct();
     let _ = history.records_of(0).remove(1);
-    assert_eq!(history.judged(), [Invariant::I5]);
+    assert_eq!(history.violated(), [Invariant::I5]);
 }
 
 #[test]
-fn i5_a_read_from_a_moment_on_that_begins_elsewhere_is_found() {
-    // By how many records the answer begins too late.
+fn i5_a_timestamp_read_that_starts_at_the_wrong_record_is_found() {
+    // `late` is the offset of the response's first record from the correct one.
     for (late, expected) in [(0, vec![]), (1, vec![Invariant::I5]), (-1, vec![Invariant::I5])] {
-        let mut history = sound();
+        let mut history = correct();
         let op = history.op();
         let since_ms = history.log[0][2].arrival_ms - 1;
         let records = history.log[0][(2 + late) as usize..].to_vec();
         history.events.push(Event::ReadSince { op, reader: 7, shard: 0, since_ms });
         history.events.push(Event::Seen { op, records, tip: true, ended: false });
-        assert_eq!(history.judged(), expected, "{late}");
+        assert_eq!(history.violated(), expected, "{late}");
     }
 }
 
 #[test]
 fn i1_a_record_that_one_of_two_final_reads_misses_is_found() {
-    let mut history = sound();
+    let mut history = correct();
     history.read(FINAL_READER + 1, 0, None);
     history.records_of(4).pop();
-    assert!(history.judged().contains(&Invariant::I1));
+    assert!(history.violated().contains(&Invariant::I1));
 }
 
 #[test]
 fn i5_a_read_that_goes_back_is_found() {
-    let mut history = sound();
+    let mut history = correct();
     history.records_of(1).reverse();
-    assert!(history.judged().contains(&Invariant::I5));
+    assert!(history.violated().contains(&Invariant::I5));
 }
 
 #[test]
@@ -218,7 +218,7 @@ fn i5_a_read_that_misses_what_was_acknowledged_before_it_began_is_found() {
     let op = history.op();
     history.events.push(Event::Read { op, reader: 1, shard: 0, after: Some(first) });
     history.events.push(Event::Seen { op, records: Vec::new(), tip: true, ended: false });
-    assert_eq!(history.judged(), [Invariant::I5]);
+    assert_eq!(history.violated(), [Invariant::I5]);
 }
 
 #[test]
@@ -227,51 +227,51 @@ fn i9_replicas_that_differ_are_found() {
     for (applied, hash) in [(7, 1), (8, 2), (7, 1), (8, 3)] {
         history.events.push(Event::Replica { group: 1, applied, hash });
     }
-    assert_eq!(history.judged(), [Invariant::I9]);
+    assert_eq!(history.violated(), [Invariant::I9]);
 }
 
 #[test]
 fn i12_a_put_that_was_applied_twice_is_found() {
-    let mut history = sound();
+    let mut history = correct();
     let mut twice = history.log[0][0].clone();
     twice.sequence = 1_000.into();
     history.records_of(2).push(twice);
-    assert!(history.judged().contains(&Invariant::I12));
+    assert!(history.violated().contains(&Invariant::I12));
 }
 
 #[test]
-fn i12_a_refused_put_that_was_written_is_found_and_an_unknown_one_may_have_been() {
-    for (told, expected) in [(false, vec![]), (true, vec![Invariant::I12])] {
+fn i12_a_rejected_put_must_not_be_written_but_an_unknown_one_may_be() {
+    for (is_rejected, expected) in [(false, vec![]), (true, vec![Invariant::I12])] {
         let mut history = History::new();
         let op = history.put(0);
         history.write(op, 0);
-        history.events.push(if told { Event::Refused { op } } else { Event::Unknown { op } });
+        history.events.push(if is_rejected { Event::Refused { op } } else { Event::Unknown { op } });
         history.stored(1);
         history.end();
-        assert_eq!(history.judged(), expected);
+        assert_eq!(history.violated(), expected);
     }
 }
 
 #[test]
-fn a_history_without_a_whole_final_read_is_not_called_sound() {
+fn a_history_without_a_complete_final_read_is_malformed() {
     let mut history = History::new();
     history.stored(0);
     history.events.push(Event::Final);
-    assert_eq!(history.judged(), [Invariant::Format]);
+    assert_eq!(history.violated(), [Invariant::Format]);
 }
 
 proptest! {
     #[test]
-    fn whatever_single_record_is_missing_in_the_end_is_found(
+    fn any_single_missing_record_is_found(
         keys in proptest::collection::vec(0u8..6, 2..40), which in any::<proptest::sample::Index>()
     ) {
         let mut history = History::new();
         keys.iter().for_each(|key| history.stored(*key));
         history.end();
         let nth = which.index(keys.len());
-        let (answer, at) = if nth < history.log[0].len() { (0, nth) } else { (1, nth - history.log[0].len()) };
-        let _ = history.records_of(answer).remove(at);
-        prop_assert!(history.judged().contains(&Invariant::I1));
+        let (response, at) = if nth < history.log[0].len() { (0, nth) } else { (1, nth - history.log[0].len()) };
+        let _ = history.records_of(response).remove(at);
+        prop_assert!(history.violated().contains(&Invariant::I1));
     }
 }
 
@@ -283,27 +283,27 @@ fn tiles() -> Vec<OpenShard> {
 
 #[test]
 fn i6_ranges_that_tile_are_found_sound_and_gaps_and_overlaps_are_found() {
-    let judged = |shards| {
+    let violated = |shards| {
         let mut history = History::new();
         history.events.push(Event::Open { shards });
-        history.judged()
+        history.violated()
     };
-    assert_eq!(judged(tiles()), []);
+    assert_eq!(violated(tiles()), []);
     for shard in 0..3 {
         let mut gap = tiles();
         gap.remove(shard);
-        assert_eq!(judged(gap), [Invariant::I6], "without one");
+        assert_eq!(violated(gap), [Invariant::I6], "without one");
         let mut overlap = tiles();
         overlap[shard].start = overlap[shard].start.saturating_sub(1);
         overlap[shard].end = overlap[shard].end.saturating_add(1);
-        assert_eq!(judged(overlap), [Invariant::I6], "with one too wide");
+        assert_eq!(violated(overlap), [Invariant::I6], "with one too wide");
     }
-    assert_eq!(judged(Vec::new()), [Invariant::I6]);
+    assert_eq!(violated(Vec::new()), [Invariant::I6]);
 }
 
 #[test]
 fn i4_a_put_into_a_shard_whose_end_was_seen_is_found() {
-    let mut history = sound();
+    let mut history = correct();
     let last = history.events.iter().rposition(|event| matches!(event, Event::Put { .. })).expect("puts");
     let op = history.op();
     let read = Event::Read { op, reader: 7, shard: 1, after: None };
@@ -311,21 +311,21 @@ fn i4_a_put_into_a_shard_whose_end_was_seen_is_found() {
     history.events.insert(last, read);
     assert_eq!(history.log[1].len(), 6, "the last put goes to shard 1");
     history.events.insert(last + 1, Event::Seen { op, records, tip: true, ended: true });
-    assert_eq!(history.judged(), [Invariant::I4]);
+    assert_eq!(history.violated(), [Invariant::I4]);
 }
 
 #[test]
-fn i4_a_put_under_way_that_lands_behind_the_end_of_its_shard_is_found() {
+fn i4_an_in_flight_put_that_lands_after_the_end_of_its_shard_is_found() {
     let mut history = History::new();
     history.stored(0);
-    let under_way = history.put(0);
+    let in_flight = history.put(0);
     let op = history.op();
     let records = history.log[0].clone();
     history.events.push(Event::Read { op, reader: 1, shard: 0, after: None });
     history.events.push(Event::Seen { op, records, tip: true, ended: true });
-    let (shard, sequence) = history.write(under_way, 0);
-    history.events.push(Event::Stored { op: under_way, shard, sequence });
-    assert_eq!(history.judged(), [Invariant::I4]);
+    let (shard, sequence) = history.write(in_flight, 0);
+    history.events.push(Event::Stored { op: in_flight, shard, sequence });
+    assert_eq!(history.violated(), [Invariant::I4]);
 }
 
 #[test]
@@ -335,10 +335,10 @@ fn i4_a_put_of_a_key_that_overtakes_one_in_another_shard_is_found() {
         let op = history.put(0);
         history.events.push(Event::Stored { op, shard, sequence: sequence.into() });
     }
-    assert_eq!(history.judged(), [Invariant::I4]);
+    assert_eq!(history.violated(), [Invariant::I4]);
 }
 
-/// The client of `History::put` begins to probe, and these times are told, with whether a majority is well.
+/// Starts a probe of the history's client, followed by clock events: the time, and whether a majority is healthy.
 fn probing(clocks: &[(u64, bool)]) -> History {
     let mut history = History::new();
     history.events.push(Event::Probe { client: 1 });
@@ -347,21 +347,21 @@ fn probing(clocks: &[(u64, bool)]) -> History {
 }
 
 #[test]
-fn a_probe_that_waits_too_long_while_a_majority_is_well_is_found() {
-    assert_eq!(probing(&[(7, true), (7 + WAIT_MS_MAX, true)]).judged(), []);
-    assert_eq!(probing(&[(7, true), (8 + WAIT_MS_MAX, true)]).judged(), [Invariant::Progress]);
+fn a_probe_that_waits_too_long_with_a_healthy_majority_is_found() {
+    assert_eq!(probing(&[(7, true), (7 + WAIT_MS_MAX, true)]).violated(), []);
+    assert_eq!(probing(&[(7, true), (8 + WAIT_MS_MAX, true)]).violated(), [Invariant::Progress]);
 }
 
 #[test]
-fn a_wait_counts_anew_once_a_majority_is_well_again() {
+fn a_wait_restarts_when_a_majority_is_healthy_again() {
     let clocks = [(0, true), (WAIT_MS_MAX, false), (2 * WAIT_MS_MAX, true), (3 * WAIT_MS_MAX, true)];
-    assert_eq!(probing(&clocks).judged(), []);
-    assert_eq!(probing(&[&clocks[..], &[(4 * WAIT_MS_MAX, true)]].concat()).judged(), [Invariant::Progress]);
+    assert_eq!(probing(&clocks).violated(), []);
+    assert_eq!(probing(&[&clocks[..], &[(4 * WAIT_MS_MAX, true)]].concat()).violated(), [Invariant::Progress]);
 }
 
 #[test]
 fn only_its_own_acknowledgement_ends_the_wait_of_a_probe() {
-    let judged = |client, is_stored| {
+    let violated = |client, is_stored| {
         let mut history = History::new();
         history.events.extend([Event::Probe { client }, Event::Clock { now_ms: 0, majority_is_well: true }]);
         if is_stored {
@@ -371,23 +371,23 @@ fn only_its_own_acknowledgement_ends_the_wait_of_a_probe() {
             history.events.push(Event::Refused { op });
         }
         history.events.push(Event::Clock { now_ms: 2 * WAIT_MS_MAX, majority_is_well: true });
-        history.judged()
+        history.violated()
     };
-    assert_eq!(judged(1, true), []);
-    assert_eq!(judged(1, false), [Invariant::Progress]);
-    assert_eq!(judged(2, true), [Invariant::Progress]);
+    assert_eq!(violated(1, true), []);
+    assert_eq!(violated(1, false), [Invariant::Progress]);
+    assert_eq!(violated(2, true), [Invariant::Progress]);
 }
 
 const NO_LIMIT: Limit = Limit { per_second: u64::MAX, burst: u64::MAX };
 
-/// What is found where records arrive in shard 0 at these milliseconds.
+/// Checks a history in which records arrive in shard 0 at the given times.
 fn limited(records: Limit, bytes: Limit, arrivals_ms: &[u64]) -> Vec<Invariant> {
     let mut history = History::new();
     history.events.push(Event::Limits { records, bytes });
     arrivals_ms.iter().for_each(|_| history.stored(0));
     history.log[0].iter_mut().zip(arrivals_ms).for_each(|(record, at_ms)| record.arrival_ms = *at_ms);
     history.end();
-    history.judged()
+    history.violated()
 }
 
 #[test]

@@ -1,9 +1,9 @@
-//! Stands between nodes and does to their connections what networks do: delays, narrow ways, stalls, cuts of one or
-//! both directions, resets.
+//! A TCP proxy that injects network faults between nodes: delay, limited bandwidth, stalls, one-way and two-way cuts,
+//! and resets.
 //!
-//! It does nothing that TCP could not do: bytes come in order and whole, or the connection is reset. It knows
-//! nothing of what is spoken.
-#![allow(clippy::disallowed_methods, reason = "a tool beside the broker, with tasks and real time of its own")]
+//! It preserves TCP semantics: bytes arrive complete and in order, or the connection is reset. It does not parse any
+//! protocol. Start reading at [`command`].
+#![allow(clippy::disallowed_methods, reason = "a standalone tool that uses real time and spawns its own tasks")]
 
 pub mod command;
 mod connection;
@@ -14,4 +14,4 @@ mod proxy;
 mod pump;
 mod source;
 
-pub use proxy::{Answer, Proxy};
+pub use proxy::{CommandResult, Proxy};

@@ -1,4 +1,4 @@
-//! One direction between two nodes: how fast bytes pass, and whether they do.
+//! One direction between two nodes, and its faults.
 
 use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,20 +8,20 @@ use tokio::sync::watch;
 /// How fast bytes pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Pace {
-    /// Each byte takes that long.
+    /// The latency of each byte.
     pub delay: Duration,
-    /// And up to that much more. Bytes never overtake each other.
+    /// The maximum random extra latency. Bytes are never reordered.
     pub jitter: Duration,
-    /// Of one connection; none is as many as there are.
+    /// The bandwidth per connection. `None` is unlimited.
     pub bytes_per_second: Option<NonZeroU64>,
 }
 
-/// Why no byte passes.
+/// Why a link is blocked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Held {
-    /// They go on when healed.
+    /// Held bytes are delivered when it is healed.
     Stalled,
-    /// Connections are reset when healed: their ends have lost track of each other.
+    /// Connections are reset when it is healed, as if they had timed out.
     Cut,
 }
 
@@ -33,7 +33,7 @@ struct State {
     resets: u64,
 }
 
-/// One direction. Whoever carries bytes looks at it before each piece.
+/// One direction between two nodes. Connections check it before each chunk.
 #[derive(Debug, Default)]
 pub struct Link {
     state: watch::Sender<State>,
@@ -42,27 +42,27 @@ pub struct Link {
 }
 
 impl Link {
-    /// Bytes that come from now on pass at this pace.
+    /// Sets the pace of later bytes.
     pub fn set(&self, pace: Pace) {
         self.state.send_modify(|state| state.pace = pace);
     }
 
-    /// Holds bytes until [`Link::heal`]. A cut stays one.
+    /// Holds bytes until [`Link::heal`]. Does not downgrade a cut.
     pub fn stall(&self) {
         self.state.send_modify(|state| state.held = state.held.or(Some(Held::Stalled)));
     }
 
-    /// Holds bytes for good: [`Link::heal`] resets the connections.
+    /// Holds bytes permanently. [`Link::heal`] resets the connections.
     pub fn cut(&self) {
         self.state.send_modify(|state| state.held = Some(Held::Cut));
     }
 
-    /// Resets the connections that there are.
+    /// Resets the existing connections.
     pub fn reset(&self) {
         self.state.send_modify(|state| state.resets += 1);
     }
 
-    /// Bytes pass again, as fast as they can.
+    /// Removes all faults.
     pub fn heal(&self) {
         self.state.send_modify(|state| {
             let was_cut = state.held == Some(Held::Cut);
@@ -70,23 +70,23 @@ impl Link {
         });
     }
 
-    /// How fast bytes pass now.
+    /// The current pace.
     pub(crate) fn pace(&self) -> Pace {
         self.state.borrow().pace
     }
 
-    /// Waits until bytes pass. Safe to drop and call again.
+    /// Waits until the link is not blocked. Cancel-safe.
     pub(crate) async fn open(&self) {
-        // The sender is this link itself.
+        // This cannot fail, because the link owns the sender.
         let _ = self.state.subscribe().wait_for(|state| state.held.is_none()).await;
     }
 
-    /// Which resets a connection that begins now does not have to heed.
+    /// The number of resets so far. A new connection ignores them.
     pub(crate) fn resets(&self) -> u64 {
         self.state.borrow().resets
     }
 
-    /// Waits for a reset after those that [`Link::resets`] has told.
+    /// Waits until there have been more than `known` resets.
     pub(crate) async fn reset_after(&self, known: u64) {
         let _ = self.state.subscribe().wait_for(|state| state.resets > known).await;
     }
@@ -99,7 +99,7 @@ impl Link {
         self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Connections that have begun, and bytes that have arrived.
+    /// Returns the number of connections started and of bytes delivered.
     pub fn carried(&self) -> (u64, u64) {
         (self.connections.load(Ordering::Relaxed), self.bytes.load(Ordering::Relaxed))
     }

@@ -1,5 +1,5 @@
-//! `anabranch-fault-proxy`: a command per line on stdin, an answer per line on stdout; ends with stdin.
-//! The commands are those of [`anabranch_fault_proxy::command`].
+//! `anabranch-fault-proxy` reads one command per line from stdin and prints one response per line. It exits at EOF. See
+//! [`anabranch_fault_proxy::command`] for the commands.
 
 use anabranch_fault_proxy::Proxy;
 use std::io::{self, BufRead, Write};
@@ -9,13 +9,13 @@ fn main() -> io::Result<()> {
     let proxy = Proxy::default();
     let mut out = io::stdout().lock();
     for line in io::stdin().lock().lines() {
-        let answer = match line?.parse() {
+        let result = match line?.parse() {
             Ok(command) => runtime.block_on(proxy.execute(command)),
-            Err(misuse) => Err(misuse.to_string()),
+            Err(error) => Err(error.to_string()),
         };
-        match answer {
-            Ok(told) if told.is_empty() => writeln!(out, "ok")?,
-            Ok(told) => writeln!(out, "ok {told}")?,
+        match result {
+            Ok(summary) if summary.is_empty() => writeln!(out, "ok")?,
+            Ok(summary) => writeln!(out, "ok {summary}")?,
             Err(reason) => writeln!(out, "error: {reason}")?,
         }
         out.flush()?;

@@ -1,4 +1,4 @@
-//! When a piece arrives, by when it was said and how fast bytes pass.
+//! Computes when a chunk arrives, from its send time and the link's pace.
 
 use crate::link::Pace;
 use std::time::Duration;
@@ -7,18 +7,18 @@ use tokio::time::Instant;
 /// One direction of one connection.
 #[derive(Debug)]
 pub struct Pacing {
-    /// When the newest piece arrives: none after it arrives before.
+    /// The arrival time of the latest chunk. Later chunks never arrive earlier.
     last: Instant,
     random: u64,
 }
 
 impl Pacing {
-    /// Begins at `now`. Equal seeds give equal jitter.
+    /// Starts at `now`. Equal seeds give equal jitter.
     pub fn new(now: Instant, seed: u64) -> Self {
         Pacing { last: now, random: seed }
     }
 
-    /// When `bytes` that were said at `now` arrive: their last one counts.
+    /// Returns when the last of `bytes` bytes sent at `now` arrives.
     pub fn arrival(&mut self, now: Instant, bytes: usize, pace: Pace) -> Instant {
         let jitter = pace.jitter.mul_f64(self.draw());
         let takes = pace
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn jitter_stays_in_its_bounds_and_nothing_overtakes() {
+    async fn jitter_stays_in_its_bounds_and_never_reorders() {
         let now = Instant::now();
         let mut pacing = Pacing::new(now, 7);
         let pace = Pace { delay: 5 * MS, jitter: 20 * MS, ..Pace::default() };
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_comes_after_a_delay_is_lifted_waits_for_what_came_before() {
+    async fn removing_a_delay_does_not_reorder_chunks() {
         let now = Instant::now();
         let mut pacing = Pacing::new(now, 1);
         pacing.arrival(now, 1, Pace { delay: 50 * MS, ..Pace::default() });

@@ -1,6 +1,6 @@
-//! The doors to all nodes, and what commands do to the ways between them.
+//! The proxy ports of all nodes, and the execution of commands.
 
-use crate::command::{Command, Ways};
+use crate::command::{Command, LinkSelector};
 use crate::connection;
 use crate::link::Link;
 use crate::links::{Links, UNKNOWN};
@@ -12,13 +12,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 
-/// Of all doors; whoever comes then waits to be let in.
+/// The connection limit across all ports. Further clients wait in the accept queue.
 const CONNECTIONS_MAX: usize = 2048;
 
-/// What is told in answer to a command: news, or why it was not done.
-pub type Answer = Result<String, String>;
+/// A command's output, or why it failed.
+pub type CommandResult = Result<String, String>;
 
-/// The doors and the ways. Clones are the same proxy.
+/// The proxy ports and links. Clones share them.
 #[derive(Clone)]
 pub struct Proxy {
     inner: Arc<Inner>,
@@ -26,87 +26,88 @@ pub struct Proxy {
 
 struct Inner {
     links: Links,
-    /// Where each node itself listens.
+    /// Each node's own address.
     nodes: Mutex<BTreeMap<String, SocketAddr>>,
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl Default for Proxy {
     fn default() -> Self {
-        let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        Proxy { inner: Arc::new(Inner { links: Links::default(), nodes: Mutex::default(), room }) }
+        let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        Proxy { inner: Arc::new(Inner { links: Links::default(), nodes: Mutex::default(), permits }) }
     }
 }
 
 impl Proxy {
-    /// Does what `command` says; needs a tokio runtime, on which doors and connections live on.
+    /// Executes `command`. Ports and connections run as tasks on the current tokio runtime.
     ///
     /// # Errors
-    /// Why it was not done.
-    pub async fn execute(&self, command: Command) -> Answer {
+    /// Why the command failed.
+    pub async fn execute(&self, command: Command) -> CommandResult {
         match command {
             Command::Listen { node, address } => self.listen(node, address).await,
-            Command::Set(ways, pace) => self.each(&ways, |link| link.set(pace)),
-            Command::Stall(ways) => self.each(&ways, Link::stall),
-            Command::Cut(ways) => self.each(&ways, Link::cut),
-            Command::Reset(ways) => self.each(&ways, Link::reset),
-            Command::Heal(ways) => self.each(&ways, Link::heal),
-            Command::Show => Ok(self.inner.links.told()),
+            Command::Set(selector, pace) => self.each(&selector, |link| link.set(pace)),
+            Command::Stall(selector) => self.each(&selector, Link::stall),
+            Command::Cut(selector) => self.each(&selector, Link::cut),
+            Command::Reset(selector) => self.each(&selector, Link::reset),
+            Command::Heal(selector) => self.each(&selector, Link::heal),
+            Command::Show => Ok(self.inner.links.summary()),
         }
     }
 
-    fn each(&self, ways: &Ways, act: impl Fn(&Link)) -> Answer {
+    fn each(&self, selector: &LinkSelector, act: impl Fn(&Link)) -> CommandResult {
         let nodes = self.nodes();
-        for end in [&ways.from, &ways.to].into_iter().flatten() {
+        for end in [&selector.from, &selector.to].into_iter().flatten() {
             if !nodes.contains_key(end) && end != UNKNOWN {
                 let known: Vec<&str> = nodes.keys().map(String::as_str).collect();
-                return Err(format!("there is no node {end:?}, but {}", known.join(", ")));
+                return Err(format!("there is no node {end:?} (known nodes: {})", known.join(", ")));
             }
         }
-        self.inner.links.meant(ways).iter().for_each(|link| act(link));
+        self.inner.links.matching(selector).iter().for_each(|link| act(link));
         Ok(String::new())
     }
 
-    async fn listen(&self, node: String, address: SocketAddr) -> Answer {
+    async fn listen(&self, node: String, address: SocketAddr) -> CommandResult {
         if self.nodes().contains_key(&node) {
-            return Err(format!("node {node:?} has a door already"));
+            return Err(format!("node {node:?} already has a proxy port"));
         }
-        let door = TcpListener::bind("127.0.0.1:0").await.map_err(|error| format!("no door: {error}"))?;
-        let told = door.local_addr().map_err(|error| format!("no door: {error}"))?;
+        let port =
+            TcpListener::bind("127.0.0.1:0").await.map_err(|error| format!("cannot open a proxy port: {error}"))?;
+        let bound = port.local_addr().map_err(|error| format!("cannot open a proxy port: {error}"))?;
         self.inner.nodes.lock().unwrap_or_else(PoisonError::into_inner).insert(node.clone(), address);
         let nodes: Vec<String> = self.nodes().into_keys().collect();
         self.inner.links.join(&nodes);
-        tokio::spawn(self.clone().let_in(door, node, address));
-        Ok(told.to_string())
+        tokio::spawn(self.clone().accept_loop(port, node, address));
+        Ok(bound.to_string())
     }
 
-    /// Takes connections to `node` as long as the runtime lives.
-    async fn let_in(self, door: TcpListener, node: String, address: SocketAddr) {
+    /// Accepts connections for `node` until the runtime stops.
+    async fn accept_loop(self, port: TcpListener, node: String, address: SocketAddr) {
         loop {
-            let Ok(room) = self.inner.room.clone().acquire_owned().await else { return };
-            // A dialler that has gone before it was let in is none.
-            let Ok((dialler, _)) = door.accept().await else { continue };
+            let Ok(permit) = self.inner.permits.clone().acquire_owned().await else { return };
+            // The client disconnected before it was accepted.
+            let Ok((client, _)) = port.accept().await else { continue };
             let (proxy, node) = (self.clone(), node.clone());
             tokio::spawn(async move {
-                proxy.carry(dialler, &node, address).await;
-                drop(room);
+                proxy.carry(client, &node, address).await;
+                drop(permit);
             });
         }
     }
 
-    async fn carry(&self, dialler: TcpStream, node: &str, address: SocketAddr) {
-        let _ = dialler.set_nodelay(true);
-        let (Ok(origin), Ok(door)) = (dialler.peer_addr(), dialler.local_addr()) else { return };
-        let from = self.who(origin, door).await.ok().flatten().unwrap_or_else(|| UNKNOWN.to_owned());
+    async fn carry(&self, client: TcpStream, node: &str, address: SocketAddr) {
+        let _ = client.set_nodelay(true);
+        let (Ok(origin), Ok(port)) = (client.peer_addr(), client.local_addr()) else { return };
+        let from = self.identify(origin, port).await.ok().flatten().unwrap_or_else(|| UNKNOWN.to_owned());
         let (out, back) = (self.inner.links.between(&from, node), self.inner.links.between(node, &from));
-        let ways = connection::Ways { out: &out, back: &back };
-        ways.join(dialler, address, u64::from(origin.port())).await;
+        let connection = connection::Connection { out: &out, back: &back };
+        connection.join(client, address, u64::from(origin.port())).await;
     }
 
-    /// The node that dials `door` from `origin`.
-    async fn who(&self, origin: SocketAddr, door: SocketAddr) -> io::Result<Option<String>> {
+    /// Returns the node that connected from `origin` to `port`.
+    async fn identify(&self, origin: SocketAddr, port: SocketAddr) -> io::Result<Option<String>> {
         let nodes = self.nodes();
-        tokio::task::spawn_blocking(move || source::node_at(origin, door, &nodes)).await.map_err(io::Error::other)?
+        tokio::task::spawn_blocking(move || source::node_at(origin, port, &nodes)).await.map_err(io::Error::other)?
     }
 
     fn nodes(&self) -> BTreeMap<String, SocketAddr> {

@@ -1,6 +1,6 @@
-//! Which node has dialled: the one whose process holds the other end of the connection.
+//! Identifies the node that opened a connection, by finding the process that holds the client socket in /proc.
 //!
-//! Linux's /proc tells. A node's process is the one that has the node's own address as a word of its command line.
+//! A node's process is the one that has the node's address as a command-line argument.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,21 +8,21 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-/// The kernel may leave out a row or a file of a table that changes while it is read: so it is read again.
-const LOOKS_MAX: usize = 5;
+/// The kernel may skip entries of a table that changes while it is read, so the lookup is retried.
+const ATTEMPTS_MAX: usize = 5;
 
-/// The node that has dialled `door` from `dialler`, among `nodes` with their addresses; none when nobody can tell,
-/// as of a process that has ended.
+/// Returns which of `nodes` connected from `client` to `port`. Returns `None` if that is unknown, for example because
+/// the process has exited.
 ///
 /// # Errors
 /// When /proc cannot be read.
 pub fn node_at(
-    dialler: SocketAddr,
-    door: SocketAddr,
+    client: SocketAddr,
+    port: SocketAddr,
     nodes: &BTreeMap<String, SocketAddr>,
 ) -> io::Result<Option<String>> {
-    for _ in 0..LOOKS_MAX {
-        let found = look(dialler, door, nodes)?;
+    for _ in 0..ATTEMPTS_MAX {
+        let found = lookup(client, port, nodes)?;
         if found.is_some() {
             return Ok(found);
         }
@@ -30,13 +30,13 @@ pub fn node_at(
     Ok(None)
 }
 
-fn look(dialler: SocketAddr, door: SocketAddr, nodes: &BTreeMap<String, SocketAddr>) -> io::Result<Option<String>> {
+fn lookup(client: SocketAddr, port: SocketAddr, nodes: &BTreeMap<String, SocketAddr>) -> io::Result<Option<String>> {
     let table = fs::read_to_string("/proc/net/tcp")?;
-    let Some(inode) = inode_of(dialler, door, &table) else { return Ok(None) };
+    let Some(inode) = inode_of(client, port, &table) else { return Ok(None) };
     let socket = PathBuf::from(format!("socket:[{inode}]"));
     for process in fs::read_dir("/proc")? {
         let process = process?.path();
-        // Processes come and go while they are looked at.
+        // The process may have exited since the listing.
         let Ok(words) = fs::read(process.join("cmdline")) else { continue };
         if let Some(node) = node_of(&words, nodes)
             && holds(&process, &socket)
@@ -47,8 +47,8 @@ fn look(dialler: SocketAddr, door: SocketAddr, nodes: &BTreeMap<String, SocketAd
     Ok(None)
 }
 
-/// The inode of the IPv4 socket that is connected from `local` to `remote`, by a table as /proc/net/tcp has it. A
-/// port is used for several connections at a time, to different ends.
+/// Finds the inode of the IPv4 socket from `local` to `remote` in the contents of /proc/net/tcp. Both ends must match,
+/// because one local port can connect to several remote ones.
 fn inode_of(local: SocketAddr, remote: SocketAddr, table: &str) -> Option<&str> {
     let (local, remote) = (written(local)?, written(remote)?);
     let rows = table.lines().map(|row| row.split_whitespace().collect::<Vec<_>>());
@@ -56,7 +56,7 @@ fn inode_of(local: SocketAddr, remote: SocketAddr, table: &str) -> Option<&str> 
         .find_map(|row| row.get(9).copied())
 }
 
-/// As the table has an address: a number of the machine's own byte order. Source: proc_net_tcp.txt of Linux.
+/// Formats an address as /proc/net/tcp does, in native byte order. Source: proc_net_tcp.txt of Linux.
 fn written(address: SocketAddr) -> Option<String> {
     let SocketAddr::V4(address) = address else { return None };
     Some(format!("{:08X}:{:04X}", u32::from_ne_bytes(address.ip().octets()), address.port()))
@@ -85,7 +85,7 @@ mod tests {
         let local: SocketAddr = "127.0.0.1:4660".parse().expect("an address");
         let remote = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
         let own = format!("{:08X}", u32::from_ne_bytes([127, 0, 0, 1]));
-        // The first row is what is left of an older connection of the same port to another end.
+        // The first row is an older connection from the same port, in TIME_WAIT.
         let table = format!(
             "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n   \
              0: {own}:1234 {own}:2222 06 00000000:00000000 00:00000000 00000000     0        0 0 1 0 20 4 30 10 -1\n   \
@@ -105,15 +105,15 @@ mod tests {
     }
 
     #[test]
-    fn this_process_holds_its_sockets_and_is_no_node() {
+    fn this_process_holds_its_sockets_and_is_not_a_node() {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let door = listener.local_addr().expect("bound");
-        let dialler = TcpStream::connect(door).expect("connected");
-        let local = dialler.local_addr().expect("connected");
+        let port = listener.local_addr().expect("bound");
+        let client = TcpStream::connect(port).expect("connected");
+        let local = client.local_addr().expect("connected");
         let table = fs::read_to_string("/proc/net/tcp").expect("Linux");
-        let inode = inode_of(local, door, &table).expect("the socket is in the table");
+        let inode = inode_of(local, port, &table).expect("the socket is in the table");
         assert!(holds(Path::new("/proc/self"), Path::new(&format!("socket:[{inode}]"))));
         let nodes = BTreeMap::from([("1".into(), "127.0.0.1:1".parse().expect("an address"))]);
-        assert_eq!(node_at(local, door, &nodes).expect("Linux"), None);
+        assert_eq!(node_at(local, port, &nodes).expect("Linux"), None);
     }
 }

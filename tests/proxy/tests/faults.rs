@@ -1,5 +1,5 @@
-//! Each fault over real sockets of loopback, judged by what arrives and never by when.
-#![allow(clippy::disallowed_methods, reason = "real sockets live in real time, which only ends what hangs")]
+//! Tests each fault over loopback sockets. The tests check what arrives, never when.
+#![allow(clippy::disallowed_methods, reason = "real sockets need real timeouts")]
 
 use anabranch_fault_proxy::Proxy;
 use std::io::ErrorKind;
@@ -10,167 +10,167 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 /// Only ends a hung test.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A node that listens, its door, and the proxy. This process is no node: it dials as `unknown`.
+/// Returns a proxy, a node's listener and its proxy port. This process is not a node, so it connects as `unknown`.
 async fn node() -> (Proxy, TcpListener, SocketAddr) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let proxy = Proxy::default();
     let address = listener.local_addr().expect("bound");
-    let door = tell(&proxy, &format!("listen node {address}")).await.expect("a door");
-    (proxy, listener, door.parse().expect("an address"))
+    let port = execute(&proxy, &format!("listen node {address}")).await.expect("a proxy port");
+    (proxy, listener, port.parse().expect("an address"))
 }
 
-async fn tell(proxy: &Proxy, line: &str) -> Result<String, String> {
+async fn execute(proxy: &Proxy, line: &str) -> Result<String, String> {
     proxy.execute(line.parse().expect("a command")).await
 }
 
-/// Both ends of a new connection through the door.
-async fn connect(listener: &TcpListener, door: SocketAddr) -> (TcpStream, TcpStream) {
-    let near = TcpStream::connect(door).await.expect("the door is open");
-    let (far, _) = timeout(PATIENCE, listener.accept()).await.expect("in time").expect("let through");
+/// Opens a connection through the proxy port and returns both ends.
+async fn connect(listener: &TcpListener, port: SocketAddr) -> (TcpStream, TcpStream) {
+    let near = TcpStream::connect(port).await.expect("the proxy listens");
+    let (far, _) = timeout(TIMEOUT, listener.accept()).await.expect("in time").expect("let through");
     (near, far)
 }
 
 async fn passes(from: &mut TcpStream, to: &mut TcpStream, text: &[u8]) {
-    from.write_all(text).await.expect("said");
-    let mut heard = vec![0; text.len()];
-    timeout(PATIENCE, to.read_exact(&mut heard)).await.expect("in time").expect("heard");
-    assert_eq!(heard, text);
+    from.write_all(text).await.expect("written");
+    let mut received = vec![0; text.len()];
+    timeout(TIMEOUT, to.read_exact(&mut received)).await.expect("in time").expect("read");
+    assert_eq!(received, text);
 }
 
-/// Nothing is there now. What is held cannot come however long one waits; that it was not there is seen by what
-/// comes once healed.
-fn hears_nothing(end: &TcpStream) {
-    let looked = end.try_read(&mut [0; 64]);
-    assert!(looked.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock), "{looked:?}");
+/// Asserts that no byte is readable now. Callers confirm that bytes were held by healing the link afterwards.
+fn assert_receives_nothing(end: &TcpStream) {
+    let read = end.try_read(&mut [0; 64]);
+    assert!(read.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock), "{read:?}");
 }
 
 async fn is_reset(end: &mut TcpStream) {
-    let heard = timeout(PATIENCE, end.read(&mut [0; 64])).await.expect("in time");
-    assert_eq!(heard.expect_err("a reset").kind(), ErrorKind::ConnectionReset);
+    let received = timeout(TIMEOUT, end.read(&mut [0; 64])).await.expect("in time");
+    assert_eq!(received.expect_err("a reset").kind(), ErrorKind::ConnectionReset);
 }
 
 #[tokio::test]
-async fn without_faults_both_directions_pass_and_the_end_too() {
-    let (proxy, listener, door) = node().await;
-    let (mut near, mut far) = connect(&listener, door).await;
+async fn without_faults_bytes_and_eof_pass_in_both_directions() {
+    let (proxy, listener, port) = node().await;
+    let (mut near, mut far) = connect(&listener, port).await;
     passes(&mut near, &mut far, b"there").await;
     passes(&mut far, &mut near, b"and back again").await;
     near.shutdown().await.expect("ended");
-    assert_eq!(timeout(PATIENCE, far.read(&mut [0; 8])).await.expect("in time").expect("an end"), 0);
+    assert_eq!(timeout(TIMEOUT, far.read(&mut [0; 8])).await.expect("in time").expect("an end"), 0);
     passes(&mut far, &mut near, b"half closed").await;
     drop(far);
-    assert_eq!(timeout(PATIENCE, near.read(&mut [0; 8])).await.expect("in time").expect("an end"), 0);
-    let told = tell(&proxy, "show").await.expect("told");
-    assert_eq!(told, "node>unknown connections=1 bytes=25, unknown>node connections=1 bytes=5");
+    assert_eq!(timeout(TIMEOUT, near.read(&mut [0; 8])).await.expect("in time").expect("an end"), 0);
+    let summary = execute(&proxy, "show").await.expect("shown");
+    assert_eq!(summary, "node>unknown connections=1 bytes=25, unknown>node connections=1 bytes=5");
 }
 
 #[tokio::test]
-async fn a_stall_holds_one_direction_whole_and_not_the_other() {
-    let (proxy, listener, door) = node().await;
-    let (mut near, mut far) = connect(&listener, door).await;
-    tell(&proxy, "stall unknown node").await.expect("done");
-    near.write_all(b"held").await.expect("said");
-    // That this comes back shows that the proxy goes on with other things.
+async fn a_stall_holds_only_one_direction() {
+    let (proxy, listener, port) = node().await;
+    let (mut near, mut far) = connect(&listener, port).await;
+    execute(&proxy, "stall unknown node").await.expect("done");
+    near.write_all(b"held").await.expect("written");
+    // This transfer shows that the proxy has had time to forward the held bytes.
     passes(&mut far, &mut near, b"the other way").await;
-    hears_nothing(&far);
-    tell(&proxy, "heal * *").await.expect("done");
-    let mut heard = [0; 4];
-    timeout(PATIENCE, far.read_exact(&mut heard)).await.expect("in time").expect("heard");
-    assert_eq!(&heard, b"held");
+    assert_receives_nothing(&far);
+    execute(&proxy, "heal * *").await.expect("done");
+    let mut received = [0; 4];
+    timeout(TIMEOUT, far.read_exact(&mut received)).await.expect("in time").expect("read");
+    assert_eq!(&received, b"held");
 }
 
 #[tokio::test]
 async fn a_cut_of_one_direction_loses_its_bytes_with_the_connection_when_healed() {
-    let (proxy, listener, door) = node().await;
-    let (mut near, mut far) = connect(&listener, door).await;
+    let (proxy, listener, port) = node().await;
+    let (mut near, mut far) = connect(&listener, port).await;
     passes(&mut near, &mut far, b"before").await;
-    tell(&proxy, "cut unknown node").await.expect("done");
-    near.write_all(b"lost").await.expect("said");
+    execute(&proxy, "cut unknown node").await.expect("done");
+    near.write_all(b"lost").await.expect("written");
     passes(&mut far, &mut near, b"the other way").await;
-    hears_nothing(&far);
-    tell(&proxy, "heal unknown node").await.expect("done");
+    assert_receives_nothing(&far);
+    execute(&proxy, "heal unknown node").await.expect("done");
     is_reset(&mut far).await;
     is_reset(&mut near).await;
-    let (mut near, mut far) = connect(&listener, door).await;
-    passes(&mut near, &mut far, b"anew").await;
+    let (mut near, mut far) = connect(&listener, port).await;
+    passes(&mut near, &mut far, b"again").await;
 }
 
 #[tokio::test]
-async fn whoever_dials_into_a_cut_reaches_nobody_and_is_reset_when_healed() {
-    let (proxy, listener, door) = node().await;
-    tell(&proxy, "cut * node").await.expect("done");
-    let mut near = TcpStream::connect(door).await.expect("the door is open");
-    near.write_all(b"lost").await.expect("said");
+async fn a_connection_into_a_cut_is_held_and_then_reset() {
+    let (proxy, listener, port) = node().await;
+    execute(&proxy, "cut * node").await.expect("done");
+    let mut near = TcpStream::connect(port).await.expect("the proxy listens");
+    near.write_all(b"lost").await.expect("written");
     let is_held = async {
-        while tell(&proxy, "show").await.expect("told").is_empty() {
+        while execute(&proxy, "show").await.expect("shown").is_empty() {
             tokio::task::yield_now().await;
         }
     };
-    timeout(PATIENCE, is_held).await.expect("in time");
-    // Through another proxy's door, which is not cut: the first to be accepted is this one.
+    timeout(TIMEOUT, is_held).await.expect("in time");
+    // Connect through a second, healthy proxy. The node must accept this connection first.
     let other = Proxy::default();
     let address = listener.local_addr().expect("bound");
-    let open = tell(&other, &format!("listen node {address}")).await.expect("a door").parse().expect("an address");
+    let open =
+        execute(&other, &format!("listen node {address}")).await.expect("a proxy port").parse().expect("an address");
     let (mut second, mut far) = connect(&listener, open).await;
-    passes(&mut second, &mut far, b"by the other door").await;
-    tell(&proxy, "heal * *").await.expect("done");
+    passes(&mut second, &mut far, b"through the other proxy").await;
+    execute(&proxy, "heal * *").await.expect("done");
     is_reset(&mut near).await;
 }
 
 #[tokio::test]
-async fn an_end_that_goes_while_the_way_is_stalled_is_missed_only_when_healed() {
-    let (proxy, listener, door) = node().await;
-    let (mut near, mut far) = connect(&listener, door).await;
+async fn a_reset_on_a_stalled_link_arrives_only_when_healed() {
+    let (proxy, listener, port) = node().await;
+    let (mut near, mut far) = connect(&listener, port).await;
     passes(&mut near, &mut far, b"before").await;
-    tell(&proxy, "stall unknown node").await.expect("done");
+    execute(&proxy, "stall unknown node").await.expect("done");
     near.set_zero_linger().expect("a socket");
     drop(near);
-    // The proxy finds nobody there, and may not say so.
-    far.write_all(b"to nobody").await.expect("said");
-    hears_nothing(&far);
-    tell(&proxy, "heal * *").await.expect("done");
+    // The proxy notices that the client is gone, but must not report it yet.
+    far.write_all(b"undelivered").await.expect("written");
+    assert_receives_nothing(&far);
+    execute(&proxy, "heal * *").await.expect("done");
     is_reset(&mut far).await;
 }
 
 #[tokio::test]
-async fn a_reset_ends_the_connections_that_there_are_and_no_other() {
-    let (proxy, listener, door) = node().await;
-    let (mut near, mut far) = connect(&listener, door).await;
+async fn a_reset_affects_only_existing_connections() {
+    let (proxy, listener, port) = node().await;
+    let (mut near, mut far) = connect(&listener, port).await;
     passes(&mut near, &mut far, b"before").await;
-    tell(&proxy, "reset node unknown").await.expect("done");
+    execute(&proxy, "reset node unknown").await.expect("done");
     is_reset(&mut near).await;
     is_reset(&mut far).await;
-    let (mut near, mut far) = connect(&listener, door).await;
-    passes(&mut near, &mut far, b"anew").await;
+    let (mut near, mut far) = connect(&listener, port).await;
+    passes(&mut near, &mut far, b"again").await;
 }
 
 #[tokio::test]
-async fn a_node_that_does_not_listen_resets_who_dials() {
-    let (_proxy, listener, door) = node().await;
+async fn a_connection_to_a_node_that_does_not_listen_is_reset() {
+    let (_proxy, listener, port) = node().await;
     drop(listener);
-    let mut near = TcpStream::connect(door).await.expect("the door is open");
+    let mut near = TcpStream::connect(port).await.expect("the proxy listens");
     is_reset(&mut near).await;
 }
 
 #[tokio::test]
-async fn delayed_and_narrow_ways_lose_nothing() {
-    let (proxy, listener, door) = node().await;
-    tell(&proxy, "set * * delay=3 jitter=5 rate=10000000").await.expect("done");
-    let (mut near, mut far) = connect(&listener, door).await;
+async fn delayed_and_rate_limited_links_lose_nothing() {
+    let (proxy, listener, port) = node().await;
+    execute(&proxy, "set * * delay=3 jitter=5 rate=10000000").await.expect("done");
+    let (mut near, mut far) = connect(&listener, port).await;
     let text: Vec<u8> = (0..200_000_u32).map(|nth| (nth / 7) as u8).collect();
-    let speak = async { near.write_all(&text).await.expect("said") };
-    let mut heard = vec![0; text.len()];
-    let hear = async { far.read_exact(&mut heard).await.expect("heard") };
-    timeout(PATIENCE, async { tokio::join!(speak, hear) }).await.expect("in time");
-    assert!(heard == text);
+    let send = async { near.write_all(&text).await.expect("written") };
+    let mut received = vec![0; text.len()];
+    let receive = async { far.read_exact(&mut received).await.expect("read") };
+    timeout(TIMEOUT, async { tokio::join!(send, receive) }).await.expect("in time");
+    assert!(received == text);
 }
 
 #[tokio::test]
-async fn nodes_that_are_not_there_are_refused_by_name() {
-    let (proxy, _listener, _door) = node().await;
-    assert_eq!(tell(&proxy, "cut node nobody").await, Err("there is no node \"nobody\", but node".into()));
-    let again = tell(&proxy, "listen node 127.0.0.1:1").await;
-    assert_eq!(again, Err("node \"node\" has a door already".into()));
+async fn unknown_and_duplicate_nodes_are_rejected_by_name() {
+    let (proxy, _listener, _port) = node().await;
+    assert_eq!(execute(&proxy, "cut node other").await, Err("there is no node \"other\" (known nodes: node)".into()));
+    let again = execute(&proxy, "listen node 127.0.0.1:1").await;
+    assert_eq!(again, Err("node \"node\" already has a proxy port".into()));
 }

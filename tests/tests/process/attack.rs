@@ -1,10 +1,10 @@
-//! Attackers send bad requests while one good client puts and gets; the node must refuse the
-//! ones by name, serve the other and not grow.
+//! Several clients send bad requests while one good client puts and gets. The node must reject each bad request with
+//! the right error, keep serving the good client, and not grow in memory.
 
 use anabranch_aws_api::kinesis::bad_inputs::as_json;
 use anabranch_aws_api::{Encoded, Encoding};
 use anabranch_tests::client::{ACCESS_KEY, Client, SECRET_KEY, headers};
-use anabranch_tests::http::{Answer, Connection};
+use anabranch_tests::http::{Connection, Response};
 use anabranch_tests::node::Node;
 use anabranch_tests::signer::Signer;
 use anabranch_tests::{process, settings, streams};
@@ -15,11 +15,11 @@ use std::time::{Duration, Instant};
 
 /// Connections that attack at once.
 const ATTACKERS: usize = 3;
-/// What bad requests may leave behind in memory, in bytes.
+/// The memory growth that bad requests may cause.
 const GROWTH_BYTES_MAX: u64 = 64 << 20;
-/// A good client's call may be slowed by the attackers' share of the processor, not stalled.
+/// The attackers' CPU use may slow a good call, but must not stall it.
 const GOOD_CALL_MAX: Duration = Duration::from_secs(5);
-/// Iterators are valid for so long. Source: AWS GetShardIterator API reference.
+/// The lifetime of an iterator. Source: AWS GetShardIterator API reference.
 const ITERATOR_VALID: Duration = Duration::from_secs(300);
 /// Round trips of the good client before memory is measured for the first time.
 const WARM_UP: usize = 200;
@@ -27,7 +27,7 @@ const GOOD_STREAM: &str = "good";
 
 type Forge = fn(&mut Vec<(String, String)>);
 
-/// A request that must be refused.
+/// A request that must be rejected.
 pub struct BadRequest {
     line: &'static str,
     headers: Headers,
@@ -41,11 +41,11 @@ pub struct BadRequest {
 
 enum Headers {
     Signed { operation: String, encoding: Encoding, signer: Signer, forge: Option<Forge> },
-    AsTheyAre(Vec<(String, String)>),
+    Raw(Vec<(String, String)>),
 }
 
 impl BadRequest {
-    /// A call that is signed rightly and refused with `status` and `code` all the same.
+    /// A correctly signed call that must be rejected with `status` and `code`.
     pub fn signed(operation: &str, body: Vec<u8>, status: u16, code: &'static str) -> Self {
         let signer = Signer::new(ACCESS_KEY, SECRET_KEY);
         let headers =
@@ -53,7 +53,7 @@ impl BadRequest {
         BadRequest { headers, ..BadRequest::raw("POST / HTTP/1.1", Vec::new(), body, status, code) }
     }
 
-    /// A request whose headers are sent as they are.
+    /// A request whose headers are sent unchanged.
     pub fn raw(
         line: &'static str,
         headers: Vec<(String, String)>,
@@ -61,28 +61,28 @@ impl BadRequest {
         status: u16,
         code: &'static str,
     ) -> Self {
-        let headers = Headers::AsTheyAre(headers);
+        let headers = Headers::Raw(headers);
         let (codes, names) = (vec![code], String::new());
         BadRequest { line, headers, body, sent_body: None, status, codes, names, message: None }
     }
 
-    /// The refusal's message must contain `names`.
+    /// The error message must contain `names`.
     pub fn naming(self, names: &str) -> Self {
         BadRequest { names: names.to_owned(), ..self }
     }
 
-    /// The refusal's message must be `message`.
-    pub fn saying(self, message: String) -> Self {
+    /// The error message must equal `message`.
+    pub fn with_message(self, message: String) -> Self {
         BadRequest { message: Some(message), ..self }
     }
 
-    /// Another code is as right: two rules are broken at once.
+    /// Also accepts `code`, for a request that breaks two rules.
     pub fn or_code(mut self, code: &'static str) -> Self {
         self.codes.push(code);
         self
     }
 
-    /// The body is of this encoding, and so must the refusal be.
+    /// Sets the encoding of the body and of the expected error.
     pub fn encoded_in(mut self, by: Encoding) -> Self {
         if let Headers::Signed { encoding, .. } = &mut self.headers {
             *encoding = by;
@@ -90,7 +90,7 @@ impl BadRequest {
         self
     }
 
-    /// Somebody else signs.
+    /// Signs with another signer.
     pub fn signed_by(mut self, by: Signer) -> Self {
         if let Headers::Signed { signer, .. } = &mut self.headers {
             *signer = by;
@@ -98,7 +98,7 @@ impl BadRequest {
         self
     }
 
-    /// The headers are changed behind the signature.
+    /// Changes the headers after signing.
     pub fn forged(mut self, change: Forge) -> Self {
         if let Headers::Signed { forge, .. } = &mut self.headers {
             *forge = Some(change);
@@ -106,15 +106,15 @@ impl BadRequest {
         self
     }
 
-    /// The body is exchanged behind the signature.
+    /// Replaces the body after signing.
     pub fn with_body_after_signing(self, body: &[u8]) -> Self {
         BadRequest { sent_body: Some(body.to_vec()), ..self }
     }
 
-    /// Sends it and judges the answer.
+    /// Sends the request and checks the response.
     fn send(&self, client: &mut Client, address: SocketAddr) {
         let sent_headers = match &self.headers {
-            Headers::AsTheyAre(headers) => headers.clone(),
+            Headers::Raw(headers) => headers.clone(),
             Headers::Signed { operation, encoding, signer, forge } => {
                 let mut signed = signer.sign(headers_in(*encoding, address, operation), &self.body);
                 if let Some(forge) = forge {
@@ -124,24 +124,25 @@ impl BadRequest {
             }
         };
         let body = self.sent_body.as_ref().unwrap_or(&self.body);
-        let answer = client.send(self.line, &sent_headers, body);
-        let answer = answer.unwrap_or_else(|error| panic!("no answer to {}: {error}", self.spelled(&sent_headers)));
-        self.judge(&answer, &sent_headers);
+        let response = client.send(self.line, &sent_headers, body);
+        let response =
+            response.unwrap_or_else(|error| panic!("no response to {}: {error}", self.describe(&sent_headers)));
+        self.check(&response, &sent_headers);
     }
 
-    fn judge(&self, answer: &Answer, headers: &[(String, String)]) {
+    fn check(&self, response: &Response, headers: &[(String, String)]) {
         let expected = (self.status, self.codes.as_slice());
-        let ((code, message), text) = (refusal_of(answer), answer.text());
-        let is_right = answer.status == self.status && self.codes.iter().any(|known| *known == code);
-        assert!(is_right, "{expected:?} expected of {}, got {} {text}", self.spelled(headers), answer.status);
+        let ((code, message), text) = (error_of(response), response.text());
+        let is_right = response.status == self.status && self.codes.iter().any(|known| *known == code);
+        assert!(is_right, "{expected:?} expected of {}, got {} {text}", self.describe(headers), response.status);
         let is_named = message.contains(&self.names);
-        assert!(is_named, "{:?} expected of {}, got {text}", self.names, self.spelled(headers));
-        let is_said = self.message.as_ref().is_none_or(|expected| *expected == message);
-        assert!(is_said, "{:?} expected of {}, got {text}", self.message, self.spelled(headers));
+        assert!(is_named, "{:?} expected of {}, got {text}", self.names, self.describe(headers));
+        let is_expected_message = self.message.as_ref().is_none_or(|expected| *expected == message);
+        assert!(is_expected_message, "{:?} expected of {}, got {text}", self.message, self.describe(headers));
     }
 
-    /// The request, cut where it gets long.
-    fn spelled(&self, headers: &[(String, String)]) -> String {
+    /// Formats the request, truncated.
+    fn describe(&self, headers: &[(String, String)]) -> String {
         let body = String::from_utf8_lossy(&self.body[..self.body.len().min(300)]).into_owned();
         let mut head = format!("{headers:?}");
         head.truncate(head.floor_char_boundary(600));
@@ -157,19 +158,19 @@ fn headers_in(encoding: Encoding, address: SocketAddr, operation: &str) -> Vec<(
     headers
 }
 
-/// The name and the message of an error in any encoding.
-fn refusal_of(answer: &Answer) -> (String, String) {
-    if answer.header("content-type") != Some(Encoding::Cbor.media_type()) {
-        return (answer.code(), answer.message());
+/// Returns the code and message of an error in any encoding.
+fn error_of(response: &Response) -> (String, String) {
+    if response.header("content-type") != Some(Encoding::Cbor.media_type()) {
+        return (response.code(), response.message());
     }
-    let body = Encoded { encoding: Encoding::Cbor, bytes: answer.body.clone().into() };
+    let body = Encoded { encoding: Encoding::Cbor, bytes: response.body.clone().into() };
     let error = as_json(&body).unwrap_or_default();
     let text = |member: &str| error[member].as_str().unwrap_or_default().to_owned();
     (text("__type"), text("message"))
 }
 
-/// Bytes that are no request at all; the node may answer or close, and must go on.
-fn nonsense() -> Vec<Vec<u8>> {
+/// Bytes that are not a valid request. The node may respond or close the connection, but must keep running.
+fn garbage() -> Vec<Vec<u8>> {
     vec![
         vec![0; 100_000],
         b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03".to_vec(),
@@ -186,17 +187,17 @@ fn nonsense() -> Vec<Vec<u8>> {
     ]
 }
 
-fn send_nonsense(address: SocketAddr) {
-    for bytes in nonsense() {
-        let mut connection = Connection::open(address).expect("the node takes connections");
-        // The node may close before it has taken everything.
+fn send_garbage(address: SocketAddr) {
+    for bytes in garbage() {
+        let mut connection = Connection::open(address).expect("the node accepts connections");
+        // The node may close the connection before it has read everything.
         let _sent = connection.send(&bytes);
         let _ended = connection.end();
         connection.drain();
     }
 }
 
-/// The proof, ready to run.
+/// A prepared test.
 pub struct Attack {
     node: Node,
     name: &'static str,
@@ -211,7 +212,7 @@ impl Attack {
         Attack { node, name, requests }
     }
 
-    /// Sends as many bad requests as asked for and tells what was seen.
+    /// Sends the configured number of bad requests and prints a summary.
     pub fn run(mut self) {
         let count = settings::number("ANABRANCH_BAD_REQUESTS", 2_000) as usize;
         let waits = settings::number("ANABRANCH_EXPIRED_ITERATOR", 0) == 1;
@@ -228,7 +229,7 @@ impl Attack {
         std::thread::scope(|scope| {
             let attack = || {
                 let mut client = Client::new(address);
-                send_nonsense(address);
+                send_garbage(address);
                 loop {
                     let next = sent.fetch_add(1, Ordering::Relaxed);
                     if is_over(next) {
@@ -252,21 +253,28 @@ impl Attack {
         });
         let after = process::resident_bytes(self.node.pid());
         assert!(self.node.is_alive(), "the node ended; its log:\n{}", self.node.log());
-        self.judge(&good, sent.into_inner() - ATTACKERS, before, after);
+        self.check(&good, sent.into_inner() - ATTACKERS, before, after);
         if waits {
-            let answer = self.node.client().call("GetRecords", &json!({"ShardIterator": iterator}));
-            let answer = answer.expect("the node answers");
-            assert_eq!((answer.status, answer.code().as_str()), (400, "ExpiredIteratorException"), "{}", answer.text());
+            let response = self.node.client().call("GetRecords", &json!({"ShardIterator": iterator}));
+            let response = response.expect("the node responds");
+            assert_eq!(
+                (response.status, response.code().as_str()),
+                (400, "ExpiredIteratorException"),
+                "{}",
+                response.text()
+            );
         } else {
-            settings::tell("skipped: the expired iterator, which takes five minutes; see `cargo xtask show bad-input`");
+            settings::report(
+                "skipped: the expired iterator, which takes five minutes; see `cargo xtask show bad-input`",
+            );
         }
         self.node.stop();
     }
 
-    fn judge(&self, good: &GoodClient, sent: usize, before: u64, after: u64) {
+    fn check(&self, good: &GoodClient, sent: usize, before: u64, after: u64) {
         let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
-        settings::tell(&format!(
-            "{}: {sent} bad requests of {} kinds refused; memory {:.1} MiB before, {:.1} MiB after; the good client \
+        settings::report(&format!(
+            "{}: {sent} bad requests of {} kinds rejected; memory {:.1} MiB before, {:.1} MiB after; the good client \
              made {} puts and gets, the slowest took {:.0} ms",
             self.name,
             self.requests.len(),
@@ -278,11 +286,11 @@ impl Attack {
         let growth = after.saturating_sub(before);
         assert!(growth <= GROWTH_BYTES_MAX, "{:.1} MiB more than before", mib(growth));
         assert!(good.slowest <= GOOD_CALL_MAX, "a good call took {:?}", good.slowest);
-        assert!(!self.node.log().contains("panicked"), "the node's log tells of a panic:\n{}", self.node.log());
+        assert!(!self.node.log().contains("panicked"), "the node's log contains a panic:\n{}", self.node.log());
     }
 }
 
-/// Puts a record and reads it back, again and again.
+/// Repeatedly puts a record and reads it back.
 struct GoodClient {
     client: Client,
     iterator: String,

@@ -1,5 +1,4 @@
-//! Bad input gets a typed error, leaves the node alive and lean, and costs no other client
-//! anything (I10).
+//! Bad input gets a typed error, does not crash the node or grow its memory, and does not affect other clients (I10).
 
 use crate::attack::{Attack, BadRequest};
 use crate::bad_signatures::{bad_for_anyone, bad_where_verified};
@@ -13,18 +12,18 @@ use serde_json::{Value, json};
 /// Nesting that overflows the stack of a parser which recurses without a limit.
 const BOMB_DEPTH: usize = 1_000_000;
 const SERIALIZATION: &str = "SerializationException";
-/// The account of a node that was given none.
+/// The default account.
 const ACCOUNT: &str = "000000000000";
 
 #[test]
-fn bad_input_is_refused_by_name_and_costs_no_other_client_anything() {
+fn bad_input_gets_the_right_error_and_does_not_affect_other_clients() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let node = NodeSpec::dev(folder.path(), &["--no-limits"]).start();
     Attack::on(node, "dev", requests).run();
 }
 
 #[test]
-fn a_server_that_verifies_signatures_refuses_bad_ones_and_bad_input_alike() {
+fn a_server_rejects_bad_signatures_and_bad_input() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let node = NodeSpec::server(folder.path(), &folder.path().join("data")).start();
     Attack::on(node, "server", |node| {
@@ -35,7 +34,7 @@ fn a_server_that_verifies_signatures_refuses_bad_ones_and_bad_input_alike() {
     .run();
 }
 
-/// Everything that must be refused by any node.
+/// The requests that every node must reject.
 fn requests(node: &Node) -> Vec<BadRequest> {
     let mut requests: Vec<BadRequest> = bad_inputs(ACCOUNT)
         .into_iter()
@@ -43,7 +42,7 @@ fn requests(node: &Node) -> Vec<BadRequest> {
             let body = bad.body.bytes.to_vec();
             BadRequest::signed(bad.operation.name(), body, bad.code.http_status(), bad.code.name())
                 .encoded_in(bad.body.encoding)
-                .saying(bad.message)
+                .with_message(bad.message)
         })
         .collect();
     assert!(requests.len() > 1_000, "only {} inputs come from the model", requests.len());
@@ -60,43 +59,44 @@ fn bad_bodies() -> Vec<BadRequest> {
         let records = json!([{"Data": data, "PartitionKey": "k"}]);
         json!({"StreamName": "orders", "Records": records}).to_string().into_bytes()
     };
-    let refused = |operation: &str, body: &[u8]| BadRequest::signed(operation, body.to_vec(), 400, SERIALIZATION);
+    let rejected = |operation: &str, body: &[u8]| BadRequest::signed(operation, body.to_vec(), 400, SERIALIZATION);
     let bomb = |open: &str| open.repeat(BOMB_DEPTH).into_bytes();
     vec![
         BadRequest::signed("PutRecord", vec![b'a'; 20 << 20], 413, "RequestEntityTooLargeException"),
         BadRequest::signed("PutRecord", vec![b'['; (16 << 20) + 1], 413, "RequestEntityTooLargeException"),
-        refused("PutRecords", &bomb("[")),
-        refused("PutRecords", &bomb("{\"Records\":")),
-        refused("PutRecords", &[b"{\"StreamName\":\"orders\",\"Records\":".to_vec(), bomb("[")].concat()),
-        refused("PutRecord", &[b"{\"Unknown\":".to_vec(), bomb("[{\"a\":")].concat()),
-        refused("PutRecords", &put("not base64!")),
-        refused("PutRecords", &put("YWJj=")),
-        refused("PutRecords", &put("YR==")),
-        refused("PutRecord", b"\x00\x01\x02\x03"),
-        refused("PutRecord", "\u{feff}{}".as_bytes()),
-        refused("ListStreams", b"\"ListStreams\""),
+        rejected("PutRecords", &bomb("[")),
+        rejected("PutRecords", &bomb("{\"Records\":")),
+        rejected("PutRecords", &[b"{\"StreamName\":\"orders\",\"Records\":".to_vec(), bomb("[")].concat()),
+        rejected("PutRecord", &[b"{\"Unknown\":".to_vec(), bomb("[{\"a\":")].concat()),
+        rejected("PutRecords", &put("not base64!")),
+        rejected("PutRecords", &put("YWJj=")),
+        rejected("PutRecords", &put("YR==")),
+        rejected("PutRecord", b"\x00\x01\x02\x03"),
+        rejected("PutRecord", "\u{feff}{}".as_bytes()),
+        rejected("ListStreams", b"\"ListStreams\""),
     ]
 }
 
-/// Nesting and announcements that a careless reader of CBOR pays for with its stack or its memory.
+/// Deep nesting and huge declared lengths, which exhaust a careless CBOR parser's stack or memory.
 fn bad_cbor() -> Vec<BadRequest> {
-    let refused = |body: Vec<u8>| BadRequest::signed("PutRecords", body, 400, SERIALIZATION).encoded_in(Encoding::Cbor);
+    let rejected =
+        |body: Vec<u8>| BadRequest::signed("PutRecords", body, 400, SERIALIZATION).encoded_in(Encoding::Cbor);
     let records = |value: &[u8]| [b"\xbf\x6aStreamName\x66orders\x67Records", value].concat();
     let announced = |first: u8| [vec![first], vec![0x7f], vec![0xff; 7]].concat();
     let mut bad: Vec<BadRequest> =
-        [0x81, 0x9f, 0xc1, 0xd8].into_iter().map(|first| refused(vec![first; BOMB_DEPTH])).collect();
-    bad.push(refused(b"\xbf\x61a".repeat(BOMB_DEPTH)));
-    bad.push(refused(records(&[0x9f; BOMB_DEPTH])));
+        [0x81, 0x9f, 0xc1, 0xd8].into_iter().map(|first| rejected(vec![first; BOMB_DEPTH])).collect();
+    bad.push(rejected(b"\xbf\x61a".repeat(BOMB_DEPTH)));
+    bad.push(rejected(records(&[0x9f; BOMB_DEPTH])));
     // Bytes, texts, lists and maps of 2^63 - 1 entries, at the beginning and where the model wants a list.
     for first in [0x5b, 0x7b, 0x9b, 0xbb] {
-        bad.push(refused(announced(first)));
-        bad.push(refused(records(&announced(first))));
+        bad.push(rejected(announced(first)));
+        bad.push(rejected(records(&announced(first))));
     }
-    bad.push(refused(records(&[announced(0x9b), vec![0xf6; 1 << 20]].concat())));
+    bad.push(rejected(records(&[announced(0x9b), vec![0xf6; 1 << 20]].concat())));
     bad
 }
 
-/// Methods, targets and content types that name nothing which is served.
+/// Methods, targets and content types that are not served.
 fn bad_heads() -> Vec<BadRequest> {
     let raw = |line: &'static str, headers: &[(&str, &str)], status: u16, code: &'static str| {
         let headers = headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
@@ -123,8 +123,7 @@ fn bad_heads() -> Vec<BadRequest> {
     bad
 }
 
-/// Iterators and page tokens that this cluster did not seal for that use, and what they point
-/// to gone.
+/// Iterators and page tokens that are forged, are used for the wrong operation, or refer to a deleted stream.
 fn bad_tokens(client: &mut Client) -> Vec<BadRequest> {
     streams::create(client, "tokens", 2);
     let shard = streams::shards(client, "tokens").remove(0).id;
@@ -144,7 +143,7 @@ fn bad_tokens(client: &mut Client) -> Vec<BadRequest> {
         bad.push(get(&String::from_utf8(forged).expect("ASCII"), "InvalidArgumentException"));
         bad.push(get(&iterator[..at.max(1)], "InvalidArgumentException"));
     }
-    // In the long show it grows too old as well.
+    // In the long-running test it also expires.
     bad.push(get(&orphan, "ResourceNotFoundException").or_code("ExpiredIteratorException"));
     bad.push(call("ListShards", &json!({"NextToken": iterator}), "InvalidArgumentException"));
     bad.push(call("DescribeStream", &json!({"StreamName": "absent"}), "ResourceNotFoundException"));

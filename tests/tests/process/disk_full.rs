@@ -1,8 +1,8 @@
-//! A full disk: puts are refused by name, nothing is acknowledged in vain, and the node serves
-//! again by itself once there is room (D3).
+//! On a full disk, puts are rejected with the right error and no acknowledged record is lost. The node recovers on its
+//! own once space is freed (D3).
 
 use crate::small_disk::SmallDisk;
-use anabranch_tests::load::{self, Book, Outcome, Writer};
+use anabranch_tests::load::{self, Ledger, Outcome, Writer};
 use anabranch_tests::node::{Node, NodeSpec};
 use anabranch_tests::{deadline, settings, streams};
 use serde_json::json;
@@ -14,26 +14,26 @@ const CONNECTIONS: usize = 3;
 const KEYS_PER_CONNECTION: usize = 20;
 const DATA_BYTES: usize = 10_000;
 const DISK_MEBIBYTES: u32 = 1_024;
-/// Calls that show that puts are taken.
-const CALLS_WITH_ROOM: usize = 100;
-/// Refused calls of each proof, so that one lucky moment proves nothing.
-const REFUSALS: usize = 30;
+/// The number of calls that must succeed while there is space.
+const CALLS_WITH_SPACE: usize = 100;
+/// The number of rejected calls to wait for, so that one lucky moment cannot pass the test.
+const REJECTIONS: usize = 30;
 
 #[test]
-fn a_disk_filled_by_records_refuses_puts_and_serves_again_with_room() {
+fn a_disk_filled_by_records_rejects_puts_until_space_is_freed() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let Some(disk) = small_disk(folder.path()) else { return };
     let mut filling = Filling::begin(folder.path(), &disk);
-    // A sixteenth is left, the node stops at a twentieth: its own records cross the line.
+    // Leave a sixteenth. The node stops at a twentieth, so its own records cross the threshold.
     disk.leave(u64::from(DISK_MEBIBYTES) << 20 >> 4);
-    let refused = filling.write_until_refused();
-    assert!(refused >= REFUSALS, "only {refused} puts refused; the log:\n{}", filling.node.log());
-    let (pid, acknowledged) = (filling.node.pid(), filling.book.len());
-    filling.book.check(&filling.node, STREAM);
+    let rejected = filling.write_until_rejected();
+    assert!(rejected >= REJECTIONS, "only {rejected} puts rejected; the log:\n{}", filling.node.log());
+    let (pid, acknowledged) = (filling.node.pid(), filling.ledger.len());
+    filling.ledger.check(&filling.node, STREAM);
     disk.drop_ballast();
     filling.write_again();
-    assert_eq!(filling.node.pid(), pid, "the node goes on by itself");
-    assert!(filling.book.len() > acknowledged);
+    assert_eq!(filling.node.pid(), pid, "the node recovers without a restart");
+    assert!(filling.ledger.len() > acknowledged);
     filling.kill_and_check();
 }
 
@@ -43,112 +43,112 @@ fn a_disk_filled_by_others_to_the_last_byte_loses_nothing() {
     let Some(disk) = small_disk(folder.path()) else { return };
     let mut filling = Filling::begin(folder.path(), &disk);
     disk.fill();
-    filling.write_until_refused();
+    filling.write_until_rejected();
     disk.drop_ballast();
     filling.write_again();
     filling.kill_and_check();
 }
 
 #[test]
-fn a_node_whose_disk_is_full_is_ready_for_readers_and_for_calls_that_make_room() {
+fn a_node_with_a_full_disk_stays_ready_for_reads_and_deletions() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let Some(disk) = small_disk(folder.path()) else { return };
     let mut filling = Filling::begin(folder.path(), &disk);
     disk.leave(u64::from(DISK_MEBIBYTES) << 20 >> 4);
-    filling.write_until_refused();
+    filling.write_until_rejected();
     let (host, mut client) = (("host".to_owned(), "node".to_owned()), filling.node.client());
-    let ready = client.send("GET /health/ready HTTP/1.1", &[host], &[]).expect("an answer");
+    let ready = client.send("GET /health/ready HTTP/1.1", &[host], &[]).expect("a response");
     assert_eq!(ready.status, 200, "{}", ready.text());
-    filling.book.check(&filling.node, STREAM);
+    filling.ledger.check(&filling.node, STREAM);
     client.must("DeleteStream", &json!({"StreamName": STREAM}));
 }
 
-/// The disk, or a word about why there is none.
+/// Mounts the disk, or prints why the test is skipped.
 fn small_disk(folder: &Path) -> Option<SmallDisk> {
     let disk = SmallDisk::mount(&folder.join("disk"), DISK_MEBIBYTES);
-    disk.map_err(|why| settings::tell(&format!("skipped: the full disk, which needs root: {why}"))).ok()
+    disk.map_err(|why| settings::report(&format!("skipped: the full disk, which needs root: {why}"))).ok()
 }
 
-/// A node on a small disk, its writers and what they were acknowledged.
+/// A node on a small disk, its writers and their ledger.
 struct Filling {
     spec: NodeSpec,
     node: Node,
     writers: Vec<Writer>,
-    book: Book,
+    ledger: Ledger,
 }
 
 impl Filling {
-    /// Starts a node and writes while there is room.
+    /// Starts a node and writes while there is space.
     fn begin(folder: &Path, disk: &SmallDisk) -> Self {
         let spec = NodeSpec::server(folder, &disk.path().join("data"));
         let node = spec.start();
         streams::create(&mut node.client(), STREAM, 2);
         let writer = |name| Writer::new(name, KEYS_PER_CONNECTION, DATA_BYTES);
         let writers = (0..CONNECTIONS).map(writer).collect();
-        let mut filling = Filling { spec, node, writers, book: Book::default() };
-        filling.write_with_room();
+        let mut filling = Filling { spec, node, writers, ledger: Ledger::default() };
+        filling.write_with_space();
         filling
     }
 
-    fn write(&mut self, go_on: impl Fn(&Outcome) -> bool + Sync) {
-        self.book.merge(load::run(self.node.address(), STREAM, &mut self.writers, go_on));
+    fn write(&mut self, keep_going: impl Fn(&Outcome) -> bool + Sync) {
+        self.ledger.merge(load::run(self.node.address(), STREAM, &mut self.writers, keep_going));
     }
 
-    /// Every call is acknowledged.
-    fn write_with_room(&mut self) {
+    /// Writes, and asserts that every call is acknowledged.
+    fn write_with_space(&mut self) {
         let calls = AtomicUsize::new(0);
         self.write(|outcome| {
-            assert!(matches!(outcome, Outcome::Acknowledged), "with room: {outcome:?}");
-            calls.fetch_add(1, Ordering::Relaxed) < CALLS_WITH_ROOM
+            assert!(matches!(outcome, Outcome::Acknowledged), "with free space: {outcome:?}");
+            calls.fetch_add(1, Ordering::Relaxed) < CALLS_WITH_SPACE
         });
         let calls = calls.into_inner();
-        assert!(calls > CALLS_WITH_ROOM, "a connection broke after {calls} calls; the log:\n{}", self.node.log());
+        assert!(calls > CALLS_WITH_SPACE, "a connection broke after {calls} calls; the log:\n{}", self.node.log());
     }
 
-    /// Until puts are refused as often as the proof wants, or the node ends; returns how often.
-    fn write_until_refused(&mut self) -> usize {
-        let (refused, failed) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    /// Writes until enough puts are rejected or the node exits. Returns the number of rejections.
+    fn write_until_rejected(&mut self) -> usize {
+        let (rejected, failed) = (AtomicUsize::new(0), AtomicUsize::new(0));
         self.write(|outcome| {
             match outcome {
                 Outcome::Acknowledged => {}
-                Outcome::Refused(status, code) => {
+                Outcome::Rejected(status, code) => {
                     assert_eq!((*status, code.as_str()), (503, "ServiceUnavailable"));
-                    refused.fetch_add(1, Ordering::Relaxed);
+                    rejected.fetch_add(1, Ordering::Relaxed);
                 }
-                // Records that were under way when the disk got full: their outcome is unknown.
+                // These records were in flight when the disk filled up. Their outcome is unknown.
                 Outcome::Partly(codes) => {
                     assert!(codes.iter().all(|code| code == "InternalFailure"), "{codes:?}");
                     failed.fetch_add(1, Ordering::Relaxed);
                 }
             }
-            refused.load(Ordering::Relaxed) < REFUSALS
+            rejected.load(Ordering::Relaxed) < REJECTIONS
         });
-        let (refused, failed) = (refused.into_inner(), failed.into_inner());
-        settings::tell(&format!(
-            "{} records acknowledged, then {refused} puts refused, {failed} of unknown outcome",
-            self.book.len()
+        let (rejected, failed) = (rejected.into_inner(), failed.into_inner());
+        settings::report(&format!(
+            "{} records acknowledged, then {rejected} puts rejected, {failed} of unknown outcome",
+            self.ledger.len()
         ));
-        refused
+        rejected
     }
 
-    /// The node takes puts again, and then all of them. One that could not write its state may
-    /// have ended, which is a crash to the data: it is started again.
+    /// Waits until the node accepts puts again, then checks that it accepts all. A node that could not write its state
+    /// may have exited. That is equivalent to a crash, so it is restarted.
     fn write_again(&mut self) {
-        deadline::until("an acknowledged put once the disk has room", || {
+        deadline::until("an acknowledged put once the disk has space", || {
             if !self.node.is_alive() {
                 self.node = self.spec.start();
             }
-            let outcome = self.writers[0].put(&mut self.node.client(), STREAM, &mut self.book);
+            let outcome = self.writers[0].put(&mut self.node.client(), STREAM, &mut self.ledger);
             matches!(outcome, Ok(Outcome::Acknowledged)).then_some(())
         });
-        self.write_with_room();
+        self.write_with_space();
     }
 
     fn kill_and_check(self) {
         self.node.kill();
         let node = self.spec.start();
-        let read = self.book.check(&node, STREAM);
-        settings::tell(&format!("after kill -9: {} records acknowledged, {read} read", self.book.len()));
+        let read = self.ledger.check(&node, STREAM);
+        settings::report(&format!("after kill -9: {} records acknowledged, {read} read", self.ledger.len()));
         node.stop();
     }
 }

@@ -1,7 +1,6 @@
-//! kill -9 under load: what was acknowledged is there after the restart, once, at its number (I1,
-//! I2, I3).
+//! After kill -9 under load, every acknowledged record exists exactly once, at its position (I1, I2, I3).
 
-use anabranch_tests::load::{self, Book, Outcome, Writer};
+use anabranch_tests::load::{self, Ledger, Outcome, Writer};
 use anabranch_tests::node::NodeSpec;
 use anabranch_tests::{deadline, settings, streams};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,10 +18,10 @@ fn every_acknowledged_record_is_read_back_after_kill_9_under_load() {
     let mut node = spec.start();
     streams::create(&mut node.client(), STREAM, SHARDS);
     let mut writers: Vec<_> = (0..CONNECTIONS).map(|name| Writer::new(name, KEYS_PER_CONNECTION, 100)).collect();
-    let mut book = Book::default();
+    let mut ledger = Ledger::default();
     for round in 0..kills {
         let acknowledged_calls = AtomicU64::new(0);
-        // Each round is killed at another moment, and the first ones soon after the start.
+        // Each round kills at a different moment, the first ones soon after the start.
         let calls_before_kill = 1 + round * 7;
         let address = node.address();
         let of_round = std::thread::scope(|scope| {
@@ -40,14 +39,14 @@ fn every_acknowledged_record_is_read_back_after_kill_9_under_load() {
             node.kill();
             load.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         });
-        book.merge(of_round);
+        ledger.merge(of_round);
         node = spec.start();
     }
-    let read = book.check(&node, STREAM);
-    settings::tell(&format!(
+    let read = ledger.check(&node, STREAM);
+    settings::report(&format!(
         "{kills} kills: {} records acknowledged and read back, {} of unknown outcome, {read} read in all",
-        book.len(),
-        book.unknown()
+        ledger.len(),
+        ledger.unknown()
     ));
     node.stop();
 }

@@ -1,6 +1,5 @@
-//! Proofs about whole processes: the real binary under bad input, on a full disk, under kill -9
-//! and with nothing to do.
-#![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
+//! Process-level tests: the real binary under bad input, on a full disk, under kill -9 and when idle.
+#![allow(clippy::disallowed_methods, reason = "real processes need real time")]
 
 mod attack;
 mod bad_input;

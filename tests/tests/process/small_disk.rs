@@ -1,4 +1,4 @@
-//! A small disk of its own: a tmpfs, which only root can mount, and a ballast file on it.
+//! A small tmpfs with a ballast file. Only root can mount it.
 
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::fs::{self, File};
@@ -6,7 +6,7 @@ use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A mounted tmpfs, taken away on drop.
+/// A mounted tmpfs. It is unmounted on drop.
 pub struct SmallDisk {
     path: PathBuf,
 }
@@ -15,10 +15,10 @@ impl SmallDisk {
     /// Mounts `mebibytes` at `path`.
     ///
     /// # Errors
-    /// What `mount` says, where this user may not mount.
+    /// The output of `mount`, if this user may not mount.
     ///
     /// # Panics
-    /// When root may not either: the proof must not be skipped then.
+    /// If root cannot mount it. The test must not be skipped in that case.
     pub fn mount(path: &Path, mebibytes: u32) -> Result<Self, String> {
         fs::create_dir(path).expect("the folder can be written");
         let size = format!("size={mebibytes}m");
@@ -32,7 +32,7 @@ impl SmallDisk {
         Err(why)
     }
 
-    /// Where it is.
+    /// The mount point.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -43,14 +43,14 @@ impl SmallDisk {
         stat.f_bavail * stat.f_frsize
     }
 
-    /// Leaves `bytes` free: a file that [`SmallDisk::drop_ballast`] removes takes the rest.
+    /// Fills all but `bytes` with a file that [`SmallDisk::drop_ballast`] removes.
     pub fn leave(&self, bytes: u64) {
         let ballast = File::create(self.ballast()).expect("the disk takes a file");
         let taken = self.free_bytes().saturating_sub(bytes);
         fallocate(&ballast, FallocateFlags::empty(), 0, taken).expect("so much is free");
     }
 
-    /// Takes every byte, whatever else is written meanwhile.
+    /// Fills the disk completely, even while others write to it.
     pub fn fill(&self) {
         let mut ballast = File::create(self.ballast()).expect("the disk takes a file");
         let full = loop {
@@ -61,7 +61,7 @@ impl SmallDisk {
         assert_eq!(full.kind(), ErrorKind::StorageFull, "{full}");
     }
 
-    /// Gives the room of the ballast back.
+    /// Frees the ballast's space.
     pub fn drop_ballast(&self) {
         fs::remove_file(self.ballast()).expect("the ballast is there");
     }
@@ -73,10 +73,10 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Lazily: a node that was killed may take a moment to let go of its files.
+        // Unmount lazily, because a killed node may take a moment to close its files.
         let unmounted = Command::new("umount").arg("--lazy").arg(&self.path).status();
         if !unmounted.is_ok_and(|status| status.success()) {
-            anabranch_tests::settings::tell(&format!("{} stays mounted", self.path.display()));
+            anabranch_tests::settings::report(&format!("{} stays mounted", self.path.display()));
         }
     }
 }

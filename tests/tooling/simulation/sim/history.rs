@@ -38,7 +38,7 @@ impl History {
             let line = serde_json::to_string(&event).expect("events always serialize");
             writeln!(out, "{line}").expect("the history can be written");
         }
-        state.checker.take(event);
+        state.checker.record(event);
     }
 
     /// Returns the violations found so far.
