@@ -17,7 +17,7 @@ pub(crate) struct Entry {
 /// Where a read begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReadStart {
-    /// Behind this record, or at the oldest one.
+    /// After this record, or at the oldest one.
     After(Option<Sequence>),
     /// At the first record that arrived in this millisecond or later.
     Since(u64),
