@@ -114,25 +114,25 @@ mod tests {
     use super::*;
 
     /// Started, ready, alive.
-    fn answers(health: &Health) -> (bool, bool, bool) {
+    fn probes(health: &Health) -> (bool, bool, bool) {
         (health.has_started().ok, health.is_ready().ok, health.is_alive().ok)
     }
 
     #[test]
     fn a_node_is_started_then_ready_then_only_alive() {
         let health = Health::new();
-        assert_eq!(answers(&health), (false, false, true));
+        assert_eq!(probes(&health), (false, false, true));
         health.enter(Phase::Serving);
-        assert_eq!(answers(&health), (true, true, true));
+        assert_eq!(probes(&health), (true, true, true));
         health.enter(Phase::Draining);
-        assert_eq!(answers(&health), (true, false, true));
+        assert_eq!(probes(&health), (true, false, true));
     }
 
     #[test]
     fn a_node_that_is_stopped_during_startup_has_not_started() {
         let health = Health::new();
         health.enter(Phase::Draining);
-        assert_eq!(answers(&health), (false, false, true));
+        assert_eq!(probes(&health), (false, false, true));
     }
 
     #[test]

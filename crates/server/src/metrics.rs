@@ -16,11 +16,11 @@ pub(crate) fn disk_available(bytes: u64) {
 }
 
 /// Records whether puts are rejected for lack of disk space.
-pub(crate) fn puts_rejected(refused: bool) {
-    gauge!("anabranch_disk_puts_refused").set(if refused { 1.0 } else { 0.0 });
+pub(crate) fn puts_rejected(rejected: bool) {
+    gauge!("anabranch_disk_puts_refused").set(if rejected { 1.0 } else { 0.0 });
 }
 
 /// Records whether the current version of the users file is invalid.
-pub(crate) fn users_file_rejected(refused: bool) {
-    gauge!("anabranch_users_file_refused").set(if refused { 1.0 } else { 0.0 });
+pub(crate) fn users_file_rejected(rejected: bool) {
+    gauge!("anabranch_users_file_refused").set(if rejected { 1.0 } else { 0.0 });
 }

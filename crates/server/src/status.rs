@@ -44,7 +44,7 @@ pub struct NodeEntry {
     pub addresses: Vec<String>,
     /// The state that was set for it.
     pub state: NodeState,
-    /// What fails together with it; empty where nobody has said.
+    /// Its failure domain. Empty if not set.
     pub zone: String,
     /// Its replica count if known, including the catalog and replicas that await deletion.
     pub replicas: Option<u32>,

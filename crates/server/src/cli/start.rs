@@ -6,7 +6,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 
-/// Overrides how the configuration file says that an empty data directory gets a cluster.
+/// Overrides the configuration file's `bootstrap`, `join` and `nodes`.
 #[derive(Debug, Clone)]
 pub struct StartArgs {
     /// `None` if neither option is set.

@@ -137,16 +137,16 @@ mod tests {
 
     #[test]
     fn a_leaving_node_cannot_report_the_end_of_a_decommission() {
-        let told_by =
+        let listed_by =
             |id, state| [entry(3, Some(4), None), NodeEntry { pid: Some(42), state, ..entry(id, None, None) }];
-        let asked =
+        let check =
             |nodes: &[NodeEntry], state| check_endpoint_stays(nodes, 3, state).map_err(|error| error.to_string());
-        let (active, leaving) = (told_by(1, NodeState::Active), told_by(1, NodeState::Decommissioning));
-        assert_eq!(asked(&active, NodeState::Decommissioning), Ok(()));
-        let error = asked(&leaving, NodeState::Decommissioning).expect_err("a leaving node cannot report completion");
+        let (active, leaving) = (listed_by(1, NodeState::Active), listed_by(1, NodeState::Decommissioning));
+        assert_eq!(check(&active, NodeState::Decommissioning), Ok(()));
+        let error = check(&leaving, NodeState::Decommissioning).expect_err("a leaving node cannot report completion");
         assert!(error.starts_with("node 1 ") && error.contains("--endpoint"), "{error}");
-        assert_eq!(asked(&leaving, NodeState::Draining), Ok(()));
+        assert_eq!(check(&leaving, NodeState::Draining), Ok(()));
         let itself = [NodeEntry { pid: Some(42), state: NodeState::Active, ..entry(3, Some(4), None) }];
-        assert!(asked(&itself, NodeState::Decommissioning).is_err());
+        assert!(check(&itself, NodeState::Decommissioning).is_err());
     }
 }

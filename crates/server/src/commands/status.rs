@@ -18,7 +18,7 @@ pub enum StatusError {
         source: std::io::Error,
     },
     /// The node is still starting.
-    #[error("{endpoint} has no status to tell: {}", reasons.join("; "))]
+    #[error("{endpoint} is not ready to report its status: {}", reasons.join("; "))]
     NotReady {
         /// The node's URL.
         endpoint: Endpoint,

@@ -122,7 +122,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_non_retryable_error_ends_the_wait() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
-        let refused = || CallError::Credentials("no");
-        assert!(wait(&env, || Err(refused()), |_| ()).await.is_err());
+        let fatal = || CallError::Credentials("no");
+        assert!(wait(&env, || Err(fatal()), |_| ()).await.is_err());
     }
 }

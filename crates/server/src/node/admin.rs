@@ -78,7 +78,10 @@ impl Operations for NodeOperations {
             let known = self.view.load().map.node(node).map(|node| node.incarnation);
             let incarnation = known.ok_or_else(|| OperationError::NotFound(format!("node {node}")))?;
             let proposed = propose(&self.metadata, &SetNodeState { node, incarnation, state }).await;
-            proposed.map_err(unavailable)?.map(drop).map_err(|refused| OperationError::Rejected(refused.to_string()))
+            proposed
+                .map_err(unavailable)?
+                .map(drop)
+                .map_err(|rejection| OperationError::Rejected(rejection.to_string()))
         })
     }
 
@@ -132,7 +135,7 @@ impl Operations for NodeOperations {
             }
             let proposed =
                 propose(&self.metadata, &MoveReplica { group, replica, node: to }).await.map_err(unavailable)?;
-            let new = proposed.map_err(|refused| OperationError::Rejected(refused.to_string()))?.replica;
+            let new = proposed.map_err(|rejection| OperationError::Rejected(rejection.to_string()))?.replica;
             tracing::info!(%group, %from, %to, replica = %new, "replica is moving");
             // Catch up with the catalog, because `--wait` polls this node next.
             self.metadata.version().await.map_err(unavailable)?;

@@ -195,10 +195,10 @@ mod tests {
         check_not_lost(&log, &directory).expect("it never had one");
         directory.mark_bootstrapped().expect("marked");
         assert!(matches!(check_not_lost(&log, &directory), Err(StartError::CatalogLost { .. })));
-        let (done, heard) = mpsc::channel();
+        let (done, receiver) = mpsc::channel();
         let vote = Bytes::from_static(b"vote");
         log.group(GroupId::METADATA).save_vote(vote, Box::new(move |saved| drop(done.send(saved))));
-        heard.recv().expect("an answer").expect("saved");
+        receiver.recv().expect("a response").expect("saved");
         check_not_lost(&log, &directory).expect("the leader sends it the rest");
         log.close();
     }

@@ -87,7 +87,7 @@ impl<'a> JoinClient<'a> {
             if give_up(without_cluster == members.len()) {
                 return Ok(None);
             }
-            tracing::info!(asked = members.len(), without_cluster, "still trying to join the cluster");
+            tracing::info!(contacted = members.len(), without_cluster, "still trying to join the cluster");
             self.env.sleep(backoff.next_wait(&*self.env.random).unwrap_or(JOIN_BACKOFF.longest)).await;
         }
     }

@@ -47,7 +47,7 @@ pub(super) async fn create_configured(
                     tracing::info!(stream = %spec.name, %error, "cannot create the stream yet; retrying");
                     env.sleep(RETRY_INTERVAL).await;
                 }
-                answered => break answered,
+                result => break result,
             }
         };
         match reply.map_err(|error| failed(error.to_string()))? {

@@ -10,7 +10,7 @@ use std::path::Path;
 fn a_parent_prints_its_nodes_addresses_and_drains_them() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let mut cluster = Cluster::start(&scratch.path().join("data"), 1, &[]);
-    let [node] = &cluster.ready(1)[..] else { unreachable!("one was asked for") };
+    let [node] = &cluster.ready(1)[..] else { unreachable!("the cluster has one node") };
     assert_eq!((node.id, get(node.api, "/health/ready").0), (1, 200));
     assert!(Path::new(&node.data).is_absolute() && node.data.ends_with("/data/node-1"), "{}", node.data);
 

@@ -15,7 +15,7 @@ fn begin_call(address: SocketAddr) -> BufReader<TcpStream> {
     let mut connection = BufReader::new(connection);
     let mut message = String::new();
     while !message.ends_with("\r\n\r\n") {
-        connection.read_line(&mut message).expect("the node asks for the body");
+        connection.read_line(&mut message).expect("the node sends 100 Continue");
     }
     assert_eq!(message, "HTTP/1.1 100 Continue\r\n\r\n");
     connection
@@ -44,7 +44,7 @@ fn a_draining_node_serves_endpoints_and_finishes_in_flight_requests() {
 
     open.get_mut().write_all(b"{}").expect("written");
     let mut response = String::new();
-    open.read_to_string(&mut response).expect("an answer, then the end");
+    open.read_to_string(&mut response).expect("a response, then the end");
     assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("MissingAuthenticationToken"), "{response}");
     let end = node.end();
     assert_eq!((end.code, end.stdout.as_str()), (Some(0), ""), "{}", end.stderr);

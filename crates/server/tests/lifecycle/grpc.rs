@@ -95,7 +95,7 @@ async fn produced_records_are_followed_in_key_order_until_the_node_drains() {
         .expect("the channel has capacity");
     let mut responses = RecordsClient::new(link.clone()).produce(messages).await.expect("open").into_inner();
     // Nothing may be sent before there are credits for it.
-    let granted = responses.message().await.expect("answers").expect("credits").credits.expect("credits");
+    let granted = responses.message().await.expect("a response").expect("credits").credits.expect("credits");
     assert!(granted.records >= BATCHES * BATCH_RECORDS, "{granted:?}");
     tokio::spawn(async move {
         for batch in 1..=BATCHES {
@@ -110,7 +110,7 @@ async fn produced_records_are_followed_in_key_order_until_the_node_drains() {
         }
     });
     let mut stored = BTreeMap::new();
-    while let Some(message) = responses.message().await.expect("answers") {
+    while let Some(message) = responses.message().await.expect("a response") {
         assert_eq!(message.failed, Vec::new());
         stored.extend(message.stored.into_iter().map(|stored| (stored.number, stored.sequence_number)));
     }

@@ -160,7 +160,7 @@ fn try_send(address: SocketAddr, request: &str) -> Option<(u16, String)> {
 }
 
 fn send(address: SocketAddr, request: &str) -> (u16, String) {
-    try_send(address, request).expect("an answer")
+    try_send(address, request).expect("a response")
 }
 
 /// Returns the status and body of `GET path`.

@@ -215,12 +215,12 @@ mod tests {
 
     #[tokio::test]
     async fn the_ready_line_of_a_child_becomes_an_event() {
-        let (events, mut heard) = mpsc::channel(4);
-        let said = b"hello\nanabranch ready api=http://a:1 tls=https://a:2 node=7 data=/d\n";
-        listen(2, 42, &said[..], &events).await.expect("bytes");
+        let (events, mut receiver) = mpsc::channel(4);
+        let output = b"hello\nanabranch ready api=http://a:1 tls=https://a:2 node=7 data=/d\n";
+        listen(2, 42, &output[..], &events).await.expect("bytes");
         drop(events);
-        let Some(Event::Ready { number: 2, pid: 42, ready }) = heard.recv().await else { panic!("no event") };
+        let Some(Event::Ready { number: 2, pid: 42, ready }) = receiver.recv().await else { panic!("no event") };
         assert_eq!((ready.id.0, ready.api.as_str()), (7, "http://a:1"));
-        assert!(heard.recv().await.is_none());
+        assert!(receiver.recv().await.is_none());
     }
 }

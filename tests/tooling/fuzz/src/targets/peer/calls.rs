@@ -99,8 +99,8 @@ pub fn calls(bytes: &[u8]) {
             _ => ("anabranch-caller-bin", caller(identity(CALLER), CALLEE)),
         };
         let header = header.unwrap_or(of_node.as_bytes());
-        let Some(answer) = client.call(path, &[(name, header)], body).await else { return };
-        assert!(kind > 0 || answer.status > 0, "{path}: a caller without the secret succeeded");
+        let Some(reply) = client.call(path, &[(name, header)], body).await else { return };
+        assert!(kind > 0 || reply.status > 0, "{path}: a caller without the secret succeeded");
         let (calls, response) = (nodes.take_calls(), nodes.last_response());
         assert!(calls.len() <= 1 && (kind > 0 || calls.is_empty()), "{path}: {calls:?}");
         if let Some(call) = calls.into_iter().next() {
