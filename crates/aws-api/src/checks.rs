@@ -53,8 +53,8 @@ pub(crate) fn check(parts: &Parts, bytes: Bytes) -> Result<Checked, WireError> {
     let body = match content_type {
         Some(ContentType::Served(encoding)) => Encoded { encoding, bytes },
         Some(ContentType::PlainJson) => {
-            let is_readable = is_readable(&Encoded { encoding: Encoding::Json, bytes });
-            let code = if is_readable { ErrorCode::UnknownOperation } else { ErrorCode::Serialization };
+            let is_well_formed_request = is_well_formed_request(&Encoded { encoding: Encoding::Json, bytes });
+            let code = if is_well_formed_request { ErrorCode::UnknownOperation } else { ErrorCode::Serialization };
             return Err(WireError::PlainJson(code));
         }
         None if parts.headers.contains_key("x-amz-target") => return Err(WireError::UnknownEncoding),
@@ -75,7 +75,7 @@ pub(crate) fn first_error(parts: &Parts, bytes: Bytes, signature_error: ApiError
 }
 
 fn unless_malformed(body: &Encoded, error: ApiError) -> WireError {
-    let error = if is_readable(body) { error } else { ApiError::new(ErrorCode::Serialization, "") };
+    let error = if is_well_formed_request(body) { error } else { ApiError::new(ErrorCode::Serialization, "") };
     WireError::Api(error, body.encoding)
 }
 
@@ -96,7 +96,7 @@ fn content_type(parts: &Parts) -> Option<ContentType> {
 }
 
 /// Whether a body is an object or a list of its encoding.
-fn is_readable(body: &Encoded) -> bool {
+fn is_well_formed_request(body: &Encoded) -> bool {
     let begins = match body.encoding {
         Encoding::Json => {
             let first = body.bytes.iter().find(|byte| !byte.is_ascii_whitespace());

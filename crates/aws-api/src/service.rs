@@ -3,7 +3,7 @@
 use crate::checks::{self, Checked};
 use crate::errors::WireError;
 use crate::event_stream::{self, Events};
-use crate::kinesis::{self, Answer};
+use crate::kinesis::{self, Output};
 use anabranch_api::Kinesis;
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
 use anabranch_types::RequestId;
@@ -27,8 +27,8 @@ impl<S: Kinesis> KinesisService<S> {
         let encoded = |error| WireError::Api(error, encoding);
         let backend = self.backend.get().map_err(encoded)?;
         match kinesis::dispatch(&**backend, &call.context, operation, body).await.map_err(encoded)? {
-            Answer::Whole(bytes) => Ok(Reply::ok(encoding.media_type(), bytes)),
-            Answer::Events(subscription) => {
+            Output::Buffered(bytes) => Ok(Reply::ok(encoding.media_type(), bytes)),
+            Output::Events(subscription) => {
                 let events = Events {
                     service: Arc::clone(backend),
                     subscription,
@@ -37,7 +37,7 @@ impl<S: Kinesis> KinesisService<S> {
                     connection: call.connection.clone(),
                     stopping: call.env.tasks.stopping(),
                     env: call.env.clone(),
-                    begun: call.env.clock.monotonic(),
+                    started: call.env.clock.monotonic(),
                 };
                 Ok(Reply::streaming(event_stream::MEDIA_TYPE, events.into_body()))
             }

@@ -2,8 +2,8 @@
 #![allow(clippy::disallowed_methods, reason = "clients run as tasks of their test, and time is paused")]
 
 mod event_streams;
+mod fake_backend;
 mod order_of_checks;
-mod probe;
 
 use crate::*;
 use anabranch_http::testing::{ACCESS_KEY, ClientSigner, NOW, OneKey, read, unsigned};
@@ -11,9 +11,9 @@ use anabranch_http::{Backend, HttpOptions, HttpServer, HttpTimeouts, Verificatio
 use anabranch_runtime::Env;
 use anabranch_types::{AccountId, Timestamp};
 use bytes::Bytes;
+use fake_backend::FakeBackend;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
-use probe::Probe;
 use std::ops::Deref;
 use std::sync::Arc;
 use tokio::io::DuplexStream;
@@ -23,7 +23,7 @@ const ACCOUNT: &str = "000000000042";
 /// A server and the backend behind it.
 struct TestServer {
     http: Arc<HttpServer>,
-    probe: Arc<Probe>,
+    backend: Arc<FakeBackend>,
 }
 
 impl Deref for TestServer {
@@ -40,9 +40,9 @@ fn options() -> HttpOptions {
 }
 
 fn server(options: HttpOptions) -> TestServer {
-    let probe = Arc::new(Probe::default());
-    let service = KinesisService::<Probe>::new(Backend::ready(Arc::clone(&probe)));
-    TestServer { http: Arc::new(HttpServer::new(service, options, Env::simulated(NOW, 1))), probe }
+    let backend = Arc::new(FakeBackend::default());
+    let service = KinesisService::<FakeBackend>::new(Backend::ready(Arc::clone(&backend)));
+    TestServer { http: Arc::new(HttpServer::new(service, options, Env::simulated(NOW, 1))), backend }
 }
 
 /// Opens a connection whose other end a spawned task serves.

@@ -1,7 +1,7 @@
 //! One call on its way to the service: who makes it, by when it is wanted, what it may use.
 
-use crate::caller::Caller;
-use crate::charged_body::{CallBytes, RequestBody};
+use crate::auth::Caller;
+use crate::charged_body::{CallMemory, RequestBody};
 use crate::errors::CallError;
 use crate::options::GrpcOptions;
 use anabranch_api::RequestContext;
@@ -24,7 +24,7 @@ pub(crate) struct Call<S> {
     /// For a stream that hears no more of it and reads on.
     pub body: RequestBody,
     /// What its body costs.
-    pub bytes: CallBytes,
+    pub bytes: CallMemory,
     pub shared: Arc<Shared>,
     /// With the task group of the port's calls: its stop is the drain.
     pub env: Env,
@@ -75,19 +75,19 @@ impl<S> Call<S> {
     }
 
     /// A request id of its own for a request that a stream makes.
-    pub fn draw_request_id(&self) -> RequestId {
-        draw_request_id(&self.env)
+    pub fn new_request_id(&self) -> RequestId {
+        new_request_id(&self.env)
     }
 }
 
 /// A random request id.
-pub(crate) fn draw_request_id(env: &Env) -> RequestId {
+pub(crate) fn new_request_id(env: &Env) -> RequestId {
     let mut random = [0; 16];
     env.random.fill(&mut random);
     RequestId(uuid::Builder::from_random_bytes(random).into_uuid().as_u128())
 }
 
 /// What tonic wants of a result.
-pub(crate) fn answered<T>(result: Result<T, CallError>) -> Result<Response<T>, Status> {
+pub(crate) fn into_response<T>(result: Result<T, CallError>) -> Result<Response<T>, Status> {
     result.map(Response::new).map_err(|error| error.to_status())
 }

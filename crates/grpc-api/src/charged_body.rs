@@ -26,15 +26,15 @@ const CHARGE_STEP_BYTES: usize = 16 << 10;
 const SMALL_PART_BYTES: usize = 4 << 10;
 
 /// What an arrived byte costs: itself, and the command that carries its record to the log.
-const COST_OF_BYTE: usize = 2;
+const COST_PER_BYTE: usize = 2;
 
 /// What the bytes of one call cost. Clones share it; all is given back with the last.
 #[derive(Debug, Clone)]
-pub(crate) struct CallBytes {
+pub(crate) struct CallMemory {
     state: Arc<Mutex<State>>,
     memory: MemoryBudget,
     /// Cancelled when the client keeps memory waiting that others need.
-    pub gives_up: CancellationToken,
+    pub evict: CancellationToken,
 }
 
 #[derive(Debug)]
@@ -47,20 +47,20 @@ struct State {
 }
 
 fn cost(bytes: usize) -> usize {
-    charge_ahead(bytes * COST_OF_BYTE, CHARGE_STEP_BYTES)
+    charge_ahead(bytes * COST_PER_BYTE, CHARGE_STEP_BYTES)
 }
 
-impl CallBytes {
+impl CallMemory {
     /// No bytes yet. `gives_up` ends the call, or its whole connection, when its client keeps memory waiting
     /// that others need.
-    pub fn new(memory: MemoryBudget, gives_up: CancellationToken) -> Self {
+    pub fn new(memory: MemoryBudget, evict: CancellationToken) -> Self {
         let state = Arc::new(Mutex::new(State {
             charge: memory.open(),
             held: 0,
             lengths: MessageLengths::default(),
             wait: None,
         }));
-        CallBytes { state, memory, gives_up }
+        CallMemory { state, memory, evict }
     }
 
     fn arrived(&self, bytes: &[u8]) -> Result<(), BudgetExhausted> {
@@ -81,7 +81,7 @@ impl CallBytes {
 
     /// Takes the next message: the bytes that it took on its way here, with its frame. To be asked once for each
     /// message, when it has been read.
-    pub fn of_next_message(&self) -> usize {
+    pub fn take_message_bytes(&self) -> usize {
         let mut state = self.state.lock();
         let message_bytes = state.lengths.next().unwrap_or_default();
         let waits_for_next = state.wait.take().is_some() && state.lengths.has_next();
@@ -102,7 +102,7 @@ impl CallBytes {
 
     /// Says that so many bytes wait for the client, until the guard is dropped.
     pub fn wait_for_client(&self, bytes: usize) -> ClientWait {
-        self.memory.wait_for_client(bytes, self.gives_up.clone())
+        self.memory.wait_for_client(bytes, self.evict.clone())
     }
 
     /// A part of the answer, charged until the client has taken it.
@@ -110,19 +110,19 @@ impl CallBytes {
         if part.len() <= SMALL_PART_BYTES {
             return Ok(part);
         }
-        Ok(self.memory.charge(part.len())?.hold_for_client(part, self.gives_up.clone()))
+        Ok(self.memory.charge(part.len())?.hold_for_client(part, self.evict.clone()))
     }
 
     /// The same for what a client has to hear. It takes over what its request was charged, if that is done with, which
     /// has to do where there is no room for more.
-    pub fn outgoing_in_any_case(&self, part: Bytes, of_request: Option<Charge>) -> Bytes {
+    pub fn outgoing_unconditionally(&self, part: Bytes, request_charge: Option<Charge>) -> Bytes {
         if part.len() <= SMALL_PART_BYTES {
             return part;
         }
-        let mut charge = of_request.unwrap_or_else(|| self.open_charge());
+        let mut charge = request_charge.unwrap_or_else(|| self.open_charge());
         charge.shrink_to(part.len());
         let _room = charge.grow_to(part.len());
-        charge.hold_for_client(part, self.gives_up.clone())
+        charge.hold_for_client(part, self.evict.clone())
     }
 
     /// Hands over what the request was charged: it is read, and what follows needs nothing of it for as long as
@@ -175,7 +175,7 @@ impl RequestBody {
 /// The body. When the budget is used up, it fails with a status that says so.
 pub(crate) struct ChargedBody {
     pub body: RequestBody,
-    pub bytes: CallBytes,
+    pub bytes: CallMemory,
 }
 
 impl Body for ChargedBody {
@@ -222,9 +222,9 @@ mod tests {
     use super::*;
     use anabranch_runtime::SLOW_AFTER;
 
-    fn call(memory: &MemoryBudget) -> (CallBytes, CancellationToken) {
+    fn call(memory: &MemoryBudget) -> (CallMemory, CancellationToken) {
         let connection = CancellationToken::new();
-        (CallBytes::new(memory.clone(), connection.clone()), connection)
+        (CallMemory::new(memory.clone(), connection.clone()), connection)
     }
 
     #[tokio::test]
@@ -260,7 +260,7 @@ mod tests {
         let (stream, connection) = call(&memory);
         let message = [&[0, 0, 0, 0x27, 0x10][..], &[7_u8; 10_000]].concat();
         stream.arrived(&message).expect("it fits");
-        assert_eq!(stream.of_next_message(), message.len());
+        assert_eq!(stream.take_message_bytes(), message.len());
         tokio::time::advance(SLOW_AFTER).await;
         assert!(memory.charge(90_000).is_err());
         assert!(!connection.is_cancelled(), "it is taken, and not answered");

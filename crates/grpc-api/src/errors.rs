@@ -159,8 +159,9 @@ mod tests {
         let error = CallError::field("partition_key", "must not be empty").within("entries[7]").within("batch");
         assert_eq!(error.field, "batch.entries[7].partition_key");
         assert_eq!(error.error.message, "batch.entries[7].partition_key must not be empty");
-        let told = CallError::about("name", ApiError::new(ErrorCode::InvalidArgument, "name is odd")).within("stream");
-        assert_eq!((told.field.as_str(), told.error.message.as_ref()), ("stream.name", "name is odd"));
+        let reported =
+            CallError::about("name", ApiError::new(ErrorCode::InvalidArgument, "name is odd")).within("stream");
+        assert_eq!((reported.field.as_str(), reported.error.message.as_ref()), ("stream.name", "name is odd"));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! `grpc.health.v1`: whether the node takes calls.
 
-use crate::door::{ACCOUNT, CONSUMER_GROUPS, CONSUMERS, HEALTH, RECORDS, REFLECTION, RESOURCES, STREAMS};
+use crate::router::{ACCOUNT, CONSUMER_GROUPS, CONSUMERS, HEALTH, RECORDS, REFLECTION, RESOURCES, STREAMS};
 use anabranch_proto::health::v1::health_check_response::ServingStatus;
 use anabranch_proto::health::v1::health_server::Health;
 use anabranch_proto::health::v1::{HealthCheckRequest, HealthCheckResponse};
@@ -9,14 +9,14 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
 /// As seen by one call.
-pub(crate) struct HealthCalls {
+pub(crate) struct HealthService {
     /// Whether there is a service.
     pub serving: bool,
     /// Cancelled when the node drains.
     pub stopping: CancellationToken,
 }
 
-impl HealthCalls {
+impl HealthService {
     fn status(&self, service: &str) -> ServingStatus {
         match service {
             "" | STREAMS | RECORDS | CONSUMERS | CONSUMER_GROUPS | RESOURCES | ACCOUNT => {
@@ -34,7 +34,7 @@ fn response(status: ServingStatus) -> HealthCheckResponse {
 }
 
 #[tonic::async_trait]
-impl Health for HealthCalls {
+impl Health for HealthService {
     type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
 
     async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {

@@ -4,23 +4,23 @@
 //! streams lives here, but for one: a produce stream keeps the order of each key. Connections, TLS,
 //! pages and the drain are the AWS door's (`other_calls.rs` there).
 
+mod auth;
 mod call;
-mod caller;
 mod charged_body;
-mod door;
 mod errors;
 mod follow;
 mod health;
-mod long_stream;
 mod message_lengths;
 mod metrics;
 mod observed_body;
 mod options;
 mod produce;
 mod reflection;
+mod router;
 mod services;
+mod streaming;
 mod subscribe;
 mod wire;
 
-pub use door::GrpcApi;
 pub use options::{GrpcLimits, GrpcOptions, GrpcTimeouts};
+pub use router::GrpcApi;

@@ -58,8 +58,8 @@ mod tests {
         for size in [1, 2, 3, 5, 7, 100, body.len()] {
             let mut lengths = MessageLengths::default();
             body.chunks(size).for_each(|piece| lengths.pass(piece));
-            let told: Vec<usize> = std::iter::from_fn(|| lengths.next()).collect();
-            assert_eq!(told, [8, 5, 261], "in pieces of {size}");
+            let reported: Vec<usize> = std::iter::from_fn(|| lengths.next()).collect();
+            assert_eq!(reported, [8, 5, 261], "in pieces of {size}");
         }
     }
 

@@ -35,17 +35,17 @@ fn code_name(code: Code) -> &'static str {
 
 /// Counts itself into the gauge of open calls while it lives.
 #[derive(Debug)]
-pub(crate) struct Present(());
+pub(crate) struct OpenCallGuard(());
 
-impl Present {
+impl OpenCallGuard {
     /// One more open call.
     pub fn call() -> Self {
         gauge!("anabranch_grpc_calls_open").increment(1.0);
-        Present(())
+        OpenCallGuard(())
     }
 }
 
-impl Drop for Present {
+impl Drop for OpenCallGuard {
     fn drop(&mut self) {
         gauge!("anabranch_grpc_calls_open").decrement(1.0);
     }

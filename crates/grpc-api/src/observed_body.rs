@@ -1,8 +1,8 @@
 //! An answer's body that is charged until its client has taken it, and tells, at its end, how the call
 //! went: the status is in its trailers.
 
-use crate::charged_body::{CallBytes, no_memory};
-use crate::metrics::{self, Present};
+use crate::charged_body::{CallMemory, no_memory};
+use crate::metrics::{self, OpenCallGuard};
 use anabranch_runtime::{BudgetExhausted, Charge, Clock};
 use bytes::Bytes;
 use http::HeaderMap;
@@ -22,15 +22,15 @@ pub(crate) struct Observation {
     started: Duration,
     code: Option<Code>,
     /// What the call occupies until its end.
-    pub place: Option<OwnedSemaphorePermit>,
-    _present: Present,
+    pub permit: Option<OwnedSemaphorePermit>,
+    _open: OpenCallGuard,
 }
 
 impl Observation {
     /// A call of `method` begins.
     pub fn begin(method: &'static str, clock: Arc<dyn Clock>) -> Self {
         let started = clock.monotonic();
-        Observation { method, clock, started, code: None, place: None, _present: Present::call() }
+        Observation { method, clock, started, code: None, permit: None, _open: OpenCallGuard::call() }
     }
 
     /// The call has ended in the head of its answer, if that carries a status.
@@ -50,13 +50,13 @@ impl Drop for Observation {
 /// The body of an answer, observed to its end.
 pub(crate) struct ObservedBody {
     pub body: tonic::body::Body,
-    pub bytes: CallBytes,
+    pub bytes: CallMemory,
     /// What the request was charged, where the answer is to take it over.
-    pub of_request: Option<Charge>,
+    pub request_charge: Option<Charge>,
     /// It says what was written: it is sent however little memory is left, or its client would write it again.
-    pub tells_of_writes: bool,
+    pub reports_writes: bool,
     /// The call has ended, for there was no memory for the rest of its answer.
-    pub has_no_memory: bool,
+    pub is_out_of_memory: bool,
     pub observation: Observation,
 }
 
@@ -65,7 +65,7 @@ impl Body for ObservedBody {
     type Error = Box<dyn Error + Send + Sync>;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        if self.has_no_memory {
+        if self.is_out_of_memory {
             return Poll::Ready(None);
         }
         let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
@@ -76,15 +76,15 @@ impl Body for ObservedBody {
         }
         let Some(frame) = frame else { return Poll::Ready(None) };
         Poll::Ready(Some(match frame?.into_data() {
-            Ok(data) if self.tells_of_writes => {
-                let of_request = self.of_request.take();
-                Ok(Frame::data(self.bytes.outgoing_in_any_case(data, of_request)))
+            Ok(data) if self.reports_writes => {
+                let request_charge = self.request_charge.take();
+                Ok(Frame::data(self.bytes.outgoing_unconditionally(data, request_charge)))
             }
             Ok(data) => match self.bytes.outgoing(data) {
                 Ok(data) => Ok(Frame::data(data)),
                 Err(BudgetExhausted) => {
                     // The call's end, as its client reads it; an error of the body would break it off.
-                    self.has_no_memory = true;
+                    self.is_out_of_memory = true;
                     let mut trailers = HeaderMap::new();
                     no_memory().add_header(&mut trailers)?;
                     self.observation.head(&trailers);

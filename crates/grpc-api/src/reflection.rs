@@ -14,7 +14,7 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::body::Body;
 use tonic::codegen::Service;
 
-type Serve = dyn Fn(Request<UntilEnd>) -> BoxFuture<'static, Response<Body>> + Send + Sync;
+type Serve = dyn Fn(Request<CancellableBody>) -> BoxFuture<'static, Response<Body>> + Send + Sync;
 
 /// Answers from the descriptors that were compiled in.
 pub(crate) struct Reflection(Box<Serve>);
@@ -32,18 +32,18 @@ impl Reflection {
 
     /// Serves one call, which ends at the latest when `ends` is cancelled.
     pub async fn call(&self, request: Request<ChargedBody>, ends: CancellationToken) -> Response<Body> {
-        (self.0)(request.map(|body| UntilEnd { body, ends: Box::pin(ends.cancelled_owned()) })).await
+        (self.0)(request.map(|body| CancellableBody { body, ends: Box::pin(ends.cancelled_owned()) })).await
     }
 }
 
 /// A request's body that ends when the node drains, so that nobody's open question holds it up, or when others need
 /// its memory.
-struct UntilEnd {
+struct CancellableBody {
     body: ChargedBody,
     ends: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 
-impl HttpBody for UntilEnd {
+impl HttpBody for CancellableBody {
     type Data = Bytes;
     type Error = Box<dyn Error + Send + Sync>;
 

@@ -5,7 +5,7 @@
 
 use crate::call::Call;
 use crate::errors::CallError;
-use crate::long_stream::{WAITING_MAX, while_wanted};
+use crate::streaming::{BUFFERED_MESSAGES_MAX, while_open};
 use crate::wire;
 use anabranch_api::{Kinesis, SubscribeToShard, SubscribeToShardEvent};
 use anabranch_proto::v1::{SubscribeToShardRequest, SubscribeToShardResponse};
@@ -23,8 +23,8 @@ pub(crate) async fn begin<S: Kinesis>(
 ) -> Result<S::Subscription, CallError> {
     let consumer = wire::consumer_arn_in(&request.consumer_arn, "consumer_arn")?;
     let start = wire::position_in(request.position)?;
-    let asked = SubscribeToShard { consumer, shard: request.shard_id, start };
-    Ok(call.service.subscribe_to_shard(&call.context(), asked).await?)
+    let input = SubscribeToShard { consumer, shard: request.shard_id, start };
+    Ok(call.service.subscribe_to_shard(&call.context(), input).await?)
 }
 
 /// Sends its events until the subscription is over. Dropping the future ends it.
@@ -37,14 +37,14 @@ pub(crate) async fn run<S: Kinesis>(
     messages: mpsc::Sender<SubscribeToShardResponse>,
 ) -> Result<(), Status> {
     loop {
-        let next = while_wanted(&call, &messages, call.service.next_event(&mut subscription)).await?;
+        let next = while_open(&call, &messages, call.service.next_event(&mut subscription)).await?;
         let Some(next) = next else { return Ok(()) };
         let Some(event) = next.map_err(|error| CallError::from(error).to_status())? else { return Ok(()) };
         let message = message(event);
         // This message and those before it, which were of its size.
-        let _wait = call.bytes.wait_for_client(message.encoded_len().saturating_mul(1 + WAITING_MAX));
+        let _wait = call.bytes.wait_for_client(message.encoded_len().saturating_mul(1 + BUFFERED_MESSAGES_MAX));
         let sent = async { messages.send(message).await.is_ok() };
-        if while_wanted(&call, &messages, sent).await? != Some(true) {
+        if while_open(&call, &messages, sent).await? != Some(true) {
             return Ok(());
         }
     }

@@ -27,7 +27,7 @@ fn cost(bytes: usize) -> usize {
 
 /// Room for a body of which so many bytes have come: as much as they cost, until the body is whole and
 /// what else they pay for begins. Memory that was used before counts as soon as it is reserved.
-fn room(bytes: usize, expected_bytes: Option<usize>) -> usize {
+fn capacity(bytes: usize, expected_bytes: Option<usize>) -> usize {
     cost(bytes).min(expected_bytes.unwrap_or(usize::MAX)).max(bytes)
 }
 
@@ -78,23 +78,23 @@ impl BodyReader {
     /// Reads `body` to its end. A body of one frame is not copied, any other once or twice. Not
     /// cancel-safe: what was read is lost.
     pub(crate) async fn collect<B: Body<Data = Bytes> + Unpin>(&self, body: &mut B) -> Result<Collected, BodyError> {
-        let announced = body.size_hint().exact();
-        if announced.is_some_and(|bytes| bytes > self.bytes_max as u64) {
+        let declared = body.size_hint().exact();
+        if declared.is_some_and(|bytes| bytes > self.bytes_max as u64) {
             return Err(BodyError::TooLarge);
         }
         let mut charge = self.memory.open();
-        let (mut waits, needed_elsewhere) = (None, CancellationToken::new());
+        let (mut client_wait, reclaimed) = (None, CancellationToken::new());
         let mut hash = self.hashing.then(|| Context::new(&SHA256));
-        let mut pieces = Pieces::new(announced.map(|bytes| bytes as usize));
+        let mut chunks = Chunks::new(declared.map(|bytes| bytes as usize));
         let started = Instant::now();
         loop {
             let next = tokio::select! {
                 biased;
-                next = self.next(body, started, pieces.len()) => next?,
-                () = needed_elsewhere.cancelled() => return Err(BodyError::NoMemory),
+                next = self.next(body, started, chunks.len()) => next?,
+                () = reclaimed.cancelled() => return Err(BodyError::NoMemory),
             };
             let Some(data) = next else { break };
-            let length = pieces.len().saturating_add(data.len());
+            let length = chunks.len().saturating_add(data.len());
             if length > self.bytes_max {
                 return Err(BodyError::TooLarge);
             }
@@ -102,15 +102,15 @@ impl BodyReader {
             if let Some(hash) = &mut hash {
                 hash.update(&data);
             }
-            pieces.push(data);
+            chunks.push(data);
             if !body.is_end_stream() {
-                let wait = || self.memory.wait_for_client(charge.bytes(), needed_elsewhere.clone());
-                waits.get_or_insert_with(wait).set_bytes(charge.bytes());
+                let wait = || self.memory.wait_for_client(charge.bytes(), reclaimed.clone());
+                client_wait.get_or_insert_with(wait).set_bytes(charge.bytes());
             }
         }
         let hash = hash.map(|context| context.finish());
         let hash = hash.and_then(|digest| digest.as_ref().try_into().ok()).unwrap_or_default();
-        Ok(Collected { bytes: pieces.join(), hash, charge })
+        Ok(Collected { bytes: chunks.join(), hash, charge })
     }
 
     /// Reads on and drops what comes, so that a client which sends before it reads gets to see
@@ -152,15 +152,15 @@ impl BodyReader {
 }
 
 /// The pieces so far: none, one as it came, or all of them copied into one.
-struct Pieces {
+struct Chunks {
     expected_bytes: Option<usize>,
     only: Bytes,
     joined: BytesMut,
 }
 
-impl Pieces {
+impl Chunks {
     fn new(expected_bytes: Option<usize>) -> Self {
-        Pieces { expected_bytes, only: Bytes::new(), joined: BytesMut::new() }
+        Chunks { expected_bytes, only: Bytes::new(), joined: BytesMut::new() }
     }
 
     fn len(&self) -> usize {
@@ -174,7 +174,7 @@ impl Pieces {
         }
         let length = self.len() + data.len();
         if length > self.joined.capacity() {
-            let mut larger = BytesMut::with_capacity(room(length, self.expected_bytes));
+            let mut larger = BytesMut::with_capacity(capacity(length, self.expected_bytes));
             larger.extend_from_slice(&self.joined);
             self.joined = larger;
         }
@@ -221,13 +221,13 @@ mod tests {
 
     #[test]
     fn no_more_room_is_taken_than_was_charged() {
-        let announced = 5 << 20;
-        let mut pieces = Pieces::new(Some(announced));
-        for nth in 1..=announced / 1024 {
-            pieces.push(Bytes::from(vec![7; 1024]));
-            assert!(pieces.joined.capacity() <= cost(nth * 1024), "{nth} KiB have come");
+        let declared = 5 << 20;
+        let mut chunks = Chunks::new(Some(declared));
+        for nth in 1..=declared / 1024 {
+            chunks.push(Bytes::from(vec![7; 1024]));
+            assert!(chunks.joined.capacity() <= cost(nth * 1024), "{nth} KiB have come");
         }
-        assert_eq!(pieces.joined.capacity(), announced, "a whole body has no room to spare");
+        assert_eq!(chunks.joined.capacity(), declared, "a whole body has no room to spare");
     }
 
     #[tokio::test]
@@ -239,8 +239,8 @@ mod tests {
 
     #[tokio::test]
     async fn announced_and_unannounced_bodies_over_the_limit_are_refused() {
-        let announced = reader().collect(&mut Full::new(Bytes::from(vec![0; 100_001]))).await;
-        assert_eq!(announced.err(), Some(BodyError::TooLarge));
+        let declared = reader().collect(&mut Full::new(Bytes::from(vec![0; 100_001]))).await;
+        assert_eq!(declared.err(), Some(BodyError::TooLarge));
         assert_eq!(reader().collect(&mut frames(&[100_000, 1])).await.err(), Some(BodyError::TooLarge));
         assert!(reader().collect(&mut frames(&[100_000])).await.is_ok());
     }
@@ -277,11 +277,11 @@ mod tests {
         let slow = HttpTimeouts { body_bytes_per_second_min: 1000, ..HttpTimeouts::default() };
         let reader = BodyReader::new(&HttpLimits::default(), &slow, MemoryBudget::unbounded(), false);
         let drip = |seconds: u64| {
-            let pieces = futures::stream::unfold(0, move |sent| async move {
+            let chunks = futures::stream::unfold(0, move |sent| async move {
                 tokio::time::sleep(Duration::from_secs(seconds)).await;
                 (sent < 60).then(|| (Ok::<_, Infallible>(Frame::data(Bytes::from(vec![7; 1000]))), sent + 1))
             });
-            StreamBody::new(Box::pin(pieces))
+            StreamBody::new(Box::pin(chunks))
         };
         assert!(reader.collect(&mut drip(1)).await.is_ok());
         assert_eq!(reader.collect(&mut drip(2)).await.err(), Some(BodyError::TooSlow));

@@ -26,8 +26,8 @@ fn is_local(origin: &HeaderValue) -> bool {
     let uri = origin.to_str().ok().and_then(|text| text.parse::<Uri>().ok());
     let Some(host) = uri.as_ref().and_then(Uri::host) else { return false };
     let number = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    let is_ours = number.is_ok_and(|address| address.is_loopback() || address.is_unspecified());
-    is_ours || host == "localhost" || host.ends_with(".localhost")
+    let is_local = number.is_ok_and(|address| address.is_loopback() || address.is_unspecified());
+    is_local || host == "localhost" || host.ends_with(".localhost")
 }
 
 /// The answer to a browser's question whether it may call; none when this is no such question.
@@ -41,8 +41,8 @@ pub(crate) fn preflight(parts: &Parts) -> Option<Response<ResponseBody>> {
         (ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_ALLOW_HEADERS),
         (ACCESS_CONTROL_REQUEST_METHOD, ACCESS_CONTROL_ALLOW_METHODS),
     ];
-    for (asked, allowed) in echoed {
-        if let Some(value) = parts.headers.get(asked) {
+    for (requested, allowed) in echoed {
+        if let Some(value) = parts.headers.get(requested) {
             headers.insert(allowed, value.clone());
         }
     }

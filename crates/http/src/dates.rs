@@ -10,7 +10,7 @@ const WEEKDAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
 const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
 /// A day and a time of it, UTC. `month` and `day` count from 1.
-struct Civil {
+struct DateTime {
     year: u64,
     month: u64,
     day: u64,
@@ -21,7 +21,7 @@ struct Civil {
 
 /// Prints `yyyymmddThhmmssZ`.
 pub(crate) fn format_basic(instant: Timestamp) -> String {
-    let at = civil(instant);
+    let at = date_time(instant);
     format!("{:04}{:02}{:02}T{:02}{:02}{:02}Z", at.year, at.month, at.day, at.hour, at.minute, at.second)
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn parse_basic(text: &str) -> Option<Timestamp> {
     if bytes.len() != 16 || bytes[8] != b'T' || bytes[15] != b'Z' {
         return None;
     }
-    instant(&Civil {
+    instant(&DateTime {
         year: number(&bytes[0..4])?,
         month: number(&bytes[4..6])?,
         day: number(&bytes[6..8])?,
@@ -43,7 +43,7 @@ pub(crate) fn parse_basic(text: &str) -> Option<Timestamp> {
 
 /// Prints IMF-fixdate. Source: RFC 9110, 5.6.7.
 pub(crate) fn format_http(instant: Timestamp) -> String {
-    let at = civil(instant);
+    let at = date_time(instant);
     let weekday = WEEKDAYS[(instant.as_secs() / SECONDS_PER_DAY % 7) as usize];
     let month = MONTHS[at.month as usize - 1];
     format!("{weekday}, {:02} {month} {:04} {:02}:{:02}:{:02} GMT", at.day, at.year, at.hour, at.minute, at.second)
@@ -57,7 +57,7 @@ pub(crate) fn parse_http(text: &str) -> Option<Timestamp> {
         return None;
     }
     let month = MONTHS.iter().position(|name| name.as_bytes() == &bytes[8..11])?;
-    instant(&Civil {
+    instant(&DateTime {
         year: number(&bytes[12..16])?,
         month: month as u64 + 1,
         day: number(&bytes[5..7])?,
@@ -90,7 +90,7 @@ fn days_before_year(year: u64) -> u64 {
     past * 365 + past / 4 - past / 100 + past / 400
 }
 
-fn instant(at: &Civil) -> Option<Timestamp> {
+fn instant(at: &DateTime) -> Option<Timestamp> {
     if at.year < 1970 || !(1..=12).contains(&at.month) || at.day < 1 || at.day > days_of_month(at.year, at.month) {
         return None;
     }
@@ -103,7 +103,7 @@ fn instant(at: &Civil) -> Option<Timestamp> {
     Some(Timestamp::from_millis(seconds * 1000))
 }
 
-fn civil(instant: Timestamp) -> Civil {
+fn date_time(instant: Timestamp) -> DateTime {
     let seconds = instant.as_secs();
     let days = seconds / SECONDS_PER_DAY + days_before_year(1970);
     // 146,097 days are 400 years; the quotient is at most one year off, either way.
@@ -120,7 +120,7 @@ fn civil(instant: Timestamp) -> Civil {
         month += 1;
     }
     let second = seconds % SECONDS_PER_DAY;
-    Civil { year, month, day: day + 1, hour: second / 3600, minute: second / 60 % 60, second: second % 60 }
+    DateTime { year, month, day: day + 1, hour: second / 3600, minute: second / 60 % 60, second: second % 60 }
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ pub use sign::{Post, RequestSigner, SignedHeaders};
 use crate::dates::format_basic;
 use anabranch_api::{ApiError, AuthMethod};
 use anabranch_types::{Region, Timestamp};
-use authorization::{Authorization, Place};
+use authorization::{Authorization, Location};
 use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::hmac;
 use http::request::Parts;
@@ -36,26 +36,26 @@ const SKEW_MAX: Duration = Duration::from_secs(300);
 pub(crate) const OWN_SIGNING_NAME: &str = "kinesis";
 
 /// Stands for the hash of a body that is not signed. Source: AWS Signature Version 4.
-const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
+const UNSIGNED_PAYLOAD: &str = "UNSIGNED-PAYLOAD";
 
 /// The SHA-256 of a request's body.
 pub(crate) type BodyHash = [u8; 32];
 
 /// What a signature says about the body.
 #[derive(Debug, Clone, Copy)]
-enum Payload<'a> {
+enum PayloadHash<'a> {
     /// Its hash, as received.
     Hashed(&'a BodyHash),
     /// Nothing, and it has to say so.
     Unsigned,
 }
 
-impl Payload<'_> {
+impl PayloadHash<'_> {
     /// What stands for the body in the canonical request, if the request declares the same.
     fn check_declared(self, parts: &Parts) -> Result<String, ApiError> {
         let mut declared = parts.headers.get_all("x-amz-content-sha256").iter();
         match self {
-            Payload::Hashed(hash) => {
+            PayloadHash::Hashed(hash) => {
                 let hash = hex(hash);
                 // Also refuses UNSIGNED-PAYLOAD and the streaming forms.
                 if declared.any(|value| value.as_bytes() != hash.as_bytes()) {
@@ -63,12 +63,12 @@ impl Payload<'_> {
                 }
                 Ok(hash)
             }
-            Payload::Unsigned => {
-                let says_so = declared.next().is_some_and(|value| value.as_bytes() == UNSIGNED.as_bytes());
-                if !says_so || declared.next().is_some() {
+            PayloadHash::Unsigned => {
+                let is_declared = declared.next().is_some_and(|value| value.as_bytes() == UNSIGNED_PAYLOAD.as_bytes());
+                if !is_declared || declared.next().is_some() {
                     return Err(errors::invalid("The value of 'x-amz-content-sha256' must be UNSIGNED-PAYLOAD."));
                 }
-                Ok(UNSIGNED.to_owned())
+                Ok(UNSIGNED_PAYLOAD.to_owned())
             }
         }
     }
@@ -138,7 +138,7 @@ impl Verifier {
     /// # Errors
     /// MissingAuthenticationToken, IncompleteSignature, InvalidSignature or UnrecognizedClient.
     pub fn verify_unsigned_payload(&self, parts: &Parts, now: Timestamp) -> Result<Signer, ApiError> {
-        self.verify_payload(parts, self.check_head(parts, OWN_SIGNING_NAME, now)?, Payload::Unsigned)
+        self.verify_payload(parts, self.check_head(parts, OWN_SIGNING_NAME, now)?, PayloadHash::Unsigned)
     }
 
     /// Reads the signature, before the body is here: who has none, or an access key that nobody knows, is told.
@@ -168,10 +168,10 @@ impl Verifier {
     /// # Errors
     /// InvalidSignature.
     pub(crate) fn verify_claim(&self, parts: &Parts, claim: Claim, body_hash: &BodyHash) -> Result<Signer, ApiError> {
-        self.verify_payload(parts, claim, Payload::Hashed(body_hash))
+        self.verify_payload(parts, claim, PayloadHash::Hashed(body_hash))
     }
 
-    fn verify_payload(&self, parts: &Parts, claim: Claim, payload: Payload<'_>) -> Result<Signer, ApiError> {
+    fn verify_payload(&self, parts: &Parts, claim: Claim, payload: PayloadHash<'_>) -> Result<Signer, ApiError> {
         if let Some(secret) = &claim.secret {
             self.check_signature(parts, &claim, secret, payload)?;
         }
@@ -183,7 +183,7 @@ impl Verifier {
         parts: &Parts,
         Claim { query, authorization, scope, .. }: &Claim,
         secret: &SecretKey,
-        payload: Payload<'_>,
+        payload: PayloadHash<'_>,
     ) -> Result<(), ApiError> {
         let body_hash = payload.check_declared(parts)?;
         let canonical = canonical::canonical_request(parts, query, &authorization.signed_headers, &body_hash);
@@ -191,7 +191,7 @@ impl Verifier {
         let signature = read_hex(&authorization.signature).ok_or_else(errors::mismatch)?;
         let key = self.keys.get(secret, scope);
         hmac::verify(&key, to_sign.as_bytes(), &signature).map_err(|_| errors::mismatch())?;
-        self.keys.keep(secret, scope, key);
+        self.keys.insert(secret, scope, key);
         Ok(())
     }
 }
@@ -204,9 +204,9 @@ fn string_to_sign(date: Timestamp, scope: &Scope, canonical: &[u8]) -> String {
 /// A date may be off by [`SKEW_MAX`]; a presigned request with an expiry may be that much older.
 fn check_date(authorization: &Authorization, now: Timestamp) -> Result<(), ApiError> {
     let date = authorization.date;
-    let (age_max, age_text) = match authorization.place {
-        Place::Query { expires_seconds: Some(seconds) } => (Duration::from_secs(seconds), format!("{seconds} s")),
-        Place::Header { .. } | Place::Query { expires_seconds: None } => (SKEW_MAX, "5 min".to_owned()),
+    let (age_max, age_text) = match authorization.location {
+        Location::Query { expires_seconds: Some(seconds) } => (Duration::from_secs(seconds), format!("{seconds} s")),
+        Location::Header { .. } | Location::Query { expires_seconds: None } => (SKEW_MAX, "5 min".to_owned()),
     };
     let (written, node) = (format_basic(date), format_basic(now));
     // Dates hold whole seconds, so the node's milliseconds are no part of the age.
@@ -234,10 +234,10 @@ fn check_signed_headers(parts: &Parts, authorization: &Authorization) -> Result<
     if !is_signed("host") && !is_signed(":authority") {
         return Err(errors::invalid("'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization."));
     }
-    if let Place::Header { dated_by } = authorization.place
-        && !is_signed(dated_by)
+    if let Location::Header { date_header } = authorization.location
+        && !is_signed(date_header)
     {
-        return must(dated_by);
+        return must(date_header);
     }
     let unsigned = parts.headers.keys().find(|name| name.as_str().starts_with("x-amz-") && !is_signed(name.as_str()));
     unsigned.map_or(Ok(()), |name| must(name.as_str()))

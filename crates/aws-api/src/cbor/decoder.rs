@@ -18,27 +18,27 @@ const DEPTH_MAX: u8 = 127;
 /// The body is no CBOR, or none that is wanted here. The service says no more about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("not the CBOR that is wanted")]
-pub(crate) struct Unreadable;
+pub(crate) struct DecodeError;
 
-impl de::Error for Unreadable {
+impl de::Error for DecodeError {
     fn custom<T: Display>(_: T) -> Self {
-        Unreadable
+        DecodeError
     }
 }
 
-impl From<dec::Error<Unreadable>> for Unreadable {
-    fn from(_: dec::Error<Unreadable>) -> Self {
-        Unreadable
+impl From<dec::Error<DecodeError>> for DecodeError {
+    fn from(_: dec::Error<DecodeError>) -> Self {
+        DecodeError
     }
 }
 
 /// Reads all of `body` as one `T`.
 ///
 /// # Errors
-/// [`Unreadable`] when it is none or when something follows it.
+/// [`DecodeError`] when it is none or when something follows it.
 // Apart from its callers, whose other way is JSON's: what is hot there stays small.
 #[inline(never)]
-pub(crate) fn from_slice<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Unreadable> {
+pub(crate) fn from_slice<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, DecodeError> {
     let mut decoder = Decoder::new(body);
     let value = T::deserialize(&mut decoder)?;
     decoder.end()?;
@@ -52,13 +52,13 @@ pub(crate) fn begins_list_or_map(body: &[u8]) -> bool {
 
 /// What is left of a body. A length that is announced beyond its end is an error before anything
 /// is kept of it.
-struct Rest<'b>(&'b [u8]);
+struct Input<'b>(&'b [u8]);
 
-impl<'b> Read<'b> for Rest<'b> {
-    type Error = Unreadable;
+impl<'b> Read<'b> for Input<'b> {
+    type Error = DecodeError;
 
-    fn fill<'short>(&'short mut self, want: usize) -> Result<Reference<'b, 'short>, Unreadable> {
-        self.0.get(..want).map(Reference::Long).ok_or(Unreadable)
+    fn fill<'short>(&'short mut self, want: usize) -> Result<Reference<'b, 'short>, DecodeError> {
+        self.0.get(..want).map(Reference::Long).ok_or(DecodeError)
     }
 
     fn advance(&mut self, n: usize) {
@@ -68,29 +68,29 @@ impl<'b> Read<'b> for Rest<'b> {
 
 /// A reader of one body.
 pub(crate) struct Decoder<'b> {
-    rest: Rest<'b>,
+    rest: Input<'b>,
     depth_left: u8,
 }
 
 impl<'b> Decoder<'b> {
     /// Before the first byte of `body`.
     pub(crate) fn new(body: &'b [u8]) -> Self {
-        Decoder { rest: Rest(body), depth_left: DEPTH_MAX }
+        Decoder { rest: Input(body), depth_left: DEPTH_MAX }
     }
 
     /// # Errors
-    /// [`Unreadable`] when something is left.
-    pub(crate) fn end(&self) -> Result<(), Unreadable> {
-        if self.rest.0.is_empty() { Ok(()) } else { Err(Unreadable) }
+    /// [`DecodeError`] when something is left.
+    pub(crate) fn end(&self) -> Result<(), DecodeError> {
+        if self.rest.0.is_empty() { Ok(()) } else { Err(DecodeError) }
     }
 
-    fn peek(&self) -> Result<u8, Unreadable> {
-        self.rest.0.first().copied().ok_or(Unreadable)
+    fn peek(&self) -> Result<u8, DecodeError> {
+        self.rest.0.first().copied().ok_or(DecodeError)
     }
 
     /// Reads what is one deeper.
-    fn deeper<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Unreadable>) -> Result<T, Unreadable> {
-        self.depth_left = self.depth_left.checked_sub(1).ok_or(Unreadable)?;
+    fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, DecodeError>) -> Result<T, DecodeError> {
+        self.depth_left = self.depth_left.checked_sub(1).ok_or(DecodeError)?;
         let value = read(self)?;
         self.depth_left += 1;
         Ok(value)
@@ -100,17 +100,17 @@ impl<'b> Decoder<'b> {
     fn entries<T>(
         &mut self,
         left: Option<usize>,
-        read: impl FnOnce(&mut Entries<'_, 'b>) -> Result<T, Unreadable>,
-    ) -> Result<T, Unreadable> {
-        self.deeper(|decoder| {
+        read: impl FnOnce(&mut Entries<'_, 'b>) -> Result<T, DecodeError>,
+    ) -> Result<T, DecodeError> {
+        self.nested(|decoder| {
             let mut entries = Entries { decoder, left };
             let value = read(&mut entries)?;
-            if entries.is_at_end()? { Ok(value) } else { Err(Unreadable) }
+            if entries.is_at_end()? { Ok(value) } else { Err(DecodeError) }
         })
     }
 
     /// Major type 7. Undefined is null; what has no meaning yet is an error.
-    fn simple<V: Visitor<'b>>(&mut self, first: u8, visitor: V) -> Result<V::Value, Unreadable> {
+    fn simple<V: Visitor<'b>>(&mut self, first: u8, visitor: V) -> Result<V::Value, DecodeError> {
         match first {
             marker::F16 => visitor.visit_f64(from_half(F16::decode(&mut self.rest)?.0)),
             marker::F32 => visitor.visit_f64(f32::decode(&mut self.rest)?.into()),
@@ -120,7 +120,7 @@ impl<'b> Decoder<'b> {
                 self.rest.advance(1);
                 visitor.visit_unit()
             }
-            _ => Err(Unreadable),
+            _ => Err(DecodeError),
         }
     }
 }
@@ -138,9 +138,9 @@ fn from_half(bits: u16) -> f64 {
 }
 
 impl<'b> Deserializer<'b> for &mut Decoder<'b> {
-    type Error = Unreadable;
+    type Error = DecodeError;
 
-    fn deserialize_any<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, Unreadable> {
+    fn deserialize_any<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         let first = self.peek()?;
         match dec::if_major(first) {
             major::UNSIGNED => visitor.visit_u64(u64::decode(&mut self.rest)?),
@@ -161,41 +161,41 @@ impl<'b> Deserializer<'b> for &mut Decoder<'b> {
             }
             major::TAG => {
                 Tag::tag(&mut self.rest)?;
-                self.deeper(|tagged| tagged.deserialize_any(visitor))
+                self.nested(|tagged| tagged.deserialize_any(visitor))
             }
             _ => self.simple(first, visitor),
         }
     }
 
     /// Bytes and nothing else; serde by itself would take a text for them.
-    fn deserialize_bytes<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, Unreadable> {
+    fn deserialize_bytes<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match Bytes::<Cow<'b, [u8]>>::decode(&mut self.rest)?.0 {
             Cow::Borrowed(bytes) => visitor.visit_borrowed_bytes(bytes),
             Cow::Owned(bytes) => visitor.visit_byte_buf(bytes),
         }
     }
 
-    fn deserialize_byte_buf<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, Unreadable> {
+    fn deserialize_byte_buf<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         self.deserialize_bytes(visitor)
     }
 
     /// A text and nothing else; serde by itself would take bytes for one.
-    fn deserialize_str<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, Unreadable> {
+    fn deserialize_str<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match Cow::<'b, str>::decode(&mut self.rest)? {
             Cow::Borrowed(text) => visitor.visit_borrowed_str(text),
             Cow::Owned(text) => visitor.visit_string(text),
         }
     }
 
-    fn deserialize_string<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, Unreadable> {
+    fn deserialize_string<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         self.deserialize_str(visitor)
     }
 
-    fn deserialize_identifier<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, Unreadable> {
+    fn deserialize_identifier<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         self.deserialize_str(visitor)
     }
 
-    fn deserialize_option<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, Unreadable> {
+    fn deserialize_option<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match self.peek()? {
             marker::NULL | marker::UNDEFINED => {
                 self.rest.advance(1);
@@ -205,7 +205,7 @@ impl<'b> Deserializer<'b> for &mut Decoder<'b> {
         }
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'b>>(self, _: &'static str, visitor: V) -> Result<V::Value, Unreadable> {
+    fn deserialize_newtype_struct<V: Visitor<'b>>(self, _: &'static str, visitor: V) -> Result<V::Value, DecodeError> {
         visitor.visit_newtype_struct(self)
     }
 
@@ -229,7 +229,7 @@ struct Entries<'d, 'b> {
 
 impl Entries<'_, '_> {
     /// Whether none is left; else the next one is counted.
-    fn is_at_end(&mut self) -> Result<bool, Unreadable> {
+    fn is_at_end(&mut self) -> Result<bool, DecodeError> {
         match &mut self.left {
             Some(0) => Ok(true),
             Some(left) => {
@@ -246,21 +246,21 @@ impl Entries<'_, '_> {
 }
 
 impl<'b> SeqAccess<'b> for Entries<'_, 'b> {
-    type Error = Unreadable;
+    type Error = DecodeError;
 
-    fn next_element_seed<T: DeserializeSeed<'b>>(&mut self, seed: T) -> Result<Option<T::Value>, Unreadable> {
+    fn next_element_seed<T: DeserializeSeed<'b>>(&mut self, seed: T) -> Result<Option<T::Value>, DecodeError> {
         if self.is_at_end()? { Ok(None) } else { seed.deserialize(&mut *self.decoder).map(Some) }
     }
 }
 
 impl<'b> MapAccess<'b> for Entries<'_, 'b> {
-    type Error = Unreadable;
+    type Error = DecodeError;
 
-    fn next_key_seed<K: DeserializeSeed<'b>>(&mut self, seed: K) -> Result<Option<K::Value>, Unreadable> {
+    fn next_key_seed<K: DeserializeSeed<'b>>(&mut self, seed: K) -> Result<Option<K::Value>, DecodeError> {
         if self.is_at_end()? { Ok(None) } else { seed.deserialize(&mut *self.decoder).map(Some) }
     }
 
-    fn next_value_seed<T: DeserializeSeed<'b>>(&mut self, seed: T) -> Result<T::Value, Unreadable> {
+    fn next_value_seed<T: DeserializeSeed<'b>>(&mut self, seed: T) -> Result<T::Value, DecodeError> {
         seed.deserialize(&mut *self.decoder)
     }
 }

@@ -11,7 +11,7 @@ use std::fmt::{Display, Write as _};
 /// there; the AWS protocols do not.
 pub(crate) const TIMESTAMP: &str = "Timestamp";
 /// Source: RFC 8949, 3.4.2.
-const TAG_OF_TIMES: u64 = 1;
+const TIMESTAMP_TAG: u64 = 1;
 
 /// Writes `value` behind what `out` holds.
 ///
@@ -38,22 +38,22 @@ impl Write for Output<'_> {
 /// No answer has such a value.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-struct Unwritable(String);
+struct EncodeError(String);
 
-impl ser::Error for Unwritable {
+impl ser::Error for EncodeError {
     fn custom<T: Display>(why: T) -> Self {
-        Unwritable(why.to_string())
+        EncodeError(why.to_string())
     }
 }
 
-impl From<enc::Error<Infallible>> for Unwritable {
+impl From<enc::Error<Infallible>> for EncodeError {
     fn from(why: enc::Error<Infallible>) -> Self {
         ser::Error::custom(why)
     }
 }
 
-fn unknown<T>(what: &str) -> Result<T, Unwritable> {
-    Err(Unwritable(format!("{what} are not written as CBOR")))
+fn unsupported<T>(what: &str) -> Result<T, EncodeError> {
+    Err(EncodeError(format!("{what} are not written as CBOR")))
 }
 
 struct Encoder<'o> {
@@ -63,101 +63,101 @@ struct Encoder<'o> {
 }
 
 impl Encoder<'_> {
-    fn put(&mut self, value: impl Encode) -> Result<(), Unwritable> {
+    fn put(&mut self, value: impl Encode) -> Result<(), EncodeError> {
         Ok(value.encode(&mut self.out)?)
     }
 }
 
 impl<'e, 'o> Serializer for &'e mut Encoder<'o> {
     type Ok = ();
-    type Error = Unwritable;
+    type Error = EncodeError;
     type SerializeSeq = Entries<'e, 'o>;
     type SerializeTuple = Entries<'e, 'o>;
-    type SerializeTupleStruct = Impossible<(), Unwritable>;
-    type SerializeTupleVariant = Impossible<(), Unwritable>;
+    type SerializeTupleStruct = Impossible<(), EncodeError>;
+    type SerializeTupleVariant = Impossible<(), EncodeError>;
     type SerializeMap = Entries<'e, 'o>;
     type SerializeStruct = Entries<'e, 'o>;
-    type SerializeStructVariant = Impossible<(), Unwritable>;
+    type SerializeStructVariant = Impossible<(), EncodeError>;
 
-    fn serialize_bool(self, truth: bool) -> Result<(), Unwritable> {
-        self.put(truth)
+    fn serialize_bool(self, value: bool) -> Result<(), EncodeError> {
+        self.put(value)
     }
 
-    fn serialize_i8(self, number: i8) -> Result<(), Unwritable> {
+    fn serialize_i8(self, number: i8) -> Result<(), EncodeError> {
         self.put(number)
     }
 
-    fn serialize_i16(self, number: i16) -> Result<(), Unwritable> {
+    fn serialize_i16(self, number: i16) -> Result<(), EncodeError> {
         self.put(number)
     }
 
-    fn serialize_i32(self, number: i32) -> Result<(), Unwritable> {
+    fn serialize_i32(self, number: i32) -> Result<(), EncodeError> {
         self.put(number)
     }
 
-    fn serialize_i64(self, number: i64) -> Result<(), Unwritable> {
+    fn serialize_i64(self, number: i64) -> Result<(), EncodeError> {
         self.put(number)
     }
 
-    fn serialize_u8(self, number: u8) -> Result<(), Unwritable> {
+    fn serialize_u8(self, number: u8) -> Result<(), EncodeError> {
         self.put(number)
     }
 
-    fn serialize_u16(self, number: u16) -> Result<(), Unwritable> {
+    fn serialize_u16(self, number: u16) -> Result<(), EncodeError> {
         self.put(number)
     }
 
-    fn serialize_u32(self, number: u32) -> Result<(), Unwritable> {
+    fn serialize_u32(self, number: u32) -> Result<(), EncodeError> {
         self.put(number)
     }
 
-    fn serialize_u64(self, number: u64) -> Result<(), Unwritable> {
+    fn serialize_u64(self, number: u64) -> Result<(), EncodeError> {
         self.put(number)
     }
 
-    fn serialize_f32(self, _: f32) -> Result<(), Unwritable> {
-        unknown("small floats")
+    fn serialize_f32(self, _: f32) -> Result<(), EncodeError> {
+        unsupported("small floats")
     }
 
-    fn serialize_f64(self, number: f64) -> Result<(), Unwritable> {
+    fn serialize_f64(self, number: f64) -> Result<(), EncodeError> {
         self.put(number)
     }
 
-    fn serialize_char(self, _: char) -> Result<(), Unwritable> {
-        unknown("characters")
+    fn serialize_char(self, _: char) -> Result<(), EncodeError> {
+        unsupported("characters")
     }
 
-    fn serialize_str(self, text: &str) -> Result<(), Unwritable> {
+    fn serialize_str(self, text: &str) -> Result<(), EncodeError> {
         self.put(text)
     }
 
-    fn serialize_bytes(self, bytes: &[u8]) -> Result<(), Unwritable> {
+    fn serialize_bytes(self, bytes: &[u8]) -> Result<(), EncodeError> {
         self.put(Bytes(bytes))
     }
 
-    fn serialize_none(self) -> Result<(), Unwritable> {
+    fn serialize_none(self) -> Result<(), EncodeError> {
         self.put(Null)
     }
 
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Unwritable> {
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), EncodeError> {
         value.serialize(self)
     }
 
-    fn serialize_unit(self) -> Result<(), Unwritable> {
+    fn serialize_unit(self) -> Result<(), EncodeError> {
         self.put(Null)
     }
 
-    fn serialize_unit_struct(self, _: &'static str) -> Result<(), Unwritable> {
+    fn serialize_unit_struct(self, _: &'static str) -> Result<(), EncodeError> {
         self.put(Null)
     }
 
-    fn serialize_unit_variant(self, _: &'static str, _: u32, name: &'static str) -> Result<(), Unwritable> {
+    fn serialize_unit_variant(self, _: &'static str, _: u32, name: &'static str) -> Result<(), EncodeError> {
         self.put(name)
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<(), Unwritable> {
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<(), EncodeError> {
         if name == TIMESTAMP {
-            self.put(Tag(TAG_OF_TIMES, Nothing))?;
+            self.put(Tag(TIMESTAMP_TAG, Nothing))?;
         }
         value.serialize(self)
     }
@@ -168,21 +168,21 @@ impl<'e, 'o> Serializer for &'e mut Encoder<'o> {
         _: u32,
         _: &'static str,
         _: &T,
-    ) -> Result<(), Unwritable> {
-        unknown("enums with content")
+    ) -> Result<(), EncodeError> {
+        unsupported("enums with content")
     }
 
-    fn serialize_seq(self, _: Option<usize>) -> Result<Entries<'e, 'o>, Unwritable> {
+    fn serialize_seq(self, _: Option<usize>) -> Result<Entries<'e, 'o>, EncodeError> {
         Array::unbounded(&mut self.out)?;
         Ok(Entries { encoder: self })
     }
 
-    fn serialize_tuple(self, length: usize) -> Result<Entries<'e, 'o>, Unwritable> {
+    fn serialize_tuple(self, length: usize) -> Result<Entries<'e, 'o>, EncodeError> {
         self.serialize_seq(Some(length))
     }
 
-    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Self::SerializeTupleStruct, Unwritable> {
-        unknown("tuples with a name")
+    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Self::SerializeTupleStruct, EncodeError> {
+        unsupported("tuples with a name")
     }
 
     fn serialize_tuple_variant(
@@ -191,16 +191,16 @@ impl<'e, 'o> Serializer for &'e mut Encoder<'o> {
         _: u32,
         _: &'static str,
         _: usize,
-    ) -> Result<Self::SerializeTupleVariant, Unwritable> {
-        unknown("enums with content")
+    ) -> Result<Self::SerializeTupleVariant, EncodeError> {
+        unsupported("enums with content")
     }
 
-    fn serialize_map(self, _: Option<usize>) -> Result<Entries<'e, 'o>, Unwritable> {
+    fn serialize_map(self, _: Option<usize>) -> Result<Entries<'e, 'o>, EncodeError> {
         Map::unbounded(&mut self.out)?;
         Ok(Entries { encoder: self })
     }
 
-    fn serialize_struct(self, _: &'static str, members: usize) -> Result<Entries<'e, 'o>, Unwritable> {
+    fn serialize_struct(self, _: &'static str, members: usize) -> Result<Entries<'e, 'o>, EncodeError> {
         self.serialize_map(Some(members))
     }
 
@@ -210,13 +210,13 @@ impl<'e, 'o> Serializer for &'e mut Encoder<'o> {
         _: u32,
         _: &'static str,
         _: usize,
-    ) -> Result<Self::SerializeStructVariant, Unwritable> {
-        unknown("enums with content")
+    ) -> Result<Self::SerializeStructVariant, EncodeError> {
+        unsupported("enums with content")
     }
 
-    fn collect_str<T: Display + ?Sized>(self, value: &T) -> Result<(), Unwritable> {
+    fn collect_str<T: Display + ?Sized>(self, value: &T) -> Result<(), EncodeError> {
         self.text.clear();
-        write!(self.text, "{value}").map_err(<Unwritable as ser::Error>::custom)?;
+        write!(self.text, "{value}").map_err(<EncodeError as ser::Error>::custom)?;
         Ok(self.text.as_str().encode(&mut self.out)?)
     }
 
@@ -231,11 +231,11 @@ struct Entries<'e, 'o> {
 }
 
 impl Entries<'_, '_> {
-    fn put<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Unwritable> {
+    fn put<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), EncodeError> {
         value.serialize(&mut *self.encoder)
     }
 
-    fn close(self) -> Result<(), Unwritable> {
+    fn close(self) -> Result<(), EncodeError> {
         // Maps end as lists do.
         Ok(Array::end(&mut self.encoder.out)?)
     }
@@ -243,57 +243,57 @@ impl Entries<'_, '_> {
 
 impl SerializeSeq for Entries<'_, '_> {
     type Ok = ();
-    type Error = Unwritable;
+    type Error = EncodeError;
 
-    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Unwritable> {
+    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), EncodeError> {
         self.put(value)
     }
 
-    fn end(self) -> Result<(), Unwritable> {
+    fn end(self) -> Result<(), EncodeError> {
         self.close()
     }
 }
 
 impl SerializeTuple for Entries<'_, '_> {
     type Ok = ();
-    type Error = Unwritable;
+    type Error = EncodeError;
 
-    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Unwritable> {
+    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), EncodeError> {
         self.put(value)
     }
 
-    fn end(self) -> Result<(), Unwritable> {
+    fn end(self) -> Result<(), EncodeError> {
         self.close()
     }
 }
 
 impl SerializeMap for Entries<'_, '_> {
     type Ok = ();
-    type Error = Unwritable;
+    type Error = EncodeError;
 
-    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Unwritable> {
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), EncodeError> {
         self.put(key)
     }
 
-    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Unwritable> {
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), EncodeError> {
         self.put(value)
     }
 
-    fn end(self) -> Result<(), Unwritable> {
+    fn end(self) -> Result<(), EncodeError> {
         self.close()
     }
 }
 
 impl SerializeStruct for Entries<'_, '_> {
     type Ok = ();
-    type Error = Unwritable;
+    type Error = EncodeError;
 
-    fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Unwritable> {
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), EncodeError> {
         self.encoder.put(name)?;
         self.put(value)
     }
 
-    fn end(self) -> Result<(), Unwritable> {
+    fn end(self) -> Result<(), EncodeError> {
         self.close()
     }
 }

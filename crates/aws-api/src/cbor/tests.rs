@@ -100,9 +100,9 @@ proptest! {
     fn what_is_cut_short_or_goes_on_is_unreadable(value in value(), at in any::<prop::sample::Index>(), more in any::<u8>()) {
         let mut bytes = written(&value);
         let at = at.index(bytes.len());
-        prop_assert_eq!(from_slice::<Value>(&bytes[..at]), Err(decoder::Unreadable));
+        prop_assert_eq!(from_slice::<Value>(&bytes[..at]), Err(decoder::DecodeError));
         bytes.push(more);
-        prop_assert_eq!(from_slice::<Value>(&bytes), Err(decoder::Unreadable));
+        prop_assert_eq!(from_slice::<Value>(&bytes), Err(decoder::DecodeError));
     }
 
     #[test]

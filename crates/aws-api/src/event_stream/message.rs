@@ -74,12 +74,12 @@ pub(crate) mod tests {
 
     /// A message as a client reads it.
     #[derive(Debug, PartialEq, Eq)]
-    pub(crate) struct Read {
+    pub(crate) struct DecodedMessage {
         pub(crate) headers: Vec<(String, String)>,
         pub(crate) payload: Vec<u8>,
     }
 
-    impl Read {
+    impl DecodedMessage {
         pub(crate) fn header(&self, name: &str) -> Option<&str> {
             self.headers.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
         }
@@ -90,7 +90,7 @@ pub(crate) mod tests {
     }
 
     /// Reads the first message and gives the rest; none while it is not whole.
-    pub(crate) fn read(bytes: &[u8]) -> Option<(Read, &[u8])> {
+    pub(crate) fn read(bytes: &[u8]) -> Option<(DecodedMessage, &[u8])> {
         if bytes.len() < PRELUDE_BYTES || bytes.len() < number(&bytes[..4]) {
             return None;
         }
@@ -99,7 +99,7 @@ pub(crate) mod tests {
         let (all, checksum) = message.split_at(message.len() - CHECKSUM_BYTES);
         assert_eq!(crc32(all) as usize, number(checksum), "the checksum of the message");
         let (mut headers, payload) = all[PRELUDE_BYTES..].split_at(number(&message[4..8]));
-        let mut read = Read { headers: Vec::new(), payload: payload.to_vec() };
+        let mut read = DecodedMessage { headers: Vec::new(), payload: payload.to_vec() };
         while let [length, more @ ..] = headers {
             let (name, more) = more.split_at(usize::from(*length));
             assert_eq!(more[0], TEXT);
@@ -134,7 +134,7 @@ pub(crate) mod tests {
             let mut message = Message::new(&texts, payload.len());
             message.payload().extend_from_slice(&payload);
             let bytes = message.finish();
-            prop_assert_eq!(read(&bytes), Some((Read { headers, payload }, &[][..])));
+            prop_assert_eq!(read(&bytes), Some((DecodedMessage { headers, payload }, &[][..])));
         }
     }
 }

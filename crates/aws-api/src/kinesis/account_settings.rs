@@ -17,15 +17,15 @@ struct Output {
 #[serde(rename_all = "PascalCase")]
 struct Commitment {
     status: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "output::optional_moment")]
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "output::optional_timestamp")]
     started_at: Option<Timestamp>,
-    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "output::optional_moment")]
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "output::optional_timestamp")]
     ended_at: Option<Timestamp>,
-    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "output::optional_moment")]
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "output::optional_timestamp")]
     earliest_allowed_end_at: Option<Timestamp>,
 }
 
-pub(super) fn print(settings: AccountSettings, encoding: Encoding) -> Bytes {
+pub(super) fn encode(settings: AccountSettings, encoding: Encoding) -> Bytes {
     let running = |status, started, earliest_end| Commitment {
         status,
         started_at: Some(started),
@@ -41,5 +41,5 @@ pub(super) fn print(settings: AccountSettings, encoding: Encoding) -> Bytes {
             running("ENABLED_UNTIL_EARLIEST_ALLOWED_END", started, earliest_end)
         }
     };
-    output::print(encoding, &Output { minimum_throughput_billing_commitment })
+    output::encode(encoding, &Output { minimum_throughput_billing_commitment })
 }

@@ -4,11 +4,11 @@
 //!
 //! For tests, in this crate and (feature `bad-inputs`) against a running server.
 
-mod in_cbor;
+mod messages;
 mod rules;
-mod texts;
+mod transcode;
 
-pub use in_cbor::{as_json, encoded};
+pub use transcode::{as_json, encoded};
 
 use super::Operation;
 use crate::encoding::{Encoded, Encoding};
@@ -138,8 +138,8 @@ pub fn bad_inputs(account: &str) -> Vec<BadInput> {
         inputs.extend(malformed(operation));
         inputs.extend(malformed_cbor(operation));
     }
-    inputs.extend(rules::refused_by_rule(account));
-    inputs.extend(rules::refused_as_not_served());
+    inputs.extend(rules::rejected_by_rule(account));
+    inputs.extend(rules::rejected_as_unsupported());
     inputs
 }
 
@@ -227,7 +227,7 @@ fn structure_faults(structure: &Structure, good: &Value, prefix: &str) -> Vec<Fa
         if member.presence != Presence::Optional {
             let mut absent = good.clone();
             absent.remove(&member.name);
-            faults.push(Fault::new(ErrorCode::Validation, Value::Object(absent), texts::absent(&path)));
+            faults.push(Fault::new(ErrorCode::Validation, Value::Object(absent), messages::absent(&path)));
         }
         let current = good.get(&member.name).cloned().unwrap_or_else(|| sample(&member.shape));
         for fault in faults_of(&member.shape, &current, &path) {
@@ -245,28 +245,29 @@ fn structure_faults(structure: &Structure, good: &Value, prefix: &str) -> Vec<Fa
 fn faults_of(shape: &Shape, good: &Value, path: &str) -> Vec<Fault> {
     let mut faults = wrong_types(&shape.kind);
     faults.extend(out_of_bounds(shape, good).into_iter().map(|value| {
-        let message = texts::violations(&texts::printed(shape, &value), path, &texts::broken(shape, &value));
+        let message =
+            messages::violations(&messages::formatted(shape, &value), path, &messages::violated(shape, &value));
         Fault::new(ErrorCode::Validation, value, message)
     }));
     match &shape.kind {
         Kind::List { element, .. } => {
             let (member, list) = (format!("{path}.1.member"), |entry: Value| json!([entry]));
-            faults.push(Fault::new(ErrorCode::Validation, list(Value::Null), texts::absent(&member)));
+            faults.push(Fault::new(ErrorCode::Validation, list(Value::Null), messages::absent(&member)));
             if matches!(element.kind, Kind::Structure(_)) {
                 let entry = good.get(0).cloned().unwrap_or_else(|| sample(element));
                 faults.extend(faults_of(element, &entry, &member).into_iter().map(|fault| fault.within(list)));
             } else {
                 faults.extend(wrong_types(&element.kind).into_iter().map(|fault| fault.within(list)));
-                faults.extend(told_of_the_whole(shape, element, path, "Member", list));
+                faults.extend(collection_faults(shape, element, path, "Member", list));
             }
         }
         Kind::Map { key, value, .. } => {
             let (member, map) = (format!("{path}.k.member"), |entry: Value| json!({ "k": entry }));
-            faults.push(Fault::new(ErrorCode::Validation, map(Value::Null), texts::absent(&member)));
+            faults.push(Fault::new(ErrorCode::Validation, map(Value::Null), messages::absent(&member)));
             faults.extend(wrong_types(&value.kind).into_iter().map(|fault| fault.within(map)));
-            faults.extend(told_of_the_whole(shape, value, path, "Map value", map));
+            faults.extend(collection_faults(shape, value, path, "Map value", map));
             let named = |text: Value| json!({ (text.as_str().expect("keys are texts")): sample(value) });
-            faults.extend(told_of_the_whole(shape, key, path, "Map keys", named));
+            faults.extend(collection_faults(shape, key, path, "Map keys", named));
         }
         Kind::Structure(structure) => faults.extend(structure_faults(structure, good, &format!("{path}."))),
         Kind::Text { .. } | Kind::Integer(_) | Kind::Blob(_) | Kind::Boolean | Kind::Timestamp => {}
@@ -276,17 +277,17 @@ fn faults_of(shape: &Shape, good: &Value, path: &str) -> Vec<Fault> {
 
 /// Lists or maps, made by `within`, of one bad entry that has no members: what is wrong with it is told
 /// of all of them.
-fn told_of_the_whole(
+fn collection_faults(
     whole: &Shape,
     entry: &Shape,
     path: &str,
     who: &str,
     within: impl Fn(Value) -> Value,
 ) -> Vec<Fault> {
-    let constraint = [format!("{who} must satisfy constraint: [{}]", texts::wanted_of_entries(entry))];
+    let constraint = [format!("{who} must satisfy constraint: [{}]", messages::entry_constraints(entry))];
     let fault = |bad| {
         let value = within(bad);
-        let message = texts::violations(&texts::printed(whole, &value), path, &constraint);
+        let message = messages::violations(&messages::formatted(whole, &value), path, &constraint);
         Fault::new(ErrorCode::Validation, value, message)
     };
     out_of_bounds(entry, &sample(entry)).into_iter().map(fault).collect()
@@ -320,25 +321,25 @@ fn out_of_bounds(shape: &Shape, good: &Value) -> Vec<Value> {
 
 /// A value of every type of JSON that does not fit.
 fn wrong_types(kind: &Kind) -> Vec<Fault> {
-    let (text, number, truth, list, map) = (json!("x"), json!(1.5), json!(true), json!([]), json!({}));
+    let (text, number, boolean, list, map) = (json!("x"), json!(1.5), json!(true), json!([]), json!({}));
     let values = match kind {
-        Kind::Text { .. } | Kind::Blob(_) => [number, truth, list, map],
-        Kind::Integer(_) | Kind::Timestamp => [text, truth, list, map],
+        Kind::Text { .. } | Kind::Blob(_) => [number, boolean, list, map],
+        Kind::Integer(_) | Kind::Timestamp => [text, boolean, list, map],
         Kind::Boolean => [text, number, list, map],
-        Kind::List { .. } => [text, number, truth, map],
-        Kind::Map { .. } | Kind::Structure(_) => [text, number, truth, list],
+        Kind::List { .. } => [text, number, boolean, map],
+        Kind::Map { .. } | Kind::Structure(_) => [text, number, boolean, list],
     };
-    let refused = |value: Value| {
-        let message = texts::wrong_type(kind, &value);
+    let rejected = |value: Value| {
+        let message = messages::wrong_type(kind, &value);
         Fault::new(ErrorCode::Serialization, value, message)
     };
-    let mut faults: Vec<Fault> = values.into_iter().map(refused).collect();
+    let mut faults: Vec<Fault> = values.into_iter().map(rejected).collect();
     if let Kind::Blob(_) = kind {
-        faults.extend(NO_BASE64.iter().map(|(broken, why)| {
-            let value = json!(broken);
+        faults.extend(NO_BASE64.iter().map(|(violated, why)| {
+            let value = json!(violated);
             // In CBOR data are bytes, and no text is any.
-            let in_cbor = Some(texts::wrong_type(kind, &value));
-            Fault { in_cbor, ..Fault::new(ErrorCode::Serialization, value, texts::no_base64(broken, why)) }
+            let in_cbor = Some(messages::wrong_type(kind, &value));
+            Fault { in_cbor, ..Fault::new(ErrorCode::Serialization, value, messages::no_base64(violated, why)) }
         }));
     }
     faults

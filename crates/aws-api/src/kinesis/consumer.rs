@@ -34,19 +34,19 @@ pub(super) fn consumer_name(checked: &str) -> ConsumerName {
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct PrintedConsumer {
+pub(super) struct WireConsumer {
     #[serde(serialize_with = "output::text")]
     consumer_name: ConsumerName,
     #[serde(rename = "ConsumerARN", serialize_with = "output::text")]
     consumer_arn: ConsumerArn,
     consumer_status: &'static str,
-    #[serde(serialize_with = "output::moment")]
+    #[serde(serialize_with = "output::timestamp")]
     consumer_creation_timestamp: Timestamp,
 }
 
-impl From<Consumer> for PrintedConsumer {
+impl From<Consumer> for WireConsumer {
     fn from(consumer: Consumer) -> Self {
-        PrintedConsumer {
+        WireConsumer {
             consumer_name: consumer.arn.name.clone(),
             consumer_arn: consumer.arn,
             consumer_status: consumer.status.as_str(),

@@ -14,5 +14,5 @@ pub(super) async fn serve<S: Kinesis>(
 ) -> Result<Bytes, ApiError> {
     checked(Operation::DescribeAccountSettings, body)?;
     let settings = service.describe_account_settings(context).await?;
-    Ok(account_settings::print(settings, body.encoding))
+    Ok(account_settings::encode(settings, body.encoding))
 }

@@ -21,7 +21,7 @@ pub(super) async fn serve<S: Kinesis>(
         on_demand_stream_count: limits.on_demand_streams,
         on_demand_stream_count_limit: limits.on_demand_stream_limit,
     };
-    Ok(output::print(body.encoding, &output))
+    Ok(output::encode(body.encoding, &output))
 }
 
 #[derive(Serialize)]

@@ -3,7 +3,7 @@
 use super::Operation;
 use super::input::{checked, count, shard_of, stream};
 use super::output::{self, StreamModeDetails};
-use super::shard::PrintedShard;
+use super::shard::WireShard;
 use super::shard_metrics::EnhancedMetrics;
 use crate::encoding::{Encoded, Encoding};
 use anabranch_api::{ApiError, DescribeStream, Kinesis, RequestContext, StreamDescription};
@@ -17,7 +17,7 @@ pub(super) async fn serve<S: Kinesis>(
     body: &Encoded,
 ) -> Result<Bytes, ApiError> {
     let description = service.describe_stream(context, read(context, body)?).await?;
-    Ok(print(description, body.encoding))
+    Ok(encode(description, body.encoding))
 }
 
 fn read(context: &RequestContext, body: &Encoded) -> Result<DescribeStream, ApiError> {
@@ -43,10 +43,10 @@ struct Description {
     stream_arn: StreamArn,
     stream_status: &'static str,
     stream_mode_details: StreamModeDetails,
-    shards: Vec<PrintedShard>,
+    shards: Vec<WireShard>,
     has_more_shards: bool,
     retention_period_hours: u64,
-    #[serde(serialize_with = "output::moment")]
+    #[serde(serialize_with = "output::timestamp")]
     stream_creation_timestamp: Timestamp,
     enhanced_monitoring: [EnhancedMetrics; 1],
     encryption_type: &'static str,
@@ -54,8 +54,8 @@ struct Description {
     key_id: Option<KmsKeyId>,
 }
 
-fn print(description: StreamDescription, encoding: Encoding) -> Bytes {
-    output::print(
+fn encode(description: StreamDescription, encoding: Encoding) -> Bytes {
+    output::encode(
         encoding,
         &Output {
             stream_description: Description {
@@ -63,7 +63,7 @@ fn print(description: StreamDescription, encoding: Encoding) -> Bytes {
                 stream_arn: description.arn,
                 stream_status: description.status.as_str(),
                 stream_mode_details: description.mode.into(),
-                shards: description.shards.into_iter().map(PrintedShard::from).collect(),
+                shards: description.shards.into_iter().map(WireShard::from).collect(),
                 has_more_shards: description.has_more_shards,
                 retention_period_hours: output::hours(description.retention),
                 stream_creation_timestamp: description.created,

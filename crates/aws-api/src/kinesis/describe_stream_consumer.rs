@@ -1,7 +1,7 @@
 //! DescribeStreamConsumer.
 
 use super::Operation;
-use super::consumer::{PrintedConsumer, selector};
+use super::consumer::{WireConsumer, selector};
 use super::input::checked;
 use super::output;
 use crate::encoding::Encoded;
@@ -20,7 +20,7 @@ pub(super) async fn serve<S: Kinesis>(
     let consumer = service.describe_stream_consumer(context, request).await?;
     let stream_arn = consumer.arn.stream.clone();
     let consumer_description = Description { consumer: consumer.into(), stream_arn };
-    Ok(output::print(body.encoding, &Output { consumer_description }))
+    Ok(output::encode(body.encoding, &Output { consumer_description }))
 }
 
 #[derive(Serialize)]
@@ -32,7 +32,7 @@ struct Output {
 #[derive(Serialize)]
 struct Description {
     #[serde(flatten)]
-    consumer: PrintedConsumer,
+    consumer: WireConsumer,
     #[serde(rename = "StreamARN", serialize_with = "output::text")]
     stream_arn: StreamArn,
 }

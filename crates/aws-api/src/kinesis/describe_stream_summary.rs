@@ -3,7 +3,7 @@
 
 use super::Operation;
 use super::input::{checked, stream};
-use super::output::{self, PrintedWarmThroughput, StreamModeDetails};
+use super::output::{self, StreamModeDetails, WireWarmThroughput};
 use super::shard_metrics::EnhancedMetrics;
 use crate::encoding::{Encoded, Encoding};
 use anabranch_api::{ApiError, DescribeStreamSummary, Kinesis, RequestContext, StreamDescriptionSummary};
@@ -19,7 +19,7 @@ pub(super) async fn serve<S: Kinesis>(
     let mut fields = checked(Operation::DescribeStreamSummary, body)?;
     let request = DescribeStreamSummary { stream: stream(&mut fields)? };
     let summary = service.describe_stream_summary(context, request).await?;
-    Ok(print(summary, body.encoding))
+    Ok(encode(summary, body.encoding))
 }
 
 #[derive(Serialize)]
@@ -38,7 +38,7 @@ struct Summary {
     stream_status: &'static str,
     stream_mode_details: StreamModeDetails,
     retention_period_hours: u64,
-    #[serde(serialize_with = "output::moment")]
+    #[serde(serialize_with = "output::timestamp")]
     stream_creation_timestamp: Timestamp,
     enhanced_monitoring: [EnhancedMetrics; 1],
     encryption_type: &'static str,
@@ -47,7 +47,7 @@ struct Summary {
     open_shard_count: u32,
     consumer_count: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
-    warm_throughput: Option<PrintedWarmThroughput>,
+    warm_throughput: Option<WireWarmThroughput>,
     #[serde(rename = "MaxRecordSizeInKiB")]
     max_record_size_in_kib: u32,
     channel_count: u32,
@@ -55,8 +55,8 @@ struct Summary {
     record_distribution_strategy: &'static str,
 }
 
-fn print(summary: StreamDescriptionSummary, encoding: Encoding) -> Bytes {
-    output::print(
+fn encode(summary: StreamDescriptionSummary, encoding: Encoding) -> Bytes {
+    output::encode(
         encoding,
         &Output {
             stream_description_summary: Summary {
@@ -71,7 +71,7 @@ fn print(summary: StreamDescriptionSummary, encoding: Encoding) -> Bytes {
                 key_id: summary.encryption_key,
                 open_shard_count: summary.open_shard_count,
                 consumer_count: summary.consumer_count,
-                warm_throughput: summary.warm_throughput.map(PrintedWarmThroughput::from),
+                warm_throughput: summary.warm_throughput.map(WireWarmThroughput::from),
                 max_record_size_in_kib: summary.max_record_kib,
                 channel_count: 0,
                 queue_count: 0,

@@ -15,5 +15,5 @@ pub(super) async fn serve<S: Kinesis>(
     let mut fields = checked(Operation::DisableEnhancedMonitoring, body)?;
     let request = DisableEnhancedMonitoring { stream: stream(&mut fields)?, metrics: shard_metrics::read(&mut fields) };
     let changed = service.disable_enhanced_monitoring(context, request).await?;
-    Ok(shard_metrics::print_change(changed, body.encoding))
+    Ok(shard_metrics::encode_change(changed, body.encoding))
 }

@@ -15,5 +15,5 @@ pub(super) async fn serve<S: Kinesis>(
     let mut fields = checked(Operation::EnableEnhancedMonitoring, body)?;
     let request = EnableEnhancedMonitoring { stream: stream(&mut fields)?, metrics: shard_metrics::read(&mut fields) };
     let changed = service.enable_enhanced_monitoring(context, request).await?;
-    Ok(shard_metrics::print_change(changed, body.encoding))
+    Ok(shard_metrics::encode_change(changed, body.encoding))
 }

@@ -16,11 +16,11 @@ pub(super) async fn serve<S: Kinesis>(
     body: &Encoded,
 ) -> Result<Bytes, ApiError> {
     let slice = service.get_records(context, read(body)?).await?;
-    let answer = match body.encoding {
-        Encoding::Json => json::print(slice),
-        Encoding::Cbor => cbor::print(slice),
+    let response = match body.encoding {
+        Encoding::Json => json::encode(slice),
+        Encoding::Cbor => cbor::encode(slice),
     };
-    Ok(Bytes::from(answer))
+    Ok(Bytes::from(response))
 }
 
 fn read(body: &Encoded) -> Result<GetRecords, ApiError> {

@@ -16,7 +16,7 @@ pub(super) async fn serve<S: Kinesis>(
     let mut fields = checked(Operation::GetResourcePolicy, body)?;
     let request = GetResourcePolicy { resource: resource(&mut fields)? };
     let policy = service.get_resource_policy(context, request).await?;
-    Ok(output::print(body.encoding, &Output { policy }))
+    Ok(output::encode(body.encoding, &Output { policy }))
 }
 
 #[derive(Serialize)]

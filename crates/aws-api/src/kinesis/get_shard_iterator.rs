@@ -15,7 +15,7 @@ pub(super) async fn serve<S: Kinesis>(
     body: &Encoded,
 ) -> Result<Bytes, ApiError> {
     let iterator = service.get_shard_iterator(context, read(context, body)?).await?;
-    Ok(print(iterator, body.encoding))
+    Ok(encode(iterator, body.encoding))
 }
 
 fn read(context: &RequestContext, body: &Encoded) -> Result<GetShardIterator, ApiError> {
@@ -81,6 +81,6 @@ struct Output {
     shard_iterator: String,
 }
 
-fn print(iterator: ShardIterator, encoding: Encoding) -> Bytes {
-    output::print(encoding, &Output { shard_iterator: iterator.0 })
+fn encode(iterator: ShardIterator, encoding: Encoding) -> Bytes {
+    output::encode(encoding, &Output { shard_iterator: iterator.0 })
 }

@@ -3,7 +3,7 @@
 use super::Operation;
 use super::input::{checked, count, optional_stream, shard_of, stream_arn, stream_name};
 use super::output;
-use super::shard::PrintedShard;
+use super::shard::WireShard;
 use crate::encoding::{Encoded, Encoding};
 use crate::model::Fields;
 use anabranch_api::{
@@ -28,7 +28,7 @@ pub(super) async fn serve<S: Kinesis>(
     body: &Encoded,
 ) -> Result<Bytes, ApiError> {
     let page = service.list_shards(context, read(context, body)?).await?;
-    Ok(print(page, body.encoding))
+    Ok(encode(page, body.encoding))
 }
 
 fn read(context: &RequestContext, body: &Encoded) -> Result<ListShards, ApiError> {
@@ -66,22 +66,22 @@ fn first_page(fields: &mut Fields, stream: StreamSelector, account: AccountId) -
 fn shard_filter(fields: &mut Fields, stream: &StreamSelector, account: AccountId) -> Result<ShardFilter, ApiError> {
     let kind = fields.text("Type").expect("the model requires it");
     let shard = shard_of(fields, "ShardId", stream, account)?;
-    let moment = fields.timestamp("Timestamp");
+    let timestamp = fields.timestamp("Timestamp");
     if shard.is_some() != (kind == "AFTER_SHARD_ID") {
         return Err(messages::contradiction("ShardFilter: ShardId goes with Type AFTER_SHARD_ID, and only with it."));
     }
-    if moment.is_none() && kind.ends_with("_TIMESTAMP") {
+    if timestamp.is_none() && kind.ends_with("_TIMESTAMP") {
         return Err(ApiError::new(ErrorCode::InvalidArgument, TIMESTAMP_MISSING));
     }
-    if moment.is_some() && !kind.ends_with("_TIMESTAMP") {
+    if timestamp.is_some() && !kind.ends_with("_TIMESTAMP") {
         return Err(messages::contradiction(
             "ShardFilter: Timestamp goes with Type AT_TIMESTAMP or FROM_TIMESTAMP, and only with them.",
         ));
     }
-    Ok(match (kind.as_str(), shard, moment) {
+    Ok(match (kind.as_str(), shard, timestamp) {
         ("AFTER_SHARD_ID", Some(shard), _) => ShardFilter::AfterShardId(shard),
-        ("AT_TIMESTAMP", _, Some(moment)) => ShardFilter::AtTimestamp(moment),
-        ("FROM_TIMESTAMP", _, Some(moment)) => ShardFilter::FromTimestamp(moment),
+        ("AT_TIMESTAMP", _, Some(timestamp)) => ShardFilter::AtTimestamp(timestamp),
+        ("FROM_TIMESTAMP", _, Some(timestamp)) => ShardFilter::FromTimestamp(timestamp),
         ("AT_TRIM_HORIZON", ..) => ShardFilter::AtTrimHorizon,
         ("FROM_TRIM_HORIZON", ..) => ShardFilter::FromTrimHorizon,
         ("AT_LATEST", ..) => ShardFilter::AtLatest,
@@ -92,12 +92,12 @@ fn shard_filter(fields: &mut Fields, stream: &StreamSelector, account: AccountId
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Output {
-    shards: Vec<PrintedShard>,
+    shards: Vec<WireShard>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next_token: Option<String>,
 }
 
-fn print(page: ListShardsOutput, encoding: Encoding) -> Bytes {
-    let shards = page.shards.into_iter().map(PrintedShard::from).collect();
-    output::print(encoding, &Output { shards, next_token: page.next_token })
+fn encode(page: ListShardsOutput, encoding: Encoding) -> Bytes {
+    let shards = page.shards.into_iter().map(WireShard::from).collect();
+    output::encode(encoding, &Output { shards, next_token: page.next_token })
 }

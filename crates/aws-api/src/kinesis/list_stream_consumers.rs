@@ -1,7 +1,7 @@
 //! ListStreamConsumers.
 
 use super::Operation;
-use super::consumer::{PrintedConsumer, required_stream};
+use super::consumer::{WireConsumer, required_stream};
 use super::input::{checked, count};
 use super::output;
 use crate::encoding::Encoded;
@@ -15,8 +15,8 @@ pub(super) async fn serve<S: Kinesis>(
     body: &Encoded,
 ) -> Result<Bytes, ApiError> {
     let page = service.list_stream_consumers(context, read(body)?).await?;
-    let consumers = page.consumers.into_iter().map(PrintedConsumer::from).collect();
-    Ok(output::print(body.encoding, &Output { consumers, next_token: page.next_token }))
+    let consumers = page.consumers.into_iter().map(WireConsumer::from).collect();
+    Ok(output::encode(body.encoding, &Output { consumers, next_token: page.next_token }))
 }
 
 fn read(body: &Encoded) -> Result<ListStreamConsumers, ApiError> {
@@ -34,7 +34,7 @@ fn read(body: &Encoded) -> Result<ListStreamConsumers, ApiError> {
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Output {
-    consumers: Vec<PrintedConsumer>,
+    consumers: Vec<WireConsumer>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next_token: Option<String>,
 }

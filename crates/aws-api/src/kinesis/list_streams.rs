@@ -15,7 +15,7 @@ pub(super) async fn serve<S: Kinesis>(
     body: &Encoded,
 ) -> Result<Bytes, ApiError> {
     let page = service.list_streams(context, read(body)?).await?;
-    Ok(print(page, body.encoding))
+    Ok(encode(page, body.encoding))
 }
 
 fn read(body: &Encoded) -> Result<ListStreams, ApiError> {
@@ -46,7 +46,7 @@ struct Summary {
     stream_arn: StreamArn,
     stream_status: &'static str,
     stream_mode_details: StreamModeDetails,
-    #[serde(serialize_with = "output::moment")]
+    #[serde(serialize_with = "output::timestamp")]
     stream_creation_timestamp: Timestamp,
 }
 
@@ -62,8 +62,8 @@ impl From<StreamSummary> for Summary {
     }
 }
 
-fn print(page: ListStreamsOutput, encoding: Encoding) -> Bytes {
-    output::print(
+fn encode(page: ListStreamsOutput, encoding: Encoding) -> Bytes {
+    output::encode(
         encoding,
         &Output {
             stream_names: page.streams.iter().map(|summary| summary.arn.name.to_string()).collect(),

@@ -17,7 +17,7 @@ pub(super) async fn serve<S: Kinesis>(
     let mut fields = checked(Operation::ListTagsForResource, body)?;
     let request = ListTagsForResource { resource: resource(&mut fields)? };
     let tags = service.list_tags_for_resource(context, request).await?;
-    Ok(output::print(body.encoding, &Output { tags: tags.into_iter().map(Tag::from).collect() }))
+    Ok(output::encode(body.encoding, &Output { tags: tags.into_iter().map(Tag::from).collect() }))
 }
 
 #[derive(Serialize)]

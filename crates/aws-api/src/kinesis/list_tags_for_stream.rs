@@ -16,7 +16,7 @@ pub(super) async fn serve<S: Kinesis>(
 ) -> Result<Bytes, ApiError> {
     let page = service.list_tags_for_stream(context, read(body)?).await?;
     let tags = page.tags.into_iter().map(Tag::from).collect();
-    Ok(output::print(body.encoding, &Output { tags, has_more_tags: page.has_more_tags }))
+    Ok(output::encode(body.encoding, &Output { tags, has_more_tags: page.has_more_tags }))
 }
 
 fn read(body: &Encoded) -> Result<ListTagsForStream, ApiError> {

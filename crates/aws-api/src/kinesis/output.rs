@@ -11,25 +11,25 @@ use serde_json::value::RawValue;
 use std::fmt::Display;
 
 /// The bytes of an answer.
-pub(super) fn print<T: Serialize>(encoding: Encoding, answer: &T) -> Bytes {
-    let printed = match encoding {
-        Encoding::Json => serde_json::to_vec(answer).expect("answers have text keys and printable members only"),
+pub(super) fn encode<T: Serialize>(encoding: Encoding, response: &T) -> Bytes {
+    let bytes = match encoding {
+        Encoding::Json => serde_json::to_vec(response).expect("answers have text keys and printable members only"),
         Encoding::Cbor => {
-            let mut printed = Vec::new();
-            cbor::append(answer, &mut printed);
-            printed
+            let mut bytes = Vec::new();
+            cbor::append(response, &mut bytes);
+            bytes
         }
     };
-    Bytes::from(printed)
+    Bytes::from(bytes)
 }
 
 /// In JSON `1742000000.045`, seconds; in CBOR milliseconds, a whole number, because Java's SDKs read
 /// nothing else. Source: recorded answers; `SdkCborGenerator` of the AWS SDKs for Java.
-pub(super) fn moment<S: Serializer>(moment: &Timestamp, serializer: S) -> Result<S::Ok, S::Error> {
+pub(super) fn timestamp<S: Serializer>(timestamp: &Timestamp, serializer: S) -> Result<S::Ok, S::Error> {
     if serializer.is_human_readable() {
-        RawValue::from_string(moment.to_string()).map_err(S::Error::custom)?.serialize(serializer)
+        RawValue::from_string(timestamp.to_string()).map_err(S::Error::custom)?.serialize(serializer)
     } else {
-        serializer.serialize_newtype_struct(cbor::TIMESTAMP, &moment.as_millis())
+        serializer.serialize_newtype_struct(cbor::TIMESTAMP, &timestamp.as_millis())
     }
 }
 
@@ -46,10 +46,10 @@ pub(super) fn optional_text<T: Display, S: Serializer>(value: &Option<T>, serial
     }
 }
 
-/// As [`moment`], where there is one.
-pub(super) fn optional_moment<S: Serializer>(value: &Option<Timestamp>, serializer: S) -> Result<S::Ok, S::Error> {
+/// As [`timestamp`], where there is one.
+pub(super) fn optional_timestamp<S: Serializer>(value: &Option<Timestamp>, serializer: S) -> Result<S::Ok, S::Error> {
     match value {
-        Some(value) => moment(value, serializer),
+        Some(value) => timestamp(value, serializer),
         None => serializer.serialize_none(),
     }
 }
@@ -69,16 +69,16 @@ impl From<StreamMode> for StreamModeDetails {
 
 /// `{"TargetMiBps":20,"CurrentMiBps":10}`
 #[derive(Debug, serde::Serialize)]
-pub(super) struct PrintedWarmThroughput {
+pub(super) struct WireWarmThroughput {
     #[serde(rename = "TargetMiBps")]
     target_mibps: u32,
     #[serde(rename = "CurrentMiBps")]
     current_mibps: u32,
 }
 
-impl From<WarmThroughput> for PrintedWarmThroughput {
+impl From<WarmThroughput> for WireWarmThroughput {
     fn from(throughput: WarmThroughput) -> Self {
-        PrintedWarmThroughput { target_mibps: throughput.target_mibps, current_mibps: throughput.current_mibps }
+        WireWarmThroughput { target_mibps: throughput.target_mibps, current_mibps: throughput.current_mibps }
     }
 }
 

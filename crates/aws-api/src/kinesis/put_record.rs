@@ -19,7 +19,7 @@ pub(super) async fn serve<S: Kinesis>(service: &S, context: &RequestContext, bod
     // What is decoded lives on; a body of JSON need not wait for the disks.
     drop(body);
     let stored = service.put_record(context, request).await?;
-    Ok(print(stored, encoding))
+    Ok(encode(stored, encoding))
 }
 
 #[derive(Deserialize)]
@@ -79,8 +79,8 @@ struct Output {
     encryption_type: Option<&'static str>,
 }
 
-fn print(stored: PutRecordOutput, encoding: Encoding) -> Bytes {
+fn encode(stored: PutRecordOutput, encoding: Encoding) -> Bytes {
     let PutRecordOutput { shard, sequence_number, is_encrypted } = stored;
     let encryption_type = output::encryption_of(is_encrypted);
-    output::print(encoding, &Output { shard_id: shard, sequence_number, encryption_type })
+    output::encode(encoding, &Output { shard_id: shard, sequence_number, encryption_type })
 }

@@ -21,8 +21,8 @@ pub(super) async fn serve<S: Kinesis>(service: &S, context: &RequestContext, bod
     let encoding = body.encoding;
     // What is decoded lives on; a body of JSON need not wait for the disks.
     drop(body);
-    let fates = service.put_records(context, request).await?;
-    Ok(print(fates, encoding))
+    let written = service.put_records(context, request).await?;
+    Ok(encode(written, encoding))
 }
 
 #[derive(Deserialize)]
@@ -88,14 +88,14 @@ pub(super) fn read_checked(body: &Encoded) -> Result<PutRecords, ApiError> {
 struct Output {
     /// First: Fluent Bit reads 4 KiB of an answer, and writes all again when it does not find this there.
     failed_record_count: usize,
-    records: Vec<Fate>,
+    records: Vec<WireResult>,
     #[serde(skip_serializing_if = "Option::is_none")]
     encryption_type: Option<&'static str>,
 }
 
 #[derive(Serialize)]
 #[serde(untagged)]
-enum Fate {
+enum WireResult {
     #[serde(rename_all = "PascalCase")]
     Stored {
         #[serde(serialize_with = "output::text")]
@@ -107,15 +107,15 @@ enum Fate {
     Failed { error_code: &'static str, error_message: Cow<'static, str> },
 }
 
-impl From<PutResult> for Fate {
+impl From<PutResult> for WireResult {
     fn from(result: PutResult) -> Self {
         match result {
-            Ok(stored) => Fate::Stored { sequence_number: stored.sequence_number, shard_id: stored.shard },
+            Ok(stored) => WireResult::Stored { sequence_number: stored.sequence_number, shard_id: stored.shard },
             Err(error) if error.code == ErrorCode::ProvisionedThroughputExceeded => {
-                Fate::Failed { error_code: error.code.name(), error_message: error.message }
+                WireResult::Failed { error_code: error.code.name(), error_message: error.message }
             }
             // The wire has two codes here; what went wrong inside is for our own log.
-            Err(_) => Fate::Failed {
+            Err(_) => WireResult::Failed {
                 error_code: ErrorCode::InternalFailure.name(),
                 error_message: "Internal Service Failure".into(),
             },
@@ -123,10 +123,10 @@ impl From<PutResult> for Fate {
     }
 }
 
-fn print(fates: PutRecordsOutput, encoding: Encoding) -> Bytes {
-    let failed_record_count = fates.results.iter().filter(|result| result.is_err()).count();
-    let is_encrypted = fates.results.iter().flatten().any(|stored| stored.is_encrypted);
+fn encode(written: PutRecordsOutput, encoding: Encoding) -> Bytes {
+    let failed_record_count = written.results.iter().filter(|result| result.is_err()).count();
+    let is_encrypted = written.results.iter().flatten().any(|stored| stored.is_encrypted);
     let (encryption_type, records) =
-        (output::encryption_of(is_encrypted), fates.results.into_iter().map(Fate::from).collect());
-    output::print(encoding, &Output { failed_record_count, records, encryption_type })
+        (output::encryption_of(is_encrypted), written.results.into_iter().map(WireResult::from).collect());
+    output::encode(encoding, &Output { failed_record_count, records, encryption_type })
 }

@@ -92,11 +92,11 @@ pub(super) struct FastEntry<'a> {
 /// Turns the `entries` of `body` into the domain's, their data slices of one buffer or of the body;
 /// none when an entry has any fault.
 pub(super) fn decode_fast(entries: Vec<FastEntry<'_>>, body: &Bytes) -> Option<Vec<PutEntry>> {
-    let room = entries.iter().map(|entry| match &entry.data {
+    let capacity = entries.iter().map(|entry| match &entry.data {
         Data::Base64(text) => base64_simd::STANDARD.estimated_decoded_length(text.0.len()),
         Data::Plain(_) => 0,
     });
-    let mut arena = Vec::with_capacity(room.sum());
+    let mut arena = Vec::with_capacity(capacity.sum());
     let mut ends = Vec::with_capacity(entries.len());
     for entry in &entries {
         if let Data::Base64(text) = &entry.data {

@@ -1,7 +1,7 @@
 //! RegisterStreamConsumer.
 
 use super::Operation;
-use super::consumer::{PrintedConsumer, consumer_name, required_stream};
+use super::consumer::{WireConsumer, consumer_name, required_stream};
 use super::input::checked;
 use super::output;
 use super::tags;
@@ -16,7 +16,7 @@ pub(super) async fn serve<S: Kinesis>(
     body: &Encoded,
 ) -> Result<Bytes, ApiError> {
     let consumer = service.register_stream_consumer(context, read(body)?).await?;
-    Ok(output::print(body.encoding, &Output { consumer: consumer.into() }))
+    Ok(output::encode(body.encoding, &Output { consumer: consumer.into() }))
 }
 
 fn read(body: &Encoded) -> Result<RegisterStreamConsumer, ApiError> {
@@ -29,5 +29,5 @@ fn read(body: &Encoded) -> Result<RegisterStreamConsumer, ApiError> {
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Output {
-    consumer: PrintedConsumer,
+    consumer: WireConsumer,
 }

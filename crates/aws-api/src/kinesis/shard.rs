@@ -7,20 +7,20 @@ use serde::Serialize;
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct PrintedShard {
+pub(super) struct WireShard {
     #[serde(serialize_with = "output::text")]
     shard_id: ShardId,
     #[serde(serialize_with = "output::optional_text", skip_serializing_if = "Option::is_none")]
     parent_shard_id: Option<ShardId>,
     #[serde(serialize_with = "output::optional_text", skip_serializing_if = "Option::is_none")]
     adjacent_parent_shard_id: Option<ShardId>,
-    hash_key_range: PrintedRange,
-    sequence_number_range: PrintedSequenceNumbers,
+    hash_key_range: WireRange,
+    sequence_number_range: WireSequenceNumbers,
 }
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct PrintedRange {
+struct WireRange {
     #[serde(serialize_with = "output::text")]
     starting_hash_key: HashKey,
     #[serde(serialize_with = "output::text")]
@@ -29,7 +29,7 @@ struct PrintedRange {
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct PrintedSequenceNumbers {
+struct WireSequenceNumbers {
     #[serde(serialize_with = "output::text")]
     starting_sequence_number: SequenceNumber,
     #[serde(serialize_with = "output::optional_text", skip_serializing_if = "Option::is_none")]
@@ -38,27 +38,27 @@ struct PrintedSequenceNumbers {
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct PrintedChild {
+pub(super) struct WireChild {
     #[serde(serialize_with = "output::text")]
     shard_id: ShardId,
     parent_shards: Vec<String>,
-    hash_key_range: PrintedRange,
+    hash_key_range: WireRange,
 }
 
-impl From<HashKeyRange> for PrintedRange {
+impl From<HashKeyRange> for WireRange {
     fn from(range: HashKeyRange) -> Self {
-        PrintedRange { starting_hash_key: range.start(), ending_hash_key: range.end() }
+        WireRange { starting_hash_key: range.start(), ending_hash_key: range.end() }
     }
 }
 
-impl From<Shard> for PrintedShard {
+impl From<Shard> for WireShard {
     fn from(shard: Shard) -> Self {
-        PrintedShard {
+        WireShard {
             shard_id: shard.id,
             parent_shard_id: shard.parent,
             adjacent_parent_shard_id: shard.adjacent_parent,
             hash_key_range: shard.range.into(),
-            sequence_number_range: PrintedSequenceNumbers {
+            sequence_number_range: WireSequenceNumbers {
                 starting_sequence_number: shard.starting,
                 ending_sequence_number: shard.ending,
             },
@@ -66,9 +66,9 @@ impl From<Shard> for PrintedShard {
     }
 }
 
-impl From<ChildShard> for PrintedChild {
+impl From<ChildShard> for WireChild {
     fn from(child: ChildShard) -> Self {
-        PrintedChild {
+        WireChild {
             shard_id: child.id,
             parent_shards: child.parents.iter().map(ShardId::to_string).collect(),
             hash_key_range: child.range.into(),

@@ -45,12 +45,12 @@ struct Change {
 }
 
 /// The answer to a change of them.
-pub(super) fn print_change(changed: EnhancedMonitoringOutput, encoding: Encoding) -> Bytes {
+pub(super) fn encode_change(changed: EnhancedMonitoringOutput, encoding: Encoding) -> Bytes {
     let change = Change {
         stream_name: changed.arn.name.clone(),
         current_shard_level_metrics: changed.before,
         desired_shard_level_metrics: changed.after,
         stream_arn: changed.arn,
     };
-    output::print(encoding, &change)
+    output::encode(encoding, &change)
 }

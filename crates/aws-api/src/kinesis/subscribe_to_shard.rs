@@ -33,14 +33,14 @@ fn read(context: &RequestContext, body: &Encoded) -> Result<SubscribeToShard, Ap
 }
 
 /// An event, to be printed into its message.
-pub(crate) struct EventPrinter {
+pub(crate) struct EventEncoder {
     encoding: Encoding,
     event: SubscribeToShardEvent,
 }
 
-impl EventPrinter {
+impl EventEncoder {
     pub(crate) fn new(encoding: Encoding, event: SubscribeToShardEvent) -> Self {
-        EventPrinter { encoding, event }
+        EventEncoder { encoding, event }
     }
 
     pub(crate) fn encoding(&self) -> Encoding {
@@ -57,10 +57,10 @@ impl EventPrinter {
 
     /// Appends the print. At the end of a shard the continuation is left out, although the model requires
     /// it: the KCL tells the end by that. Source: FanOutRecordsPublisher of the KCL.
-    pub(crate) fn print(self, payload: &mut Vec<u8>) {
+    pub(crate) fn encode(self, payload: &mut Vec<u8>) {
         match self.encoding {
-            Encoding::Json => json::print_event(self.event, payload),
-            Encoding::Cbor => cbor::print_event(self.event, payload),
+            Encoding::Json => json::encode_event(self.event, payload),
+            Encoding::Cbor => cbor::encode_event(self.event, payload),
         }
     }
 }
@@ -71,6 +71,6 @@ struct Exception<'a> {
 }
 
 /// Appends what an exception says.
-pub(crate) fn print_exception(encoding: Encoding, message: &str, payload: &mut Vec<u8>) {
-    payload.extend_from_slice(&output::print(encoding, &Exception { message }));
+pub(crate) fn encode_exception(encoding: Encoding, message: &str, payload: &mut Vec<u8>) {
+    payload.extend_from_slice(&output::encode(encoding, &Exception { message }));
 }

@@ -1,8 +1,6 @@
 //! The wire, in both encodings, against a service that records what it is asked.
 
 mod account;
-mod answers;
-mod answers_fit_the_model;
 mod any_input;
 mod encryption;
 mod fast_and_checked;
@@ -11,6 +9,8 @@ mod monitoring;
 mod no_member_is_dropped;
 mod policies;
 mod recorder;
-mod refusals;
+mod rejections;
 mod requests;
+mod responses;
+mod responses_fit_the_model;
 mod tags;

@@ -8,24 +8,24 @@ struct Unsupported {
     /// A member at the top of a request; it means the same in every operation that has it.
     member: &'static str,
     /// Whether this value of it asks for what is not served.
-    refused: fn(&Document) -> bool,
+    rejected: fn(&Document) -> bool,
     text: &'static str,
 }
 
 const TABLE: &[Unsupported] = &[
     Unsupported {
         member: "StreamId",
-        refused: always,
+        rejected: always,
         text: "StreamId is not supported; name the stream with StreamName or StreamARN.",
     },
     Unsupported {
         member: "DryRun",
-        refused: |value| *value == Document::Boolean(true),
+        rejected: |value| *value == Document::Boolean(true),
         text: "DryRun is not supported.",
     },
     Unsupported {
         member: "RecordDistributionStrategy",
-        refused: |value| *value == Document::Text("AUTO".to_owned()),
+        rejected: |value| *value == Document::Text("AUTO".to_owned()),
         text: "RecordDistributionStrategy AUTO is not supported; use USER_PARTITION_KEY.",
     },
 ];
@@ -36,7 +36,7 @@ fn always(_: &Document) -> bool {
 
 /// Whether there are values of `member` that are refused because they ask for what is not served.
 #[cfg(any(test, feature = "bad-inputs"))]
-pub(super) fn refuses(member: &str) -> bool {
+pub(super) fn rejects(member: &str) -> bool {
     TABLE.iter().any(|row| row.member == member)
 }
 
@@ -45,7 +45,7 @@ pub(super) fn refuses(member: &str) -> bool {
 /// # Errors
 /// InvalidArgumentException that names the member.
 pub(super) fn check(fields: &Fields) -> Result<(), ApiError> {
-    match TABLE.iter().find(|row| fields.get(row.member).is_some_and(row.refused)) {
+    match TABLE.iter().find(|row| fields.get(row.member).is_some_and(row.rejected)) {
         Some(row) => Err(messages::not_supported(row.text)),
         None => Ok(()),
     }

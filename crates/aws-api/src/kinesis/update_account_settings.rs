@@ -17,5 +17,5 @@ pub(super) async fn serve<S: Kinesis>(
     let status = commitment.text("Status").expect("the model requires it");
     let request = UpdateAccountSettings { is_committed: status == "ENABLED" };
     let settings = service.update_account_settings(context, request).await?;
-    Ok(account_settings::print(settings, body.encoding))
+    Ok(account_settings::encode(settings, body.encoding))
 }

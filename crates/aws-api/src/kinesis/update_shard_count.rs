@@ -22,7 +22,7 @@ pub(super) async fn serve<S: Kinesis>(
         stream: stream(&mut fields)?,
         target: target.expect("the model's minimum is 1 and integers have 32 bits"),
     };
-    Ok(print(service.update_shard_count(context, request).await?, body.encoding))
+    Ok(encode(service.update_shard_count(context, request).await?, body.encoding))
 }
 
 #[derive(Serialize)]
@@ -36,9 +36,9 @@ struct Output {
     stream_arn: StreamArn,
 }
 
-fn print(output: UpdateShardCountOutput, encoding: Encoding) -> Bytes {
+fn encode(output: UpdateShardCountOutput, encoding: Encoding) -> Bytes {
     let UpdateShardCountOutput { arn, current, target } = output;
-    output::print(
+    output::encode(
         encoding,
         &Output {
             stream_name: arn.name.clone(),

@@ -2,7 +2,7 @@
 
 use super::Operation;
 use super::input::{checked, stream, warm_throughput};
-use super::output::{self, PrintedWarmThroughput};
+use super::output::{self, WireWarmThroughput};
 use crate::encoding::Encoded;
 use anabranch_api::{ApiError, Kinesis, RequestContext, UpdateStreamWarmThroughput};
 use anabranch_types::{StreamArn, StreamName};
@@ -19,13 +19,13 @@ pub(super) async fn serve<S: Kinesis>(
         stream: stream(&mut fields)?,
         warm_throughput_mibps: warm_throughput(&mut fields).expect("the model requires it"),
     };
-    let begun = service.update_stream_warm_throughput(context, request).await?;
+    let started = service.update_stream_warm_throughput(context, request).await?;
     let output = Output {
-        stream_name: begun.arn.name.clone(),
-        stream_arn: begun.arn,
-        warm_throughput: begun.warm_throughput.into(),
+        stream_name: started.arn.name.clone(),
+        stream_arn: started.arn,
+        warm_throughput: started.warm_throughput.into(),
     };
-    Ok(output::print(body.encoding, &output))
+    Ok(output::encode(body.encoding, &output))
 }
 
 #[derive(Serialize)]
@@ -35,5 +35,5 @@ struct Output {
     stream_arn: StreamArn,
     #[serde(serialize_with = "output::text")]
     stream_name: StreamName,
-    warm_throughput: PrintedWarmThroughput,
+    warm_throughput: WireWarmThroughput,
 }

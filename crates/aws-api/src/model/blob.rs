@@ -7,12 +7,12 @@ use anabranch_http::shortened;
 /// # Errors
 /// The text that the service answers.
 pub(super) fn decode(text: &str) -> Result<Vec<u8>, String> {
-    base64_simd::STANDARD.decode_to_vec(text.as_bytes()).map_err(|_| fault(text))
+    base64_simd::STANDARD.decode_to_vec(text.as_bytes()).map_err(|_| error_message(text))
 }
 
 /// Why `text` is no base64. The service looks at the length first, then at each character.
-fn fault(text: &str) -> String {
-    let why = match (text.encode_utf16().count(), foreign_character(text)) {
+fn error_message(text: &str) -> String {
+    let why = match (text.encode_utf16().count(), invalid_character(text)) {
         (length, _) if length % 4 != 0 => {
             format!("Base64 encoded length is expected a multiple of 4 bytes but found: {length}")
         }
@@ -23,7 +23,7 @@ fn fault(text: &str) -> String {
 }
 
 /// The first character that base64 does not know, or padding that something follows.
-fn foreign_character(text: &str) -> Option<char> {
+fn invalid_character(text: &str) -> Option<char> {
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
         let known = character.is_ascii_alphanumeric() || matches!(character, '+' | '/' | '=');

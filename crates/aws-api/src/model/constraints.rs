@@ -2,7 +2,7 @@
 //! messages of the service.
 
 use super::document::{Document, Fields};
-use super::print::quoted;
+use super::format::quoted;
 use super::shape::{Bounds, Kind, Presence, Shape};
 use anabranch_api::{ApiError, ErrorCode};
 use anabranch_http::shortened;
@@ -54,14 +54,14 @@ impl Violations {
     }
 
     fn structure(&mut self, fields: &Fields, prefix: &str) {
-        let otherwise_named = fields.get("StreamARN").is_some() || fields.get("StreamId").is_some();
+        let has_arn_or_id = fields.get("StreamARN").is_some() || fields.get("StreamId").is_some();
         for member in &fields.structure().members {
             let path = format!("{prefix}{}", member.path);
             match (fields.get(&member.name), member.presence) {
                 (Some(value), _) => self.value(&member.shape, value, &path),
                 (None, Presence::Optional) => {}
-                (None, Presence::RequiredUnlessOtherwiseNamed) if otherwise_named => {}
-                (None, Presence::Required | Presence::RequiredUnlessOtherwiseNamed) => {
+                (None, Presence::RequiredUnlessArnOrId) if has_arn_or_id => {}
+                (None, Presence::Required | Presence::RequiredUnlessArnOrId) => {
                     self.add("null", &path, "Member must not be null");
                 }
             }
@@ -72,10 +72,10 @@ impl Violations {
         if self.items.len() == VIOLATIONS_MAX {
             return;
         }
-        let broken = broken_constraints(shape, value);
-        if !broken.is_empty() {
-            let printed = quoted(shape, value);
-            broken.iter().for_each(|constraint| self.add(&printed, path, constraint));
+        let violated = violated_constraints(shape, value);
+        if !violated.is_empty() {
+            let formatted = quoted(shape, value);
+            violated.iter().for_each(|constraint| self.add(&formatted, path, constraint));
         }
         match (&shape.kind, value) {
             (Kind::Structure(_), Document::Structure(fields)) => self.structure(fields, &format!("{path}.")),
@@ -101,52 +101,52 @@ impl Violations {
 }
 
 /// The constraints of `shape` that `value` breaks, in the service's order and words.
-fn broken_constraints(shape: &Shape, value: &Document) -> Vec<String> {
-    let mut broken = Vec::new();
+fn violated_constraints(shape: &Shape, value: &Document) -> Vec<String> {
+    let mut violated = Vec::new();
     match (&shape.kind, value) {
         (Kind::Text { length, pattern, values }, Document::Text(text)) => {
             if !values.is_empty() && !values.contains(text) {
-                broken.push(format!("Member must satisfy enum value set: [{}]", values.join(", ")));
+                violated.push(format!("Member must satisfy enum value set: [{}]", values.join(", ")));
             }
             if let Some(pattern) = pattern.as_ref().filter(|pattern| !pattern.matches(text)) {
-                broken.push(format!("Member must satisfy regular expression pattern: {}", pattern.source()));
+                violated.push(format!("Member must satisfy regular expression pattern: {}", pattern.source()));
             }
-            outside(length, "length", text.chars().count() as i64, &mut broken);
+            outside(length, "length", text.chars().count() as i64, &mut violated);
         }
-        (Kind::Integer(range), Document::Integer(number)) => outside(range, "value", *number, &mut broken),
-        (Kind::Blob(length), Document::Blob(bytes)) => outside(length, "length", bytes.len() as i64, &mut broken),
+        (Kind::Integer(range), Document::Integer(number)) => outside(range, "value", *number, &mut violated),
+        (Kind::Blob(length), Document::Blob(bytes)) => outside(length, "length", bytes.len() as i64, &mut violated),
         (Kind::List { element, length }, Document::List { kept, length: count }) => {
-            outside(length, "length", *count as i64, &mut broken);
-            if kept.iter().any(|entry| breaks(element, entry)) {
-                broken.push(format!("Member must satisfy constraint: [{}]", constraints(element)));
+            outside(length, "length", *count as i64, &mut violated);
+            if kept.iter().any(|entry| violates(element, entry)) {
+                violated.push(format!("Member must satisfy constraint: [{}]", constraints(element)));
             }
         }
         (Kind::Map { key, value, length }, Document::Map { kept, length: count }) => {
-            outside(length, "length", *count as i64, &mut broken);
-            if kept.iter().any(|(name, _)| breaks(key, &Document::Text(name.clone()))) {
-                broken.push(format!("Map keys must satisfy constraint: [{}]", constraints(key)));
+            outside(length, "length", *count as i64, &mut violated);
+            if kept.iter().any(|(name, _)| violates(key, &Document::Text(name.clone()))) {
+                violated.push(format!("Map keys must satisfy constraint: [{}]", constraints(key)));
             }
-            if kept.iter().any(|(_, entry)| breaks(value, entry)) {
-                broken.push(format!("Map value must satisfy constraint: [{}]", constraints(value)));
+            if kept.iter().any(|(_, entry)| violates(value, entry)) {
+                violated.push(format!("Map value must satisfy constraint: [{}]", constraints(value)));
             }
         }
         _ => {}
     }
-    broken
+    violated
 }
 
 /// Whether an entry of a list or map breaks a constraint; structures are judged member by member.
-fn breaks(shape: &Shape, entry: &Document) -> bool {
-    !matches!(shape.kind, Kind::Structure(_)) && !broken_constraints(shape, entry).is_empty()
+fn violates(shape: &Shape, entry: &Document) -> bool {
+    !matches!(shape.kind, Kind::Structure(_)) && !violated_constraints(shape, entry).is_empty()
 }
 
 /// `Member must have <what> greater than or equal to N`, then `less than`.
-fn outside(bounds: &Bounds, what: &str, number: i64, broken: &mut Vec<String>) {
-    if let Some(min) = bounds.min.filter(|_| !bounds.admits_from_below(number)) {
-        broken.push(format!("Member must have {what} greater than or equal to {min}"));
+fn outside(bounds: &Bounds, what: &str, number: i64, violated: &mut Vec<String>) {
+    if let Some(min) = bounds.min.filter(|_| !bounds.satisfies_min(number)) {
+        violated.push(format!("Member must have {what} greater than or equal to {min}"));
     }
-    if let Some(max) = bounds.max.filter(|_| !bounds.admits_from_above(number)) {
-        broken.push(format!("Member must have {what} less than or equal to {max}"));
+    if let Some(max) = bounds.max.filter(|_| !bounds.satisfies_max(number)) {
+        violated.push(format!("Member must have {what} less than or equal to {max}"));
     }
 }
 

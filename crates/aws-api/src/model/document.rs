@@ -101,7 +101,7 @@ impl Fields {
     /// Takes a truth out.
     pub(crate) fn boolean(&mut self, name: &str) -> Option<bool> {
         match self.take(name)? {
-            Document::Boolean(truth) => Some(truth),
+            Document::Boolean(value) => Some(value),
             _ => wrong_kind(name),
         }
     }
@@ -117,7 +117,7 @@ impl Fields {
     /// Takes a moment out.
     pub(crate) fn timestamp(&mut self, name: &str) -> Option<Timestamp> {
         match self.take(name)? {
-            Document::Timestamp(moment) => Some(moment),
+            Document::Timestamp(timestamp) => Some(timestamp),
             _ => wrong_kind(name),
         }
     }

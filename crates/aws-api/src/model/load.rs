@@ -174,18 +174,18 @@ mod tests {
     #[test]
     fn every_operation_has_an_input_in_the_published_model() {
         for operation in Operation::ALL {
-            let asks_for_nothing = matches!(operation, Operation::DescribeAccountSettings | Operation::DescribeLimits);
-            assert_eq!(members(*operation).is_empty(), asks_for_nothing, "{operation:?}");
+            let has_no_members = matches!(operation, Operation::DescribeAccountSettings | Operation::DescribeLimits);
+            assert_eq!(members(*operation).is_empty(), has_no_members, "{operation:?}");
         }
     }
 
     #[test]
     fn members_keep_the_order_of_the_model_where_no_other_was_recorded() {
-        use Presence::{Optional, RequiredUnlessOtherwiseNamed};
+        use Presence::{Optional, RequiredUnlessArnOrId};
         assert_eq!(
             members(Operation::DeleteStream),
             [
-                ("streamName", RequiredUnlessOtherwiseNamed),
+                ("streamName", RequiredUnlessArnOrId),
                 ("enforceConsumerDeletion", Optional),
                 ("streamARN", Optional),
                 ("streamId", Optional)

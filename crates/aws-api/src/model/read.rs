@@ -29,8 +29,8 @@ const TIMESTAMP_MILLIS_MAX: f64 = 253_402_300_799_999.0;
 /// SerializationException: with the service's text when a member is of another type, without
 /// a text when the body is not in its encoding.
 pub(crate) fn read(shape: &'static Shape, body: &Encoded) -> Result<Fields, ApiError> {
-    let refusal = Cell::new(None);
-    let reader = Reader { shape, encoding: body.encoding, refusal: &refusal };
+    let type_error = Cell::new(None);
+    let reader = Reader { shape, encoding: body.encoding, type_error: &type_error };
     match reader.read_all(&body.bytes) {
         Some(Document::Structure(fields)) => Ok(fields),
         Some(_) => match &shape.kind {
@@ -39,7 +39,7 @@ pub(crate) fn read(shape: &'static Shape, body: &Encoded) -> Result<Fields, ApiE
         },
         None => {
             // A body that is unreadable further on is that first of all.
-            let text = refusal.take().filter(|_| is_well_formed(body));
+            let text = type_error.take().filter(|_| is_well_formed(body));
             Err(ApiError::new(ErrorCode::Serialization, text.unwrap_or_default()))
         }
     }
@@ -50,7 +50,7 @@ pub(crate) fn read(shape: &'static Shape, body: &Encoded) -> Result<Fields, ApiE
 struct Reader<'r> {
     shape: &'static Shape,
     encoding: Encoding,
-    refusal: &'r Cell<Option<String>>,
+    type_error: &'r Cell<Option<String>>,
 }
 
 impl Reader<'_> {
@@ -70,17 +70,17 @@ impl Reader<'_> {
         }
     }
 
-    fn refuse<E: Error>(&self, text: String) -> E {
-        self.refusal.set(Some(text));
+    fn fail<E: Error>(&self, text: String) -> E {
+        self.type_error.set(Some(text));
         E::custom("another type than the model's")
     }
 
     fn found<E: Error>(&self, found: Found<'_>) -> Result<Document, E> {
-        Err(self.refuse(type_error::text(&self.shape.kind, found)))
+        Err(self.fail(type_error::text(&self.shape.kind, found)))
     }
 
     /// A number of the encoding's unit since the Unix epoch; what lies before it is the epoch.
-    fn moment(self, number: f64) -> Document {
+    fn timestamp(self, number: f64) -> Document {
         let millis = match self.encoding {
             Encoding::Json => (number * 1000.0).round(),
             Encoding::Cbor => number.round(),
@@ -92,7 +92,7 @@ impl Reader<'_> {
     fn whole<E: Error>(self, number: i128) -> Result<Document, E> {
         match &self.shape.kind {
             Kind::Integer(_) => Ok(Document::Integer(number.clamp(i128::from(i32::MIN), i128::from(i32::MAX)) as i64)),
-            Kind::Timestamp => Ok(self.moment(number as f64)),
+            Kind::Timestamp => Ok(self.timestamp(number as f64)),
             _ => self.found(Found::Number),
         }
     }
@@ -123,9 +123,9 @@ impl<'de> Visitor<'de> for Reader<'_> {
         Ok(Document::Null)
     }
 
-    fn visit_bool<E: Error>(self, truth: bool) -> Result<Document, E> {
+    fn visit_bool<E: Error>(self, value: bool) -> Result<Document, E> {
         match &self.shape.kind {
-            Kind::Boolean => Ok(Document::Boolean(truth)),
+            Kind::Boolean => Ok(Document::Boolean(value)),
             _ => self.found(Found::Boolean),
         }
     }
@@ -142,7 +142,7 @@ impl<'de> Visitor<'de> for Reader<'_> {
         match &self.shape.kind {
             // JSON has no such numbers.
             _ if !number.is_finite() => self.found(Found::Number),
-            Kind::Timestamp => Ok(self.moment(number)),
+            Kind::Timestamp => Ok(self.timestamp(number)),
             _ => self.whole(number.floor() as i128),
         }
     }
@@ -150,9 +150,9 @@ impl<'de> Visitor<'de> for Reader<'_> {
     fn visit_str<E: Error>(self, text: &str) -> Result<Document, E> {
         match &self.shape.kind {
             Kind::Text { .. } => Ok(Document::Text(text.to_owned())),
-            Kind::Blob(_) if self.encoding == Encoding::Json => {
-                blob::decode(text).map(|bytes| Document::Blob(Bytes::from(bytes))).map_err(|fault| self.refuse(fault))
-            }
+            Kind::Blob(_) if self.encoding == Encoding::Json => blob::decode(text)
+                .map(|bytes| Document::Blob(Bytes::from(bytes)))
+                .map_err(|error_message| self.fail(error_message)),
             Kind::Boolean => match text.to_ascii_lowercase().as_str() {
                 "true" | "yes" | "1" => Ok(Document::Boolean(true)),
                 "false" | "no" | "0" => Ok(Document::Boolean(false)),

@@ -69,7 +69,7 @@ const STREAM_SHAPES: &[&str] = &[
 pub(super) fn presence(shape: &str, member: &str, required: bool) -> Presence {
     match member {
         "PartitionKey" if PARTITION_KEY_SHAPES.contains(&shape) => Presence::Required,
-        "StreamName" if STREAM_SHAPES.contains(&shape) => Presence::RequiredUnlessOtherwiseNamed,
+        "StreamName" if STREAM_SHAPES.contains(&shape) => Presence::RequiredUnlessArnOrId,
         _ if required => Presence::Required,
         _ => Presence::Optional,
     }

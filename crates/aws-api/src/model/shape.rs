@@ -14,12 +14,12 @@ pub(crate) struct Bounds {
 
 impl Bounds {
     /// Whether `value` is at least the minimum, where there is one.
-    pub(crate) fn admits_from_below(&self, value: i64) -> bool {
+    pub(crate) fn satisfies_min(&self, value: i64) -> bool {
         self.min.is_none_or(|min| value >= min)
     }
 
     /// Whether `value` is at most the maximum, where there is one.
-    pub(crate) fn admits_from_above(&self, value: i64) -> bool {
+    pub(crate) fn satisfies_max(&self, value: i64) -> bool {
         self.max.is_none_or(|max| value <= max)
     }
 }
@@ -108,5 +108,5 @@ pub(crate) enum Presence {
     /// It may not.
     Required,
     /// It may when another member names the stream.
-    RequiredUnlessOtherwiseNamed,
+    RequiredUnlessArnOrId,
 }

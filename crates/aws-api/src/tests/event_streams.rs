@@ -1,7 +1,7 @@
 //! SubscribeToShard's answer as clients read it, message by message.
 
 use super::*;
-use crate::event_stream::{Read, read as read_message};
+use crate::event_stream::{DecodedMessage, read as read_message};
 use crate::kinesis::Operation;
 use crate::kinesis::bad_inputs::{as_json, encoded, good_input};
 use anabranch_api::{ApiError, ChildShard, ErrorCode, Record, SubscribeToShardEvent};
@@ -44,7 +44,7 @@ fn last() -> SubscribeToShardEvent {
 
 fn server_with(options: HttpOptions, events: Vec<Result<SubscribeToShardEvent, ApiError>>) -> TestServer {
     let server = server(options);
-    server.probe.events.lock().expect("no test panics in here").extend(events);
+    server.backend.events.lock().expect("no test panics in here").extend(events);
     server
 }
 
@@ -64,7 +64,7 @@ where
     response.into_body().collect().await.expect("a clean end").to_bytes()
 }
 
-fn messages(mut bytes: &[u8]) -> Vec<Read> {
+fn messages(mut bytes: &[u8]) -> Vec<DecodedMessage> {
     let mut messages = Vec::new();
     while let Some((message, rest)) = read_message(bytes) {
         messages.push(message);
@@ -75,7 +75,7 @@ fn messages(mut bytes: &[u8]) -> Vec<Read> {
 }
 
 /// What a message says, and what it is.
-fn told(message: &Read) -> (String, Value) {
+fn decode(message: &DecodedMessage) -> (String, Value) {
     let header = |name| message.header(name).unwrap_or("none");
     let encoding = Encoding::ALL.into_iter().find(|encoding| encoding.media_type() == header(":content-type"));
     let payload = Encoded { encoding: encoding.expect("one of ours"), bytes: message.payload.clone().into() };
@@ -103,8 +103,9 @@ async fn events_follow_the_initial_response_in_the_requests_encoding() {
         let parents = ["shardId-000000000000", "shardId-000000000001"];
         let child = json!({"ShardId": "shardId-000000000002", "ParentShards": parents, "HashKeyRange": range});
         let end = json!({"Records": [], "MillisBehindLatest": 7, "ChildShards": [child]});
-        let expected = [(INITIAL, json!({})), (EVENT, first), (EVENT, end)].map(|(what, said)| (what.to_owned(), said));
-        assert_eq!(messages.iter().map(told).collect::<Vec<_>>(), expected);
+        let expected =
+            [(INITIAL, json!({})), (EVENT, first), (EVENT, end)].map(|(what, payload)| (what.to_owned(), payload));
+        assert_eq!(messages.iter().map(decode).collect::<Vec<_>>(), expected);
     }
 }
 
@@ -122,7 +123,7 @@ async fn what_ends_a_subscription_is_its_last_message() {
         for encoding in Encoding::ALL {
             let server = server_with(options(), vec![Err(ApiError::new(code, "it is \"over\"")), Ok(event(b"never"))]);
             let bytes = bytes_of(server.handle(subscribe(encoding)).await).await;
-            let messages: Vec<_> = messages(&bytes).iter().map(told).collect();
+            let messages: Vec<_> = messages(&bytes).iter().map(decode).collect();
             let end = (format!("exception none {name}"), json!({"message": "it is \"over\""}));
             assert_eq!(messages, [(INITIAL.to_owned(), json!({})), end]);
         }
@@ -142,9 +143,9 @@ async fn both_protocols_carry_a_stream_to_its_end() {
     let server = server_with(options(), events());
     let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
     tokio::spawn(connection);
-    let answer = sender.send_request(subscribe(Encoding::Json)).await.expect("an answer");
-    assert_eq!(answer.headers()["transfer-encoding"], "chunked");
-    let one = bytes_of(answer).await;
+    let response = sender.send_request(subscribe(Encoding::Json)).await.expect("an answer");
+    assert_eq!(response.headers()["transfer-encoding"], "chunked");
+    let one = bytes_of(response).await;
 
     let server = server_with(options(), events());
     let io = TokioIo::new(connect(&server));
@@ -165,7 +166,7 @@ async fn who_works_at_one_event_for_minutes_gets_the_next_ones_too() {
     let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
     // A client that does not read: what it was sent fills the buffers on the way.
     let (working, works) = tokio::sync::oneshot::channel::<()>();
-    let answer = tokio::spawn(async move { sender.send_request(subscribe(Encoding::Json)).await });
+    let response = tokio::spawn(async move { sender.send_request(subscribe(Encoding::Json)).await });
     tokio::spawn(async move {
         let mut connection = std::pin::pin!(connection);
         tokio::select! {
@@ -175,9 +176,9 @@ async fn who_works_at_one_event_for_minutes_gets_the_next_ones_too() {
         tokio::time::sleep(Duration::from_secs(200)).await;
         let _ = connection.await;
     });
-    let answer = answer.await.expect("no panic").expect("an answer");
+    let response = response.await.expect("no panic").expect("an answer");
     working.send(()).expect("it reads until now");
-    assert_eq!(messages(&bytes_of(answer).await).len(), 4);
+    assert_eq!(messages(&bytes_of(response).await).len(), 4);
 }
 
 #[tokio::test(start_paused = true)]
@@ -187,15 +188,15 @@ async fn the_last_event_of_a_shard_stands_for_a_second_before_the_end() {
     for _ in 0..2 {
         body.frame().await.expect("a message").expect("whole");
     }
-    let told_at = Instant::now();
+    let sent_at = Instant::now();
     assert!(body.frame().await.is_none());
-    assert!(told_at.elapsed() >= Duration::from_secs(1));
+    assert!(sent_at.elapsed() >= Duration::from_secs(1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_ends_cleanly_when_the_node_drains() {
     let server = server_with(options(), vec![Ok(event(b"hello"))]);
-    server.probe.is_endless.store(true, Ordering::Relaxed);
+    server.backend.is_endless.store(true, Ordering::Relaxed);
     let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
     tokio::spawn(connection);
     let mut body = sender.send_request(subscribe(Encoding::Json)).await.expect("an answer").into_body();
@@ -211,16 +212,16 @@ async fn a_stream_ends_cleanly_when_the_node_drains() {
 #[tokio::test(start_paused = true)]
 async fn a_node_ends_no_subscription_before_its_client_may_subscribe_anew() {
     let failed = server_with(options(), vec![Err(ApiError::new(ErrorCode::InternalFailure, "damaged"))]);
-    let of_memory = HttpOptions { memory: MemoryBudget::new(1 << 20), ..options() };
-    let without_memory = server_with(of_memory, vec![Ok(event(&vec![7; 2 << 20]))]);
+    let limited = HttpOptions { memory: MemoryBudget::new(1 << 20), ..options() };
+    let without_memory = server_with(limited, vec![Ok(event(&vec![7; 2 << 20]))]);
     let drained = server_with(options(), vec![Ok(event(b"hello"))]);
-    drained.probe.is_endless.store(true, Ordering::Relaxed);
+    drained.backend.is_endless.store(true, Ordering::Relaxed);
     drained.api_tasks().shutdown(Duration::from_secs(1)).await.expect("nothing runs");
-    for (server, told) in [(failed, 2), (without_memory, 1), (drained, 2)] {
-        let begun = Instant::now();
+    for (server, decode) in [(failed, 2), (without_memory, 1), (drained, 2)] {
+        let started = Instant::now();
         let bytes = bytes_of(server.handle(subscribe(Encoding::Json)).await).await;
-        assert_eq!(messages(&bytes).len(), told);
-        assert!(begun.elapsed() > SUBSCRIPTION_TAKEOVER_AFTER);
+        assert_eq!(messages(&bytes).len(), decode);
+        assert!(started.elapsed() > SUBSCRIPTION_TAKEOVER_AFTER);
     }
 }
 
@@ -228,8 +229,8 @@ async fn a_node_ends_no_subscription_before_its_client_may_subscribe_anew() {
 async fn a_message_is_charged_until_its_client_has_taken_it() {
     let memory = MemoryBudget::new(1 << 20);
     let large = || Ok(event(&vec![7; 400 << 10]));
-    let of_memory = HttpOptions { memory: memory.clone(), ..options() };
-    let server = server_with(of_memory, vec![large(), large(), large()]);
+    let limited = HttpOptions { memory: memory.clone(), ..options() };
+    let server = server_with(limited, vec![large(), large(), large()]);
     let mut body = server.handle(subscribe(Encoding::Json)).await.into_body();
     body.frame().await.expect("the initial response").expect("whole");
     let first = body.frame().await.expect("an event").expect("whole").into_data().expect("data");
@@ -243,15 +244,15 @@ async fn a_message_is_charged_until_its_client_has_taken_it() {
 #[tokio::test(start_paused = true)]
 async fn a_client_that_takes_nothing_loses_its_connection_to_those_who_need_the_memory() {
     let memory = MemoryBudget::new(2 << 20);
-    let of_memory = HttpOptions { memory: memory.clone(), ..options() };
-    let server = server_with(of_memory, (0..9).map(|_| Ok(event(&vec![7; 700 << 10]))).collect());
+    let limited = HttpOptions { memory: memory.clone(), ..options() };
+    let server = server_with(limited, (0..9).map(|_| Ok(event(&vec![7; 700 << 10]))).collect());
     let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
     let connection = tokio::spawn(connection);
-    let answer = sender.send_request(subscribe(Encoding::Json)).await.expect("an answer");
+    let response = sender.send_request(subscribe(Encoding::Json)).await.expect("an answer");
     tokio::time::sleep(SLOW_AFTER + Duration::from_secs(1)).await;
     assert!(memory.free_bytes() < 2 << 20, "an event waits for its client");
     assert!(memory.charge(2 << 20).is_err());
-    assert!(answer.into_body().collect().await.is_err(), "it was cut off");
+    assert!(response.into_body().collect().await.is_err(), "it was cut off");
     drop((sender, connection));
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(memory.free_bytes(), 2 << 20);

@@ -15,15 +15,15 @@ const SERIALIZATION: &str = r#"{"__type":"SerializationException"}"#;
 const UNKNOWN: &str = r#"{"__type":"UnknownOperationException"}"#;
 const MISSING: &str = r#"{"__type":"MissingAuthenticationTokenException","message":"Missing Authentication Token"}"#;
 
-async fn ask(request: Request<Full<Bytes>>) -> (u16, String, Option<String>) {
+async fn send(request: Request<Full<Bytes>>) -> (u16, String, Option<String>) {
     let response = server(options()).handle(request).await;
     let content_type = response.headers().get("content-type").map(|value| value.to_str().expect("ASCII").to_owned());
     let (status, text) = read(response).await;
     (status, text, content_type)
 }
 
-async fn refused(headers: &[(&str, &str)], body: &'static str) -> (u16, String) {
-    let (status, text, _) = ask(unsigned(headers, body)).await;
+async fn send_unsigned(headers: &[(&str, &str)], body: &'static str) -> (u16, String) {
+    let (status, text, _) = send(unsigned(headers, body)).await;
     (status, text)
 }
 
@@ -32,41 +32,44 @@ async fn other_methods_than_post_name_no_operation() {
     for method in ["GET", "PUT", "DELETE", "OPTIONS", "HEAD", "BREW"] {
         let mut request = signed("ListStreams", "{}");
         *request.method_mut() = method.parse().expect("a method");
-        assert_eq!(ask(request).await, (403, ACCESS_DENIED.to_owned(), Some("text/xml".to_owned())), "{method}");
+        assert_eq!(send(request).await, (403, ACCESS_DENIED.to_owned(), Some("text/xml".to_owned())), "{method}");
     }
 }
 
 #[tokio::test]
 async fn an_empty_body_comes_before_the_content_type() {
-    assert_eq!(refused(&[JSON, TARGET], "").await, (400, SERIALIZATION.to_owned()));
-    assert_eq!(refused(&[JSON], "").await, (400, UNKNOWN.to_owned()));
-    let (status, text, content_type) = ask(unsigned(&[("content-type", "text/plain"), TARGET], "")).await;
+    assert_eq!(send_unsigned(&[JSON, TARGET], "").await, (400, SERIALIZATION.to_owned()));
+    assert_eq!(send_unsigned(&[JSON], "").await, (400, UNKNOWN.to_owned()));
+    let (status, text, content_type) = send(unsigned(&[("content-type", "text/plain"), TARGET], "")).await;
     assert_eq!((status, content_type.as_deref()), (400, Some("application/x-amz-cbor-1.1")));
     assert!(text.contains("SerializationException"), "{text}");
 }
 
 #[tokio::test]
 async fn an_unknown_content_type_comes_before_an_unreadable_body() {
-    assert_eq!(refused(&[("content-type", "application/x-amz-json-1.0")], "{").await, (403, ACCESS_DENIED.to_owned()));
-    assert_eq!(refused(&[TARGET], "{").await, (404, "<UnknownOperationException/>\n".to_owned()));
-    assert_eq!(refused(&[("content-type", ""), TARGET], "{").await.0, 404);
+    assert_eq!(
+        send_unsigned(&[("content-type", "application/x-amz-json-1.0")], "{").await,
+        (403, ACCESS_DENIED.to_owned())
+    );
+    assert_eq!(send_unsigned(&[TARGET], "{").await, (404, "<UnknownOperationException/>\n".to_owned()));
+    assert_eq!(send_unsigned(&[("content-type", ""), TARGET], "{").await.0, 404);
 }
 
 #[tokio::test]
 async fn parameters_and_case_of_the_content_type_do_not_matter() {
     let odd = ("content-type", "Application/X-Amz-Json-1.1; charset=utf-8");
-    assert_eq!(refused(&[odd, TARGET], "{}").await, (400, MISSING.to_owned()));
+    assert_eq!(send_unsigned(&[odd, TARGET], "{}").await, (400, MISSING.to_owned()));
 }
 
 #[tokio::test]
 async fn plain_json_is_read_and_then_not_served() {
     let output = |name: &str| format!(r#"{{"Output":{{"__type":"com.amazon.coral.service#{name}"}},"Version":"1.0"}}"#);
-    assert_eq!(refused(&[PLAIN, TARGET], "hello").await, (400, output("SerializationException")));
-    assert_eq!(refused(&[PLAIN, TARGET], "{}").await, (404, output("UnknownOperationException")));
+    assert_eq!(send_unsigned(&[PLAIN, TARGET], "hello").await, (400, output("SerializationException")));
+    assert_eq!(send_unsigned(&[PLAIN, TARGET], "{}").await, (404, output("UnknownOperationException")));
 }
 
 /// What an answer of CBOR says, as JSON.
-async fn ask_in_cbor(request: Request<Full<Bytes>>) -> (u16, Value) {
+async fn send_cbor(request: Request<Full<Bytes>>) -> (u16, Value) {
     let response = server(options()).handle(request).await;
     assert_eq!(response.headers()["content-type"], Encoding::Cbor.media_type());
     let status = response.status().as_u16();
@@ -76,10 +79,10 @@ async fn ask_in_cbor(request: Request<Full<Bytes>>) -> (u16, Value) {
 
 #[tokio::test]
 async fn a_request_of_cbor_is_answered_in_cbor() {
-    let (status, answer) = ask_in_cbor(signed_as(Encoding::Cbor, "ListStreams", &b"\xbf\xff"[..])).await;
-    assert_eq!((status, &answer["HasMoreStreams"]), (200, &json!(false)));
+    let (status, response) = send_cbor(signed_as(Encoding::Cbor, "ListStreams", &b"\xbf\xff"[..])).await;
+    assert_eq!((status, &response["HasMoreStreams"]), (200, &json!(false)));
     let create = &b"\xa2\x6aStreamName\x61s\x6aShardCount\x01"[..];
-    assert_eq!(ask_in_cbor(signed_as(Encoding::Cbor, "CreateStream", create)).await, (200, Value::Null));
+    assert_eq!(send_cbor(signed_as(Encoding::Cbor, "CreateStream", create)).await, (200, Value::Null));
 }
 
 #[tokio::test]
@@ -87,30 +90,30 @@ async fn every_refusal_of_a_request_of_cbor_is_in_cbor_and_in_the_same_order() {
     let map = &b"\xa0"[..];
     let serialization = json!({"__type": "SerializationException"});
     for body in ["\u{7f}", "{}", "\u{1}", "  "] {
-        assert_eq!(ask_in_cbor(unsigned(&[CBOR], body)).await, (400, serialization.clone()), "{body}");
-        assert_eq!(ask_in_cbor(signed_as(Encoding::Cbor, "ListStreams", body)).await.0, 400, "{body}");
+        assert_eq!(send_cbor(unsigned(&[CBOR], body)).await, (400, serialization.clone()), "{body}");
+        assert_eq!(send_cbor(signed_as(Encoding::Cbor, "ListStreams", body)).await.0, 400, "{body}");
     }
-    assert_eq!(ask_in_cbor(unsigned(&[CBOR, TARGET], "")).await, (400, serialization));
+    assert_eq!(send_cbor(unsigned(&[CBOR, TARGET], "")).await, (400, serialization));
     let unknown = json!({"__type": "UnknownOperationException"});
-    assert_eq!(ask_in_cbor(unsigned(&[CBOR], map)).await, (400, unknown.clone()));
-    assert_eq!(ask_in_cbor(signed_as(Encoding::Cbor, "ListStream", map)).await, (400, unknown));
+    assert_eq!(send_cbor(unsigned(&[CBOR], map)).await, (400, unknown.clone()));
+    assert_eq!(send_cbor(signed_as(Encoding::Cbor, "ListStream", map)).await, (400, unknown));
     let missing = json!({"__type": "MissingAuthenticationTokenException", "message": "Missing Authentication Token"});
-    assert_eq!(ask_in_cbor(unsigned(&[CBOR, TARGET], map)).await, (400, missing));
+    assert_eq!(send_cbor(unsigned(&[CBOR, TARGET], map)).await, (400, missing));
     let type_error = "class java.lang.String can not be converted to an Integer";
     let type_error = json!({"__type": "SerializationException", "message": type_error});
     let many = &b"\xa1\x65Limit\x64many"[..];
-    assert_eq!(ask_in_cbor(signed_as(Encoding::Cbor, "ListStreams", many)).await, (400, type_error));
+    assert_eq!(send_cbor(signed_as(Encoding::Cbor, "ListStreams", many)).await, (400, type_error));
     let large = unsigned(&[CBOR, TARGET, ("x-large", &"a".repeat(20 << 10))], map);
-    assert_eq!(ask_in_cbor(large).await.0, 431);
+    assert_eq!(send_cbor(large).await.0, 431);
 }
 
 #[tokio::test]
 async fn an_unreadable_body_comes_before_an_unknown_target_and_a_missing_signature() {
     for body in ["hello", "{", "5", "null", "{}{}", "\"{}\"", "  "] {
-        assert_eq!(refused(&[JSON, TARGET], body).await, (400, SERIALIZATION.to_owned()), "{body}");
-        assert_eq!(refused(&[JSON], body).await, (400, SERIALIZATION.to_owned()), "{body}");
+        assert_eq!(send_unsigned(&[JSON, TARGET], body).await, (400, SERIALIZATION.to_owned()), "{body}");
+        assert_eq!(send_unsigned(&[JSON], body).await, (400, SERIALIZATION.to_owned()), "{body}");
     }
-    assert_eq!(ask(signed("ListStreams", "hello")).await.1, SERIALIZATION);
+    assert_eq!(send(signed("ListStreams", "hello")).await.1, SERIALIZATION);
 }
 
 #[tokio::test]
@@ -118,21 +121,21 @@ async fn an_unknown_target_comes_before_a_missing_signature() {
     let targets =
         ["Kinesis_20131202.ListStream", "Kinesis_20131203.ListStreams", "ListStreams", "", "Kinesis_20131202."];
     for target in targets {
-        assert_eq!(refused(&[JSON, ("x-amz-target", target)], "{}").await, (400, UNKNOWN.to_owned()), "{target}");
+        assert_eq!(send_unsigned(&[JSON, ("x-amz-target", target)], "{}").await, (400, UNKNOWN.to_owned()), "{target}");
     }
-    assert_eq!(refused(&[JSON, TARGET], "{}").await, (400, MISSING.to_owned()));
+    assert_eq!(send_unsigned(&[JSON, TARGET], "{}").await, (400, MISSING.to_owned()));
 }
 
 #[tokio::test]
 async fn a_missing_signature_is_told_although_there_is_no_memory_for_the_body() {
-    let (status, text, _) = ask(unsigned(&[JSON, TARGET], vec![b'{'; 9 << 20])).await;
+    let (status, text, _) = send(unsigned(&[JSON, TARGET], vec![b'{'; 9 << 20])).await;
     assert_eq!((status, text), (400, MISSING.to_owned()));
 }
 
 #[tokio::test]
 async fn a_missing_signature_comes_before_types_and_constraints() {
-    assert_eq!(refused(&[JSON, TARGET], r#"{"Limit":"many"}"#).await, (400, MISSING.to_owned()));
-    let (status, text, _) = ask(signed("ListStreams", r#"{"Limit":"many"}"#)).await;
+    assert_eq!(send_unsigned(&[JSON, TARGET], r#"{"Limit":"many"}"#).await, (400, MISSING.to_owned()));
+    let (status, text, _) = send(signed("ListStreams", r#"{"Limit":"many"}"#)).await;
     assert_eq!(status, 400);
     assert!(text.starts_with(r#"{"__type":"SerializationException","Message":""#), "{text}");
 }
@@ -143,7 +146,7 @@ async fn a_good_call_reaches_the_service_with_its_identity() {
     let response = server.handle(signed("ListStreams", "{}")).await;
     let request_id = response.headers()["x-amzn-requestid"].to_str().expect("ASCII").to_owned();
     assert_eq!(read(response).await.0, 200);
-    let contexts = server.probe.contexts.lock().expect("no test panics in here").clone();
+    let contexts = server.backend.contexts.lock().expect("no test panics in here").clone();
     let context = &contexts[0];
     assert_eq!(request_id.replace('-', ""), context.request_id.to_string());
     assert_eq!((&*context.principal.access_key, context.region.as_str()), (ACCESS_KEY, "us-east-1"));
@@ -186,7 +189,7 @@ async fn a_door_whose_service_is_starting_answers_pages_and_refuses_calls() {
             EndpointResponse { status: http::StatusCode::OK, content_type: "text/plain", body: "ready\n".into() };
         Some(Box::pin(std::future::ready(ready)))
     });
-    let backend = Backend::<Probe>::starting();
+    let backend = Backend::<FakeBackend>::starting();
     let service = KinesisService::new(backend.clone());
     let server = HttpServer::new(service, HttpOptions { endpoints, ..options() }, Env::simulated(NOW, 1));
     let get = Request::builder().uri("/health/ready").body(Full::new(Bytes::new())).expect("well formed");
@@ -194,17 +197,17 @@ async fn a_door_whose_service_is_starting_answers_pages_and_refuses_calls() {
     let (status, text) = read(server.handle(signed("ListStreams", "{}")).await).await;
     assert_eq!((status, text.contains("ServiceUnavailable")), (503, true), "{text}");
 
-    backend.set(Probe::default());
+    backend.set(FakeBackend::default());
     assert_eq!(read(server.handle(signed("ListStreams", "{}")).await).await.0, 200);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_service_that_never_answers_is_answered_for() {
     let body = r#"{"StreamName":"s","PartitionKey":"k","Data":"YQ=="}"#;
-    let (status, text, _) = ask(signed("PutRecord", body)).await;
+    let (status, text, _) = send(signed("PutRecord", body)).await;
     assert_eq!(status, 500);
     assert!(text.contains("InternalFailure"), "{text}");
-    let (status, text, _) = ask(signed("DescribeStream", r#"{"StreamName":"s"}"#)).await;
+    let (status, text, _) = send(signed("DescribeStream", r#"{"StreamName":"s"}"#)).await;
     assert_eq!((status, text.contains("ServiceUnavailable")), (503, true), "a read may be made again: {text}");
 }
 

@@ -14,7 +14,7 @@ pub(super) struct Batches {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Batch {
     /// Records without an answer.
-    pub unanswered: usize,
+    pub pending: usize,
     /// Data and key bytes, as credits count them.
     pub bytes: u64,
     /// Bytes of its message.
@@ -36,10 +36,10 @@ impl Batches {
     ///
     /// # Panics
     /// When the batch is not open: a record would have been answered twice.
-    pub fn answered(&mut self, number: u64) -> Option<Batch> {
+    pub fn complete_record(&mut self, number: u64) -> Option<Batch> {
         let batch = self.open.get_mut(&number).expect("a batch is open until each of its records is answered once");
-        batch.unanswered -= 1;
-        if batch.unanswered > 0 {
+        batch.pending -= 1;
+        if batch.pending > 0 {
             return None;
         }
         self.open.remove(&number)
@@ -53,11 +53,11 @@ mod tests {
     #[test]
     fn a_batch_is_over_with_its_last_record_and_numbers_only_grow() {
         let mut batches = Batches::default();
-        let batch = Batch { unanswered: 2, bytes: 10, message_bytes: 20 };
-        assert!(batches.begin(5, batch) && batches.begin(7, Batch { unanswered: 1, ..batch }));
+        let batch = Batch { pending: 2, bytes: 10, message_bytes: 20 };
+        assert!(batches.begin(5, batch) && batches.begin(7, Batch { pending: 1, ..batch }));
         assert!(!batches.begin(7, batch) && !batches.begin(6, batch));
-        assert_eq!(batches.answered(5), None);
-        assert_eq!(batches.answered(7), Some(Batch { unanswered: 0, ..batch }));
-        assert_eq!(batches.answered(5), Some(Batch { unanswered: 0, ..batch }));
+        assert_eq!(batches.complete_record(5), None);
+        assert_eq!(batches.complete_record(7), Some(Batch { pending: 0, ..batch }));
+        assert_eq!(batches.complete_record(5), Some(Batch { pending: 0, ..batch }));
     }
 }

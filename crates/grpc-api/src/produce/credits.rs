@@ -23,7 +23,7 @@ struct Account {
 /// The client sent more than it may.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a batch of {records} records and {bytes} bytes, with credits for {free_records} and {free_bytes}")]
-pub(super) struct Overdrawn {
+pub(super) struct InsufficientCredits {
     records: u64,
     bytes: u64,
     free_records: i128,
@@ -39,12 +39,12 @@ impl Credits {
 
     /// Takes what a batch costs. A batch of more bytes than there can ever be credits for passes
     /// while no bytes are outstanding.
-    pub fn spend(&mut self, records: u64, bytes: u64) -> Result<(), Overdrawn> {
+    pub fn spend(&mut self, records: u64, bytes: u64) -> Result<(), InsufficientCredits> {
         let fits = |account: &Account, cost: u64| i128::from(cost) <= account.free;
         let alone = self.bytes.free == i128::from(self.bytes.limit);
         if !fits(&self.records, records) || !(alone || fits(&self.bytes, bytes)) {
             let (free_records, free_bytes) = (self.records.free, self.bytes.free);
-            return Err(Overdrawn { records, bytes, free_records, free_bytes });
+            return Err(InsufficientCredits { records, bytes, free_records, free_bytes });
         }
         self.records.free -= i128::from(records);
         self.bytes.free -= i128::from(bytes);
@@ -52,7 +52,7 @@ impl Credits {
     }
 
     /// Records and bytes that are not in memory any more.
-    pub fn come_back(&mut self, records: u64, bytes: u64) {
+    pub fn refund(&mut self, records: u64, bytes: u64) {
         self.records.owed += records;
         self.bytes.owed += bytes;
     }
@@ -97,8 +97,8 @@ mod tests {
         let mut credits = granted(10, 100);
         assert_eq!(credits.spend(4, 60), Ok(()));
         assert!(credits.spend(7, 1).is_err());
-        let refused = credits.spend(1, 41).expect_err("41 of 40 bytes");
-        assert_eq!(refused.to_string(), "a batch of 1 records and 41 bytes, with credits for 6 and 40");
+        let last_error = credits.spend(1, 41).expect_err("41 of 40 bytes");
+        assert_eq!(last_error.to_string(), "a batch of 1 records and 41 bytes, with credits for 6 and 40");
         assert_eq!(credits.spend(6, 40), Ok(()));
     }
 
@@ -107,7 +107,7 @@ mod tests {
         let mut credits = granted(10, 100);
         assert_eq!(credits.spend(1, 1_000), Ok(()));
         assert!(credits.spend(1, 0).is_err(), "it has to be paid off first");
-        credits.come_back(1, 1_000);
+        credits.refund(1, 1_000);
         assert_eq!(credits.grant(), Some(ProduceCredits { records: 1, bytes: 1_000 }));
         assert_eq!(credits.spend(1, 100), Ok(()));
         assert!(credits.spend(1, 1_000).is_err(), "not alone any more");
@@ -120,16 +120,16 @@ mod tests {
         ) {
             let mut credits = granted(50, 200);
             let mut open: Vec<(u64, u64)> = Vec::new();
-            for (records, bytes, answers) in batches {
+            for (records, bytes, results) in batches {
                 if credits.spend(records, bytes).is_ok() {
                     open.push((records, bytes));
                 }
                 let total = open.iter().fold((0, 0), |sum, batch| (sum.0 + batch.0, sum.1 + batch.1));
                 prop_assert!(total.0 <= 50);
                 prop_assert!(total.1 <= 200 || open.iter().filter(|batch| batch.1 > 0).count() == 1, "{:?}", open);
-                if answers && !open.is_empty() {
+                if results && !open.is_empty() {
                     let (records, bytes) = open.remove(0);
-                    credits.come_back(records, bytes);
+                    credits.refund(records, bytes);
                     prop_assert!(credits.grant().is_some());
                 }
             }

@@ -50,7 +50,7 @@ impl OrderKey {
 
 /// A record on its way.
 #[derive(Debug, Clone)]
-pub(super) struct Queued {
+pub(super) struct QueuedRecord {
     /// The client's number.
     pub number: u64,
     /// Its batch.
@@ -60,24 +60,24 @@ pub(super) struct Queued {
     /// The record, with the hash key that it routes by, or why it can never be written.
     pub entry: Result<PutEntry, CallError>,
     /// Time since node start when trying ends.
-    pub due: Duration,
+    pub deadline: Duration,
     /// Why it was refused last.
-    refused: Option<ApiError>,
+    last_error: Option<ApiError>,
 }
 
-impl Queued {
+impl QueuedRecord {
     /// A record that was not tried yet.
-    pub fn new(number: u64, batch: u64, key: OrderKey, entry: Result<PutEntry, CallError>, due: Duration) -> Self {
+    pub fn new(number: u64, batch: u64, key: OrderKey, entry: Result<PutEntry, CallError>, deadline: Duration) -> Self {
         // Hashed here, so that the service need not do it again.
         let entry = entry.map(|entry| {
             let hash_key = entry.explicit_hash_key.unwrap_or_else(|| entry.partition_key.hash_key());
             PutEntry { explicit_hash_key: Some(hash_key), ..entry }
         });
-        Queued { number, batch, key, entry, due, refused: None }
+        QueuedRecord { number, batch, key, entry, deadline, last_error: None }
     }
 
     /// Says that it can never be written.
-    pub fn refuse(&mut self, error: CallError) {
+    pub fn reject(&mut self, error: CallError) {
         self.entry = Err(error);
     }
 
@@ -95,25 +95,25 @@ impl Queued {
 #[derive(Debug)]
 pub(super) struct Call {
     /// In the order in which they are to be written.
-    pub records: Vec<Queued>,
+    pub records: Vec<QueuedRecord>,
     lanes: Vec<usize>,
     begun: Duration,
 }
 
 /// What became of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Answer {
+pub(super) struct RecordResult {
     /// The client's number.
     pub number: u64,
     /// Its batch.
     pub batch: u64,
     /// Its fate.
-    pub fate: Fate,
+    pub outcome: Outcome,
 }
 
 /// What became of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Outcome {
     /// It is durable.
     Stored(PutRecordOutput),
     /// It was not written, or nobody knows; its key is blocked until that is acknowledged.
@@ -134,15 +134,15 @@ pub(super) struct Sequencer {
     lanes: Vec<Lane>,
     /// Failures to be acknowledged, and their keys.
     failures: HashMap<u64, OrderKey>,
-    answers: VecDeque<Answer>,
+    finished: VecDeque<RecordResult>,
     /// Records without an answer.
-    unanswered: usize,
+    pending: usize,
 }
 
 /// The records of a key. While something blocks it, none wait and none are in flight.
 struct Key {
     lane: usize,
-    waiting: VecDeque<Queued>,
+    waiting: VecDeque<QueuedRecord>,
     in_flight: bool,
     /// Failures that were not acknowledged.
     blocked_by: BTreeSet<u64>,
@@ -166,21 +166,21 @@ impl Sequencer {
             keys: HashMap::new(),
             lanes: (0..lanes.max(1)).map(|_| Lane::default()).collect(),
             failures: HashMap::new(),
-            answers: VecDeque::new(),
-            unanswered: 0,
+            finished: VecDeque::new(),
+            pending: 0,
         }
     }
 
     /// Takes a record in, after all earlier ones.
-    pub fn push(&mut self, record: Queued) {
-        self.unanswered += 1;
+    pub fn push(&mut self, record: QueuedRecord) {
+        self.pending += 1;
         let lane = self.lane_of(record.hash_key().unwrap_or(HashKey::MIN));
         let name = record.key;
         let fresh = || Key { lane, waiting: VecDeque::new(), in_flight: false, blocked_by: BTreeSet::new() };
         let key = self.keys.entry(name).or_insert_with(fresh);
         if let Some(first) = key.blocked_by.first() {
-            let fate = Fate::Blocked(*first);
-            return self.answer(record.number, record.batch, fate);
+            let outcome = Outcome::Blocked(*first);
+            return self.push_result(record.number, record.batch, outcome);
         }
         key.waiting.push_back(record);
         if key.waiting.len() == 1 && !key.in_flight {
@@ -229,17 +229,17 @@ impl Sequencer {
     }
 
     /// Adds what may go of a lane, as far as there is room.
-    fn fill(&mut self, lane: usize, records: &mut Vec<Queued>, bytes: &mut u64, now: Duration) {
+    fn fill(&mut self, lane: usize, records: &mut Vec<QueuedRecord>, bytes: &mut u64, now: Duration) {
         while let Some(name) = self.lanes[lane].ready.pop_front() {
             let key = self.keys.get_mut(&name).expect("a key that is ready has records");
-            if key.waiting.front().is_some_and(|first| first.due <= now) {
+            if key.waiting.front().is_some_and(|first| first.deadline <= now) {
                 let late = key.waiting.pop_front().expect("seen above");
-                let error = late.refused.clone().unwrap_or_else(not_in_time);
+                let error = late.last_error.clone().unwrap_or_else(timed_out);
                 self.fail(late, error.into());
                 self.advance(name);
                 continue;
             }
-            let routes = key.waiting.front().and_then(Queued::hash_key);
+            let routes = key.waiting.front().and_then(QueuedRecord::hash_key);
             let before = records.len();
             while let Some(next) = key.waiting.front() {
                 let full = records.len() >= CALL_RECORDS_MAX || *bytes + next.bytes() > CALL_BYTES_MAX;
@@ -277,18 +277,18 @@ impl Sequencer {
     }
 
     /// The same for the records of one key in a call.
-    fn settle_key(&mut self, name: OrderKey, run: Vec<(Queued, PutResult)>, now: Duration) {
+    fn settle_key(&mut self, name: OrderKey, run: Vec<(QueuedRecord, PutResult)>, now: Duration) {
         let lane = self.keys.get(&name).expect("a key stays while it is in flight").lane;
         let mut again = VecDeque::new();
         let mut failed = None;
         for (mut record, result) in run {
             match result {
-                Ok(stored) => self.answer(record.number, record.batch, Fate::Stored(stored)),
-                Err(error) => match pause(&error).filter(|pause| failed.is_none() && now + *pause < record.due) {
+                Ok(stored) => self.push_result(record.number, record.batch, Outcome::Stored(stored)),
+                Err(error) => match pause(&error).filter(|pause| failed.is_none() && now + *pause < record.deadline) {
                     Some(pause) => {
                         let lane = &mut self.lanes[lane];
                         lane.paused_until = lane.paused_until.max(now + pause);
-                        record.refused = Some(error);
+                        record.last_error = Some(error);
                         again.push_back(record);
                     }
                     // Refused for sure, and behind a failure.
@@ -318,7 +318,7 @@ impl Sequencer {
             }
             if let Some(first) = key.blocked_by.first().copied() {
                 for record in std::mem::take(&mut key.waiting) {
-                    self.answer(record.number, record.batch, Fate::Blocked(first));
+                    self.push_result(record.number, record.batch, Outcome::Blocked(first));
                 }
                 return;
             }
@@ -339,31 +339,31 @@ impl Sequencer {
         }
     }
 
-    fn fail(&mut self, record: Queued, error: CallError) {
+    fn fail(&mut self, record: QueuedRecord, error: CallError) {
         let key = self.keys.get_mut(&record.key).expect("a key stays while it has records");
         key.blocked_by.insert(record.number);
         self.failures.insert(record.number, record.key);
-        self.answer(record.number, record.batch, Fate::Failed(error));
+        self.push_result(record.number, record.batch, Outcome::Failed(error));
     }
 
-    fn answer(&mut self, number: u64, batch: u64, fate: Fate) {
-        self.unanswered -= 1;
-        self.answers.push_back(Answer { number, batch, fate });
+    fn push_result(&mut self, number: u64, batch: u64, outcome: Outcome) {
+        self.pending -= 1;
+        self.finished.push_back(RecordResult { number, batch, outcome });
     }
 
     /// The next answer for the client.
-    pub fn next_answer(&mut self) -> Option<Answer> {
-        self.answers.pop_front()
+    pub fn next_result(&mut self) -> Option<RecordResult> {
+        self.finished.pop_front()
     }
 
     /// Whether there are answers for the client.
-    pub fn has_answers(&self) -> bool {
-        !self.answers.is_empty()
+    pub fn has_results(&self) -> bool {
+        !self.finished.is_empty()
     }
 
     /// Whether each record has its answer.
     pub fn is_idle(&self) -> bool {
-        self.unanswered == 0
+        self.pending == 0
     }
 
     /// When a lane that pauses may go on; none when no lane waits for that.
@@ -411,6 +411,6 @@ fn pause(error: &ApiError) -> Option<Duration> {
     }
 }
 
-fn not_in_time() -> ApiError {
+fn timed_out() -> ApiError {
     ApiError::new(ErrorCode::ServiceUnavailable, "The record's time was over before it could be tried.")
 }

@@ -2,11 +2,11 @@
 
 use super::batches::{Batch, Batches};
 use super::credits::Credits;
-use super::sequencer::{Answer, Call as SequencedCall, Fate, OrderKey, Queued, Sequencer};
+use super::sequencer::{Call as SequencedCall, OrderKey, Outcome, QueuedRecord, RecordResult, Sequencer};
 use crate::call::Call;
 use crate::charged_body::no_memory;
 use crate::errors::{CallError, error_message};
-use crate::long_stream::{draining, while_wanted};
+use crate::streaming::{draining, while_open};
 use crate::wire;
 use anabranch_api::{
     ApiError, DescribeStreamSummary, ErrorCode, Kinesis, PutRecords, PutResult, StreamDescriptionSummary,
@@ -27,7 +27,7 @@ use tonic::{Code, Status, Streaming};
 /// Records of one batch.
 const BATCH_RECORDS_MAX: usize = 5_000;
 /// Answers in one message.
-const ANSWERS_MAX: usize = 1_000;
+const RESULTS_MAX: usize = 1_000;
 /// Lanes of one stream; a stream of more shards has several in each.
 const LANES_MAX: u32 = 64;
 /// What is kept of a failure until it is acknowledged.
@@ -44,11 +44,11 @@ const DEADLINE_GRACE: Duration = Duration::from_secs(5);
 pub(crate) async fn run<S: Kinesis>(
     call: Call<S>,
     mut inbound: Streaming<ProduceRequest>,
-    answers: mpsc::Sender<ProduceResponse>,
+    responses: mpsc::Sender<ProduceResponse>,
 ) -> Result<(), Status> {
-    let refused = |error: CallError| error.to_status();
+    let to_status = |error: CallError| error.to_status();
     let opening = tokio::time::timeout(call.shared.options.timeouts.request, open(&call, &mut inbound));
-    let Some(opened) = while_wanted(&call, &answers, opening).await? else { return Ok(()) };
+    let Some(opened) = while_open(&call, &responses, opening).await? else { return Ok(()) };
     let Ok(opened) = opened else {
         return Err(Status::deadline_exceeded("The message that opens the stream did not come."));
     };
@@ -62,13 +62,13 @@ pub(crate) async fn run<S: Kinesis>(
         batches: Batches::default(),
         last_record: None,
         in_flight: FuturesUnordered::new(),
-        reads: true,
+        is_reading: true,
         failures: call.bytes.open_charge(),
         call,
     };
-    session.serve(&mut inbound, &answers).await.map_err(|end| match end {
+    session.serve(&mut inbound, &responses).await.map_err(|end| match end {
         End::Status(status) => status,
-        End::Error(error) => refused(error),
+        End::Error(error) => to_status(error),
     })
 }
 
@@ -78,7 +78,7 @@ async fn open<S: Kinesis>(
     inbound: &mut Streaming<ProduceRequest>,
 ) -> Result<(StreamSelector, StreamDescriptionSummary, Duration), Status> {
     let first = inbound.message().await?.and_then(|message| {
-        call.bytes.release(call.bytes.of_next_message());
+        call.bytes.release(call.bytes.take_message_bytes());
         message.step
     });
     let Some(Step::Open(ProduceOpen { stream, record_timeout })) = first else {
@@ -87,17 +87,17 @@ async fn open<S: Kinesis>(
     let opened = async {
         let stream = wire::stream_in(stream).map_err(|error| error.within("open"))?;
         let timeout = record_timeout_in(call, record_timeout)?;
-        let asked = DescribeStreamSummary { stream: stream.clone() };
+        let input = DescribeStreamSummary { stream: stream.clone() };
         let context = call.context_until(call.request_id, call.env.clock.monotonic() + call.request_timeout());
         let described = loop {
-            match call.service.describe_stream_summary(&context, asked.clone()).await {
+            match call.service.describe_stream_summary(&context, input.clone()).await {
                 // Many streams are opened at once after a node has gone: they wait for their turn.
                 Err(ApiError { code: ErrorCode::LimitExceeded, retry_after: Some(wait), .. })
                     if call.env.clock.monotonic() + wait < context.deadline =>
                 {
                     call.env.sleep(wait).await;
                 }
-                answered => break answered?,
+                result => break result?,
             }
         };
         Ok((stream, described, timeout))
@@ -105,10 +105,10 @@ async fn open<S: Kinesis>(
     opened.await.map_err(|error: CallError| error.to_status())
 }
 
-fn record_timeout_in<S>(call: &Call<S>, asked: Option<prost_types::Duration>) -> Result<Duration, CallError> {
+fn record_timeout_in<S>(call: &Call<S>, input: Option<prost_types::Duration>) -> Result<Duration, CallError> {
     let timeouts = &call.shared.options.timeouts;
-    let Some(asked) = asked else { return Ok(timeouts.produce_record) };
-    let span = Duration::try_from(asked).ok().filter(|span| *span <= timeouts.produce_record_max);
+    let Some(input) = input else { return Ok(timeouts.produce_record) };
+    let span = Duration::try_from(input).ok().filter(|span| *span <= timeouts.produce_record_max);
     span.ok_or_else(|| {
         let longest = timeouts.produce_record_max.as_secs();
         CallError::field("open.record_timeout", &format!("must be a span of at most {longest} s"))
@@ -141,7 +141,7 @@ struct Session<S> {
     last_record: Option<u64>,
     in_flight: FuturesUnordered<BoxFuture<'static, Settled>>,
     /// Whether the client may still say something.
-    reads: bool,
+    is_reading: bool,
     /// For the failures that it has yet to acknowledge.
     failures: Charge,
 }
@@ -151,7 +151,7 @@ impl<S: Kinesis> Session<S> {
     async fn serve(
         &mut self,
         inbound: &mut Streaming<ProduceRequest>,
-        answers: &mpsc::Sender<ProduceResponse>,
+        responses: &mpsc::Sender<ProduceResponse>,
     ) -> Result<(), End> {
         let (clock, stopping) = (Arc::clone(&self.call.env.clock), self.call.env.tasks.stopping());
         let drain = self.call.shared.options.timeouts.produce_drain;
@@ -159,26 +159,26 @@ impl<S: Kinesis> Session<S> {
         // Once nothing more is read on the node's account: by when all is answered, and the status after that.
         let mut closing: Option<(Duration, fn() -> Status)> = None;
         // Since the client takes no answers, while there are some: what it sent waits for it, and nothing else tells so.
-        let mut untaken = None;
+        let mut client_wait = None;
         loop {
             self.start_calls();
             // Who is heard no more gets no credits.
-            let speaks = self.sequencer.has_answers() || (self.reads && self.credits.owes());
-            if self.sequencer.is_idle() && !self.sequencer.has_answers() && !self.reads {
+            let has_output = self.sequencer.has_results() || (self.is_reading && self.credits.owes());
+            if self.sequencer.is_idle() && !self.sequencer.has_results() && !self.is_reading {
                 return closing.map_or(Ok(()), |(_, status)| Err(End::Status(status())));
             }
             let now = clock.monotonic();
             let closes_at = closing.map_or(Duration::MAX, |(at, _)| at);
             let ends_at = self.call.ends_at.unwrap_or(Duration::MAX).min(closes_at);
             let wakes_at = self.sequencer.wakes_at().unwrap_or(Duration::MAX).min(ends_at);
-            if self.sequencer.has_answers() && answers.capacity() == 0 {
+            if self.sequencer.has_results() && responses.capacity() == 0 {
                 let charged = self.call.bytes.charged();
-                untaken.get_or_insert_with(|| self.call.bytes.wait_for_client(charged)).set_bytes(charged);
+                client_wait.get_or_insert_with(|| self.call.bytes.wait_for_client(charged)).set_bytes(charged);
             }
             tokio::select! {
-                message = inbound.message(), if self.reads => match message {
+                message = inbound.message(), if self.is_reading => match message {
                     Ok(Some(message)) => self.take(message)?,
-                    Ok(None) => self.reads = false,
+                    Ok(None) => self.is_reading = false,
                     // There is no memory for the next message: those before it are answered first.
                     Err(status) if status.code() == Code::Unavailable => {
                         self.stop_reading();
@@ -190,19 +190,19 @@ impl<S: Kinesis> Session<S> {
                 Some((call, outcome)) = self.in_flight.next(), if !self.in_flight.is_empty() => {
                     self.settle(call, outcome)?;
                 }
-                place = answers.reserve(), if speaks => match place {
-                    Ok(place) => {
-                        untaken = None;
-                        place.send(self.answer());
+                permit = responses.reserve(), if has_output => match permit {
+                    Ok(permit) => {
+                        client_wait = None;
+                        permit.send(self.next_response());
                         // Who has ended its side acknowledges nothing: nothing is kept for it.
-                        if self.reads && self.failures.grow_to(self.failure_bytes()).is_err() {
+                        if self.is_reading && self.failures.grow_to(self.failure_bytes()).is_err() {
                             self.stop_reading();
                             closing = close(no_memory);
                         }
                     }
                     Err(_) => return Ok(()),
                 },
-                () = answers.closed(), if !speaks => return Ok(()),
+                () = responses.closed(), if !has_output => return Ok(()),
                 () = self.call.env.sleep(wakes_at - now.min(wakes_at)), if wakes_at < Duration::MAX => {
                     if clock.monotonic() >= ends_at {
                         return Err(End::Status(closing.map_or_else(
@@ -222,19 +222,19 @@ impl<S: Kinesis> Session<S> {
     /// Hears no more of the client. What it has sent does not give way to others while it is answered: who is cut off
     /// before that sends all of it again.
     fn stop_reading(&mut self) {
-        self.reads = false;
+        self.is_reading = false;
         self.call.bytes.complete();
     }
 
     /// Takes one message in.
     fn take(&mut self, message: ProduceRequest) -> Result<(), End> {
-        let message_bytes = self.call.bytes.of_next_message();
+        let message_bytes = self.call.bytes.take_message_bytes();
         match message.step {
             Some(Step::Batch(batch)) => return self.take_batch(batch, message_bytes),
             Some(Step::AcknowledgeFailure(acknowledged)) => {
-                let refused = |error| CallError::about("acknowledge_failure.number", invalid(&error));
-                self.sequencer.acknowledge(acknowledged.number).map_err(refused)?;
-                self.credits.come_back(1, 0);
+                let to_error = |error| CallError::about("acknowledge_failure.number", invalid(&error));
+                self.sequencer.acknowledge(acknowledged.number).map_err(to_error)?;
+                self.credits.refund(1, 0);
                 self.failures.shrink_to(self.failure_bytes());
             }
             Some(Step::Open(_)) => return Err(CallError::field("open", "must be the first message only").into()),
@@ -251,13 +251,13 @@ impl<S: Kinesis> Session<S> {
         }
         let cost = |entry: &PutEntry| (entry.data.len() + entry.partition_key.len()) as u64;
         let bytes = records.iter().filter_map(|record| record.entry.as_ref()).map(cost).sum();
-        if !self.batches.begin(number, Batch { unanswered: records.len(), bytes, message_bytes }) {
+        if !self.batches.begin(number, Batch { pending: records.len(), bytes, message_bytes }) {
             return Err(CallError::field("batch.batch", "must be above the number of every earlier batch").into());
         }
         self.credits.spend(records.len() as u64, bytes).map_err(|error| {
             End::Status(Status::resource_exhausted(format!("The stream's credits do not cover {error}.")))
         })?;
-        let due = self.call.env.clock.monotonic() + self.record_timeout;
+        let deadline = self.call.env.clock.monotonic() + self.record_timeout;
         let bytes_max = self.record_bytes_max();
         for (at, record) in records.into_iter().enumerate() {
             if self.last_record.is_some_and(|last| record.number <= last) {
@@ -269,7 +269,7 @@ impl<S: Kinesis> Session<S> {
             let entry = wire::entry_in(record.entry);
             let entry = entry.and_then(|entry| check_size(&entry, bytes_max).map(|()| entry));
             let entry = entry.map_err(|error| error.within(&format!("batch.records[{at}].entry")));
-            self.sequencer.push(Queued::new(record.number, number, key, entry, due));
+            self.sequencer.push(QueuedRecord::new(record.number, number, key, entry, deadline));
         }
         Ok(())
     }
@@ -286,13 +286,13 @@ impl<S: Kinesis> Session<S> {
             let entries = next.records.iter().filter_map(|record| record.entry.clone().ok()).collect();
             let request = PutRecords { stream: self.stream.clone(), entries };
             let timeout = self.call.request_timeout();
-            let context = self.call.context_until(self.call.draw_request_id(), now + timeout);
+            let context = self.call.context_until(self.call.new_request_id(), now + timeout);
             let service = Arc::clone(&self.call.service);
             self.in_flight.push(
                 async move {
                     let call = service.put_records(&context, request);
                     let outcome = match tokio::time::timeout(timeout + DEADLINE_GRACE, call).await {
-                        Ok(outcome) => outcome.map(|fates| fates.results),
+                        Ok(outcome) => outcome.map(|outcomes| outcomes.results),
                         Err(_) => Err(ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)),
                     };
                     (next, outcome)
@@ -306,7 +306,7 @@ impl<S: Kinesis> Session<S> {
     fn settle(&mut self, mut call: SequencedCall, outcome: Result<Vec<PutResult>, ApiError>) -> Result<(), End> {
         let outcome = match outcome {
             Err(error) if error.code == ErrorCode::ResourceNotFound => return Err(End::Error(error.into())),
-            Err(error) if error.code == ErrorCode::Validation && self.refuse_too_large(&mut call) => {
+            Err(error) if error.code == ErrorCode::Validation && self.reject_too_large(&mut call) => {
                 Err(messages::not_yet("the stream takes smaller records now").with_retry_after(Duration::ZERO))
             }
             outcome => outcome,
@@ -317,12 +317,12 @@ impl<S: Kinesis> Session<S> {
 
     /// Finds the records of a call that became too large on their way, as their stream's limit was lowered: they
     /// have failed all of it. The others can go again.
-    fn refuse_too_large(&self, call: &mut SequencedCall) -> bool {
+    fn reject_too_large(&self, call: &mut SequencedCall) -> bool {
         let (bytes_max, mut found) = (self.record_bytes_max(), false);
         for record in &mut call.records {
             let checked = record.entry.as_ref().map_or(Ok(()), |entry| check_size(entry, bytes_max));
             if let Err(error) = checked {
-                record.refuse(error);
+                record.reject(error);
                 found = true;
             }
         }
@@ -335,32 +335,32 @@ impl<S: Kinesis> Session<S> {
     }
 
     /// The next message: answers, and the credits that came back with them.
-    fn answer(&mut self) -> ProduceResponse {
+    fn next_response(&mut self) -> ProduceResponse {
         let mut message = ProduceResponse::default();
-        for _ in 0..ANSWERS_MAX {
-            let Some(Answer { number, batch, fate }) = self.sequencer.next_answer() else { break };
+        for _ in 0..RESULTS_MAX {
+            let Some(RecordResult { number, batch, outcome }) = self.sequencer.next_result() else { break };
             // Kept for the acknowledgement: so many failures can be open, and no more.
-            let record_comes_back = !matches!(fate, Fate::Failed(_));
-            match fate {
-                Fate::Stored(stored) => message.stored.push(ProduceStored {
+            let refunds_record = !matches!(outcome, Outcome::Failed(_));
+            match outcome {
+                Outcome::Stored(stored) => message.stored.push(ProduceStored {
                     number,
                     shard_id: stored.shard.to_string(),
                     sequence_number: stored.sequence_number.to_string(),
                 }),
-                Fate::Failed(error) => {
+                Outcome::Failed(error) => {
                     let error = Some(error_message(&error.error, &error.field));
                     message.failed.push(ProduceFailed { number, error, blocked_by: None });
                 }
-                Fate::Blocked(by) => message.failed.push(blocked(number, by)),
+                Outcome::Blocked(by) => message.failed.push(blocked(number, by)),
             }
-            let finished = self.batches.answered(batch);
-            self.credits.come_back(u64::from(record_comes_back), finished.map_or(0, |batch| batch.bytes));
+            let finished = self.batches.complete_record(batch);
+            self.credits.refund(u64::from(refunds_record), finished.map_or(0, |batch| batch.bytes));
             if let Some(finished) = finished {
                 self.call.bytes.release(finished.message_bytes);
                 message.finished_batches.push(batch);
             }
         }
-        message.credits = if self.reads { self.credits.grant() } else { None };
+        message.credits = if self.is_reading { self.credits.grant() } else { None };
         message
     }
 }

@@ -1,6 +1,6 @@
 //! `anabranch.v1.Account`.
 
-use crate::call::{Call, answered};
+use crate::call::{Call, into_response};
 use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::{Kinesis, UpdateAccountSettings};
@@ -27,7 +27,10 @@ impl<S: Kinesis> Call<S> {
         Ok(DescribeAccountSettingsResponse { commitment: Some(wire::commitment_out(settings.commitment)) })
     }
 
-    async fn settle(&self, request: UpdateAccountSettingsRequest) -> Result<UpdateAccountSettingsResponse, CallError> {
+    async fn update_settings(
+        &self,
+        request: UpdateAccountSettingsRequest,
+    ) -> Result<UpdateAccountSettingsResponse, CallError> {
         let is_committed = wire::commitment_in(request.commitment())?;
         let settings =
             self.service.update_account_settings(&self.context(), UpdateAccountSettings { is_committed }).await?;
@@ -41,20 +44,20 @@ impl<S: Kinesis> Account for Call<S> {
         &self,
         request: Request<DescribeLimitsRequest>,
     ) -> Result<Response<DescribeLimitsResponse>, Status> {
-        answered(self.limits(request.into_inner()).await)
+        into_response(self.limits(request.into_inner()).await)
     }
 
     async fn describe_account_settings(
         &self,
         request: Request<DescribeAccountSettingsRequest>,
     ) -> Result<Response<DescribeAccountSettingsResponse>, Status> {
-        answered(self.settings(request.into_inner()).await)
+        into_response(self.settings(request.into_inner()).await)
     }
 
     async fn update_account_settings(
         &self,
         request: Request<UpdateAccountSettingsRequest>,
     ) -> Result<Response<UpdateAccountSettingsResponse>, Status> {
-        answered(self.settle(request.into_inner()).await)
+        into_response(self.update_settings(request.into_inner()).await)
     }
 }

@@ -1,8 +1,8 @@
 //! `anabranch.v1.ConsumerGroups`.
 
-use crate::call::{Call, answered};
+use crate::call::{Call, into_response};
 use crate::errors::CallError;
-use crate::long_stream::{self, WAITING_MAX, while_wanted};
+use crate::streaming::{self, BUFFERED_MESSAGES_MAX, while_open};
 use crate::wire::{self, groups};
 use anabranch_api::{self as api, ApiError, ErrorCode, GroupEvents, GroupUpdate, Kinesis, WorkerId};
 use anabranch_proto::v1::consumer_groups_server::ConsumerGroups;
@@ -27,7 +27,7 @@ impl<S: Kinesis> Call<S> {
             self.groups()?.update(&self.context(), groups::group_in(group)?, update).await?;
             Ok(T::default())
         };
-        answered(updated.await)
+        into_response(updated.await)
     }
 }
 
@@ -46,11 +46,11 @@ async fn send_events<S: Kinesis>(
     mut events: GroupEvents,
     messages: mpsc::Sender<ConsumeResponse>,
 ) -> Result<(), Status> {
-    while let Some(Some(event)) = while_wanted(&call, &messages, events.next()).await? {
+    while let Some(Some(event)) = while_open(&call, &messages, events.next()).await? {
         let message = groups::event_out(&group, event.map_err(|error| CallError::from(error).to_status())?);
-        let _wait = call.bytes.wait_for_client(message.encoded_len().saturating_mul(1 + WAITING_MAX));
+        let _wait = call.bytes.wait_for_client(message.encoded_len().saturating_mul(1 + BUFFERED_MESSAGES_MAX));
         let sent = async { messages.send(message).await.is_ok() };
-        if while_wanted(&call, &messages, sent).await? != Some(true) {
+        if while_open(&call, &messages, sent).await? != Some(true) {
             break;
         }
     }
@@ -59,18 +59,18 @@ async fn send_events<S: Kinesis>(
 
 #[tonic::async_trait]
 impl<S: Kinesis> ConsumerGroups for Call<S> {
-    type ConsumeStream = long_stream::Answer<ConsumeResponse>;
+    type ConsumeStream = streaming::ResponseStream<ConsumeResponse>;
 
     async fn consume(&self, request: Request<ConsumeRequest>) -> Result<Response<Self::ConsumeStream>, Status> {
         // First, because joining replaces a worker of the same name.
-        let admitted = long_stream::admit(self)?;
+        let permit = streaming::admit(self)?;
         let group = request.get_ref().group.clone();
         let join =
             async { Ok(self.groups()?.consume(&self.context(), groups::consume_in(request.into_inner())?).await?) };
-        let events = answered(join.await)?.into_inner();
+        let events = into_response(join.await)?.into_inner();
         self.bytes.release_all();
         let run = |messages| send_events(self.clone(), group, events, messages);
-        Ok(long_stream::open(self, admitted, "grpc_consume", run))
+        Ok(streaming::open(self, permit, "grpc_consume", run))
     }
 
     async fn checkpoint(&self, request: Request<CheckpointRequest>) -> Result<Response<CheckpointResponse>, Status> {
@@ -93,7 +93,7 @@ impl<S: Kinesis> ConsumerGroups for Call<S> {
             let listed = self.groups()?.list(&self.context(), wire::stream_in(request.into_inner().stream)?).await?;
             Ok(ListConsumerGroupsResponse { groups: listed.into_iter().map(groups::summary_out).collect() })
         };
-        answered(listed.await)
+        into_response(listed.await)
     }
 
     async fn describe_consumer_group(
@@ -110,7 +110,7 @@ impl<S: Kinesis> ConsumerGroups for Call<S> {
             };
             Ok(groups::description_out(description.await?))
         };
-        answered(described.await)
+        into_response(described.await)
     }
 
     async fn reset_consumer_group(

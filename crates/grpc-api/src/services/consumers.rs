@@ -1,8 +1,8 @@
 //! `anabranch.v1.Consumers`.
 
-use crate::call::{Call, answered};
+use crate::call::{Call, into_response};
 use crate::errors::CallError;
-use crate::long_stream;
+use crate::streaming;
 use crate::subscribe;
 use crate::wire;
 use anabranch_api::{
@@ -25,8 +25,8 @@ impl<S: Kinesis> Call<S> {
         let context = self.context();
         let stream = wire::stream_arn_in(request.stream, &context)?;
         let name = wire::consumer_name_in(&request.name, "name")?;
-        let asked = RegisterStreamConsumer { stream, name, tags: wire::tags_in(request.tags)? };
-        let consumer = self.service.register_stream_consumer(&context, asked).await?;
+        let input = RegisterStreamConsumer { stream, name, tags: wire::tags_in(request.tags)? };
+        let consumer = self.service.register_stream_consumer(&context, input).await?;
         Ok(RegisterStreamConsumerResponse { consumer: Some(wire::consumer_out(consumer)) })
     }
 
@@ -58,8 +58,8 @@ impl<S: Kinesis> Call<S> {
             Some(token) => ConsumerPage::Next { token },
             None => ConsumerPage::First { created: None },
         };
-        let asked = ListStreamConsumers { stream, page, max_results };
-        let page = self.service.list_stream_consumers(&context, asked).await?;
+        let input = ListStreamConsumers { stream, page, max_results };
+        let page = self.service.list_stream_consumers(&context, input).await?;
         let consumers = page.consumers.into_iter().map(wire::consumer_out).collect();
         Ok(ListStreamConsumersResponse { consumers, next_token: page.next_token })
     }
@@ -67,34 +67,34 @@ impl<S: Kinesis> Call<S> {
 
 #[tonic::async_trait]
 impl<S: Kinesis> Consumers for Call<S> {
-    type SubscribeToShardStream = long_stream::Answer<SubscribeToShardResponse>;
+    type SubscribeToShardStream = streaming::ResponseStream<SubscribeToShardResponse>;
 
     async fn register_stream_consumer(
         &self,
         request: Request<RegisterStreamConsumerRequest>,
     ) -> Result<Response<RegisterStreamConsumerResponse>, Status> {
-        answered(self.register(request.into_inner()).await)
+        into_response(self.register(request.into_inner()).await)
     }
 
     async fn deregister_stream_consumer(
         &self,
         request: Request<DeregisterStreamConsumerRequest>,
     ) -> Result<Response<DeregisterStreamConsumerResponse>, Status> {
-        answered(self.deregister(request.into_inner()).await)
+        into_response(self.deregister(request.into_inner()).await)
     }
 
     async fn describe_stream_consumer(
         &self,
         request: Request<DescribeStreamConsumerRequest>,
     ) -> Result<Response<DescribeStreamConsumerResponse>, Status> {
-        answered(self.consumer(request.into_inner()).await)
+        into_response(self.consumer(request.into_inner()).await)
     }
 
     async fn list_stream_consumers(
         &self,
         request: Request<ListStreamConsumersRequest>,
     ) -> Result<Response<ListStreamConsumersResponse>, Status> {
-        answered(self.consumers(request.into_inner()).await)
+        into_response(self.consumers(request.into_inner()).await)
     }
 
     async fn subscribe_to_shard(
@@ -102,10 +102,10 @@ impl<S: Kinesis> Consumers for Call<S> {
         request: Request<SubscribeToShardRequest>,
     ) -> Result<Response<Self::SubscribeToShardStream>, Status> {
         // First: who takes the consumer's place at the shard ends the subscription that has it.
-        let admitted = long_stream::admit(self)?;
+        let permit = streaming::admit(self)?;
         let subscription = subscribe::begin(self, request.into_inner()).await.map_err(|error| error.to_status())?;
         self.bytes.release_all();
         let run = |messages| subscribe::run(self.clone(), subscription, messages);
-        Ok(long_stream::open(self, admitted, "grpc_subscription", run))
+        Ok(streaming::open(self, permit, "grpc_subscription", run))
     }
 }

@@ -1,6 +1,6 @@
 //! `anabranch.v1.Resources`.
 
-use crate::call::{Call, answered};
+use crate::call::{Call, into_response};
 use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::{
@@ -45,8 +45,8 @@ impl<S: Kinesis> Call<S> {
     async fn put_policy(&self, request: PutResourcePolicyRequest) -> Result<PutResourcePolicyResponse, CallError> {
         let context = self.context();
         let resource = wire::resource_in(request.resource, &context)?;
-        let asked = PutResourcePolicy { resource, policy: request.policy };
-        self.service.put_resource_policy(&context, asked).await?;
+        let input = PutResourcePolicy { resource, policy: request.policy };
+        self.service.put_resource_policy(&context, input).await?;
         Ok(PutResourcePolicyResponse {})
     }
 
@@ -74,41 +74,41 @@ impl<S: Kinesis> Resources for Call<S> {
         &self,
         request: Request<TagResourceRequest>,
     ) -> Result<Response<TagResourceResponse>, Status> {
-        answered(self.tag(request.into_inner()).await)
+        into_response(self.tag(request.into_inner()).await)
     }
 
     async fn untag_resource(
         &self,
         request: Request<UntagResourceRequest>,
     ) -> Result<Response<UntagResourceResponse>, Status> {
-        answered(self.untag(request.into_inner()).await)
+        into_response(self.untag(request.into_inner()).await)
     }
 
     async fn list_tags_for_resource(
         &self,
         request: Request<ListTagsForResourceRequest>,
     ) -> Result<Response<ListTagsForResourceResponse>, Status> {
-        answered(self.tags(request.into_inner()).await)
+        into_response(self.tags(request.into_inner()).await)
     }
 
     async fn put_resource_policy(
         &self,
         request: Request<PutResourcePolicyRequest>,
     ) -> Result<Response<PutResourcePolicyResponse>, Status> {
-        answered(self.put_policy(request.into_inner()).await)
+        into_response(self.put_policy(request.into_inner()).await)
     }
 
     async fn get_resource_policy(
         &self,
         request: Request<GetResourcePolicyRequest>,
     ) -> Result<Response<GetResourcePolicyResponse>, Status> {
-        answered(self.policy(request.into_inner()).await)
+        into_response(self.policy(request.into_inner()).await)
     }
 
     async fn delete_resource_policy(
         &self,
         request: Request<DeleteResourcePolicyRequest>,
     ) -> Result<Response<DeleteResourcePolicyResponse>, Status> {
-        answered(self.delete_policy(request.into_inner()).await)
+        into_response(self.delete_policy(request.into_inner()).await)
     }
 }

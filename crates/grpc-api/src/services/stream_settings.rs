@@ -18,34 +18,34 @@ use anabranch_proto::v1::{
 };
 
 impl<S: Kinesis> Call<S> {
-    pub(super) async fn keep_longer(
+    pub(super) async fn increase_retention(
         &self,
         request: IncreaseStreamRetentionPeriodRequest,
     ) -> Result<IncreaseStreamRetentionPeriodResponse, CallError> {
         let (stream, hours) = (wire::stream_in(request.stream)?, wire::hours_in(request.retention)?);
-        let asked = IncreaseStreamRetentionPeriod { stream, hours };
-        self.service.increase_stream_retention_period(&self.context(), asked).await?;
+        let input = IncreaseStreamRetentionPeriod { stream, hours };
+        self.service.increase_stream_retention_period(&self.context(), input).await?;
         Ok(IncreaseStreamRetentionPeriodResponse {})
     }
 
-    pub(super) async fn keep_shorter(
+    pub(super) async fn decrease_retention(
         &self,
         request: DecreaseStreamRetentionPeriodRequest,
     ) -> Result<DecreaseStreamRetentionPeriodResponse, CallError> {
         let (stream, hours) = (wire::stream_in(request.stream)?, wire::hours_in(request.retention)?);
-        let asked = DecreaseStreamRetentionPeriod { stream, hours };
-        self.service.decrease_stream_retention_period(&self.context(), asked).await?;
+        let input = DecreaseStreamRetentionPeriod { stream, hours };
+        self.service.decrease_stream_retention_period(&self.context(), input).await?;
         Ok(DecreaseStreamRetentionPeriodResponse {})
     }
 
-    pub(super) async fn resize_records(
+    pub(super) async fn set_record_size(
         &self,
         request: UpdateMaxRecordSizeRequest,
     ) -> Result<UpdateMaxRecordSizeResponse, CallError> {
         let stream = wire::stream_in(request.stream)?;
         let max_record_kib = wire::record_kib_in(request.max_record_bytes)?;
-        let asked = UpdateMaxRecordSize { stream, max_record_kib };
-        self.service.update_max_record_size(&self.context(), asked).await?;
+        let input = UpdateMaxRecordSize { stream, max_record_kib };
+        self.service.update_max_record_size(&self.context(), input).await?;
         Ok(UpdateMaxRecordSizeResponse {})
     }
 
@@ -55,18 +55,18 @@ impl<S: Kinesis> Call<S> {
     ) -> Result<UpdateStreamModeResponse, CallError> {
         let stream = wire::stream_in(request.stream)?;
         let mode = wire::mode_in(request.mode)?.ok_or_else(|| CallError::field("mode", "must be given"))?;
-        let asked = UpdateStreamMode { stream, mode, warm_throughput_mibps: request.warm_throughput_mibps };
-        self.service.update_stream_mode(&self.context(), asked).await?;
+        let input = UpdateStreamMode { stream, mode, warm_throughput_mibps: request.warm_throughput_mibps };
+        self.service.update_stream_mode(&self.context(), input).await?;
         Ok(UpdateStreamModeResponse {})
     }
 
-    pub(super) async fn keep_warm(
+    pub(super) async fn set_warm_throughput(
         &self,
         request: UpdateStreamWarmThroughputRequest,
     ) -> Result<UpdateStreamWarmThroughputResponse, CallError> {
         let stream = wire::stream_in(request.stream)?;
-        let asked = UpdateStreamWarmThroughput { stream, warm_throughput_mibps: request.warm_throughput_mibps };
-        let begun = self.service.update_stream_warm_throughput(&self.context(), asked).await?;
+        let input = UpdateStreamWarmThroughput { stream, warm_throughput_mibps: request.warm_throughput_mibps };
+        let begun = self.service.update_stream_warm_throughput(&self.context(), input).await?;
         let warm_throughput = Some(wire::warm_throughput_out(begun.warm_throughput));
         Ok(UpdateStreamWarmThroughputResponse { warm_throughput })
     }
@@ -89,24 +89,24 @@ impl<S: Kinesis> Call<S> {
         Ok(StopStreamEncryptionResponse {})
     }
 
-    pub(super) async fn measure_more(
+    pub(super) async fn enable_metrics(
         &self,
         request: EnableEnhancedMonitoringRequest,
     ) -> Result<EnableEnhancedMonitoringResponse, CallError> {
         let (stream, metrics) = (wire::stream_in(request.stream)?, wire::metrics_in(&request.metrics)?);
-        let asked = EnableEnhancedMonitoring { stream, metrics };
-        let changed = self.service.enable_enhanced_monitoring(&self.context(), asked).await?;
+        let input = EnableEnhancedMonitoring { stream, metrics };
+        let changed = self.service.enable_enhanced_monitoring(&self.context(), input).await?;
         let (before, after) = (wire::metrics_out(changed.before), wire::metrics_out(changed.after));
         Ok(EnableEnhancedMonitoringResponse { before, after })
     }
 
-    pub(super) async fn measure_less(
+    pub(super) async fn disable_metrics(
         &self,
         request: DisableEnhancedMonitoringRequest,
     ) -> Result<DisableEnhancedMonitoringResponse, CallError> {
         let (stream, metrics) = (wire::stream_in(request.stream)?, wire::metrics_in(&request.metrics)?);
-        let asked = DisableEnhancedMonitoring { stream, metrics };
-        let changed = self.service.disable_enhanced_monitoring(&self.context(), asked).await?;
+        let input = DisableEnhancedMonitoring { stream, metrics };
+        let changed = self.service.disable_enhanced_monitoring(&self.context(), input).await?;
         let (before, after) = (wire::metrics_out(changed.before), wire::metrics_out(changed.after));
         Ok(DisableEnhancedMonitoringResponse { before, after })
     }

@@ -1,6 +1,6 @@
 //! `anabranch.v1.Streams`. What changes the settings of a stream is in `stream_settings.rs`.
 
-use crate::call::{Call, answered};
+use crate::call::{Call, into_response};
 use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::{
@@ -36,7 +36,7 @@ impl<S: Kinesis> Call<S> {
             (None, StreamMode::OnDemand) => NonZeroU32::MIN,
         };
         let max_record_kib = request.max_record_bytes.map(wire::record_kib_in).transpose()?;
-        let asked = CreateStream {
+        let input = CreateStream {
             name,
             shard_count,
             mode,
@@ -44,7 +44,7 @@ impl<S: Kinesis> Call<S> {
             max_record_kib: max_record_kib.unwrap_or(CreateStream::MAX_RECORD_KIB_DEFAULT),
             tags: wire::tags_in(request.tags)?,
         };
-        self.service.create_stream(&self.context(), asked).await?;
+        self.service.create_stream(&self.context(), input).await?;
         Ok(CreateStreamResponse {})
     }
 
@@ -57,9 +57,9 @@ impl<S: Kinesis> Call<S> {
     async fn describe(&self, request: DescribeStreamRequest) -> Result<DescribeStreamResponse, CallError> {
         let stream = wire::stream_in(request.stream)?;
         let limit = wire::limit_in(request.limit, "limit")?;
-        let refused = |_| CallError::field("exclusive_start_shard_id", "must be a shard id");
+        let invalid_field = |_| CallError::field("exclusive_start_shard_id", "must be a shard id");
         let after =
-            request.exclusive_start_shard_id.map(|shard| ShardId::parse(&shard).map_err(refused)).transpose()?;
+            request.exclusive_start_shard_id.map(|shard| ShardId::parse(&shard).map_err(invalid_field)).transpose()?;
         let found = self.service.describe_stream(&self.context(), DescribeStream { stream, limit, after }).await?;
         Ok(DescribeStreamResponse {
             name: found.arn.name.to_string(),
@@ -67,7 +67,7 @@ impl<S: Kinesis> Call<S> {
             status: wire::status_out(found.status),
             shards: found.shards.into_iter().map(wire::shard_out).collect(),
             has_more_shards: found.has_more_shards,
-            retention: wire::span_out(found.retention),
+            retention: wire::duration_out(found.retention),
             created: wire::time_out(found.created),
             mode: wire::mode_out(found.mode),
             encryption_key_id: found.encryption_key.map(|key| key.to_string()),
@@ -85,7 +85,7 @@ impl<S: Kinesis> Call<S> {
             name: found.arn.name.to_string(),
             arn: found.arn.to_string(),
             status: wire::status_out(found.status),
-            retention: wire::span_out(found.retention),
+            retention: wire::duration_out(found.retention),
             created: wire::time_out(found.created),
             open_shard_count: found.open_shard_count,
             max_record_bytes: u64::from(found.max_record_kib) << 10,
@@ -101,8 +101,8 @@ impl<S: Kinesis> Call<S> {
         let limit = wire::limit_in(request.limit, "limit")?;
         let after =
             request.exclusive_start_name.map(|name| wire::name_in(&name, "exclusive_start_name")).transpose()?;
-        let asked = ListStreams { limit, after, next_token: request.next_token };
-        let page = self.service.list_streams(&self.context(), asked).await?;
+        let input = ListStreams { limit, after, next_token: request.next_token };
+        let page = self.service.list_streams(&self.context(), input).await?;
         let streams = page.streams.into_iter().map(wire::summary_out).collect();
         Ok(ListStreamsResponse { streams, next_token: page.next_token })
     }
@@ -161,119 +161,119 @@ impl<S: Kinesis> Streams for Call<S> {
         &self,
         request: Request<CreateStreamRequest>,
     ) -> Result<Response<CreateStreamResponse>, Status> {
-        answered(self.create(request.into_inner()).await)
+        into_response(self.create(request.into_inner()).await)
     }
 
     async fn delete_stream(
         &self,
         request: Request<DeleteStreamRequest>,
     ) -> Result<Response<DeleteStreamResponse>, Status> {
-        answered(self.delete(request.into_inner()).await)
+        into_response(self.delete(request.into_inner()).await)
     }
 
     async fn describe_stream(
         &self,
         request: Request<DescribeStreamRequest>,
     ) -> Result<Response<DescribeStreamResponse>, Status> {
-        answered(self.describe(request.into_inner()).await)
+        into_response(self.describe(request.into_inner()).await)
     }
 
     async fn describe_stream_summary(
         &self,
         request: Request<DescribeStreamSummaryRequest>,
     ) -> Result<Response<DescribeStreamSummaryResponse>, Status> {
-        answered(self.summarize(request.into_inner()).await)
+        into_response(self.summarize(request.into_inner()).await)
     }
 
     async fn list_streams(
         &self,
         request: Request<ListStreamsRequest>,
     ) -> Result<Response<ListStreamsResponse>, Status> {
-        answered(self.list(request.into_inner()).await)
+        into_response(self.list(request.into_inner()).await)
     }
 
     async fn list_shards(&self, request: Request<ListShardsRequest>) -> Result<Response<ListShardsResponse>, Status> {
-        answered(self.shards(request.into_inner()).await)
+        into_response(self.shards(request.into_inner()).await)
     }
 
     async fn split_shard(&self, request: Request<SplitShardRequest>) -> Result<Response<SplitShardResponse>, Status> {
-        answered(self.split(request.into_inner()).await)
+        into_response(self.split(request.into_inner()).await)
     }
 
     async fn merge_shards(
         &self,
         request: Request<MergeShardsRequest>,
     ) -> Result<Response<MergeShardsResponse>, Status> {
-        answered(self.merge(request.into_inner()).await)
+        into_response(self.merge(request.into_inner()).await)
     }
 
     async fn update_shard_count(
         &self,
         request: Request<UpdateShardCountRequest>,
     ) -> Result<Response<UpdateShardCountResponse>, Status> {
-        answered(self.scale(request.into_inner()).await)
+        into_response(self.scale(request.into_inner()).await)
     }
 
     async fn increase_stream_retention_period(
         &self,
         request: Request<IncreaseStreamRetentionPeriodRequest>,
     ) -> Result<Response<IncreaseStreamRetentionPeriodResponse>, Status> {
-        answered(self.keep_longer(request.into_inner()).await)
+        into_response(self.increase_retention(request.into_inner()).await)
     }
 
     async fn decrease_stream_retention_period(
         &self,
         request: Request<DecreaseStreamRetentionPeriodRequest>,
     ) -> Result<Response<DecreaseStreamRetentionPeriodResponse>, Status> {
-        answered(self.keep_shorter(request.into_inner()).await)
+        into_response(self.decrease_retention(request.into_inner()).await)
     }
 
     async fn update_max_record_size(
         &self,
         request: Request<UpdateMaxRecordSizeRequest>,
     ) -> Result<Response<UpdateMaxRecordSizeResponse>, Status> {
-        answered(self.resize_records(request.into_inner()).await)
+        into_response(self.set_record_size(request.into_inner()).await)
     }
 
     async fn update_stream_mode(
         &self,
         request: Request<UpdateStreamModeRequest>,
     ) -> Result<Response<UpdateStreamModeResponse>, Status> {
-        answered(self.change_mode(request.into_inner()).await)
+        into_response(self.change_mode(request.into_inner()).await)
     }
 
     async fn update_stream_warm_throughput(
         &self,
         request: Request<UpdateStreamWarmThroughputRequest>,
     ) -> Result<Response<UpdateStreamWarmThroughputResponse>, Status> {
-        answered(self.keep_warm(request.into_inner()).await)
+        into_response(self.set_warm_throughput(request.into_inner()).await)
     }
 
     async fn start_stream_encryption(
         &self,
         request: Request<StartStreamEncryptionRequest>,
     ) -> Result<Response<StartStreamEncryptionResponse>, Status> {
-        answered(self.encrypt(request.into_inner()).await)
+        into_response(self.encrypt(request.into_inner()).await)
     }
 
     async fn stop_stream_encryption(
         &self,
         request: Request<StopStreamEncryptionRequest>,
     ) -> Result<Response<StopStreamEncryptionResponse>, Status> {
-        answered(self.stop_encrypting(request.into_inner()).await)
+        into_response(self.stop_encrypting(request.into_inner()).await)
     }
 
     async fn enable_enhanced_monitoring(
         &self,
         request: Request<EnableEnhancedMonitoringRequest>,
     ) -> Result<Response<EnableEnhancedMonitoringResponse>, Status> {
-        answered(self.measure_more(request.into_inner()).await)
+        into_response(self.enable_metrics(request.into_inner()).await)
     }
 
     async fn disable_enhanced_monitoring(
         &self,
         request: Request<DisableEnhancedMonitoringRequest>,
     ) -> Result<Response<DisableEnhancedMonitoringResponse>, Status> {
-        answered(self.measure_less(request.into_inner()).await)
+        into_response(self.disable_metrics(request.into_inner()).await)
     }
 }

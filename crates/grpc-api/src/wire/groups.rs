@@ -1,6 +1,6 @@
 //! Conversions for consumer groups.
 
-use super::{consumer_name_in, record_out, span_out, stream_in, time_in};
+use super::{consumer_name_in, duration_out, record_out, stream_in, time_in};
 use crate::errors::CallError;
 use anabranch_api::group_limits::{LEASE_TIMES, WORKER_NAME_BYTES_MAX};
 use anabranch_api::{
@@ -98,7 +98,7 @@ pub(crate) fn event_out(group: &Option<proto::GroupRef>, event: GroupEvent) -> p
     let event = match event {
         GroupEvent::Heartbeat(worker, lease_time) => {
             let worker = Some(proto::Worker { group: group.clone(), id: worker.0 });
-            Event::Heartbeat(Heartbeat { worker, lease_time: span_out(lease_time) })
+            Event::Heartbeat(Heartbeat { worker, lease_time: duration_out(lease_time) })
         }
         GroupEvent::Granted { lease, generation, checkpoint } => {
             Event::Granted(Granted { lease: Some(out(lease)), generation, checkpoint: checkpoint.map(checkpoint_out) })
@@ -128,11 +128,11 @@ pub(crate) fn description_out(group: GroupDescription) -> proto::DescribeConsume
         owner: progress.owner,
         epoch: progress.epoch,
         checkpoint: progress.checkpoint.map(checkpoint_out),
-        lag: progress.lag.and_then(span_out),
+        lag: progress.lag.and_then(duration_out),
     };
     proto::DescribeConsumerGroupResponse {
         generation: group.generation,
-        lease_time: group.lease_time.and_then(span_out),
+        lease_time: group.lease_time.and_then(duration_out),
         workers: group.workers,
         shards: group.shards.into_iter().map(shard_out).collect(),
     }

@@ -13,8 +13,8 @@ pub(crate) fn entry_in(entry: Option<proto::PutEntry>) -> Result<PutEntry, CallE
         entry.ok_or_else(|| CallError::field("entry", "must be given"))?;
     let explicit_hash_key = match explicit_hash_key {
         Some(text) => {
-            let refused = |_| CallError::about("explicit_hash_key", messages::invalid_explicit_hash_key(&text));
-            Some(HashKey::parse(&text).map_err(refused)?)
+            let invalid_field = |_| CallError::about("explicit_hash_key", messages::invalid_explicit_hash_key(&text));
+            Some(HashKey::parse(&text).map_err(invalid_field)?)
         }
         None => None,
     };

@@ -36,9 +36,10 @@ pub(crate) fn tags_in(tags: Vec<proto::Tag>) -> Result<Tags, CallError> {
         return Err(CallError::field("tags", "must have at most 200 tags"));
     }
     let read = |(at, tag): (usize, proto::Tag)| {
-        let refused = |field: &str, rule: &str| CallError::field(format!("tags[{at}].{field}"), rule);
-        let key = TagKey::new(&tag.key).map_err(|_| refused("key", KEY_RULE))?;
-        let value = TagValue::new(&tag.value).map_err(|_| refused("value", "must have at most 256 characters"))?;
+        let invalid_field = |field: &str, rule: &str| CallError::field(format!("tags[{at}].{field}"), rule);
+        let key = TagKey::new(&tag.key).map_err(|_| invalid_field("key", KEY_RULE))?;
+        let value =
+            TagValue::new(&tag.value).map_err(|_| invalid_field("value", "must have at most 256 characters"))?;
         Ok((key, value))
     };
     tags.into_iter().enumerate().map(read).collect()
@@ -49,8 +50,8 @@ pub(crate) fn tag_keys_in(keys: &[String]) -> Result<BTreeSet<TagKey>, CallError
     if !(1..=TAG_KEYS_MAX).contains(&keys.len()) {
         return Err(CallError::field("tag_keys", "must have 1 to 50 keys"));
     }
-    let refused = |at: usize| CallError::field(format!("tag_keys[{at}]"), KEY_RULE);
-    keys.iter().enumerate().map(|(at, key)| TagKey::new(key).map_err(|_| refused(at))).collect()
+    let invalid_field = |at: usize| CallError::field(format!("tag_keys[{at}]"), KEY_RULE);
+    keys.iter().enumerate().map(|(at, key)| TagKey::new(key).map_err(|_| invalid_field(at))).collect()
 }
 
 pub(crate) fn tags_out(tags: Tags) -> Vec<proto::Tag> {

@@ -17,11 +17,11 @@ const EXPIRES_SECONDS_MAX: u64 = 604_800;
 
 /// Where the signature was found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum Location {
     /// In the `Authorization` header, dated by the named header.
     Header {
         /// `x-amz-date` or `date`.
-        dated_by: &'static str,
+        date_header: &'static str,
     },
     /// In the query string (presigned).
     Query {
@@ -33,7 +33,7 @@ pub(super) enum Place {
 /// A signature with all of its parts, none of them judged yet.
 #[derive(Debug)]
 pub(super) struct Authorization {
-    pub(super) place: Place,
+    pub(super) location: Location,
     pub(super) credential: String,
     /// Names as given, separated by `;`.
     pub(super) signed_headers: String,
@@ -68,7 +68,7 @@ impl Authorization {
             Some(date) => Some((date, "x-amz-date")),
             None => header(parts, DATE.as_str())?.map(|date| (date, "date")),
         };
-        let (Some(credential), Some(signature), Some(signed_headers), Some((date, dated_by))) =
+        let (Some(credential), Some(signature), Some(signed_headers), Some((date, date_header))) =
             (&credential, &signature, &signed, &dated)
         else {
             let parts = [("Credential", &credential), ("Signature", &signature), ("SignedHeaders", &signed)];
@@ -83,7 +83,7 @@ impl Authorization {
         };
         check_algorithm(algorithm)?;
         Ok(Authorization {
-            place: Place::Header { dated_by },
+            location: Location::Header { date_header },
             credential: credential.clone(),
             signed_headers: signed_headers.clone(),
             signature: signature.clone(),
@@ -108,7 +108,7 @@ impl Authorization {
         check_algorithm(&algorithm)?;
         let expires_seconds = parameter(query, "X-Amz-Expires")?.map(|text| read_expires(&text)).transpose()?;
         let date = read_date(&date)?;
-        Ok(Authorization { place: Place::Query { expires_seconds }, credential, signed_headers, signature, date })
+        Ok(Authorization { location: Location::Query { expires_seconds }, credential, signed_headers, signature, date })
     }
 }
 

@@ -15,16 +15,16 @@ pub(super) fn mismatch() -> ApiError {
 
 /// The signature, its date or its scope is wrong.
 pub(super) fn invalid(message: impl Into<Cow<'static, str>>) -> ApiError {
-    repeating(ErrorCode::InvalidSignature, message.into())
+    with_bounded_message(ErrorCode::InvalidSignature, message.into())
 }
 
 /// A part of the signature is missing or cannot be read.
 pub(super) fn incomplete(message: impl Into<Cow<'static, str>>) -> ApiError {
-    repeating(ErrorCode::IncompleteSignature, message.into())
+    with_bounded_message(ErrorCode::IncompleteSignature, message.into())
 }
 
 /// An error that repeats what the request says, which may be as long as its head: as much as other messages do.
-fn repeating(code: ErrorCode, message: Cow<'static, str>) -> ApiError {
+fn with_bounded_message(code: ErrorCode, message: Cow<'static, str>) -> ApiError {
     match message {
         Cow::Borrowed(text) => ApiError::new(code, text),
         Cow::Owned(text) => ApiError::new(code, shortened(&text).into_owned()),

@@ -15,13 +15,13 @@ use std::collections::HashMap;
 const KEYS_MAX: usize = 4096;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct Name {
+struct CacheKey {
     access_key: String,
     region: Region,
     service: &'static str,
 }
 
-struct Kept {
+struct CachedKey {
     day: String,
     /// What the key was derived from: a changed secret must not find the old key.
     secret: SecretKey,
@@ -31,38 +31,38 @@ struct Kept {
 /// The cache. One entry per access key and region, that of the newest day.
 #[derive(Default)]
 pub(super) struct SigningKeys {
-    kept: Mutex<HashMap<Name, Kept>>,
+    cache: Mutex<HashMap<CacheKey, CachedKey>>,
 }
 
 impl SigningKeys {
     /// The key for `scope`, from the cache or derived.
     pub(super) fn get(&self, secret: &SecretKey, scope: &Scope) -> Key {
-        let kept = self.kept.lock();
-        match kept.get(&name_of(scope)) {
+        let cache = self.cache.lock();
+        match cache.get(&cache_key(scope)) {
             Some(found) if found.day == scope.day && found.secret == *secret => found.key.clone(),
             _ => {
-                drop(kept);
+                drop(cache);
                 derive(secret, scope)
             }
         }
     }
 
     /// Keeps `key`, with which a signature was good.
-    pub(super) fn keep(&self, secret: &SecretKey, scope: &Scope, key: Key) {
-        let mut kept = self.kept.lock();
-        let name = name_of(scope);
-        if kept.get(&name).is_some_and(|found| found.day == scope.day && found.secret == *secret) {
+    pub(super) fn insert(&self, secret: &SecretKey, scope: &Scope, key: Key) {
+        let mut cache = self.cache.lock();
+        let name = cache_key(scope);
+        if cache.get(&name).is_some_and(|found| found.day == scope.day && found.secret == *secret) {
             return;
         }
-        if kept.len() >= KEYS_MAX && !kept.contains_key(&name) {
-            kept.clear();
+        if cache.len() >= KEYS_MAX && !cache.contains_key(&name) {
+            cache.clear();
         }
-        kept.insert(name, Kept { day: scope.day.clone(), secret: secret.clone(), key });
+        cache.insert(name, CachedKey { day: scope.day.clone(), secret: secret.clone(), key });
     }
 }
 
-fn name_of(scope: &Scope) -> Name {
-    Name { access_key: scope.access_key.clone(), region: scope.region.clone(), service: scope.service }
+fn cache_key(scope: &Scope) -> CacheKey {
+    CacheKey { access_key: scope.access_key.clone(), region: scope.region.clone(), service: scope.service }
 }
 
 /// Source: AWS Signature Version 4, deriving the signing key.
@@ -90,16 +90,16 @@ mod tests {
     fn a_kept_key_is_the_derived_key() {
         let (keys, secret, scope) = (SigningKeys::default(), SecretKey::new("s"), scope("A", "20130524"));
         let derived = keys.get(&secret, &scope);
-        keys.keep(&secret, &scope, derived.clone());
+        keys.insert(&secret, &scope, derived.clone());
         assert_eq!(tag(&keys.get(&secret, &scope)), tag(&derived));
-        assert_eq!(keys.kept.lock().len(), 1);
+        assert_eq!(keys.cache.lock().len(), 1);
     }
 
     #[test]
     fn a_changed_secret_and_another_day_derive_anew() {
         let (keys, scope) = (SigningKeys::default(), scope("A", "20130524"));
         let old = keys.get(&SecretKey::new("old"), &scope);
-        keys.keep(&SecretKey::new("old"), &scope, old.clone());
+        keys.insert(&SecretKey::new("old"), &scope, old.clone());
         assert_ne!(tag(&keys.get(&SecretKey::new("new"), &scope)), tag(&old));
         assert_ne!(tag(&keys.get(&SecretKey::new("old"), &self::scope("A", "20130525"))), tag(&old));
     }
@@ -109,8 +109,8 @@ mod tests {
         let (keys, secret) = (SigningKeys::default(), SecretKey::new("s"));
         let key = Key::new(HMAC_SHA256, b"any");
         for index in 0..=KEYS_MAX {
-            keys.keep(&secret, &scope(&format!("A{index}"), "20130524"), key.clone());
+            keys.insert(&secret, &scope(&format!("A{index}"), "20130524"), key.clone());
         }
-        assert_eq!(keys.kept.lock().len(), 1);
+        assert_eq!(keys.cache.lock().len(), 1);
     }
 }

@@ -87,9 +87,9 @@ mod tests {
 
     #[test]
     fn every_wrong_part_is_named_at_once() {
-        let refused = Scope::read("AKID/20130523/EU/s3/aws3", DATE, None, "kinesis").expect_err("nothing in it fits");
+        let rejected = Scope::read("AKID/20130523/EU/s3/aws3", DATE, None, "kinesis").expect_err("nothing in it fits");
         assert_eq!(
-            refused.message,
+            rejected.message,
             "Credential should be scoped to a valid region. Credential should be scoped to correct service: 'kinesis'. \
              Credential should be scoped with a valid terminator: 'aws4_request'. Date in Credential scope does not match \
              YYYYMMDD from ISO-8601 version of date from HTTP: '20130523' != '20130524', from '20130524T000000Z'."
@@ -99,15 +99,15 @@ mod tests {
     #[test]
     fn a_configured_region_refuses_all_others() {
         let only = Region::parse("eu-west-1").expect("a region");
-        let refused = Scope::read("AKID/20130524/us-east-1/kinesis/aws4_request", DATE, Some(&only), "kinesis");
-        assert_eq!(refused.expect_err("another region").message, "Credential should be scoped to a valid region.");
+        let rejected = Scope::read("AKID/20130524/us-east-1/kinesis/aws4_request", DATE, Some(&only), "kinesis");
+        assert_eq!(rejected.expect_err("another region").message, "Credential should be scoped to a valid region.");
     }
 
     #[test]
     fn a_scope_of_four_or_six_parts_is_incomplete() {
         for credential in ["AKID/20130524/eu-west-1/kinesis", "A/B/20130524/eu-west-1/kinesis/aws4_request", "", "a"] {
-            let refused = Scope::read(credential, DATE, None, "kinesis").expect_err("not five parts");
-            assert_eq!(refused.code, ErrorCode::IncompleteSignature, "{credential}");
+            let rejected = Scope::read(credential, DATE, None, "kinesis").expect_err("not five parts");
+            assert_eq!(rejected.code, ErrorCode::IncompleteSignature, "{credential}");
         }
     }
 }

@@ -89,10 +89,10 @@ fn a_call_is_known_by_its_head_alone_when_it_says_so() {
 #[test]
 fn a_request_whose_body_must_be_signed_cannot_leave_it_out() {
     let call = signed_call("/", &CALL, &[]);
-    assert_eq!(refused(&call, NOW).0, ErrorCode::InvalidSignature);
+    assert_eq!(rejected(&call, NOW).0, ErrorCode::InvalidSignature);
 }
 
-fn refused(parts: &Parts, now: &str) -> (ErrorCode, String) {
+fn rejected(parts: &Parts, now: &str) -> (ErrorCode, String) {
     let error = full().verify(parts, &hash(BODY), at(now)).expect_err("the request must be refused");
     (error.code, error.message.into_owned())
 }
@@ -185,12 +185,12 @@ fn any_change_to_what_was_signed_is_a_mismatch() {
 fn a_wrong_secret_is_a_mismatch_and_an_unknown_key_is_unrecognized() {
     let signer = ClientSigner { secret: "another", ..ClientSigner::default() };
     assert_eq!(
-        refused(&signed_request(&signer, &[]), NOW),
+        rejected(&signed_request(&signer, &[]), NOW),
         (ErrorCode::InvalidSignature, errors::mismatch().message.into_owned())
     );
     let authorization = ClientSigner::default().authorization(&SIGNED, BODY).replace(ACCESS_KEY, "AKIDOTHER");
     let parts = request("/", &[&SIGNED[..], &[("authorization", &authorization)]].concat());
-    assert_eq!(refused(&parts, NOW).0, ErrorCode::UnrecognizedClient);
+    assert_eq!(rejected(&parts, NOW).0, ErrorCode::UnrecognizedClient);
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn signatures_that_are_not_64_lower_case_digits_are_mismatches() {
     for signature in ["0", "", "zz", &"A".repeat(64), &"0".repeat(63), &"0".repeat(65), &"\u{e9}".repeat(32)] {
         let header = ClientSigner::default().header("content-type;host;x-amz-date;x-amz-target", signature);
         let parts = request("/", &[&SIGNED[..], &[("authorization", &header)]].concat());
-        let code = refused(&parts, NOW).0;
+        let code = rejected(&parts, NOW).0;
         let expected = if signature.is_empty() { ErrorCode::IncompleteSignature } else { ErrorCode::InvalidSignature };
         assert_eq!(code, expected, "{signature}");
     }
@@ -211,11 +211,11 @@ fn five_minutes_of_skew_pass_and_six_do_not() {
         assert!(full().verify(&parts, &hash(BODY), at(now)).is_ok(), "{now}");
     }
     assert_eq!(
-        refused(&parts, "20150830T124200Z").1,
+        rejected(&parts, "20150830T124200Z").1,
         "Signature expired: 20150830T123600Z is now earlier than 20150830T123700Z (20150830T124200Z - 5 min.)"
     );
     assert_eq!(
-        refused(&parts, "20150830T123000Z").1,
+        rejected(&parts, "20150830T123000Z").1,
         "Signature not yet current: 20150830T123600Z is still later than 20150830T123500Z (20150830T123000Z + 5 min.)"
     );
 }
@@ -224,7 +224,7 @@ fn five_minutes_of_skew_pass_and_six_do_not() {
 fn headers_that_matter_must_be_signed() {
     let sign = |headers: &[(&str, &str)], more: &[(&str, &str)]| {
         let authorization = ClientSigner::default().authorization(headers, BODY);
-        refused(&request("/", &[headers, more, &[("authorization", &authorization)]].concat()), NOW).1
+        rejected(&request("/", &[headers, more, &[("authorization", &authorization)]].concat()), NOW).1
     };
     let must = |name: &str| format!("'{name}' must be a 'SignedHeader' in the AWS Authorization.");
     assert_eq!(sign(&SIGNED[..3], &SIGNED[3..]), must("x-amz-target"));
@@ -248,7 +248,7 @@ fn a_session_token_belongs_to_nobody_here() {
     let headers = [SIGNED[0], SIGNED[1], SIGNED[2], ("x-amz-security-token", "t"), SIGNED[3]];
     let authorization = ClientSigner::default().authorization(&headers, BODY);
     let parts = request("/", &[&headers[..], &[("authorization", &authorization)]].concat());
-    assert_eq!(refused(&parts, NOW).0, ErrorCode::UnrecognizedClient);
+    assert_eq!(rejected(&parts, NOW).0, ErrorCode::UnrecognizedClient);
 }
 
 #[test]
@@ -276,7 +276,7 @@ fn a_date_header_dates_a_request_without_x_amz_date() {
 #[test]
 fn missing_parts_of_the_header_are_listed_in_the_recorded_order() {
     let text = |authorization: &str, more: &[(&str, &str)]| {
-        refused(&request("/", &[more, &[("authorization", authorization)]].concat()), NOW)
+        rejected(&request("/", &[more, &[("authorization", authorization)]].concat()), NOW)
     };
     assert_eq!(
         text("X", &[]),
@@ -303,17 +303,17 @@ fn a_refusal_repeats_no_more_of_a_long_head_than_other_messages_do() {
     let mut parts = request("/", &SIGNED);
     let no_text = http::HeaderValue::from_bytes(&[0xff; 15 << 10]).expect("any byte but control characters");
     parts.headers.insert("authorization", no_text);
-    assert_eq!(refused(&parts, NOW).1.chars().count(), CHARACTERS_MAX);
+    assert_eq!(rejected(&parts, NOW).1.chars().count(), CHARACTERS_MAX);
     let name = format!("x-amz-{}", "a".repeat(15 << 10));
     let parts = signed_request(&ClientSigner::default(), &[(name.as_str(), "unsigned")]);
-    assert_eq!(refused(&parts, NOW).1.chars().count(), CHARACTERS_MAX);
+    assert_eq!(rejected(&parts, NOW).1.chars().count(), CHARACTERS_MAX);
 }
 
 #[test]
 fn missing_parts_of_the_query_are_listed_in_the_recorded_order() {
     let must = |name: &str| format!("AWS query-string parameters must include '{name}'. ");
     assert_eq!(
-        refused(&request("/?X-Amz-Algorithm", &[]), NOW).1,
+        rejected(&request("/?X-Amz-Algorithm", &[]), NOW).1,
         ["X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Signature", "X-Amz-SignedHeaders", "X-Amz-Date"]
             .map(must)
             .concat()
@@ -324,18 +324,18 @@ fn missing_parts_of_the_query_are_listed_in_the_recorded_order() {
 #[test]
 fn no_signature_two_signatures_and_doubled_parts_are_told_apart() {
     assert_eq!(
-        refused(&request("/?X-Amz-Credential=a", &[]), NOW),
+        rejected(&request("/?X-Amz-Credential=a", &[]), NOW),
         (ErrorCode::MissingAuthenticationToken, "Missing Authentication Token".to_owned())
     );
     assert_eq!(
-        refused(&request("/?X-Amz-Algorithm", &[("authorization", "X")]), NOW).1,
+        rejected(&request("/?X-Amz-Algorithm", &[("authorization", "X")]), NOW).1,
         "Found both 'X-Amz-Algorithm' as a query-string param and 'Authorization' as HTTP header."
     );
     let good = ClientSigner::default().authorization(&SIGNED, BODY);
     for (name, value) in [("authorization", good.as_str()), ("x-amz-date", NOW)] {
         let mut parts = signed_request(&ClientSigner::default(), &[]);
         parts.headers.append(name, value.parse().expect("a header value"));
-        assert_eq!(refused(&parts, NOW).1, format!("Found more than one '{name}' as HTTP header."));
+        assert_eq!(rejected(&parts, NOW).1, format!("Found more than one '{name}' as HTTP header."));
     }
 }
 
@@ -343,13 +343,13 @@ fn no_signature_two_signatures_and_doubled_parts_are_told_apart() {
 fn other_algorithms_services_days_and_unreadable_dates_are_refused() {
     let good = ClientSigner::default().authorization(&SIGNED, BODY);
     let with = |authorization: String| {
-        refused(&request("/", &[&SIGNED[..], &[("authorization", &authorization)]].concat()), NOW)
+        rejected(&request("/", &[&SIGNED[..], &[("authorization", &authorization)]].concat()), NOW)
     };
     assert_eq!(with(good.replace("SHA256", "SHA1")).1, "Unsupported AWS 'algorithm': 'AWS4-HMAC-SHA1'.");
     assert_eq!(with(good.replace("/kinesis/", "/s3/")).1, "Credential should be scoped to correct service: 'kinesis'.");
     assert_eq!(with(good.replace("20150830", "20150829")).0, ErrorCode::InvalidSignature);
     let parts = request("/", &[SIGNED[0], ("x-amz-date", "yesterday"), ("authorization", &good)]);
-    assert_eq!(refused(&parts, NOW).0, ErrorCode::IncompleteSignature);
+    assert_eq!(rejected(&parts, NOW).0, ErrorCode::IncompleteSignature);
 }
 
 /// A presigned request whose query is signed by hand; `expires` is `&X-Amz-Expires=…` or nothing.
@@ -370,13 +370,13 @@ fn a_presigned_request_is_good_until_it_expires() {
         assert!(full().verify(&parts, &hash(BODY), at(now)).is_ok(), "{now}");
     }
     assert_eq!(
-        refused(&parts, "20150830T133601Z").1,
+        rejected(&parts, "20150830T133601Z").1,
         "Signature expired: 20150830T123600Z is now earlier than 20150830T123601Z (20150830T133601Z - 3600 s.)"
     );
     assert!(full().verify(&presigned(""), &hash(BODY), at("20150830T124100Z")).is_ok());
-    assert_eq!(refused(&presigned(""), "20150830T124101Z").0, ErrorCode::InvalidSignature);
+    assert_eq!(rejected(&presigned(""), "20150830T124101Z").0, ErrorCode::InvalidSignature);
     for bad in ["0", "604801", "-1", "x"] {
-        assert_eq!(refused(&presigned(&format!("&X-Amz-Expires={bad}")), NOW).0, ErrorCode::InvalidSignature, "{bad}");
+        assert_eq!(rejected(&presigned(&format!("&X-Amz-Expires={bad}")), NOW).0, ErrorCode::InvalidSignature, "{bad}");
     }
 }
 
@@ -384,7 +384,7 @@ fn a_presigned_request_is_good_until_it_expires() {
 fn a_presigned_request_whose_target_is_unsigned_is_refused() {
     let mut parts = presigned("");
     parts.headers.insert("x-amz-target", http::HeaderValue::from_static("Kinesis_20131202.DeleteStream"));
-    assert_eq!(refused(&parts, NOW).1, "'x-amz-target' must be a 'SignedHeader' in the AWS Authorization.");
+    assert_eq!(rejected(&parts, NOW).1, "'x-amz-target' must be a 'SignedHeader' in the AWS Authorization.");
 }
 
 #[test]

@@ -9,8 +9,8 @@ const PATH: &str = "/admin/v1/echo";
 fn echoing(verification: Verification) -> Arc<HttpServer> {
     let calls = AdminRoutes::new(|path| {
         let echo = |body: Bytes| {
-            let page = EndpointResponse { status: http::StatusCode::OK, content_type: "application/json", body };
-            Box::pin(std::future::ready(page)) as EndpointFuture
+            let endpoint = EndpointResponse { status: http::StatusCode::OK, content_type: "application/json", body };
+            Box::pin(std::future::ready(endpoint)) as EndpointFuture
         };
         (path == PATH).then(|| Box::new(echo) as AdminHandler)
     });
@@ -24,7 +24,7 @@ fn post(headers: &[(&str, &str)], body: &'static str) -> Request<Full<Bytes>> {
 }
 
 /// Status and text of the answer to a request from this machine, or from another one.
-async fn answer_to(server: &HttpServer, request: Request<Full<Bytes>>, from_this_machine: bool) -> (u16, String) {
+async fn response_to(server: &HttpServer, request: Request<Full<Bytes>>, from_this_machine: bool) -> (u16, String) {
     let address = from_this_machine.then_some(std::net::Ipv4Addr::LOCALHOST.into());
     let origin = anabranch_api::Origin { address, is_tls: false };
     read(server.handle_on(request, &ConnectionState { origin, ..Default::default() }).await).await
@@ -44,11 +44,11 @@ fn signed_post(secret: &str, body: &'static str) -> Request<Full<Bytes>> {
 #[tokio::test]
 async fn where_signatures_are_verified_only_who_signs_is_answered() {
     let server = echoing(Verification::Full(Arc::new(OneKey)));
-    assert_eq!(answer_to(&server, signed_post(SECRET, "{}"), false).await, (200, "{}".to_owned()));
+    assert_eq!(response_to(&server, signed_post(SECRET, "{}"), false).await, (200, "{}".to_owned()));
     for (request, code) in
         [(post(&[], "{}"), "MissingAuthenticationToken"), (signed_post("another secret", "{}"), "InvalidSignature")]
     {
-        let (status, text) = answer_to(&server, request, true).await;
+        let (status, text) = response_to(&server, request, true).await;
         assert!((400..404).contains(&status) && text.contains(code), "{status} {text}");
     }
 }
@@ -66,16 +66,16 @@ async fn credentials_with_policies_are_no_operators() {
         }
     }
     let server = echoing(Verification::Full(Arc::new(Restricted)));
-    let (status, text) = answer_to(&server, signed_post(SECRET, "{}"), true).await;
+    let (status, text) = response_to(&server, signed_post(SECRET, "{}"), true).await;
     assert!(status == 403 && text.contains("AccessDenied"), "{status} {text}");
 }
 
 #[tokio::test]
 async fn where_signatures_are_not_verified_only_this_machine_is_answered() {
     let server = echoing(Verification::FormOnly);
-    assert_eq!(answer_to(&server, post(&[], "{}"), true).await, (200, "{}".to_owned()));
+    assert_eq!(response_to(&server, post(&[], "{}"), true).await, (200, "{}".to_owned()));
     for request in [post(&[], "{}"), signed_post(SECRET, "{}")] {
-        let (status, text) = answer_to(&server, request, false).await;
+        let (status, text) = response_to(&server, request, false).await;
         assert!(status == 403 && text.contains("only this machine"), "{status} {text}");
     }
 }
@@ -83,7 +83,7 @@ async fn where_signatures_are_not_verified_only_this_machine_is_answered() {
 #[tokio::test]
 async fn a_page_of_a_browser_is_refused() {
     let server = echoing(Verification::FormOnly);
-    let (status, text) = answer_to(&server, post(&[("origin", "https://a.example")], "{}"), true).await;
+    let (status, text) = response_to(&server, post(&[("origin", "https://a.example")], "{}"), true).await;
     assert!(status == 403 && text.contains("browsers"), "{status} {text}");
 }
 
@@ -91,13 +91,13 @@ async fn a_page_of_a_browser_is_refused() {
 async fn a_body_that_cannot_be_a_few_ids_is_refused() {
     let server = echoing(Verification::FormOnly);
     let long: &'static str = Box::leak("a".repeat((64 << 10) + 1).into_boxed_str());
-    assert_eq!(answer_to(&server, post(&[], long), true).await.0, 413);
+    assert_eq!(response_to(&server, post(&[], long), true).await.0, 413);
 }
 
 #[tokio::test]
 async fn other_paths_and_methods_are_left_to_the_service() {
     let server = echoing(Verification::FormOnly);
     let get = Request::get(PATH).header("host", "broker").body(Full::new(Bytes::new())).expect("a request");
-    assert_eq!(answer_to(&server, get, true).await.0, 403);
-    assert_eq!(answer_to(&server, signed("ListStreams", "{}"), true).await.0, 200);
+    assert_eq!(response_to(&server, get, true).await.0, 403);
+    assert_eq!(response_to(&server, signed("ListStreams", "{}"), true).await.0, 200);
 }

@@ -70,8 +70,8 @@ async fn a_connection_is_kept_for_its_next_request_and_then_closed() {
         io.write_all(format!("{}{{}}", head_of(&signed("ListStreams", "{}"), 2, "")).as_bytes())
             .await
             .expect("written");
-        let answer = read_until(&mut io, "}").await;
-        assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
+        let response = read_until(&mut io, "}").await;
+        assert!(response.starts_with("HTTP/1.1 200 OK\r\n"), "{response}");
         tokio::time::sleep(Duration::from_secs(60)).await;
     }
     assert_eq!(closed_after(&mut io).await, 30);
@@ -81,9 +81,9 @@ async fn a_connection_is_kept_for_its_next_request_and_then_closed() {
 async fn a_body_that_stalls_is_refused_and_its_connection_closed() {
     let mut io = connect(&server(options()));
     io.write_all(format!("{}{{", head_of(&signed("ListStreams", "{}"), 2, "")).as_bytes()).await.expect("written");
-    let answer = read_until(&mut io, "}").await;
-    assert!(answer.starts_with("HTTP/1.1 408 "), "{answer}");
-    assert!(answer.contains("connection: close") && answer.contains("RequestTimeoutException"), "{answer}");
+    let response = read_until(&mut io, "}").await;
+    assert!(response.starts_with("HTTP/1.1 408 "), "{response}");
+    assert!(response.contains("connection: close") && response.contains("RequestTimeoutException"), "{response}");
     assert_eq!(closed_after(&mut io).await, 0);
 }
 
@@ -99,11 +99,11 @@ async fn who_is_not_known_takes_no_memory_from_those_who_are() {
     let given = options();
     let memory = given.memory.clone();
     let (server, free) = (server(given), memory.free_bytes());
-    let mut stranger = Box::pin(server.handle(unfinished(unsigned(&[], ""))));
-    assert!(futures::poll!(stranger.as_mut()).is_pending(), "the rest does not come");
+    let mut unauthenticated = Box::pin(server.handle(unfinished(unsigned(&[], ""))));
+    assert!(futures::poll!(unauthenticated.as_mut()).is_pending(), "the rest does not come");
     assert_eq!(memory.free_bytes(), free);
-    let mut known = Box::pin(server.handle(unfinished(signed("ListStreams", "{}"))));
-    assert!(futures::poll!(known.as_mut()).is_pending(), "the rest does not come");
+    let mut authenticated = Box::pin(server.handle(unfinished(signed("ListStreams", "{}"))));
+    assert!(futures::poll!(authenticated.as_mut()).is_pending(), "the rest does not come");
     assert_eq!(memory.free_bytes(), free - 1, "a byte costs a byte");
 }
 
@@ -117,11 +117,11 @@ async fn strangers_whose_bodies_do_not_come_are_refused_at_once_when_their_heads
         *request.version_mut() = http::Version::HTTP_2;
         requests.push(Box::pin(server.handle(request)));
     }
-    let mut answered = 0;
+    let mut responded = 0;
     for request in &mut requests {
-        answered += usize::from(futures::poll!(request.as_mut()).is_ready());
+        responded += usize::from(futures::poll!(request.as_mut()).is_ready());
     }
-    assert!((REQUESTS / 2..REQUESTS).contains(&answered), "{answered}");
+    assert!((REQUESTS / 2..REQUESTS).contains(&responded), "{responded}");
 }
 
 #[tokio::test]
@@ -139,8 +139,8 @@ async fn a_client_that_asks_first_for_too_much_is_refused_before_it_sends() {
     let mut io = connect(&server(options()));
     let head = head_of(&signed("ListStreams", "{}"), 20 << 20, "expect: 100-continue\r\n");
     io.write_all(head.as_bytes()).await.expect("written");
-    let answer = read_until(&mut io, "}").await;
-    assert!(answer.starts_with("HTTP/1.1 413 ") && answer.contains("connection: close"), "{answer}");
+    let response = read_until(&mut io, "}").await;
+    assert!(response.starts_with("HTTP/1.1 413 ") && response.contains("connection: close"), "{response}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -152,8 +152,8 @@ async fn a_client_that_was_told_to_continue_hears_why_it_is_refused_however_much
     io.write_all(late.as_bytes()).await.expect("written");
     assert_eq!(read_until(&mut io, "\r\n\r\n").await, "HTTP/1.1 100 Continue\r\n\r\n");
     io.write_all(&vec![b' '; BODY_BYTES]).await.expect("all of it is taken");
-    let answer = read_until(&mut io, "}").await;
-    assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains("Signature expired"), "{answer}");
+    let response = read_until(&mut io, "}").await;
+    assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("Signature expired"), "{response}");
 }
 
 #[tokio::test]
@@ -171,10 +171,10 @@ async fn what_is_not_http_and_folded_headers_end_the_connection() {
     for odd in ["\u{16}\u{3}\u{1}\r\n\r\n", "GET\r\n\r\n", "POST / HTTP/9.9\r\n\r\n", &folded, &both] {
         let mut io = connect(&server(options()));
         io.write_all(odd.as_bytes()).await.expect("written");
-        let mut answer = Vec::new();
-        io.read_to_end(&mut answer).await.expect("closed");
-        let answer = String::from_utf8_lossy(&answer);
-        assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 4"), "{odd:?} got {answer}");
+        let mut response = Vec::new();
+        io.read_to_end(&mut response).await.expect("closed");
+        let response = String::from_utf8_lossy(&response);
+        assert!(response.is_empty() || response.starts_with("HTTP/1.1 4"), "{odd:?} got {response}");
     }
 }
 
@@ -183,62 +183,62 @@ async fn an_endless_head_is_refused() {
     let mut io = connect(&server(options()));
     io.write_all(b"POST / HTTP/1.1\r\nx: ").await.expect("written");
     io.write_all(&vec![b'a'; 100 << 10]).await.expect("written");
-    let answer = read_until(&mut io, "\r\n\r\n").await;
-    assert!(answer.starts_with("HTTP/1.1 431 "), "{answer}");
+    let response = read_until(&mut io, "\r\n\r\n").await;
+    assert!(response.starts_with("HTTP/1.1 431 "), "{response}");
 }
 
 /// Two of them are more than all pages may occupy.
-const PAGE_BYTES: usize = 5 << 20;
+const LARGE_BYTES: usize = 5 << 20;
 
-/// A server with a page of [`PAGE_BYTES`] at every path.
-fn server_with_large_pages() -> Arc<HttpServer> {
+/// A server with a page of [`LARGE_BYTES`] at every path.
+fn server_with_large_endpoints() -> Arc<HttpServer> {
     let endpoints = EndpointRoutes::new(|_| {
-        let body = Bytes::from(vec![b'.'; PAGE_BYTES]);
-        let page = EndpointResponse { status: http::StatusCode::OK, content_type: "text/plain", body };
-        Some(Box::pin(std::future::ready(page)) as EndpointFuture)
+        let body = Bytes::from(vec![b'.'; LARGE_BYTES]);
+        let endpoint = EndpointResponse { status: http::StatusCode::OK, content_type: "text/plain", body };
+        Some(Box::pin(std::future::ready(endpoint)) as EndpointFuture)
     });
     server(HttpOptions { endpoints, ..options() })
 }
 
 /// Asks for a page and reads the head of the answer.
-async fn ask_for_page(io: &mut DuplexStream) -> String {
+async fn get_endpoint(io: &mut DuplexStream) -> String {
     io.write_all(b"GET / HTTP/1.1\r\nhost: broker\r\n\r\n").await.expect("written");
     read_until(io, "\r\n\r\n").await
 }
 
 #[tokio::test]
 async fn a_page_is_shown_while_refused_bodies_take_all_that_they_may() {
-    let server = server_with_large_pages();
-    let strangers = &server.unauthenticated_reader.memory;
-    let _bodies = strangers.charge(strangers.free_bytes()).expect("all of it");
-    let head = ask_for_page(&mut connect(&server)).await;
+    let server = server_with_large_endpoints();
+    let unauthenticated = &server.unauthenticated_reader.memory;
+    let _bodies = unauthenticated.charge(unauthenticated.free_bytes()).expect("all of it");
+    let head = get_endpoint(&mut connect(&server)).await;
     assert!(head.starts_with("HTTP/1.1 200 "), "{head}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_page_that_is_not_read_gives_way_to_the_next_one() {
-    let server = server_with_large_pages();
+    let server = server_with_large_endpoints();
     let (mut idle, mut reading) = (connect(&server), connect(&server));
-    ask_for_page(&mut idle).await;
+    get_endpoint(&mut idle).await;
     tokio::time::advance(SLOW_AFTER).await;
-    ask_for_page(&mut reading).await;
-    reading.read_exact(&mut vec![0; PAGE_BYTES]).await.expect("all of it");
+    get_endpoint(&mut reading).await;
+    reading.read_exact(&mut vec![0; LARGE_BYTES]).await.expect("all of it");
     let mut rest = Vec::new();
     let _ = idle.read_to_end(&mut rest).await;
-    assert!(rest.len() < PAGE_BYTES, "its connection has ended");
+    assert!(rest.len() < LARGE_BYTES, "its connection has ended");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_connection_on_which_somebody_was_let_in_does_not_end_for_a_page() {
-    let server = server_with_large_pages();
-    let mut known = connect(&server);
-    call(&mut known, "ListStreams", "{}").await;
-    read_until(&mut known, "}").await;
-    ask_for_page(&mut known).await;
+    let server = server_with_large_endpoints();
+    let mut authenticated = connect(&server);
+    call(&mut authenticated, "ListStreams", "{}").await;
+    read_until(&mut authenticated, "}").await;
+    get_endpoint(&mut authenticated).await;
     tokio::time::advance(SLOW_AFTER).await;
-    let head = ask_for_page(&mut connect(&server)).await;
+    let head = get_endpoint(&mut connect(&server)).await;
     assert!(head.starts_with("HTTP/1.1 503 "), "{head}");
-    known.read_exact(&mut vec![0; PAGE_BYTES]).await.expect("all of it");
+    authenticated.read_exact(&mut vec![0; LARGE_BYTES]).await.expect("all of it");
 }
 
 /// A client of HTTP/2 that takes heads of answers and nothing else.
@@ -251,16 +251,16 @@ async fn connect_for_heads(server: &Arc<HttpServer>) -> http2::SendRequest<Full<
 }
 
 /// A call of HTTP/2 that nobody signed.
-fn of_a_stranger() -> Request<Full<Bytes>> {
+fn unsigned_http2() -> Request<Full<Bytes>> {
     let mut request = unsigned(&[], "{}");
     *request.uri_mut() = "http://broker/".parse().expect("a uri");
     request
 }
 
 /// The answer to what is `asked` is not taken: its connection ends when others need the memory.
-async fn gives_way_untaken(server: &Arc<HttpServer>, asked: Request<Full<Bytes>>) {
+async fn assert_unread_response_is_evicted(server: &Arc<HttpServer>, request: Request<Full<Bytes>>) {
     let mut sender = connect_for_heads(server).await;
-    let _unread = sender.send_request(asked).await.expect("its head needs no window");
+    let _unread = sender.send_request(request).await.expect("its head needs no window");
     let free = server.public_memory.free_bytes();
     tokio::time::advance(SLOW_AFTER).await;
     let mut needed = server.public_memory.open();
@@ -268,13 +268,17 @@ async fn gives_way_untaken(server: &Arc<HttpServer>, asked: Request<Full<Bytes>>
 }
 
 /// What a probe asks by HTTP/2.
-fn of_a_probe() -> Request<Full<Bytes>> {
+fn health_probe() -> Request<Full<Bytes>> {
     Request::get("http://broker/health/ready").body(Full::new(Bytes::new())).expect("well formed")
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_small_page_that_is_not_taken_gives_way_to_others() {
-    gives_way_untaken(&server(HttpOptions { endpoints: ready_endpoint(), ..options() }), of_a_probe()).await;
+    assert_unread_response_is_evicted(
+        &server(HttpOptions { endpoints: ready_endpoint(), ..options() }),
+        health_probe(),
+    )
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -282,15 +286,15 @@ async fn a_probe_is_answered_however_much_strangers_keep() {
     let server = server(HttpOptions { endpoints: ready_endpoint(), ..options() });
     let _kept = server.public_memory.charge(server.public_memory.free_bytes()).expect("all of it");
     let mut sender = connect_for_heads(&server).await;
-    let answer = sender.send_request(of_a_probe()).await.expect("its head needs no window");
-    assert_eq!(answer.status(), 200);
+    let response = sender.send_request(health_probe()).await.expect("its head needs no window");
+    assert_eq!(response.status(), 200);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_refusal_that_is_not_taken_ends_no_connection_on_which_somebody_was_let_in_since() {
     let server = server(options());
     let mut sender = connect_for_heads(&server).await;
-    let _unread = sender.send_request(of_a_stranger()).await.expect("its head needs no window");
+    let _unread = sender.send_request(unsigned_http2()).await.expect("its head needs no window");
     sender.send_request(signed_with_authority()).await.expect("somebody is let in");
     let free = server.public_memory.free_bytes();
     tokio::time::advance(SLOW_AFTER).await;
@@ -300,13 +304,13 @@ async fn a_refusal_that_is_not_taken_ends_no_connection_on_which_somebody_was_le
 
 #[tokio::test(start_paused = true)]
 async fn a_refusal_that_is_not_taken_gives_way_to_others() {
-    gives_way_untaken(&server(options()), of_a_stranger()).await;
+    assert_unread_response_is_evicted(&server(options()), unsigned_http2()).await;
 }
 
 /// Connections that a test hands over.
-struct HandedOver(mpsc::Receiver<DuplexStream>);
+struct ChannelListener(mpsc::Receiver<DuplexStream>);
 
-impl Listener for HandedOver {
+impl Listener for ChannelListener {
     type Io = DuplexStream;
 
     async fn accept(&mut self) -> io::Result<DuplexStream> {
@@ -319,7 +323,7 @@ fn listening(options: HttpOptions) -> (Arc<HttpServer>, FakeService, mpsc::Sende
     let service = FakeService::named("kinesis");
     let server = Arc::new(HttpServer::new(service.clone(), options, Env::simulated(NOW, 1)));
     let (sender, receiver) = mpsc::channel(1);
-    tokio::spawn(Arc::clone(&server).serve(HandedOver(receiver), None));
+    tokio::spawn(Arc::clone(&server).serve(ChannelListener(receiver), None));
     (server, service, sender)
 }
 
@@ -358,12 +362,12 @@ async fn connections_beyond_the_limit_are_closed_until_one_is_free() {
 async fn the_oldest_connection_on_which_nobody_was_let_in_makes_room_for_a_new_one() {
     let limits = HttpLimits { connections_max: 2, ..HttpLimits::default() };
     let (_server, _, sender) = listening(HttpOptions { limits, ..options() });
-    let mut known = dial(&sender).await;
-    call(&mut known, "ListStreams", "{}").await;
-    read_until(&mut known, "}").await;
+    let mut authenticated = dial(&sender).await;
+    call(&mut authenticated, "ListStreams", "{}").await;
+    read_until(&mut authenticated, "}").await;
     let (mut silent, mut next) = (dial(&sender).await, dial(&sender).await);
     assert_eq!(closed_after(&mut silent).await, 0);
-    for io in [&mut known, &mut next] {
+    for io in [&mut authenticated, &mut next] {
         call(io, "ListStreams", "{}").await;
         assert!(read_until(io, "}").await.starts_with("HTTP/1.1 200 "));
     }
@@ -383,8 +387,8 @@ async fn a_stopping_door_answers_open_requests_and_takes_no_more() {
     let shutdown = tokio::spawn(async move { tasks.shutdown(Duration::from_secs(60)).await });
     assert_eq!(closed_after(&mut idle).await, 0);
     service.release.notify_one();
-    let answer = read_until(&mut busy, "}").await;
-    assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains("ResourceNotFoundException"), "{answer}");
+    let response = read_until(&mut busy, "}").await;
+    assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("ResourceNotFoundException"), "{response}");
     assert_eq!(shutdown.await.expect("no panic"), Ok(()));
 }
 
@@ -400,22 +404,22 @@ async fn a_draining_door_answers_pages_to_who_connects_until_it_ends() {
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(60)).await });
     closed_after(&mut idle).await;
 
-    let get_page = async || {
+    let get_endpoint = async || {
         let mut io = dial(&sender).await;
         io.write_all(b"GET /health/ready HTTP/1.1\r\nhost: broker\r\n\r\n").await.expect("written");
         read_until(&mut io, "ready\n").await
     };
-    assert!(get_page().await.starts_with("HTTP/1.1 200 "));
+    assert!(get_endpoint().await.starts_with("HTTP/1.1 200 "));
     let mut late = dial(&sender).await;
     call(&mut late, "ListStreams", "{}").await;
-    let answer = read_until(&mut late, "}").await;
-    assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("ServiceUnavailable"), "{answer}");
-    assert!(answer.contains("connection: close"), "{answer}");
+    let response = read_until(&mut late, "}").await;
+    assert!(response.starts_with("HTTP/1.1 503 ") && response.contains("ServiceUnavailable"), "{response}");
+    assert!(response.contains("connection: close"), "{response}");
 
     service.release.notify_one();
     assert!(read_until(&mut busy, "}").await.starts_with("HTTP/1.1 400 "));
     assert_eq!(drained.await.expect("no panic"), Ok(()));
-    assert!(get_page().await.starts_with("HTTP/1.1 200 "));
+    assert!(get_endpoint().await.starts_with("HTTP/1.1 200 "));
     assert_eq!(server.env.tasks.shutdown(Duration::from_secs(60)).await, Ok(()));
 }
 

@@ -43,7 +43,7 @@ async fn a_browser_may_ask_and_then_read() {
 async fn where_any_credentials_pass_only_pages_of_this_machine_and_allowed_ones_may_call() {
     let allowed_origins = vec!["https://app.example".to_owned()];
     let server = server(HttpOptions { verification: Verification::FormOnly, allowed_origins, ..options() });
-    let known = [
+    let authenticated = [
         "http://localhost:3000",
         "http://app.localhost",
         "http://127.0.0.2",
@@ -53,8 +53,8 @@ async fn where_any_credentials_pass_only_pages_of_this_machine_and_allowed_ones_
     ];
     let foreign =
         ["https://page.example", "https://localhost.example", "http://app.example", "http://192.0.2.1", "null"];
-    let known = known.into_iter().chain(["https://app.example"]).map(|origin| (origin, true, 200));
-    for (origin, is_allowed, status) in known.chain(foreign.map(|origin| (origin, false, 400))) {
+    let authenticated = authenticated.into_iter().chain(["https://app.example"]).map(|origin| (origin, true, 200));
+    for (origin, is_allowed, status) in authenticated.chain(foreign.map(|origin| (origin, false, 400))) {
         let mut preflight = unsigned(&[("origin", origin), ("access-control-request-method", "POST")], "");
         *preflight.method_mut() = http::Method::OPTIONS;
         let preflight = server.handle(preflight).await;

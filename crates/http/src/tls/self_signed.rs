@@ -16,7 +16,7 @@ const CERTIFICATE_MODE: u32 = 0o644;
 pub(super) fn ensure(directory: &Path, names: &[String]) -> Result<(PathBuf, PathBuf), TlsError> {
     let (certificate, key) = (directory.join(TlsIdentity::SELF_SIGNED_CERTIFICATE), directory.join(KEY));
     if !(certificate.exists() && key.exists()) {
-        let (certificate_pem, key_pem) = make(names)?;
+        let (certificate_pem, key_pem) = generate(names)?;
         write(directory, |path| fs::create_dir_all(path))?;
         write(&key, |path| replace(path, KEY_MODE, &key_pem))?;
         write(&certificate, |path| replace(path, CERTIFICATE_MODE, &certificate_pem))?;
@@ -29,7 +29,7 @@ pub(super) fn ensure(directory: &Path, names: &[String]) -> Result<(PathBuf, Pat
 /// A server's certificate that is its own trust anchor. It has no keyUsage: where there is one, OpenSSL before 1.1.1h
 /// and LibreSSL take a certificate for self-signed only with keyCertSign, which a newer OpenSSL that is strict refuses
 /// outside of authorities. An authority's certificate is none of a server to webpki.
-fn make(names: &[String]) -> Result<(String, String), TlsError> {
+fn generate(names: &[String]) -> Result<(String, String), TlsError> {
     let key = KeyPair::generate()?;
     let mut parameters = CertificateParams::new(names)?;
     parameters.distinguished_name.push(DnType::CommonName, "Anabranch self-signed");
@@ -44,13 +44,13 @@ fn write(path: &Path, action: impl FnOnce(&Path) -> io::Result<()>) -> Result<()
 /// Writes beside `path` and renames, so that no crash leaves half a file. The mode is set when
 /// the file is created: there is no moment in which others can read it.
 fn replace(path: &Path, mode: u32, text: &str) -> io::Result<()> {
-    let beside = path.with_extension("new");
-    match fs::remove_file(&beside) {
+    let temporary = path.with_extension("new");
+    match fs::remove_file(&temporary) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&beside)?;
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
-    fs::rename(&beside, path)
+    fs::rename(&temporary, path)
 }

@@ -75,7 +75,7 @@ fn a_missing_or_empty_or_foreign_file_is_named() {
     let swapped = TlsIdentity::from_files(&certificate, &certificate).expect_err("a certificate is no key");
     assert!(matches!(swapped, TlsError::UnreadablePem { .. }), "{swapped}");
     let foreign = TlsIdentity::from_files(&certificate, &other.path().join("self-signed.key"));
-    assert!(matches!(foreign, Err(TlsError::Unusable(_))), "{foreign:?}");
+    assert!(matches!(foreign, Err(TlsError::InvalidCertificate(_))), "{foreign:?}");
 }
 
 #[test]

@@ -22,13 +22,13 @@ const BEYOND: &str = "340282366920938463463374607431768211456";
 const CREATED_TOO_LATE: &str = "26227199374822427428162556223570313216";
 
 /// Requests whose members contradict each other, as a caller of `account` is refused.
-pub(super) fn refused_by_rule(account: &str) -> Vec<BadInput> {
+pub(super) fn rejected_by_rule(account: &str) -> Vec<BadInput> {
     let rows = [of_streams(), of_lists(), of_positions(account), of_records(account)].concat();
-    let refused = |(operation, patch, message): Row| {
+    let rejected = |(operation, patch, message): Row| {
         let value = patched(&good_input(operation), &patch);
         in_every_encoding(operation, Fault::new(ErrorCode::InvalidArgument, value, message))
     };
-    rows.into_iter().flat_map(refused).collect()
+    rows.into_iter().flat_map(rejected).collect()
 }
 
 fn row(operation: Operation, patch: Value, message: &str) -> Row {
@@ -138,7 +138,7 @@ fn of_records(account: &str) -> Vec<Row> {
 }
 
 /// Members that are not served, in every operation that refuses them.
-pub(super) fn refused_as_not_served() -> Vec<BadInput> {
+pub(super) fn rejected_as_unsupported() -> Vec<BadInput> {
     let members = [
         (
             "StreamId",
@@ -155,8 +155,8 @@ pub(super) fn refused_as_not_served() -> Vec<BadInput> {
     let mut inputs = Vec::new();
     for (operation, shape) in MODEL.inputs() {
         let Kind::Structure(structure) = &shape.kind else { continue };
-        let refused = |name: &str| structure.member(name).is_some() && unsupported::refuses(name);
-        for (name, value, message) in members.iter().filter(|(name, ..)| refused(name)) {
+        let rejected = |name: &str| structure.member(name).is_some() && unsupported::rejects(name);
+        for (name, value, message) in members.iter().filter(|(name, ..)| rejected(name)) {
             let value = patched(&good_input(operation), &json!({ (*name): value }));
             let fault = Fault::new(ErrorCode::InvalidArgument, value, (*message).to_owned());
             inputs.extend(in_every_encoding(operation, fault));

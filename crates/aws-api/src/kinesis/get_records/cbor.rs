@@ -2,7 +2,7 @@
 
 use crate::cbor;
 use crate::kinesis::output;
-use crate::kinesis::shard::PrintedChild;
+use crate::kinesis::shard::WireChild;
 use anabranch_api::{GetRecordsOutput, Record, SubscribeToShardEvent};
 use anabranch_types::{SequenceNumber, Timestamp};
 use bytes::Bytes;
@@ -18,14 +18,14 @@ const ANSWER_FRAME_BYTES: usize = 128;
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Answer {
+struct Response {
     #[serde(serialize_with = "one_by_one")]
     records: Cell<Vec<Record>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next_shard_iterator: Option<String>,
     millis_behind_latest: u64,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    child_shards: Vec<PrintedChild>,
+    child_shards: Vec<WireChild>,
 }
 
 #[derive(Serialize)]
@@ -37,15 +37,15 @@ struct Event {
     continuation_sequence_number: Option<SequenceNumber>,
     millis_behind_latest: u64,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    child_shards: Vec<PrintedChild>,
+    child_shards: Vec<WireChild>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct PrintedRecord {
+struct WireRecord {
     #[serde(serialize_with = "output::text")]
     sequence_number: SequenceNumber,
-    #[serde(serialize_with = "output::moment")]
+    #[serde(serialize_with = "output::timestamp")]
     approximate_arrival_timestamp: Timestamp,
     #[serde(serialize_with = "plain")]
     data: Bytes,
@@ -57,7 +57,7 @@ struct PrintedRecord {
 
 /// Each is let go of once it is printed: the answer is as large as all of them.
 fn one_by_one<S: Serializer>(records: &Cell<Vec<Record>>, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_seq(records.take().into_iter().map(PrintedRecord::from))
+    serializer.collect_seq(records.take().into_iter().map(WireRecord::from))
 }
 
 fn plain<S: Serializer>(data: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
@@ -68,9 +68,9 @@ fn text_of<S: Serializer>(key: &Bytes, serializer: S) -> Result<S::Ok, S::Error>
     serializer.serialize_str(&String::from_utf8_lossy(key))
 }
 
-impl From<Record> for PrintedRecord {
+impl From<Record> for WireRecord {
     fn from(record: Record) -> Self {
-        PrintedRecord {
+        WireRecord {
             sequence_number: record.sequence_number,
             approximate_arrival_timestamp: record.arrival,
             data: record.data,
@@ -81,7 +81,7 @@ impl From<Record> for PrintedRecord {
 }
 
 /// Bytes of the printed answer; a little more than needed, but for children.
-fn answer_bytes(slice: &GetRecordsOutput) -> usize {
+fn response_bytes(slice: &GetRecordsOutput) -> usize {
     let iterator = slice.next.as_ref().map_or(0, |iterator| iterator.0.len());
     ANSWER_FRAME_BYTES + iterator + records_bytes(&slice.records)
 }
@@ -97,24 +97,24 @@ pub(in crate::kinesis) fn event_bytes(event: &SubscribeToShardEvent) -> usize {
 }
 
 /// Appends an event.
-pub(in crate::kinesis) fn print_event(event: SubscribeToShardEvent, payload: &mut Vec<u8>) {
+pub(in crate::kinesis) fn encode_event(event: SubscribeToShardEvent, payload: &mut Vec<u8>) {
     let value = Event {
         records: Cell::new(event.records),
         continuation_sequence_number: event.continuation,
         millis_behind_latest: event.millis_behind_latest,
-        child_shards: event.child_shards.into_iter().map(PrintedChild::from).collect(),
+        child_shards: event.child_shards.into_iter().map(WireChild::from).collect(),
     };
     cbor::append(&value, payload);
 }
 
-pub(super) fn print(slice: GetRecordsOutput) -> Vec<u8> {
-    let mut answer = Vec::with_capacity(answer_bytes(&slice));
-    let value = Answer {
+pub(super) fn encode(slice: GetRecordsOutput) -> Vec<u8> {
+    let mut response = Vec::with_capacity(response_bytes(&slice));
+    let value = Response {
         records: Cell::new(slice.records),
         next_shard_iterator: slice.next.map(|iterator| iterator.0),
         millis_behind_latest: slice.millis_behind_latest,
-        child_shards: slice.child_shards.into_iter().map(PrintedChild::from).collect(),
+        child_shards: slice.child_shards.into_iter().map(WireChild::from).collect(),
     };
-    cbor::append(&value, &mut answer);
-    answer
+    cbor::append(&value, &mut response);
+    response
 }

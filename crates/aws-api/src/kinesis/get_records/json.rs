@@ -1,7 +1,7 @@
 //! The JSON of a GetRecords answer and of an event of SubscribeToShard, written by hand into one buffer of its final size: it can
 //! hold 10 MiB of data, which is encoded straight into place.
 
-use crate::kinesis::shard::PrintedChild;
+use crate::kinesis::shard::WireChild;
 use anabranch_api::{ChildShard, GetRecordsOutput, Record, SubscribeToShardEvent};
 use serde::Serialize;
 use std::io::Write;
@@ -18,7 +18,7 @@ const ANSWER_FRAME_BYTES: usize = 128;
 
 /// Bytes of the printed answer at the least; exact but for the slack of the frames, keys that
 /// need escapes, and children.
-fn answer_bytes(slice: &GetRecordsOutput) -> usize {
+fn response_bytes(slice: &GetRecordsOutput) -> usize {
     let iterator = slice.next.as_ref().map_or(0, |iterator| iterator.0.len());
     ANSWER_FRAME_BYTES + iterator + records_bytes(&slice.records)
 }
@@ -38,73 +38,73 @@ pub(in crate::kinesis) fn event_bytes(event: &SubscribeToShardEvent) -> usize {
 }
 
 /// Appends an event.
-pub(in crate::kinesis) fn print_event(event: SubscribeToShardEvent, payload: &mut Vec<u8>) {
-    print_records(event.records, payload);
+pub(in crate::kinesis) fn encode_event(event: SubscribeToShardEvent, payload: &mut Vec<u8>) {
+    encode_records(event.records, payload);
     if let Some(continuation) = event.continuation {
         append(format_args!(",\"ContinuationSequenceNumber\":\"{continuation}\""), payload);
     }
-    print_end(event.millis_behind_latest, event.child_shards, payload);
+    encode_end(event.millis_behind_latest, event.child_shards, payload);
 }
 
-pub(super) fn print(slice: GetRecordsOutput) -> Vec<u8> {
-    let mut answer = Vec::with_capacity(answer_bytes(&slice));
-    print_records(slice.records, &mut answer);
+pub(super) fn encode(slice: GetRecordsOutput) -> Vec<u8> {
+    let mut response = Vec::with_capacity(response_bytes(&slice));
+    encode_records(slice.records, &mut response);
     if let Some(next) = &slice.next {
-        answer.extend_from_slice(b",\"NextShardIterator\":");
-        append_json(&next.0, &mut answer);
+        response.extend_from_slice(b",\"NextShardIterator\":");
+        append_json(&next.0, &mut response);
     }
-    print_end(slice.millis_behind_latest, slice.child_shards, &mut answer);
-    answer
+    encode_end(slice.millis_behind_latest, slice.child_shards, &mut response);
+    response
 }
 
 /// The opening brace and the records.
-fn print_records(records: Vec<Record>, answer: &mut Vec<u8>) {
-    answer.extend_from_slice(b"{\"Records\":[");
+fn encode_records(records: Vec<Record>, response: &mut Vec<u8>) {
+    response.extend_from_slice(b"{\"Records\":[");
     // Each is let go of once it is printed: the answer is as large as all of them.
     for (index, record) in records.into_iter().enumerate() {
         if index > 0 {
-            answer.push(b',');
+            response.push(b',');
         }
-        print_record(&record, answer);
+        encode_record(&record, response);
     }
-    answer.push(b']');
+    response.push(b']');
 }
 
 /// What follows the place to read on, and the closing brace.
-fn print_end(millis_behind_latest: u64, child_shards: Vec<ChildShard>, answer: &mut Vec<u8>) {
-    append(format_args!(",\"MillisBehindLatest\":{millis_behind_latest}"), answer);
+fn encode_end(millis_behind_latest: u64, child_shards: Vec<ChildShard>, response: &mut Vec<u8>) {
+    append(format_args!(",\"MillisBehindLatest\":{millis_behind_latest}"), response);
     if !child_shards.is_empty() {
-        let children: Vec<PrintedChild> = child_shards.into_iter().map(PrintedChild::from).collect();
-        answer.extend_from_slice(b",\"ChildShards\":");
-        append_json(&children, answer);
+        let children: Vec<WireChild> = child_shards.into_iter().map(WireChild::from).collect();
+        response.extend_from_slice(b",\"ChildShards\":");
+        append_json(&children, response);
     }
-    answer.push(b'}');
+    response.push(b'}');
 }
 
 /// EncryptionType is left out of records that are not encrypted, as the service does.
-fn print_record(record: &Record, answer: &mut Vec<u8>) {
+fn encode_record(record: &Record, response: &mut Vec<u8>) {
     append(
         format_args!(
             "{{\"SequenceNumber\":\"{}\",\"ApproximateArrivalTimestamp\":{},\"Data\":\"",
             record.sequence_number, record.arrival
         ),
-        answer,
+        response,
     );
-    base64_simd::STANDARD.encode_append(&record.data, answer);
-    answer.extend_from_slice(b"\",\"PartitionKey\":");
-    append_json(&*String::from_utf8_lossy(&record.partition_key), answer);
+    base64_simd::STANDARD.encode_append(&record.data, response);
+    response.extend_from_slice(b"\",\"PartitionKey\":");
+    append_json(&*String::from_utf8_lossy(&record.partition_key), response);
     if record.is_encrypted {
-        answer.extend_from_slice(ENCRYPTED);
+        response.extend_from_slice(ENCRYPTED);
     }
-    answer.push(b'}');
+    response.push(b'}');
 }
 
-fn append(text: std::fmt::Arguments<'_>, answer: &mut Vec<u8>) {
-    answer.write_fmt(text).expect("a vector takes every write");
+fn append(text: std::fmt::Arguments<'_>, response: &mut Vec<u8>) {
+    response.write_fmt(text).expect("a vector takes every write");
 }
 
-fn append_json<T: Serialize + ?Sized>(value: &T, answer: &mut Vec<u8>) {
-    serde_json::to_writer(answer, value).expect("a vector takes every write and the value has text keys only");
+fn append_json<T: Serialize + ?Sized>(value: &T, response: &mut Vec<u8>) {
+    serde_json::to_writer(response, value).expect("a vector takes every write and the value has text keys only");
 }
 
 #[cfg(test)]
@@ -133,10 +133,10 @@ mod tests {
             millis_behind_latest: u64::MAX,
             child_shards: Vec::new(),
         };
-        let expected = answer_bytes(&slice);
-        let answer = print(slice);
-        assert!(answer.len() <= expected && expected - answer.len() < 400, "{} of {expected}", answer.len());
-        assert!(answer.capacity() < expected + 64);
+        let expected = response_bytes(&slice);
+        let response = encode(slice);
+        assert!(response.len() <= expected && expected - response.len() < 400, "{} of {expected}", response.len());
+        assert!(response.capacity() < expected + 64);
     }
 
     #[test]
@@ -147,7 +147,7 @@ mod tests {
             millis_behind_latest: 0,
             child_shards: Vec::new(),
         };
-        let json: serde_json::Value = serde_json::from_slice(&print(slice)).expect("json");
+        let json: serde_json::Value = serde_json::from_slice(&encode(slice)).expect("json");
         assert_eq!(json["Records"][0]["PartitionKey"], "\"\\\n\u{1}");
         assert_eq!(json["Records"][1]["PartitionKey"], "\u{fffd}");
     }

@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use serde_json::Value;
 
 /// What the door itself may answer; anything else comes from the service.
-const REFUSALS: [ErrorCode; 4] =
+const FRONTEND_ERRORS: [ErrorCode; 4] =
     [ErrorCode::Serialization, ErrorCode::Validation, ErrorCode::InvalidArgument, ErrorCode::ResourceNotFound];
 
 /// Member names of requests.
@@ -100,26 +100,26 @@ fn value() -> impl Strategy<Value = Value> {
     })
 }
 
-fn answered(operation: Operation, body: &[u8]) -> Result<(), TestCaseError> {
+fn check_json(operation: Operation, body: &[u8]) -> Result<(), TestCaseError> {
     let service = Recorder::default();
-    judge(run(serve(&service, operation, body)).map(drop), &service)
+    check_result(run(serve(&service, operation, body)).map(drop), &service)
 }
 
-fn answered_in_cbor(operation: Operation, bytes: Vec<u8>) -> Result<(), TestCaseError> {
+fn check_cbor(operation: Operation, bytes: Vec<u8>) -> Result<(), TestCaseError> {
     let body = Encoded { encoding: Encoding::Cbor, bytes: Bytes::from(bytes) };
     let service = Recorder::default();
-    judge(run(serve_encoded(&service, operation, body)).map(drop), &service)
+    check_result(run(serve_encoded(&service, operation, body)).map(drop), &service)
 }
 
 fn run<T>(call: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().build().expect("a runtime").block_on(call)
 }
 
-fn judge(outcome: Result<(), ApiError>, service: &Recorder) -> Result<(), TestCaseError> {
+fn check_result(outcome: Result<(), ApiError>, service: &Recorder) -> Result<(), TestCaseError> {
     match outcome {
         Ok(()) => prop_assert_eq!(service.seen().len(), 1),
         Err(error) => {
-            prop_assert!(REFUSALS.contains(&error.code), "{}", error);
+            prop_assert!(FRONTEND_ERRORS.contains(&error.code), "{}", error);
             prop_assert_eq!(service.seen().len(), 0);
         }
     }
@@ -135,7 +135,7 @@ proptest! {
         let mut request = good_input(operation);
         let members = request.as_object_mut().expect("good inputs are objects");
         members.extend(patch.into_iter().map(|(name, value)| (name.to_owned(), value)));
-        answered(operation, request.to_string().as_bytes())?;
+        check_json(operation, request.to_string().as_bytes())?;
     }
 
     #[test]
@@ -143,8 +143,8 @@ proptest! {
         operation in prop::sample::select(Operation::ALL),
         body in prop::collection::vec(any::<u8>(), 0..80),
     ) {
-        answered(operation, &body)?;
-        answered_in_cbor(operation, body)?;
+        check_json(operation, &body)?;
+        check_cbor(operation, body)?;
     }
 
     #[test]
@@ -154,7 +154,7 @@ proptest! {
         value in prop::collection::vec(any::<u8>(), 0..80),
     ) {
         let head = [0xa1, 0x60 | name.len().min(23) as u8];
-        answered_in_cbor(operation, [&head[..], &name.as_bytes()[..name.len().min(23)], &value].concat())?;
+        check_cbor(operation, [&head[..], &name.as_bytes()[..name.len().min(23)], &value].concat())?;
     }
 
     #[test]
@@ -169,7 +169,7 @@ proptest! {
             body[at] = byte;
             body
         };
-        answered(operation, &changed(Encoding::Json))?;
-        answered_in_cbor(operation, changed(Encoding::Cbor))?;
+        check_json(operation, &changed(Encoding::Json))?;
+        check_cbor(operation, changed(Encoding::Cbor))?;
     }
 }

@@ -1,6 +1,6 @@
 //! The encryption of streams on the wire.
 
-use super::recorder::{Recorder, answer, asked, serve};
+use super::recorder::{Recorder, received, response, serve};
 use crate::kinesis::Operation::*;
 use anabranch_api::messages;
 use serde_json::json;
@@ -14,10 +14,10 @@ async fn encryption_begins_and_ends_by_a_key() {
         let expected = format!(
             r#"{name} {{ stream: StreamSelector {{ name: Some(StreamName("orders")), arn: None }}, key: KmsKeyId("alias/aws/kinesis") }}"#
         );
-        assert_eq!(asked(operation, body.clone()).await, expected);
-        assert_eq!(answer(operation, body).await, "");
+        assert_eq!(received(operation, body.clone()).await, expected);
+        assert_eq!(response(operation, body).await, "");
         let body = json!({"StreamName": "orders", "EncryptionType": "NONE", "KeyId": "alias/aws/kinesis"});
-        let refused = serve(&Recorder::default(), operation, body.to_string().as_bytes()).await;
-        assert_eq!(refused, Err(messages::encryption_type_not_kms()));
+        let rejected = serve(&Recorder::default(), operation, body.to_string().as_bytes()).await;
+        assert_eq!(rejected, Err(messages::encryption_type_not_kms()));
     }
 }

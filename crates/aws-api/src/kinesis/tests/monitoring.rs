@@ -1,6 +1,6 @@
 //! The metrics of shards on the wire.
 
-use super::recorder::{ARN, answer, asked};
+use super::recorder::{ARN, received, response};
 use crate::kinesis::Operation::*;
 use serde_json::json;
 
@@ -17,11 +17,11 @@ async fn metrics_pass_once_each_and_all_stands_for_every_one() {
         };
         let twice = json!(["OutgoingBytes", "IncomingBytes", "OutgoingBytes"]);
         let body = json!({"StreamName": "orders", "ShardLevelMetrics": twice});
-        assert_eq!(asked(operation, body).await, request("IncomingBytes, OutgoingBytes"));
+        assert_eq!(received(operation, body).await, request("IncomingBytes, OutgoingBytes"));
         let body = json!({"StreamName": "orders", "ShardLevelMetrics": ["IncomingBytes", "ALL"]});
         let every_one = "IncomingBytes, IncomingRecords, OutgoingBytes, OutgoingRecords, \
                          WriteProvisionedThroughputExceeded, ReadProvisionedThroughputExceeded, IteratorAgeMilliseconds";
-        assert_eq!(asked(operation, body).await, request(every_one));
+        assert_eq!(received(operation, body).await, request(every_one));
     }
 }
 
@@ -31,6 +31,6 @@ async fn a_change_prints_the_metrics_before_and_after() {
     let expected = format!(
         r#"{{"StreamName":"orders","CurrentShardLevelMetrics":[],"DesiredShardLevelMetrics":["IncomingBytes","IteratorAgeMilliseconds"],"StreamARN":"{ARN}"}}"#
     );
-    assert_eq!(answer(EnableEnhancedMonitoring, body.clone()).await, expected);
-    assert_eq!(answer(DisableEnhancedMonitoring, body).await, expected);
+    assert_eq!(response(EnableEnhancedMonitoring, body.clone()).await, expected);
+    assert_eq!(response(DisableEnhancedMonitoring, body).await, expected);
 }

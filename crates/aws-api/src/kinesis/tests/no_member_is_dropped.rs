@@ -7,7 +7,7 @@ use crate::model::{Kind, MODEL, Shape};
 use serde_json::{Value, json};
 
 /// Members that mean nothing; docs/reference/compatibility.md lists them.
-const WITHOUT_MEANING: [(Operation, &str); 2] = [
+const IGNORED_MEMBERS: [(Operation, &str); 2] = [
     // The service looks at it only beside AT_TIMESTAMP.
     (GetShardIterator, "Timestamp"),
     (SubscribeToShard, "Timestamp"),
@@ -66,11 +66,11 @@ fn additions(shape: &Shape, base: &Value) -> Vec<(String, Value)> {
     }
 }
 
-async fn asked(operation: Operation, body: &Value) -> Result<String, String> {
+async fn received(operation: Operation, body: &Value) -> Result<String, String> {
     let service = Recorder::default();
     match serve(&service, operation, body.to_string().as_bytes()).await {
         Ok(_) => Ok(service.seen().concat()),
-        Err(refusal) => Err(refusal.message.into_owned()),
+        Err(rejection) => Err(rejection.message.into_owned()),
     }
 }
 
@@ -86,10 +86,10 @@ async fn every_member_changes_what_is_asked_or_is_refused_by_name() {
     ];
     let bases = Operation::ALL.iter().map(|operation| (*operation, good_input(*operation))).chain(others);
     for (operation, base) in bases {
-        let without = asked(operation, &base).await.expect("a good request");
+        let without = received(operation, &base).await.expect("a good request");
         for (member, body) in additions(MODEL.input(operation), &base) {
-            match asked(operation, &body).await {
-                Ok(with) if WITHOUT_MEANING.contains(&(operation, &member)) => assert_eq!(with, without, "{body}"),
+            match received(operation, &body).await {
+                Ok(with) if IGNORED_MEMBERS.contains(&(operation, &member)) => assert_eq!(with, without, "{body}"),
                 Ok(with) => assert_ne!(with, without, "{operation:?} drops {member} of {body}"),
                 // The service calls StreamModeDetails by what they hold.
                 Err(message) => {

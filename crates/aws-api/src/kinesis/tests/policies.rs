@@ -1,6 +1,6 @@
 //! The policies of resources on the wire.
 
-use super::recorder::{ARN, CONSUMER, answer, asked};
+use super::recorder::{ARN, CONSUMER, received, response};
 use crate::kinesis::Operation::*;
 use serde_json::json;
 
@@ -8,11 +8,11 @@ use serde_json::json;
 async fn a_policy_passes_as_it_is_written_for_a_stream_or_a_consumer() {
     let policy = r#"{"Version": "2012-10-17"}"#;
     for (arn, passed) in [(ARN, "resource: Stream(StreamArn {"), (CONSUMER, "resource: Consumer(ConsumerArn {")] {
-        let put = asked(PutResourcePolicy, json!({"ResourceARN": arn, "Policy": policy})).await;
+        let put = received(PutResourcePolicy, json!({"ResourceARN": arn, "Policy": policy})).await;
         assert!(put.contains(passed) && put.ends_with(&format!("policy: {policy:?} }}")), "{put}");
         for operation in [GetResourcePolicy, DeleteResourcePolicy] {
-            let asked = asked(operation, json!({"ResourceARN": arn})).await;
-            assert!(asked.starts_with(operation.name()) && asked.contains(passed), "{asked}");
+            let received = received(operation, json!({"ResourceARN": arn})).await;
+            assert!(received.starts_with(operation.name()) && received.contains(passed), "{received}");
         }
     }
 }
@@ -20,7 +20,7 @@ async fn a_policy_passes_as_it_is_written_for_a_stream_or_a_consumer() {
 #[tokio::test]
 async fn a_policy_is_printed_as_a_text() {
     let printed = r#"{"Policy":"{\"Version\":\"2012-10-17\"}"}"#;
-    assert_eq!(answer(GetResourcePolicy, json!({"ResourceARN": ARN})).await, printed);
-    assert_eq!(answer(PutResourcePolicy, json!({"ResourceARN": ARN, "Policy": "{}"})).await, "");
-    assert_eq!(answer(DeleteResourcePolicy, json!({"ResourceARN": ARN})).await, "");
+    assert_eq!(response(GetResourcePolicy, json!({"ResourceARN": ARN})).await, printed);
+    assert_eq!(response(PutResourcePolicy, json!({"ResourceARN": ARN, "Policy": "{}"})).await, "");
+    assert_eq!(response(DeleteResourcePolicy, json!({"ResourceARN": ARN})).await, "");
 }

@@ -2,7 +2,7 @@
 
 use crate::encoding::{Encoded, Encoding};
 use crate::kinesis::bad_inputs::{as_json, encoded};
-use crate::kinesis::{Answer, Operation, dispatch};
+use crate::kinesis::{Operation, Output, dispatch};
 use anabranch_api::*;
 use anabranch_types::{
     AccountId, ConsumerArn, Counter, HashKeyRange, KmsKeyId, Region, RequestId, SequenceNumber, ShardEpoch, ShardId,
@@ -57,26 +57,26 @@ impl Recorder {
 /// another service, and get the same answer or refusal.
 pub async fn serve(service: &Recorder, operation: Operation, body: &[u8]) -> Result<String, ApiError> {
     let json = Encoded { encoding: Encoding::Json, bytes: Bytes::copy_from_slice(body) };
-    let answer = serve_encoded(service, operation, json).await;
+    let response = serve_encoded(service, operation, json).await;
     if let Ok(request) = serde_json::from_slice::<Value>(body) {
         let other = Recorder::default();
         let in_cbor = serve_encoded(&other, operation, encoded(operation, &request, Encoding::Cbor)).await;
-        assert_same(&answer, &in_cbor, &request);
-        let asked = service.seen().last().filter(|_| answer.is_ok()).cloned();
-        assert_eq!(asked, other.seen().last().cloned(), "{request}");
+        assert_same(&response, &in_cbor, &request);
+        let received = service.seen().last().filter(|_| response.is_ok()).cloned();
+        assert_eq!(received, other.seen().last().cloned(), "{request}");
     }
-    answer.map(|answer| String::from_utf8(answer.bytes.to_vec()).expect("JSON is text"))
+    response.map(|response| String::from_utf8(response.bytes.to_vec()).expect("JSON is text"))
 }
 
 /// What the service is asked by the good request `body`.
-pub async fn asked(operation: Operation, body: Value) -> String {
+pub async fn received(operation: Operation, body: Value) -> String {
     let service = Recorder::default();
     serve(&service, operation, body.to_string().as_bytes()).await.expect("a good request");
     service.seen().concat()
 }
 
 /// The answer to the good request `body`.
-pub async fn answer(operation: Operation, body: Value) -> String {
+pub async fn response(operation: Operation, body: Value) -> String {
     serve(&Recorder::default(), operation, body.to_string().as_bytes()).await.expect("a good request")
 }
 
@@ -84,9 +84,9 @@ pub async fn answer(operation: Operation, body: Value) -> String {
 pub async fn serve_encoded(service: &Recorder, operation: Operation, body: Encoded) -> Result<Encoded, ApiError> {
     let encoding = body.encoding;
     let bytes = match dispatch(service, &context(), operation, body).await? {
-        Answer::Whole(bytes) => bytes,
+        Output::Buffered(bytes) => bytes,
         // Its events are in `tests/event_streams.rs`.
-        Answer::Events(()) => Bytes::new(),
+        Output::Events(()) => Bytes::new(),
     };
     Ok(Encoded { encoding, bytes })
 }

@@ -8,7 +8,7 @@ use anabranch_types::StreamName;
 use bytes::Bytes;
 use std::num::NonZeroU32;
 
-async fn asked(operation: Operation, body: &str) -> String {
+async fn received(operation: Operation, body: &str) -> String {
     let service = Recorder::default();
     serve(&service, operation, body.as_bytes()).await.expect("a good request");
     service.seen().concat()
@@ -24,12 +24,15 @@ async fn create_stream_passes_name_and_count() {
         let count = NonZeroU32::new(count).expect("not 0");
         format!("{:?}", anabranch_api::CreateStream::provisioned(name, count))
     };
-    assert_eq!(asked(CreateStream, r#"{"StreamName":"orders","ShardCount":7.9}"#).await, request(7));
-    assert_eq!(asked(CreateStream, r#"{"StreamName":"orders","ShardCount":99999999999}"#).await, request(2147483647));
-    assert_eq!(asked(CreateStream, r#"{"StreamName":"orders"}"#).await, request(4));
+    assert_eq!(received(CreateStream, r#"{"StreamName":"orders","ShardCount":7.9}"#).await, request(7));
+    assert_eq!(
+        received(CreateStream, r#"{"StreamName":"orders","ShardCount":99999999999}"#).await,
+        request(2147483647)
+    );
+    assert_eq!(received(CreateStream, r#"{"StreamName":"orders"}"#).await, request(4));
     let spelled_out = r#"{"StreamName":"orders","ShardCount":2,"StreamModeDetails":{"StreamMode":"PROVISIONED"},
         "MaxRecordSizeInKiB":1024,"RecordDistributionStrategy":"USER_PARTITION_KEY","Unknown":{"a":[1,"b",null]}}"#;
-    assert_eq!(asked(CreateStream, spelled_out).await, request(2));
+    assert_eq!(received(CreateStream, spelled_out).await, request(2));
 }
 
 #[tokio::test]
@@ -40,13 +43,13 @@ async fn a_stream_is_named_by_name_or_arn_or_both() {
         [(DeleteStream, "DeleteStream", stays), (DescribeStreamSummary, "DescribeStreamSummary", "")]
     {
         let request = |stream: &str| format!("{name} {{ stream: {stream}{rest} }}");
-        assert_eq!(asked(operation, r#"{"StreamName":"orders"}"#).await, request(BY_NAME));
-        assert_eq!(asked(operation, &format!(r#"{{"StreamARN":"{arn}"}}"#)).await, request(BY_ARN));
+        assert_eq!(received(operation, r#"{"StreamName":"orders"}"#).await, request(BY_NAME));
+        assert_eq!(received(operation, &format!(r#"{{"StreamARN":"{arn}"}}"#)).await, request(BY_ARN));
         let both = format!(r#"{{"StreamName":"orders","StreamARN":"{arn}"}}"#);
         let by_both = BY_ARN.replace("None", r#"Some(StreamName("orders"))"#);
-        assert_eq!(asked(operation, &both).await, request(&by_both));
+        assert_eq!(received(operation, &both).await, request(&by_both));
     }
-    let goes = asked(DeleteStream, r#"{"StreamName":"orders","EnforceConsumerDeletion":true}"#).await;
+    let goes = received(DeleteStream, r#"{"StreamName":"orders","EnforceConsumerDeletion":true}"#).await;
     assert_eq!(goes, format!("DeleteStream {{ stream: {BY_NAME}, enforce_consumer_deletion: true }}"));
 }
 
@@ -63,14 +66,14 @@ async fn a_consumer_is_named_by_its_arn_or_by_stream_and_name() {
         let request = |arn: &str, stream: &str, consumer: &str| {
             format!("{name} {{ consumer: ConsumerSelector {{ arn: {arn}, stream: {stream}, name: {consumer} }} }}")
         };
-        let by_arn = asked(operation, &format!(r#"{{"ConsumerARN":"{consumer}"}}"#)).await;
+        let by_arn = received(operation, &format!(r#"{{"ConsumerARN":"{consumer}"}}"#)).await;
         assert_eq!(by_arn, request(&format!("Some({arn_asked})"), "None", "None"));
-        let by_name = asked(operation, &format!(r#"{{"StreamARN":"{stream}","ConsumerName":"audit"}}"#)).await;
+        let by_name = received(operation, &format!(r#"{{"StreamARN":"{stream}","ConsumerName":"audit"}}"#)).await;
         assert_eq!(by_name, request("None", &format!("Some({stream_asked})"), r#"Some(ConsumerName("audit"))"#));
     }
     for (members, tags) in [("", ""), (r#","Tags":{"a":"b"}"#, r#"TagKey("a"): TagValue("b")"#)] {
         assert_eq!(
-            asked(RegisterStreamConsumer, &format!(r#"{{"StreamARN":"{stream}","ConsumerName":"audit"{members}}}"#))
+            received(RegisterStreamConsumer, &format!(r#"{{"StreamARN":"{stream}","ConsumerName":"audit"{members}}}"#))
                 .await,
             format!(
                 r#"RegisterStreamConsumer {{ stream: {stream_asked}, name: ConsumerName("audit"), tags: {{{tags}}} }}"#
@@ -86,14 +89,14 @@ async fn a_list_of_consumers_passes_its_page() {
         r#"StreamArn { region: Region("eu-west-1"), account: AccountId(42), name: StreamName("orders") }"#;
     let first = format!(r#"{{"StreamARN":"{stream}","StreamCreationTimestamp":1742000000.5,"MaxResults":7}}"#);
     assert_eq!(
-        asked(ListStreamConsumers, &first).await,
+        received(ListStreamConsumers, &first).await,
         format!(
             "ListStreamConsumers {{ stream: {stream_asked}, page: First {{ created: Some(Timestamp(1742000000500)) }}, \
              max_results: Some(7) }}"
         )
     );
     assert_eq!(
-        asked(ListStreamConsumers, &format!(r#"{{"StreamARN":"{stream}","NextToken":"t"}}"#)).await,
+        received(ListStreamConsumers, &format!(r#"{{"StreamARN":"{stream}","NextToken":"t"}}"#)).await,
         format!(r#"ListStreamConsumers {{ stream: {stream_asked}, page: Next {{ token: "t" }}, max_results: None }}"#)
     );
 }
@@ -107,11 +110,11 @@ async fn changes_of_a_retention_pass_any_number_of_hours() {
         for hours in [48, 0, -7, i32::MAX] {
             let body = format!(r#"{{"StreamName":"orders","RetentionPeriodHours":{hours}}}"#);
             let expected = format!("{name} {{ stream: {BY_NAME}, hours: {hours} }}");
-            assert_eq!(asked(operation, &body).await, expected);
+            assert_eq!(received(operation, &body).await, expected);
         }
         let arn = super::recorder::ARN;
         let body = format!(r#"{{"StreamARN":"{arn}","RetentionPeriodHours":24}}"#);
-        assert_eq!(asked(operation, &body).await, format!("{name} {{ stream: {BY_ARN}, hours: 24 }}"));
+        assert_eq!(received(operation, &body).await, format!("{name} {{ stream: {BY_ARN}, hours: 24 }}"));
     }
 }
 
@@ -121,14 +124,14 @@ async fn a_record_size_is_passed_for_the_stream_of_an_arn() {
     for kib in [1_024, 10_240] {
         let body = format!(r#"{{"StreamARN":"{arn}","MaxRecordSizeInKiB":{kib}}}"#);
         let expected = format!("UpdateMaxRecordSize {{ stream: {BY_ARN}, max_record_kib: {kib} }}");
-        assert_eq!(asked(UpdateMaxRecordSize, &body).await, expected);
+        assert_eq!(received(UpdateMaxRecordSize, &body).await, expected);
     }
 }
 
 #[tokio::test]
 async fn describe_and_list_calls_pass_their_pages() {
     assert_eq!(
-        asked(
+        received(
             DescribeStream,
             r#"{"StreamName":"orders","Limit":10000,"ExclusiveStartShardId":"shardId-000000000003"}"#
         )
@@ -136,20 +139,23 @@ async fn describe_and_list_calls_pass_their_pages() {
         format!("DescribeStream {{ stream: {BY_NAME}, limit: Some(10000), after: Some(ShardId(3)) }}")
     );
     assert_eq!(
-        asked(ListStreams, r#"{"Limit":3,"ExclusiveStartStreamName":"a","NextToken":"t"}"#).await,
+        received(ListStreams, r#"{"Limit":3,"ExclusiveStartStreamName":"a","NextToken":"t"}"#).await,
         r#"ListStreams { limit: Some(3), after: Some(StreamName("a")), next_token: Some("t") }"#
     );
     assert_eq!(
-        asked(ListShards, r#"{"NextToken":"t","MaxResults":5,"StreamARN":"arn:aws:kinesis:r:000000000042:stream/o"}"#)
-            .await,
+        received(
+            ListShards,
+            r#"{"NextToken":"t","MaxResults":5,"StreamARN":"arn:aws:kinesis:r:000000000042:stream/o"}"#
+        )
+        .await,
         r#"ListShards { page: Next { token: "t", stream_name: None, stream_arn: Some(StreamArn { region: Region("r"), account: AccountId(42), name: StreamName("o") }) }, max_results: Some(5) }"#
     );
     assert_eq!(
-        asked(ListShards, r#"{"NextToken":"t","StreamName":"orders"}"#).await,
+        received(ListShards, r#"{"NextToken":"t","StreamName":"orders"}"#).await,
         r#"ListShards { page: Next { token: "t", stream_name: Some(StreamName("orders")), stream_arn: None }, max_results: None }"#
     );
     assert_eq!(
-        asked(
+        received(
             ListShards,
             r#"{"StreamName":"orders","ExclusiveStartShardId":"shardId-000000000003","StreamCreationTimestamp":1742000000.5}"#
         )
@@ -165,19 +171,19 @@ async fn describe_and_list_calls_pass_their_pages() {
 async fn reshards_pass_shards_and_hash_key_as_they_are_written() {
     let split = r#"{"StreamName":"orders","ShardToSplit":"shardId-000000000003","NewStartingHashKey":"170141183460469231731687303715884105728"}"#;
     assert_eq!(
-        asked(SplitShard, split).await,
+        received(SplitShard, split).await,
         format!(
             r#"SplitShard {{ stream: {BY_NAME}, shard: "shardId-000000000003", at: "170141183460469231731687303715884105728" }}"#
         )
     );
     let merge = r#"{"StreamName":"orders","ShardToMerge":"shardId-000000000004","AdjacentShardToMerge":"4"}"#;
     assert_eq!(
-        asked(MergeShards, merge).await,
+        received(MergeShards, merge).await,
         format!(r#"MergeShards {{ stream: {BY_NAME}, shard: "shardId-000000000004", adjacent: "4" }}"#)
     );
     let scale = r#"{"StreamName":"orders","TargetShardCount":99999999999,"ScalingType":"UNIFORM_SCALING"}"#;
     assert_eq!(
-        asked(UpdateShardCount, scale).await,
+        received(UpdateShardCount, scale).await,
         format!("UpdateShardCount {{ stream: {BY_NAME}, target: 2147483647 }}")
     );
 }
@@ -195,8 +201,8 @@ async fn list_shards_passes_every_filter() {
     ];
     for (filter, expected) in cases {
         let body = format!(r#"{{"StreamName":"orders","ShardFilter":{filter}}}"#);
-        let asked = asked(ListShards, &body).await;
-        assert!(asked.contains(&format!("filter: {expected}, created: None")), "{asked}");
+        let received = received(ListShards, &body).await;
+        assert!(received.contains(&format!("filter: {expected}, created: None")), "{received}");
     }
 }
 
@@ -222,7 +228,7 @@ async fn get_shard_iterator_passes_every_start() {
     for (members, start) in cases {
         let body = format!(r#"{{"StreamName":"orders","ShardId":"shard-0",{members}}}"#);
         assert_eq!(
-            asked(GetShardIterator, &body).await,
+            received(GetShardIterator, &body).await,
             format!(r#"GetShardIterator {{ stream: {BY_NAME}, shard: "shard-0", start: {start} }}"#)
         );
     }
@@ -231,10 +237,10 @@ async fn get_shard_iterator_passes_every_start() {
 #[tokio::test]
 async fn get_records_passes_the_iterator_without_quotes_around_it() {
     assert_eq!(
-        asked(GetRecords, r#"{"ShardIterator":"\"AAAA\"","Limit":10000}"#).await,
+        received(GetRecords, r#"{"ShardIterator":"\"AAAA\"","Limit":10000}"#).await,
         r#"GetRecords { iterator: ShardIterator("AAAA"), limit: Some(10000), stream_arn: None, bytes_max: None, wait_max: 0ns }"#
     );
-    let by_arn = asked(
+    let by_arn = received(
         GetRecords,
         r#"{"ShardIterator":"\"","StreamARN":"arn:aws:kinesis:r:000000000042:stream/o","DryRun":false}"#,
     )
@@ -252,12 +258,12 @@ async fn puts_pass_decoded_data_keys_and_bounds() {
         r#""Data":"aGVsbG8=","PartitionKey":"k\u00e9","ExplicitHashKey":"340282366920938463463374607431768211455""#;
     let entry = r#"PutEntry { data: b"hello", partition_key: PartitionKey("ké"), explicit_hash_key: Some(HashKey(340282366920938463463374607431768211455)) }"#;
     assert_eq!(
-        asked(PutRecord, &format!(r#"{{"StreamName":"orders",{record},"SequenceNumberForOrdering":"{number}"}}"#))
+        received(PutRecord, &format!(r#"{{"StreamName":"orders",{record},"SequenceNumberForOrdering":"{number}"}}"#))
             .await,
         format!("PutRecord {{ stream: {BY_NAME}, entry: {entry}, above: Some({number:?}) }}")
     );
     assert_eq!(
-        asked(PutRecords, &format!(r#"{{"Records":[{{{record}}},{{{record}}}],"StreamName":"orders"}}"#)).await,
+        received(PutRecords, &format!(r#"{{"Records":[{{{record}}},{{{record}}}],"StreamName":"orders"}}"#)).await,
         format!("PutRecords {{ stream: {BY_NAME}, entries: [{entry}, {entry}] }}")
     );
 }
@@ -267,7 +273,7 @@ async fn a_number_of_an_earlier_layout_is_no_bound() {
     for number in ["0", "5"] {
         let body =
             format!(r#"{{"StreamName":"orders","Data":"","PartitionKey":"k","SequenceNumberForOrdering":"{number}"}}"#);
-        let request = asked(PutRecord, &body).await;
+        let request = received(PutRecord, &body).await;
         assert!(request.ends_with("above: None }"), "{request}");
     }
 }
@@ -301,7 +307,7 @@ async fn subscribe_to_shard_passes_every_position() {
     for (position, start) in cases {
         let consumer = super::recorder::CONSUMER;
         let body = format!(r#"{{"ConsumerARN":"{consumer}","ShardId":"shard-0","StartingPosition":{position}}}"#);
-        let asked = asked(SubscribeToShard, &body).await;
-        assert!(asked.ends_with(&format!(r#"shard: "shard-0", start: {start} }}"#)), "{asked}");
+        let received = received(SubscribeToShard, &body).await;
+        assert!(received.ends_with(&format!(r#"shard: "shard-0", start: {start} }}"#)), "{received}");
     }
 }

@@ -5,13 +5,13 @@ use crate::kinesis::Operation::{self, *};
 use anabranch_api::{ApiError, ErrorCode};
 use serde_json::json;
 
-async fn asked(operation: Operation, body: serde_json::Value) -> String {
+async fn received(operation: Operation, body: serde_json::Value) -> String {
     let service = Recorder::default();
     serve(&service, operation, body.to_string().as_bytes()).await.expect("a good request");
     service.seen().concat()
 }
 
-async fn answer(operation: Operation, body: serde_json::Value) -> Result<String, ApiError> {
+async fn response(operation: Operation, body: serde_json::Value) -> Result<String, ApiError> {
     serve(&Recorder::default(), operation, body.to_string().as_bytes()).await
 }
 
@@ -23,33 +23,34 @@ const PASSED: &str = r#"{TagKey("a b"): TagValue(""), TagKey("é"): TagValue("%"
 async fn tags_pass_as_they_are_written() {
     let tags = json!({"é": "%", "a b": ""});
     assert_eq!(
-        asked(AddTagsToStream, json!({"StreamName": "orders", "Tags": tags})).await,
+        received(AddTagsToStream, json!({"StreamName": "orders", "Tags": tags})).await,
         format!("AddTagsToStream {{ stream: {BY_NAME}, tags: {PASSED} }}")
     );
     assert_eq!(
-        asked(TagResource, json!({"ResourceARN": ARN, "Tags": tags})).await,
+        received(TagResource, json!({"ResourceARN": ARN, "Tags": tags})).await,
         format!("TagResource {{ resource: Stream({BY_ARN}), tags: {PASSED} }}")
     );
-    let created = asked(CreateStream, json!({"StreamName": "orders", "ShardCount": 1, "Tags": tags})).await;
+    let created = received(CreateStream, json!({"StreamName": "orders", "ShardCount": 1, "Tags": tags})).await;
     assert!(created.ends_with(&format!(", tags: {PASSED} }}")), "{created}");
 }
 
 #[tokio::test]
 async fn the_longest_tags_pass_by_characters() {
     let (key, value) = ("é".repeat(128), "é".repeat(256));
-    let asked = asked(AddTagsToStream, json!({"StreamName": "orders", "Tags": {key.clone(): value.clone()}})).await;
-    assert!(asked.contains(&format!("TagKey({key:?}): TagValue({value:?})")), "{asked}");
+    let received =
+        received(AddTagsToStream, json!({"StreamName": "orders", "Tags": {key.clone(): value.clone()}})).await;
+    assert!(received.contains(&format!("TagKey({key:?}): TagValue({value:?})")), "{received}");
 }
 
 #[tokio::test]
 async fn keys_pass_once_each() {
     let keys = r#"{TagKey("a"), TagKey("b")}"#;
     assert_eq!(
-        asked(RemoveTagsFromStream, json!({"StreamName": "orders", "TagKeys": ["b", "a", "b"]})).await,
+        received(RemoveTagsFromStream, json!({"StreamName": "orders", "TagKeys": ["b", "a", "b"]})).await,
         format!("RemoveTagsFromStream {{ stream: {BY_NAME}, keys: {keys} }}")
     );
     assert_eq!(
-        asked(UntagResource, json!({"ResourceARN": ARN, "TagKeys": ["b", "a"]})).await,
+        received(UntagResource, json!({"ResourceARN": ARN, "TagKeys": ["b", "a"]})).await,
         format!("UntagResource {{ resource: Stream({BY_ARN}), keys: {keys} }}")
     );
 }
@@ -58,16 +59,16 @@ async fn keys_pass_once_each() {
 async fn lists_pass_their_page_or_their_resource() {
     let page = json!({"StreamName": "orders", "ExclusiveStartTagKey": "a", "Limit": 50});
     assert_eq!(
-        asked(ListTagsForStream, page).await,
+        received(ListTagsForStream, page).await,
         format!(r#"ListTagsForStream {{ stream: {BY_NAME}, after: Some(TagKey("a")), limit: Some(50) }}"#)
     );
     assert_eq!(
-        asked(ListTagsForResource, json!({"ResourceARN": ARN})).await,
+        received(ListTagsForResource, json!({"ResourceARN": ARN})).await,
         format!("ListTagsForResource {{ resource: Stream({BY_ARN}) }}")
     );
     let consumer = format!("{ARN}/consumer/billing:1742000000");
     assert_eq!(
-        asked(ListTagsForResource, json!({"ResourceARN": consumer})).await,
+        received(ListTagsForResource, json!({"ResourceARN": consumer})).await,
         format!(
             r#"ListTagsForResource {{ resource: Consumer(ConsumerArn {{ stream: {BY_ARN}, name: ConsumerName("billing"), created_s: 1742000000 }}) }}"#
         )
@@ -82,7 +83,7 @@ async fn changes_of_tags_answer_nothing() {
         (TagResource, json!({"ResourceARN": ARN, "Tags": {"a": "b"}})),
         (UntagResource, json!({"ResourceARN": ARN, "TagKeys": ["a"]})),
     ] {
-        assert_eq!(answer(operation, body).await, Ok(String::new()), "{operation:?}");
+        assert_eq!(response(operation, body).await, Ok(String::new()), "{operation:?}");
     }
 }
 
@@ -90,16 +91,16 @@ async fn changes_of_tags_answer_nothing() {
 async fn lists_print_keys_with_values_and_whether_more_follow() {
     let tags = r#"[{"Key":"empty","Value":""},{"Key":"team","Value":"\"é\""}]"#;
     let of_stream = |more| Ok(format!(r#"{{"Tags":{tags},"HasMoreTags":{more}}}"#));
-    assert_eq!(answer(ListTagsForStream, json!({"StreamName": "orders"})).await, of_stream(false));
-    assert_eq!(answer(ListTagsForStream, json!({"StreamName": "orders", "Limit": 2})).await, of_stream(true));
-    assert_eq!(answer(ListTagsForResource, json!({"ResourceARN": ARN})).await, Ok(format!(r#"{{"Tags":{tags}}}"#)));
+    assert_eq!(response(ListTagsForStream, json!({"StreamName": "orders"})).await, of_stream(false));
+    assert_eq!(response(ListTagsForStream, json!({"StreamName": "orders", "Limit": 2})).await, of_stream(true));
+    assert_eq!(response(ListTagsForResource, json!({"ResourceARN": ARN})).await, Ok(format!(r#"{{"Tags":{tags}}}"#)));
 }
 
 #[tokio::test]
 async fn describe_limits_prints_what_there_is_and_what_there_may_be() {
     let printed =
         r#"{"ShardLimit":20000,"OpenShardCount":3,"OnDemandStreamCount":0,"OnDemandStreamCountLimit":50}"#.to_owned();
-    assert_eq!(answer(DescribeLimits, json!({})).await, Ok(printed));
+    assert_eq!(response(DescribeLimits, json!({})).await, Ok(printed));
 }
 
 #[tokio::test]
@@ -109,6 +110,6 @@ async fn tags_are_wanted_before_the_stream() {
             "2 validation errors detected: Value null at '{first}' failed to satisfy constraint: Member must not be \
              null; Value null at 'streamName' failed to satisfy constraint: Member must not be null"
         );
-        assert_eq!(answer(operation, json!({})).await, Err(ApiError::new(ErrorCode::Validation, text)));
+        assert_eq!(response(operation, json!({})).await, Err(ApiError::new(ErrorCode::Validation, text)));
     }
 }

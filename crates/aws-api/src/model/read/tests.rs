@@ -10,7 +10,7 @@ fn json(body: impl AsRef<[u8]>) -> Encoded {
     Encoded { encoding: Encoding::Json, bytes: Bytes::copy_from_slice(body.as_ref()) }
 }
 
-fn refusal(operation: Operation, body: &str) -> String {
+fn type_error(operation: Operation, body: &str) -> String {
     let error = read(MODEL.input(operation), &json(body)).expect_err("another type than the model's");
     assert_eq!(error.code, ErrorCode::Serialization);
     error.message.into_owned()
@@ -54,14 +54,14 @@ fn each_wrong_type_has_the_text_that_was_recorded() {
         (DeleteStream, r#"{"EnforceConsumerDeletion":1}"#, format!("{NUMBER}an Boolean")),
     ];
     for (operation, body, text) in cases {
-        assert_eq!(refusal(operation, body), text, "{body}");
+        assert_eq!(type_error(operation, body), text, "{body}");
     }
 }
 
 #[test]
 fn a_body_that_is_no_json_is_refused_without_a_text_even_after_a_type_error() {
     for body in ["", "{", r#"{"StreamName":1"#, r#"{"StreamName":1} x"#, r#"{"StreamName":1,"a":nope}"#] {
-        assert_eq!(refusal(Operation::CreateStream, body), "", "{body}");
+        assert_eq!(type_error(Operation::CreateStream, body), "", "{body}");
     }
 }
 
@@ -71,7 +71,7 @@ fn members_that_the_model_does_not_know_are_ignored_down_to_the_depth_limit() {
     let shape = MODEL.input(Operation::ListStreams);
     let fields = read(shape, &json(nested(100))).expect("unknown members are ignored");
     assert_eq!(fields.get("Unknown"), None);
-    assert_eq!(refusal(Operation::ListStreams, &nested(200)), "");
+    assert_eq!(type_error(Operation::ListStreams, &nested(200)), "");
 }
 
 #[test]

@@ -19,7 +19,7 @@ fn member(operation: Operation, member: &str, value: &[u8]) -> Result<Option<Doc
     Ok(read_bytes(operation, &body)?.get(member).cloned())
 }
 
-fn refusal(operation: Operation, name: &str, value: &[u8]) -> String {
+fn type_error(operation: Operation, name: &str, value: &[u8]) -> String {
     let error = member(operation, name, value).expect_err("a bad value");
     assert_eq!(error.code, ErrorCode::Serialization);
     error.message.into_owned()
@@ -44,7 +44,7 @@ fn bytes_are_data_and_not_base64_in_one_piece_and_in_many() {
         assert_eq!(data, Some(Document::Blob(Bytes::from_static(b"YQ=="))), "{value:x?}");
     }
     let text = "class java.lang.String can not be converted to a Blob";
-    assert_eq!(refusal(PutRecord, "Data", b"\x64YQ=="), text);
+    assert_eq!(type_error(PutRecord, "Data", b"\x64YQ=="), text);
 }
 
 #[test]
@@ -54,27 +54,31 @@ fn texts_may_come_in_pieces_and_bytes_are_none() {
         assert_eq!(name, Some(Document::Text("orders".to_owned())), "{value:x?}");
     }
     let bytes = "class java.nio.HeapByteBuffer can not be converted to an String";
-    assert_eq!(refusal(ListShards, "StreamName", b"\x46orders"), bytes);
-    assert_eq!(refusal(ListShards, "StreamName", b"\x62\xc3\x28"), "", "no Unicode");
+    assert_eq!(type_error(ListShards, "StreamName", b"\x46orders"), bytes);
+    assert_eq!(type_error(ListShards, "StreamName", b"\x62\xc3\x28"), "", "no Unicode");
 }
 
 #[test]
 fn times_are_milliseconds_with_and_without_their_tag() {
-    let moment = Document::Timestamp(Timestamp::from_millis(1_742_000_000_045));
+    let timestamp = Document::Timestamp(Timestamp::from_millis(1_742_000_000_045));
     let exact = [
         &b"\xc1\x1b\x00\x00\x01\x95\x97\x4a\x8c\x2d"[..],
         b"\x1b\x00\x00\x01\x95\x97\x4a\x8c\x2d",
         b"\xc1\xfb\x42\x79\x59\x74\xa8\xc2\xd0\x00",
     ];
     for value in exact {
-        assert_eq!(member(GetShardIterator, "Timestamp", value).expect("a time"), Some(moment.clone()), "{value:x?}");
+        assert_eq!(
+            member(GetShardIterator, "Timestamp", value).expect("a time"),
+            Some(timestamp.clone()),
+            "{value:x?}"
+        );
     }
     let early = member(GetShardIterator, "Timestamp", b"\xc1\x3a\xff\xff\xff\xff").expect("a time");
     assert_eq!(early, Some(Document::Timestamp(Timestamp::EPOCH)));
     let late = member(GetShardIterator, "Timestamp", b"\xc1\x1b\xff\xff\xff\xff\xff\xff\xff\xff").expect("a time");
     assert_eq!(late, Some(Document::Timestamp(Timestamp::from_millis(253_402_300_799_999))));
     let date = "class java.lang.String can not be converted to milliseconds since epoch";
-    assert_eq!(refusal(GetShardIterator, "Timestamp", b"\xc0\x742026-01-01T00:00:00Z"), date);
+    assert_eq!(type_error(GetShardIterator, "Timestamp", b"\xc0\x742026-01-01T00:00:00Z"), date);
 }
 
 #[test]
@@ -97,7 +101,7 @@ fn numbers_of_every_length_are_floored_and_clamped_to_32_bits() {
         assert_eq!(limit, Some(Document::Integer(number)), "{value:x?}");
     }
     for endless in [&b"\xf9\x7c\x00"[..], b"\xf9\x7e\x00", b"\xfb\xff\xf0\x00\x00\x00\x00\x00\x00"] {
-        assert_eq!(refusal(ListStreams, "Limit", endless), format!("{NUMBER}an Integer"));
+        assert_eq!(type_error(ListStreams, "Limit", endless), format!("{NUMBER}an Integer"));
     }
 }
 

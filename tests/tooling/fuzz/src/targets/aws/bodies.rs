@@ -7,7 +7,7 @@ use anabranch_api::{
     AddTagsToStream, ApiError, DisableEnhancedMonitoring, EnableEnhancedMonitoring, ErrorCode, RemoveTagsFromStream,
     ShardPage, TagResource, UntagResource,
 };
-use anabranch_aws_api::kinesis::{Answer, Operation, dispatch};
+use anabranch_aws_api::kinesis::{Operation, Output, dispatch};
 use anabranch_aws_api::{Encoded, Encoding};
 use anabranch_types::limits;
 use bytes::Bytes;
@@ -41,8 +41,8 @@ fn serve_encoded(encoding: Encoding, operation: Operation, body: &[u8], script: 
     let mut calls = service.take_calls();
     assert!(calls.len() <= 1, "one request was several: {calls:?}");
     let response = dispatched.expect("this service never waits").map(|response| match response {
-        Answer::Whole(bytes) => bytes,
-        Answer::Events(()) => Bytes::new(),
+        Output::Buffered(bytes) => bytes,
+        Output::Events(()) => Bytes::new(),
     });
     Served { response, call: calls.pop(), output: service.take_output() }
 }

@@ -18,8 +18,8 @@ fn plain(shape: &Shape, value: &Document) -> String {
         (Document::Null, _) => "null".to_owned(),
         (Document::Text(text), _) => text.clone(),
         (Document::Integer(number), _) => number.to_string(),
-        (Document::Boolean(truth), _) => truth.to_string(),
-        (Document::Timestamp(moment), _) => moment.to_string(),
+        (Document::Boolean(value), _) => value.to_string(),
+        (Document::Timestamp(timestamp), _) => timestamp.to_string(),
         (Document::Blob(bytes), _) => format!("java.nio.HeapByteBuffer[pos=0 lim={0} cap={0}]", bytes.len()),
         (Document::List { kept, .. }, Kind::List { element, .. }) => {
             let entries: Vec<String> = kept.iter().map(|entry| plain(element, entry)).collect();

@@ -58,7 +58,7 @@ pub mod bad_inputs;
 mod tests;
 
 pub use anabranch_api::Operation;
-pub(crate) use subscribe_to_shard::{EventPrinter, print_exception};
+pub(crate) use subscribe_to_shard::{EventEncoder, encode_exception};
 
 use crate::encoding::Encoded;
 use anabranch_api::{ApiError, Kinesis, RequestContext};
@@ -66,9 +66,9 @@ use bytes::Bytes;
 
 /// What an operation answers, in the encoding of its request.
 #[derive(Debug)]
-pub enum Answer<Subscription> {
+pub enum Output<Subscription> {
     /// All of it.
-    Whole(Bytes),
+    Buffered(Bytes),
     /// A subscription, whose events are asked for one by one.
     Events(Subscription),
 }
@@ -85,20 +85,20 @@ pub async fn dispatch<S: Kinesis>(
     context: &RequestContext,
     operation: Operation,
     body: Encoded,
-) -> Result<Answer<S::Subscription>, ApiError> {
+) -> Result<Output<S::Subscription>, ApiError> {
     macro_rules! serve {
         (SubscribeToShard $codec:ident) => {
-            $codec::serve(service, context, &body).await.map(Answer::Events)
+            $codec::serve(service, context, &body).await.map(Output::Events)
         };
         // Puts take the body by value, because their records share its memory.
         (PutRecord $codec:ident) => {
-            $codec::serve(service, context, body).await.map(Answer::Whole)
+            $codec::serve(service, context, body).await.map(Output::Buffered)
         };
         (PutRecords $codec:ident) => {
-            $codec::serve(service, context, body).await.map(Answer::Whole)
+            $codec::serve(service, context, body).await.map(Output::Buffered)
         };
         ($name:ident $codec:ident) => {
-            $codec::serve(service, context, &body).await.map(Answer::Whole)
+            $codec::serve(service, context, &body).await.map(Output::Buffered)
         };
     }
     macro_rules! dispatch {

@@ -1,7 +1,7 @@
 //! What is settled for streams and for the account: what the service is asked, and what the client is told.
 
 use crate::fake::CREATED;
-use crate::world::{World, details, orders};
+use crate::harness::{Harness, details, orders};
 use anabranch_proto::v1::*;
 
 const STREAM: &str = "stream: StreamSelector { name: Some(StreamName(\"orders\")), arn: None }";
@@ -12,8 +12,8 @@ fn hours(hours: i64) -> Option<prost_types::Duration> {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_is_made_with_all_that_can_be_settled_and_described_with_it() {
-    let world = World::open();
-    let mut client = world.streams().await;
+    let harness = Harness::open();
+    let mut client = harness.streams().await;
     let tag = |value: &str| Tag { key: "team".to_owned(), value: value.to_owned() };
     let request = CreateStreamRequest {
         name: "orders".to_owned(),
@@ -25,7 +25,7 @@ async fn a_stream_is_made_with_all_that_can_be_settled_and_described_with_it() {
     };
     client.create_stream(request).await.expect("created");
     assert_eq!(
-        world.fake.seen(),
+        harness.fake.seen(),
         [
             "CreateStream { name: StreamName(\"orders\"), shard_count: 1, mode: OnDemand, warm_throughput_mibps: Some(100), \
           max_record_kib: 2048, tags: {TagKey(\"team\"): TagValue(\"new\")} }"
@@ -48,8 +48,8 @@ async fn a_stream_is_made_with_all_that_can_be_settled_and_described_with_it() {
 
 #[tokio::test(start_paused = true)]
 async fn what_is_settled_for_a_stream_is_changed() {
-    let world = World::open();
-    let mut client = world.streams().await;
+    let harness = Harness::open();
+    let mut client = harness.streams().await;
     let request = IncreaseStreamRetentionPeriodRequest { stream: orders(), retention: hours(48) };
     client.increase_stream_retention_period(request).await.expect("longer");
     let request = DecreaseStreamRetentionPeriodRequest { stream: orders(), retention: hours(24) };
@@ -75,7 +75,7 @@ async fn what_is_settled_for_a_stream_is_changed() {
     assert_eq!((less.before, less.after), (vec![ShardMetric::IncomingBytes.into()], Vec::new()));
     let all = format!("{:?}", anabranch_types::ShardMetrics::ALL);
     assert_eq!(
-        world.fake.seen(),
+        harness.fake.seen(),
         [
             format!("IncreaseStreamRetentionPeriod {{ {STREAM}, hours: 48 }}"),
             format!("DecreaseStreamRetentionPeriod {{ {STREAM}, hours: 24 }}"),
@@ -92,9 +92,9 @@ async fn what_is_settled_for_a_stream_is_changed() {
 
 #[tokio::test(start_paused = true)]
 async fn settings_that_break_a_rule_are_named() {
-    let world = World::open();
-    let mut client = world.streams().await;
-    let mut refused = Vec::new();
+    let harness = Harness::open();
+    let mut client = harness.streams().await;
+    let mut rejected = Vec::new();
     let made = CreateStreamRequest { name: "orders".to_owned(), shard_count: 1, ..CreateStreamRequest::default() };
     let key = Tag { key: String::new(), value: String::new() };
     for request in [
@@ -102,21 +102,21 @@ async fn settings_that_break_a_rule_are_named() {
         CreateStreamRequest { max_record_bytes: Some(1), ..made.clone() },
         CreateStreamRequest { tags: vec![key], ..made.clone() },
     ] {
-        refused.push(client.create_stream(request).await.expect_err("a bad field"));
+        rejected.push(client.create_stream(request).await.expect_err("a bad field"));
     }
     let request = IncreaseStreamRetentionPeriodRequest { stream: orders(), retention: None };
-    refused.push(client.increase_stream_retention_period(request).await.expect_err("no retention"));
+    rejected.push(client.increase_stream_retention_period(request).await.expect_err("no retention"));
     let request = UpdateStreamModeRequest { stream: orders(), ..UpdateStreamModeRequest::default() };
-    refused.push(client.update_stream_mode(request).await.expect_err("no mode"));
+    rejected.push(client.update_stream_mode(request).await.expect_err("no mode"));
     let request = StartStreamEncryptionRequest { stream: orders(), key_id: String::new() };
-    refused.push(client.start_stream_encryption(request).await.expect_err("no key"));
+    rejected.push(client.start_stream_encryption(request).await.expect_err("no key"));
     for metrics in [Vec::new(), vec![1, 0]] {
         let request = EnableEnhancedMonitoringRequest { stream: orders(), metrics };
-        refused.push(client.enable_enhanced_monitoring(request).await.expect_err("no metric"));
+        rejected.push(client.enable_enhanced_monitoring(request).await.expect_err("no metric"));
     }
     let request = UpdateAccountSettingsRequest { commitment: CommitmentStatus::Ending.into() };
-    refused.push(world.account().await.update_account_settings(request).await.expect_err("not a wish"));
-    let fields: Vec<_> = refused.iter().map(|status| details(status).field).collect();
+    rejected.push(harness.account().await.update_account_settings(request).await.expect_err("not a wish"));
+    let fields: Vec<_> = rejected.iter().map(|status| details(status).field).collect();
     let expected = [
         "mode",
         "max_record_bytes",
@@ -129,13 +129,13 @@ async fn settings_that_break_a_rule_are_named() {
         "commitment",
     ];
     assert_eq!(fields, expected);
-    assert_eq!(world.fake.seen(), Vec::<String>::new(), "the service is not bothered");
+    assert_eq!(harness.fake.seen(), Vec::<String>::new(), "the service is not bothered");
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_account_has_limits_and_settings() {
-    let world = World::open();
-    let mut client = world.account().await;
+    let harness = Harness::open();
+    let mut client = harness.account().await;
     let limits = client.describe_limits(DescribeLimitsRequest {}).await.expect("described").into_inner();
     let expected = DescribeLimitsResponse {
         open_shard_count: 1,
@@ -153,5 +153,5 @@ async fn the_account_has_limits_and_settings() {
     let commitment = commitment.expect("a commitment");
     assert_eq!((commitment.status(), commitment.ended), (CommitmentStatus::Ending, None));
     assert!(commitment.started.is_some() && commitment.earliest_end.is_some());
-    assert_eq!(world.fake.seen(), ["UpdateAccountSettings { is_committed: false }"]);
+    assert_eq!(harness.fake.seen(), ["UpdateAccountSettings { is_committed: false }"]);
 }

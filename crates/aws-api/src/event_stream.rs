@@ -32,11 +32,11 @@ const EXCEPTION_BYTES: usize = 256;
 
 /// How long the last event of a closed shard stands before its stream ends: what Flink's source has not looked at
 /// when it hears of the end is lost to it (FLINK-39540). The Kinesis Client Library ends the stream itself.
-const LAST_EVENT_STANDS: Duration = Duration::from_secs(1);
+const SHARD_END_DELAY: Duration = Duration::from_secs(1);
 
 /// No subscription is ended by its node before: so long its consumer's place is taken, and Flink's source never asks
 /// again once it was refused. A second more than the place is kept, since the clocks of nodes differ.
-const LASTS_AT_LEAST: Duration = SUBSCRIPTION_TAKEOVER_AFTER.saturating_add(Duration::from_secs(1));
+const DURATION_MIN: Duration = SUBSCRIPTION_TAKEOVER_AFTER.saturating_add(Duration::from_secs(1));
 
 /// What the events of one subscription need.
 pub(crate) struct Events<S: Kinesis> {
@@ -52,7 +52,7 @@ pub(crate) struct Events<S: Kinesis> {
     pub(crate) stopping: CancellationToken,
     pub(crate) env: Env,
     /// When the subscription began, in time since node start.
-    pub(crate) begun: Duration,
+    pub(crate) started: Duration,
 }
 
 /// How far a stream is.
@@ -73,7 +73,7 @@ impl<S: Kinesis> Events<S> {
                 Stage::Opening => (initial_response(events.encoding), Stage::Running),
                 Stage::Running => events.next().await?,
                 Stage::ShardEnded => {
-                    events.env.sleep(LAST_EVENT_STANDS).await;
+                    events.env.sleep(SHARD_END_DELAY).await;
                     return None;
                 }
                 Stage::Over => return None,
@@ -84,36 +84,36 @@ impl<S: Kinesis> Events<S> {
     }
 
     async fn next(&mut self) -> Option<(Bytes, Stage)> {
-        let (stopping, env, begun) = (&self.stopping, &self.env, self.begun);
-        let dismissed = async {
+        let (stopping, env, started) = (&self.stopping, &self.env, self.started);
+        let drained = async {
             stopping.cancelled().await;
-            lasted(env, begun).await;
+            wait_for_duration_min(env, started).await;
         };
         let next = tokio::select! {
             biased;
-            () = dismissed => return None,
+            () = drained => return None,
             next = self.service.next_event(&mut self.subscription) => next,
         };
         let message = match next {
             Ok(event) => {
                 let event = event?;
                 let stage = if event.child_shards.is_empty() { Stage::Running } else { Stage::ShardEnded };
-                let printed = event_message(kinesis::EventPrinter::new(self.encoding, event));
-                let charged = charged(printed, &self.memory, &self.connection).await;
+                let encoded = event_message(kinesis::EventEncoder::new(self.encoding, event));
+                let charged = charged(encoded, &self.memory, &self.connection).await;
                 charged.map(|message| (message, stage))
             }
             Err(error) => Some((exception(self.encoding, &error), Stage::Over)),
         };
         if matches!(message, None | Some((_, Stage::Over))) {
-            lasted(env, begun).await;
+            wait_for_duration_min(env, started).await;
         }
         message
     }
 }
 
 /// Waits until the client of a subscription that began at `begun` may subscribe anew.
-async fn lasted(env: &Env, begun: Duration) {
-    let left = (begun + LASTS_AT_LEAST).saturating_sub(env.clock.monotonic());
+async fn wait_for_duration_min(env: &Env, started: Duration) {
+    let left = (started + DURATION_MIN).saturating_sub(env.clock.monotonic());
     // Even a sleep of no time would let events go first, one after the other.
     if !left.is_zero() {
         env.sleep(left).await;
@@ -145,10 +145,10 @@ fn initial_response(encoding: Encoding) -> Bytes {
     message.finish()
 }
 
-fn event_message(event: kinesis::EventPrinter) -> Bytes {
+fn event_message(event: kinesis::EventEncoder) -> Bytes {
     let headers = headers("event", ":event-type", "SubscribeToShardEvent", event.encoding());
     let mut message = Message::new(&headers, event.bytes());
-    event.print(message.payload());
+    event.encode(message.payload());
     message.finish()
 }
 
@@ -167,7 +167,7 @@ fn exception(encoding: Encoding, error: &ApiError) -> Bytes {
         _ => "InternalFailureException",
     };
     let mut message = Message::new(&headers("exception", ":exception-type", name, encoding), EXCEPTION_BYTES);
-    kinesis::print_exception(encoding, &error.message, message.payload());
+    kinesis::encode_exception(encoding, &error.message, message.payload());
     message.finish()
 }
 
@@ -181,4 +181,4 @@ fn headers<'a>(
 }
 
 #[cfg(test)]
-pub(crate) use message::tests::{Read, read};
+pub(crate) use message::tests::{DecodedMessage, read};

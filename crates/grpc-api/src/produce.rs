@@ -6,8 +6,8 @@
 mod batches;
 mod credits;
 mod sequencer;
-#[cfg(test)]
-mod sequencer_tests;
 mod session;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use session::run;

@@ -12,7 +12,7 @@ pub(super) fn absent(path: &str) -> String {
     violations("null", path, &["Member must not be null".to_owned()])
 }
 
-/// `value` alone breaks `constraints`; as [`printed`].
+/// `value` alone breaks `constraints`; as [`formatted`].
 pub(super) fn violations(value: &str, path: &str, constraints: &[String]) -> String {
     let plural = if constraints.len() == 1 { "" } else { "s" };
     let items: Vec<String> = constraints
@@ -23,7 +23,7 @@ pub(super) fn violations(value: &str, path: &str, constraints: &[String]) -> Str
 }
 
 /// A value as messages repeat it.
-pub(super) fn printed(shape: &Shape, value: &Value) -> String {
+pub(super) fn formatted(shape: &Shape, value: &Value) -> String {
     let whole = unquoted(shape, value);
     match whole.chars().count() {
         ..=REPEATED_MAX => format!("'{whole}'"),
@@ -56,7 +56,7 @@ fn bytes_of(data: &Value) -> usize {
 }
 
 /// What a value of the right type breaks: the set, the pattern, then the limits. Entries are not looked at.
-pub(super) fn broken(shape: &Shape, value: &Value) -> Vec<String> {
+pub(super) fn violated(shape: &Shape, value: &Value) -> Vec<String> {
     match (&shape.kind, value) {
         (Kind::Text { length, pattern, values }, Value::String(text)) => {
             let set = (!values.is_empty() && !values.contains(text)).then(|| one_of(values));
@@ -79,7 +79,7 @@ fn beyond(bounds: &Bounds, what: &str, number: i64) -> Vec<String> {
 }
 
 /// All that an entry must satisfy, as it is told of the list or map that has it: the upper limit first.
-pub(super) fn wanted_of_entries(entry: &Shape) -> String {
+pub(super) fn entry_constraints(entry: &Shape) -> String {
     let Kind::Text { length, pattern, values } = &entry.kind else { panic!("entries without members are texts") };
     let limits = [length.max.map(|max| at_most("length", max)), length.min.map(|min| at_least("length", min))];
     let pattern = pattern.as_ref().map(|pattern| matching(pattern.source()));

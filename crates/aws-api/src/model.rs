@@ -7,9 +7,9 @@
 mod blob;
 mod constraints;
 mod document;
+mod format;
 mod load;
 mod pattern;
-mod print;
 mod read;
 mod recorded;
 mod shape;

@@ -1,11 +1,10 @@
 //! Who may call: a signature, a client certificate, or on a node for everyone, anybody.
 
 use crate::fake::Fake;
+use crate::harness::{Harness, account, details};
 use crate::net::Link;
-use crate::signer::{ACCESS_KEY, DATE, SECRET, authorization};
-use crate::world::{NOW, World, account, details};
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
-use anabranch_http::testing::{NoService, OneKey};
+use anabranch_http::testing::{ACCESS_KEY, ClientSigner, NOW, NoService, OneKey, SECRET};
 use anabranch_http::{Backend, HttpOptions, HttpServer, Listener, TlsIdentity, Verification};
 use anabranch_proto::v1::ListStreamsRequest;
 use anabranch_proto::v1::streams_client::StreamsClient;
@@ -20,7 +19,16 @@ use tokio::sync::mpsc;
 use tokio_rustls::TlsConnector;
 use tonic::{Code, Status};
 
+const DATE: &str = "20150830T123600Z";
 const LIST: &str = "/anabranch.v1.Streams/ListStreams";
+
+/// The `authorization` header for a call of `path` at `host`, as docs/reference/grpc.md describes it.
+fn authorization(path: &str, secret: &str, host: &str) -> String {
+    let signer = ClientSigner { secret, date: DATE, region: "eu-west-1", service: "kinesis" };
+    let names = "host;x-amz-content-sha256;x-amz-date";
+    let headers = format!("host:{host}\nx-amz-content-sha256:UNSIGNED-PAYLOAD\nx-amz-date:{DATE}\n");
+    signer.header(names, &signer.signature(&format!("POST\n{path}\n\n{headers}\n{names}\nUNSIGNED-PAYLOAD")))
+}
 
 fn strict() -> GrpcOptions {
     GrpcOptions::new(account(), Verification::Full(Arc::new(OneKey)))
@@ -38,16 +46,16 @@ fn signed(authorization: &str) -> [(&'static str, &str); 3] {
 
 #[tokio::test(start_paused = true)]
 async fn a_signed_call_is_served_as_its_signer() {
-    let world = World::with(strict());
-    list(world.link().await, &signed(&authorization(LIST, SECRET, "broker"))).await.expect("served");
-    let context = world.fake.contexts.lock().expect("nobody panicked")[0].clone();
+    let harness = Harness::with(strict());
+    list(harness.link().await, &signed(&authorization(LIST, SECRET, "broker"))).await.expect("served");
+    let context = harness.fake.contexts.lock().expect("nobody panicked")[0].clone();
     assert_eq!((&*context.principal.access_key, context.region.as_str()), (ACCESS_KEY, "eu-west-1"));
     assert_eq!(context.account, account());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_call_without_a_good_signature_is_refused() {
-    let world = World::with(strict());
+    let harness = Harness::with(strict());
     let other_secret = authorization(LIST, "secret", "broker");
     let other_path = authorization("/anabranch.v1.Streams/DeleteStream", SECRET, "broker");
     let other_host = authorization(LIST, SECRET, "elsewhere");
@@ -65,24 +73,24 @@ async fn a_call_without_a_good_signature_is_refused() {
         (&late, "InvalidSignatureException"),
         (&bare, "InvalidSignatureException"),
     ] {
-        let status = list(world.link().await, headers).await.expect_err("not good");
+        let status = list(harness.link().await, headers).await.expect_err("not good");
         assert_eq!((status.code(), details(&status).code.as_str()), (Code::Unauthenticated, code), "{headers:?}");
     }
-    assert_eq!(world.fake.seen(), Vec::<String>::new());
+    assert_eq!(harness.fake.seen(), Vec::<String>::new());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_node_for_everyone_takes_calls_without_a_signature_and_refuses_a_broken_one() {
-    let world = World::open();
-    list(world.link().await, &[]).await.expect("anybody is let in");
+    let harness = Harness::open();
+    list(harness.link().await, &[]).await.expect("anybody is let in");
     let any = authorization(LIST, "whatever", "anywhere");
-    list(world.link().await, &signed(&any)).await.expect("any credentials pass");
+    list(harness.link().await, &signed(&any)).await.expect("any credentials pass");
     let principals: Vec<_> = {
-        let contexts = world.fake.contexts.lock().expect("nobody panicked");
+        let contexts = harness.fake.contexts.lock().expect("nobody panicked");
         contexts.iter().map(|context| context.principal.access_key.to_string()).collect()
     };
     assert_eq!(principals, ["anonymous", ACCESS_KEY]);
-    let status = list(world.link().await, &signed("Bearer x")).await.expect_err("no signature of this kind");
+    let status = list(harness.link().await, &signed("Bearer x")).await.expect_err("no signature of this kind");
     assert_eq!(status.code(), Code::Unauthenticated);
 }
 
@@ -141,9 +149,9 @@ async fn a_client_certificate_of_the_configured_authority_is_a_credential() {
     let aws = HttpOptions::new(account(), Verification::Full(Arc::new(OneKey)));
     let fake = Arc::new(Fake::new(env.clone()));
     let grpc = GrpcApi::<Fake>::new(Backend::ready(Arc::clone(&fake)), strict(), env.clone());
-    let door = Arc::new(HttpServer::new(NoService, aws, env.clone()).with_protocol(grpc));
+    let server = Arc::new(HttpServer::new(NoService, aws, env.clone()).with_protocol(grpc));
     let (pipes, accepted) = mpsc::channel(1);
-    tokio::spawn(door.serve(Pipes(accepted), Some(identity)));
+    tokio::spawn(server.serve(Pipes(accepted), Some(identity)));
 
     let connect = async |chain: Option<(CertificateDer<'static>, KeyPair)>| {
         let mut roots = rustls::RootCertStore::empty();

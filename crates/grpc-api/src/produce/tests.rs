@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-const DUE: Duration = Duration::from_secs(30);
+const DEADLINE: Duration = Duration::from_secs(30);
 const START: Duration = Duration::ZERO;
 
 fn stored() -> PutRecordOutput {
@@ -26,29 +26,31 @@ fn broken() -> ApiError {
     ApiError::new(ErrorCode::InternalFailure, "broken")
 }
 
-fn record(number: u64, key: &str) -> Queued {
+fn record(number: u64, key: &str) -> QueuedRecord {
     routed(number, key, None)
 }
 
-fn routed(number: u64, key: &str, hash_key: Option<u128>) -> Queued {
+fn routed(number: u64, key: &str, hash_key: Option<u128>) -> QueuedRecord {
     let entry = PutEntry {
         data: Bytes::new(),
         partition_key: PartitionKey::new(key.to_owned()).expect("a key"),
         explicit_hash_key: hash_key.map(HashKey),
     };
-    Queued::new(number, 0, OrderKey::of(key), Ok(entry), DUE)
+    QueuedRecord::new(number, 0, OrderKey::of(key), Ok(entry), DEADLINE)
 }
 
-fn malformed(number: u64, key: &str) -> Queued {
-    Queued::new(number, 0, OrderKey::of(key), Err(CallError::field("data", "is odd")), DUE)
+fn malformed(number: u64, key: &str) -> QueuedRecord {
+    QueuedRecord::new(number, 0, OrderKey::of(key), Err(CallError::field("data", "is odd")), DEADLINE)
 }
 
 fn numbers(call: &Call) -> Vec<u64> {
     call.records.iter().map(|record| record.number).collect()
 }
 
-fn fates(sequencer: &mut Sequencer) -> Vec<(u64, Fate)> {
-    std::iter::from_fn(|| sequencer.next_answer()).map(|answer| (answer.number, answer.fate)).collect()
+fn outcomes(sequencer: &mut Sequencer) -> Vec<(u64, Outcome)> {
+    std::iter::from_fn(|| sequencer.next_result())
+        .map(|push_result| (push_result.number, push_result.outcome))
+        .collect()
 }
 
 #[test]
@@ -150,7 +152,7 @@ fn a_throttled_record_is_tried_again_in_its_place_after_the_hint() {
     sequencer.push(record(4, "a"));
     let results = vec![Ok(stored()), Err(throttled(250)), Err(throttled(250))];
     sequencer.settle(call, Ok(results), START);
-    assert_eq!(fates(&mut sequencer), [(1, Fate::Stored(stored()))]);
+    assert_eq!(outcomes(&mut sequencer), [(1, Outcome::Stored(stored()))]);
     assert_eq!(sequencer.wakes_at(), Some(Duration::from_millis(250)));
     assert!(sequencer.take(Duration::from_millis(249)).is_none());
     assert_eq!(sequencer.take(Duration::from_millis(250)).map(|call| numbers(&call)), Some(vec![2, 3, 4]));
@@ -163,8 +165,8 @@ fn a_call_that_no_node_took_is_tried_again_whole() {
     let call = sequencer.take(START).expect("a call");
     let unavailable = ApiError::new(ErrorCode::ServiceUnavailable, "the disk is full");
     sequencer.settle(call, Err(unavailable), START);
-    assert!(!sequencer.has_answers());
-    assert_eq!(sequencer.take(DUE / 2).map(|call| numbers(&call)), Some(vec![1, 2]));
+    assert!(!sequencer.has_results());
+    assert_eq!(sequencer.take(DEADLINE / 2).map(|call| numbers(&call)), Some(vec![1, 2]));
 }
 
 #[test]
@@ -173,13 +175,17 @@ fn a_record_whose_time_is_over_fails_with_its_last_refusal() {
     (1..=2).for_each(|number| sequencer.push(record(number, "a")));
     let call = sequencer.take(START).expect("a call");
     sequencer.settle(call, Ok(vec![Err(throttled(10)), Err(throttled(10))]), START);
-    assert!(sequencer.take(DUE).is_none());
-    assert_eq!(fates(&mut sequencer), [(1, Fate::Failed(throttled(10).into())), (2, Fate::Blocked(1))]);
+    assert!(sequencer.take(DEADLINE).is_none());
+    assert_eq!(outcomes(&mut sequencer), [(1, Outcome::Failed(throttled(10).into())), (2, Outcome::Blocked(1))]);
     sequencer.acknowledge(1).expect("it failed");
-    sequencer.push(Queued::new(3, 0, OrderKey::of("a"), record(3, "a").entry, DUE * 2));
-    let call = sequencer.take(DUE).expect("a call");
-    sequencer.settle(call, Ok(vec![Err(throttled(60_000))]), DUE);
-    assert_eq!(fates(&mut sequencer), [(3, Fate::Failed(throttled(60_000).into()))], "the hint is beyond its time");
+    sequencer.push(QueuedRecord::new(3, 0, OrderKey::of("a"), record(3, "a").entry, DEADLINE * 2));
+    let call = sequencer.take(DEADLINE).expect("a call");
+    sequencer.settle(call, Ok(vec![Err(throttled(60_000))]), DEADLINE);
+    assert_eq!(
+        outcomes(&mut sequencer),
+        [(3, Outcome::Failed(throttled(60_000).into()))],
+        "the hint is beyond its time"
+    );
 }
 
 #[test]
@@ -192,19 +198,19 @@ fn a_failure_blocks_its_key_until_it_is_acknowledged() {
     sequencer.push(record(4, "a"));
     sequencer.settle(call, Ok(vec![Err(broken()), Err(broken()), Ok(stored())]), START);
     sequencer.push(record(5, "a"));
-    let failed = |error: ApiError| Fate::Failed(error.into());
-    let answers = [
+    let failed = |error: ApiError| Outcome::Failed(error.into());
+    let results = [
         (1, failed(broken())),
         (2, failed(broken())),
-        (4, Fate::Blocked(1)),
-        (3, Fate::Stored(stored())),
-        (5, Fate::Blocked(1)),
+        (4, Outcome::Blocked(1)),
+        (3, Outcome::Stored(stored())),
+        (5, Outcome::Blocked(1)),
     ];
-    assert_eq!(fates(&mut sequencer), answers);
+    assert_eq!(outcomes(&mut sequencer), results);
     assert_eq!(sequencer.acknowledge(4), Err(NoSuchFailure(4)));
     assert_eq!(sequencer.acknowledge(1), Ok(()));
     sequencer.push(record(6, "a"));
-    assert_eq!(fates(&mut sequencer), [(6, Fate::Blocked(2))]);
+    assert_eq!(outcomes(&mut sequencer), [(6, Outcome::Blocked(2))]);
     assert_eq!((sequencer.acknowledge(2), sequencer.acknowledge(2)), (Ok(()), Err(NoSuchFailure(2))));
     sequencer.push(record(7, "a"));
     assert_eq!(sequencer.take(START).map(|call| numbers(&call)), Some(vec![7]));
@@ -218,10 +224,10 @@ fn a_record_that_can_never_be_written_fails_in_its_place() {
     sequencer.push(record(3, "a"));
     let call = sequencer.take(START).expect("a call");
     assert_eq!(numbers(&call), [1]);
-    assert!(!sequencer.has_answers());
+    assert!(!sequencer.has_results());
     sequencer.settle(call, Ok(vec![Ok(stored())]), START);
-    let odd = Fate::Failed(CallError::field("data", "is odd"));
-    assert_eq!(fates(&mut sequencer), [(1, Fate::Stored(stored())), (2, odd), (3, Fate::Blocked(2))]);
+    let odd = Outcome::Failed(CallError::field("data", "is odd"));
+    assert_eq!(outcomes(&mut sequencer), [(1, Outcome::Stored(stored())), (2, odd), (3, Outcome::Blocked(2))]);
     assert!(sequencer.is_idle());
 }
 
@@ -238,7 +244,7 @@ enum Step {
     Settle {
         which: usize,
         stored: usize,
-        refused: bool,
+        last_error: bool,
     },
     /// Refuses a call as a whole.
     Refuse {
@@ -257,7 +263,7 @@ fn step() -> impl Strategy<Value = Step> {
             .prop_map(|(key, route, odd)| Step::Push { key, route, odd }),
         4 => Just(Step::Take),
         3 => (0usize..4, 0usize..6, any::<bool>())
-            .prop_map(|(which, stored, refused)| Step::Settle { which, stored, refused }),
+            .prop_map(|(which, stored, last_error)| Step::Settle { which, stored, last_error }),
         1 => (0usize..4, any::<bool>()).prop_map(|(which, again)| Step::Refuse { which, again }),
         1 => Just(Step::Acknowledge),
         2 => (1u64..20_000).prop_map(|millis| Step::Wait { millis }),
@@ -268,7 +274,7 @@ fn step() -> impl Strategy<Value = Step> {
 #[derive(Default)]
 struct Model {
     pushed: BTreeMap<u64, String>,
-    answered: BTreeSet<u64>,
+    complete_record: BTreeSet<u64>,
     /// By key, the numbers that were stored.
     stored: BTreeMap<String, Vec<u64>>,
     /// By key, failures that were not acknowledged.
@@ -277,20 +283,20 @@ struct Model {
 }
 
 impl Model {
-    fn hear(&mut self, sequencer: &mut Sequencer) {
-        for (number, fate) in fates(sequencer) {
-            assert!(self.answered.insert(number), "{number} is answered twice");
+    fn receive(&mut self, sequencer: &mut Sequencer) {
+        for (number, outcome) in outcomes(sequencer) {
+            assert!(self.complete_record.insert(number), "{number} is answered twice");
             let key = self.pushed[&number].clone();
-            match fate {
-                Fate::Stored(_) => {
+            match outcome {
+                Outcome::Stored(_) => {
                     let before = self.stored.entry(key.clone()).or_default();
                     assert!(before.last().is_none_or(|last| *last < number), "{number} overtook {before:?}");
                     before.push(number);
                     let blocking = self.failures.get(&key).and_then(|failures| failures.first());
                     assert!(blocking.is_none_or(|first| number < *first), "{number} was stored behind {blocking:?}");
                 }
-                Fate::Failed(_) => self.failures.entry(key).or_default().extend([number]),
-                Fate::Blocked(by) => assert!(self.failures[&key].contains(&by), "{number} is blocked by {by}"),
+                Outcome::Failed(_) => self.failures.entry(key).or_default().extend([number]),
+                Outcome::Blocked(by) => assert!(self.failures[&key].contains(&by), "{number} is blocked by {by}"),
             }
         }
     }
@@ -310,7 +316,7 @@ impl Model {
         }
         let call = self.in_flight.remove(which % self.in_flight.len());
         let mut seen: BTreeMap<OrderKey, usize> = BTreeMap::new();
-        let result = |record: &Queued| -> PutResult {
+        let result = |record: &QueuedRecord| -> PutResult {
             let nth = seen.entry(record.key).or_default();
             *nth += 1;
             if *nth <= store { Ok(stored()) } else { Err(error.clone()) }
@@ -334,13 +340,13 @@ proptest! {
                     let key = format!("key{key}");
                     let route = route.map(|route| u128::from(route) << 126);
                     let mut record = if odd { malformed(number, &key) } else { routed(number, &key, route) };
-                    record.due = now + DUE;
+                    record.deadline = now + DEADLINE;
                     model.pushed.insert(number, key);
                     sequencer.push(record);
                 }
                 Step::Take => model.take(&mut sequencer, now),
-                Step::Settle { which, stored, refused } => {
-                    let error = if refused { throttled(100) } else { broken() };
+                Step::Settle { which, stored, last_error } => {
+                    let error = if last_error { throttled(100) } else { broken() };
                     model.settle(&mut sequencer, which, stored, &error, now);
                 }
                 Step::Refuse { which, again } => {
@@ -356,16 +362,16 @@ proptest! {
                 }
                 Step::Wait { millis } => now += Duration::from_millis(millis),
             }
-            model.hear(&mut sequencer);
+            model.receive(&mut sequencer);
         }
         // A service that takes everything brings all to its end.
         for _ in 0..1_000 {
             model.settle(&mut sequencer, 0, usize::MAX, &broken(), now);
             model.take(&mut sequencer, now);
-            model.hear(&mut sequencer);
+            model.receive(&mut sequencer);
             now = now.max(sequencer.wakes_at().unwrap_or(now));
         }
         prop_assert!(sequencer.is_idle());
-        prop_assert_eq!(model.answered.len(), model.pushed.len());
+        prop_assert_eq!(model.complete_record.len(), model.pushed.len());
     }
 }

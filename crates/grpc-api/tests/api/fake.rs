@@ -82,13 +82,13 @@ impl Fake {
         };
         let two = |request: GetRecords| {
             let ended = request.limit.is_some();
-            let answer = GetRecordsOutput {
+            let response = GetRecordsOutput {
                 records: vec![record(0, "hello"), record(1, "")],
                 next: (!ended).then(|| ShardIterator("BBBB".to_owned())),
                 millis_behind_latest: 7,
                 child_shards: if ended { vec![child()] } else { Vec::new() },
             };
-            Box::pin(std::future::ready(Ok(answer))) as BoxFuture<'static, _>
+            Box::pin(std::future::ready(Ok(response))) as BoxFuture<'static, _>
         };
         Fake {
             seen: Mutex::default(),
@@ -109,17 +109,17 @@ impl Fake {
     /// Answers PutRecords from now on.
     pub fn on_put(
         &self,
-        answer: impl Fn(PutRecords) -> BoxFuture<'static, Result<PutRecordsOutput, ApiError>> + Send + Sync + 'static,
+        response: impl Fn(PutRecords) -> BoxFuture<'static, Result<PutRecordsOutput, ApiError>> + Send + Sync + 'static,
     ) {
-        *self.put_records.lock().expect("no test panics while it holds this") = Arc::new(answer);
+        *self.put_records.lock().expect("no test panics while it holds this") = Arc::new(response);
     }
 
     /// Answers GetRecords from now on.
     pub fn on_get(
         &self,
-        answer: impl Fn(GetRecords) -> BoxFuture<'static, Result<GetRecordsOutput, ApiError>> + Send + Sync + 'static,
+        response: impl Fn(GetRecords) -> BoxFuture<'static, Result<GetRecordsOutput, ApiError>> + Send + Sync + 'static,
     ) {
-        *self.get_records.lock().expect("no test panics while it holds this") = Arc::new(answer);
+        *self.get_records.lock().expect("no test panics while it holds this") = Arc::new(response);
     }
 
     /// How many requests of an operation there were.
@@ -158,8 +158,8 @@ const COMMITMENT: BillingCommitment = BillingCommitment::Ending { started: CREAT
 
 /// Operations that write their request down and always answer the same.
 macro_rules! noted {
-    ($($operation:ident($request:ty) -> $answer:ty { $value:expr })*) => {$(
-        async fn $operation(&self, context: &RequestContext, request: $request) -> Result<$answer, ApiError> {
+    ($($operation:ident($request:ty) -> $response:ty { $value:expr })*) => {$(
+        async fn $operation(&self, context: &RequestContext, request: $request) -> Result<$response, ApiError> {
             self.note(context, &request);
             Ok($value)
         }
@@ -335,8 +335,8 @@ impl PartialKinesis for Fake {
 
     async fn put_records(&self, context: &RequestContext, request: PutRecords) -> Result<PutRecordsOutput, ApiError> {
         self.note(context, &request);
-        let answer = Arc::clone(&self.put_records.lock().expect("no test panics while it holds this"));
-        answer(request).await
+        let response = Arc::clone(&self.put_records.lock().expect("no test panics while it holds this"));
+        response(request).await
     }
 
     async fn get_shard_iterator(
@@ -354,7 +354,7 @@ impl PartialKinesis for Fake {
 
     async fn get_records(&self, context: &RequestContext, request: GetRecords) -> Result<GetRecordsOutput, ApiError> {
         self.note(context, &request);
-        let answer = Arc::clone(&self.get_records.lock().expect("no test panics while it holds this"));
-        answer(request).await
+        let response = Arc::clone(&self.get_records.lock().expect("no test panics while it holds this"));
+        response(request).await
     }
 }

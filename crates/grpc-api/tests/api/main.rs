@@ -3,16 +3,15 @@
 #![allow(clippy::disallowed_methods, reason = "clients are tasks of their test, and its time is paused")]
 
 mod consumers;
+mod errors;
 mod fake;
 mod follow;
+mod harness;
+mod health_and_reflection;
 mod identity;
 mod memory;
 mod net;
 mod produce;
-mod refusals;
 mod resources;
 mod settings;
-mod side_services;
-mod signer;
 mod unary;
-mod world;

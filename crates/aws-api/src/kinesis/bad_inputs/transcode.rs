@@ -28,11 +28,11 @@ pub fn encoded(operation: Operation, request: &Value, encoding: Encoding) -> Enc
 
 /// The JSON of an answer or an error in either encoding; null for no body, none for one that is
 /// not in its encoding.
-pub fn as_json(answer: &Encoded) -> Option<Value> {
-    match answer.encoding {
-        _ if answer.bytes.is_empty() => Some(Value::Null),
-        Encoding::Json => serde_json::from_slice(&answer.bytes).ok(),
-        Encoding::Cbor => json_of(Item::decode(&mut SliceReader::new(&answer.bytes)).ok()?),
+pub fn as_json(response: &Encoded) -> Option<Value> {
+    match response.encoding {
+        _ if response.bytes.is_empty() => Some(Value::Null),
+        Encoding::Json => serde_json::from_slice(&response.bytes).ok(),
+        Encoding::Cbor => json_of(Item::decode(&mut SliceReader::new(&response.bytes)).ok()?),
     }
 }
 
@@ -86,7 +86,7 @@ impl Serialize for Typed<'_> {
 fn json_of(item: Item) -> Option<Value> {
     Some(match item {
         Item::Null => Value::Null,
-        Item::Bool(truth) => truth.into(),
+        Item::Bool(boolean) => boolean.into(),
         Item::Integer(number) => i64::try_from(number).ok()?.into(),
         Item::Text(text) => text.into(),
         Item::Bytes(bytes) => base64_simd::STANDARD.encode_to_string(bytes).into(),

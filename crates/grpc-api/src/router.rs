@@ -1,10 +1,10 @@
 //! From a request's head to the service that its path names: identity, deadline, budget, headers.
 
-use crate::call::{Call, Shared, draw_request_id};
-use crate::caller::Callers;
-use crate::charged_body::{CallBytes, ChargedBody, RequestBody};
+use crate::auth::Authenticator;
+use crate::call::{Call, Shared, new_request_id};
+use crate::charged_body::{CallMemory, ChargedBody, RequestBody};
 use crate::errors::CallError;
-use crate::health::HealthCalls;
+use crate::health::HealthService;
 use crate::observed_body::{Observation, ObservedBody};
 use crate::options::GrpcOptions;
 use crate::reflection::Reflection;
@@ -112,7 +112,7 @@ const METHODS: &[&str] = &[
 /// The gRPC API. Register it with `HttpServer::with_protocol`.
 pub struct GrpcApi<S> {
     backend: Backend<S>,
-    callers: Callers,
+    authenticator: Authenticator,
     shared: Arc<Shared>,
     public_streams: Arc<Semaphore>,
     reflection: Reflection,
@@ -122,13 +122,13 @@ pub struct GrpcApi<S> {
 impl<S: Kinesis> GrpcApi<S> {
     /// A door with these options. Tasks run in the group of the port's calls, not in that of `env`.
     pub fn new(backend: Backend<S>, options: GrpcOptions, env: Env) -> Self {
-        let places = |max: usize| Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
+        let semaphore = |max: usize| Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
         let (long_streams, public_streams) =
-            (places(options.limits.long_streams_max), places(options.limits.public_streams_max));
-        let (callers, reflection) = (Callers::new(&options), Reflection::new());
+            (semaphore(options.limits.long_streams_max), semaphore(options.limits.public_streams_max));
+        let (authenticator, reflection) = (Authenticator::new(&options), Reflection::new());
         GrpcApi {
             backend,
-            callers,
+            authenticator,
             shared: Arc::new(Shared { options, long_streams }),
             public_streams,
             reflection,
@@ -137,7 +137,7 @@ impl<S: Kinesis> GrpcApi<S> {
     }
 
     /// A place for a call of `method`, if it needs one.
-    fn place_for(&self, method: &str) -> Result<Option<OwnedSemaphorePermit>, Status> {
+    fn permit_for(&self, method: &str) -> Result<Option<OwnedSemaphorePermit>, Status> {
         let full = match method {
             // Clients that want to watch go on without; after any other status they would not call at all.
             // Source: gRFC A17.
@@ -155,46 +155,47 @@ impl<S: Kinesis> GrpcApi<S> {
         request: Request<Incoming>,
         connection: ConnectionContext,
         id: RequestId,
-        bytes: CallBytes,
+        bytes: CallMemory,
     ) -> Result<Response<Body>, Status> {
         let (parts, body) = request.into_parts();
         let (service, longest) = (service_of(&parts), self.shared.options.timeouts.request);
         if service == HEALTH {
             // Not charged, so that probes are answered however little memory is left.
-            let calls = HealthCalls {
+            let calls = HealthService {
                 serving: connection.resolve(&self.backend).is_ok(),
                 stopping: connection.tasks.stopping(),
             };
             let mut server = HealthServer::new(calls).max_decoding_message_size(HEALTH_BYTES_MAX);
-            let answered = server.call(without_head(Request::from_parts(parts, body)));
-            return within(longest, async { Ok(whole(answered.await)) }).await;
+            let result = server.call(path_only(Request::from_parts(parts, body)));
+            return within(longest, async { Ok(infallible(result.await)) }).await;
         }
         let shared_body = RequestBody::new(body);
         let body = ChargedBody { body: shared_body.clone(), bytes: bytes.clone() };
         match service {
-            REFLECTION => return Ok(self.reflection.call(Request::from_parts(parts, body), bytes.gives_up).await),
+            REFLECTION => return Ok(self.reflection.call(Request::from_parts(parts, body), bytes.evict).await),
             STREAMS | RECORDS | CONSUMERS | CONSUMER_GROUPS | RESOURCES | ACCOUNT if parts.method == Method::POST => {}
             _ => return Err(no_such_service()),
         }
-        let refused = |error: ApiError| CallError::from(error).to_status();
-        let answering = connection.resolve(&self.backend).map_err(refused)?;
+        let to_status = |error: ApiError| CallError::from(error).to_status();
+        let backend = connection.resolve(&self.backend).map_err(to_status)?;
         let (client, now) = (connection.client_name.as_ref(), self.env.clock.wall());
-        let caller = self.callers.identify(&parts, client, connection.origin, now).map_err(refused)?;
+        let caller = self.authenticator.identify(&parts, client, connection.origin, now).map_err(to_status)?;
         connection.set_authenticated();
         let granted = parts.headers.get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
-        let (now, in_time) = (self.env.clock.monotonic(), granted.map_or(longest, |granted| granted.min(longest)));
+        let (now, timeout_after) =
+            (self.env.clock.monotonic(), granted.map_or(longest, |granted| granted.min(longest)));
         let call = Call {
-            service: answering,
+            service: backend,
             caller,
             request_id: id,
-            deadline: now + in_time,
+            deadline: now + timeout_after,
             ends_at: granted.map(|granted| now + granted),
             body: shared_body,
             bytes,
             shared: Arc::clone(&self.shared),
             env: Env { tasks: connection.tasks, ..self.env.clone() },
         };
-        within(in_time, serve(service, call, Request::from_parts(parts, body))).await
+        within(timeout_after, serve(service, call, Request::from_parts(parts, body))).await
     }
 }
 
@@ -208,35 +209,35 @@ impl<S: Kinesis> Http2Protocol for GrpcApi<S> {
 
     fn serve(&self, request: Request<Incoming>, connection: ConnectionContext) -> ProtocolFuture<'_> {
         Box::pin(async move {
-            let id = draw_request_id(&self.env);
-            let printed = Uuid::from_u128(id.0);
+            let id = new_request_id(&self.env);
+            let uuid = Uuid::from_u128(id.0);
             let method = method_of(request.uri().path());
             let mut observation = Observation::begin(method, Arc::clone(&self.env.clock));
-            let span = info_span!("grpc_request", request_id = %printed, method);
+            let span = info_span!("grpc_request", request_id = %uuid, method);
             let bytes = if method == REFLECT {
                 // Who asks may share the connection with clients that are known: the call ends alone.
-                CallBytes::new(connection.unauthenticated_memory.clone(), connection.tasks.stopping().child_token())
+                CallMemory::new(connection.unauthenticated_memory.clone(), connection.tasks.stopping().child_token())
             } else {
-                CallBytes::new(connection.memory.clone(), connection.close.clone())
+                CallMemory::new(connection.memory.clone(), connection.close.clone())
             };
-            let answer = match self.place_for(method) {
-                Ok(place) => {
-                    observation.place = place;
+            let answer = match self.permit_for(method) {
+                Ok(permit) => {
+                    observation.permit = permit;
                     self.answer(request, connection, id, bytes.clone()).instrument(span).await
                 }
                 Err(full) => Err(full),
             };
             let mut response = answer.unwrap_or_else(Status::into_http);
             observation.head(response.headers());
-            let printed = HeaderValue::try_from(printed.to_string()).expect("a UUID is ASCII");
-            response.headers_mut().insert("x-amzn-requestid", printed);
-            let tells_of_writes = matches!(method, PUT_RECORD | PUT_RECORDS | PRODUCE);
+            let uuid = HeaderValue::try_from(uuid.to_string()).expect("a UUID is ASCII");
+            response.headers_mut().insert("x-amzn-requestid", uuid);
+            let reports_writes = matches!(method, PUT_RECORD | PUT_RECORDS | PRODUCE);
             // The request is done with, however long the client takes to hear of it: what it was charged is given back,
             // or goes over to an answer that tells of writes.
-            let of_request = (!matches!(method, PRODUCE | REFLECT)).then(|| bytes.take_charge());
-            let of_request = of_request.filter(|_| tells_of_writes);
+            let request_charge = (!matches!(method, PRODUCE | REFLECT)).then(|| bytes.take_charge());
+            let request_charge = request_charge.filter(|_| reports_writes);
             response.map(|body| {
-                ObservedBody { body, bytes, of_request, tells_of_writes, has_no_memory: false, observation }
+                ObservedBody { body, bytes, request_charge, reports_writes, is_out_of_memory: false, observation }
                     .boxed_unsync()
             })
         })
@@ -246,9 +247,9 @@ impl<S: Kinesis> Http2Protocol for GrpcApi<S> {
 /// What `answered` gives, if it does so in time.
 async fn within(
     span: Duration,
-    answered: impl Future<Output = Result<Response<Body>, Status>>,
+    result: impl Future<Output = Result<Response<Body>, Status>>,
 ) -> Result<Response<Body>, Status> {
-    tokio::time::timeout(span, answered).await.unwrap_or_else(|_| {
+    tokio::time::timeout(span, result).await.unwrap_or_else(|_| {
         Err(Status::deadline_exceeded(format!("The request was not answered within {span:?}; its outcome is unknown.")))
     })
 }
@@ -260,7 +261,7 @@ async fn serve<S: Kinesis>(
     request: Request<ChargedBody>,
 ) -> Result<Response<Body>, Status> {
     let bytes_max = call.shared.options.limits.message_bytes_max;
-    Ok(whole(match service {
+    Ok(infallible(match service {
         STREAMS => StreamsServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
         RECORDS => RecordsServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
         CONSUMERS => ConsumersServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
@@ -273,11 +274,11 @@ async fn serve<S: Kinesis>(
 
 /// A question about health as it is kept until it has come. Anybody may ask, and take his time: of its head there is
 /// the path alone.
-fn without_head<B>(request: Request<B>) -> Request<B> {
+fn path_only<B>(request: Request<B>) -> Request<B> {
     let path: Uri = request.uri().path().parse().unwrap_or_default();
-    let mut question = Request::new(request.into_body());
-    *question.uri_mut() = path;
-    question
+    let mut stripped = Request::new(request.into_body());
+    *stripped.uri_mut() = path;
+    stripped
 }
 
 fn no_such_service() -> Status {
@@ -297,8 +298,8 @@ fn method_of(path: &str) -> &'static str {
     METHODS.iter().find(|method| **method == name).copied().unwrap_or("unknown")
 }
 
-fn whole(answered: Result<Response<Body>, Infallible>) -> Response<Body> {
-    answered.unwrap_or_else(|never| match never {})
+fn infallible(result: Result<Response<Body>, Infallible>) -> Response<Body> {
+    result.unwrap_or_else(|never| match never {})
 }
 
 #[cfg(test)]
@@ -310,8 +311,8 @@ mod tests {
 
     #[test]
     fn a_question_about_health_keeps_nothing_of_its_head_but_the_path() {
-        let asked = Request::post("http://broker/grpc.health.v1.Health/Check?x=y").header("x", "y").body(());
-        let (kept, ()) = without_head(asked.expect("well formed")).into_parts();
+        let input = Request::post("http://broker/grpc.health.v1.Health/Check?x=y").header("x", "y").body(());
+        let (kept, ()) = path_only(input.expect("well formed")).into_parts();
         assert_eq!((kept.uri.to_string().as_str(), kept.headers.len()), ("/grpc.health.v1.Health/Check", 0));
     }
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 const REGION_DEFAULT: &str = "us-east-1";
 
 /// Says who calls.
-pub(crate) struct Callers {
+pub(crate) struct Authenticator {
     verifier: Verifier,
     /// For callers without a signature.
     region: Region,
@@ -27,10 +27,10 @@ pub(crate) struct Caller {
     pub region: Region,
 }
 
-impl Callers {
+impl Authenticator {
     pub fn new(options: &GrpcOptions) -> Self {
         let default = || Region::parse(REGION_DEFAULT).expect("a region");
-        Callers {
+        Authenticator {
             verifier: Verifier::new(options.verification.clone(), options.region.clone()),
             region: options.region.clone().unwrap_or_else(default),
         }

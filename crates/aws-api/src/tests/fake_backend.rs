@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// ListStreams returns at once. DescribeStream and PutRecord never return.
 #[derive(Default)]
-pub(super) struct Probe {
+pub(super) struct FakeBackend {
     pub(super) contexts: Mutex<Vec<RequestContext>>,
     /// What a subscription gives; then it ends, unless it is endless.
     pub(super) events: Mutex<VecDeque<Result<SubscribeToShardEvent, ApiError>>>,
     pub(super) is_endless: AtomicBool,
 }
 
-impl PartialKinesis for Probe {
+impl PartialKinesis for FakeBackend {
     type Subscription = ();
 
     async fn create_stream(&self, _: &RequestContext, _: CreateStream) -> Result<(), ApiError> {
@@ -35,8 +35,8 @@ impl PartialKinesis for Probe {
     }
 
     async fn subscribe_to_shard(&self, _: &RequestContext, _: SubscribeToShard) -> Result<(), ApiError> {
-        let is_refused = self.events.lock().expect("no test panics in here").is_empty();
-        if is_refused { Err(ApiError::new(ErrorCode::ResourceInUse, "taken")) } else { Ok(()) }
+        let is_rejected = self.events.lock().expect("no test panics in here").is_empty();
+        if is_rejected { Err(ApiError::new(ErrorCode::ResourceInUse, "taken")) } else { Ok(()) }
     }
 
     async fn next_event(&self, _: &mut ()) -> Result<Option<SubscribeToShardEvent>, ApiError> {

@@ -1,7 +1,7 @@
 //! The node's memory for requests and answers: what is answered when it is short, and what clients may keep of it.
 
 use crate::fake::stored;
-use crate::world::{World, entry, orders};
+use crate::harness::{Harness, entry, orders};
 use anabranch_api::PutRecordsOutput;
 use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::*;
@@ -15,9 +15,9 @@ use tonic::client::Grpc;
 use tonic_prost::ProstCodec;
 
 /// Of the memory that is free when a put comes to the service, others take all.
-fn leave_no_memory_for_answers(world: &World) {
-    let (memory, of_others) = (world.memory.clone(), Mutex::new(Vec::new()));
-    world.fake.on_put(move |request| {
+fn exhaust_memory_during_puts(harness: &Harness) {
+    let (memory, of_others) = (harness.memory.clone(), Mutex::new(Vec::new()));
+    harness.fake.on_put(move |request| {
         let rest = memory.charge(memory.free_bytes()).expect("it is free");
         of_others.lock().expect("nobody panicked").push(rest);
         let results = request.entries.iter().map(|_| Ok(stored(1, 0))).collect();
@@ -27,17 +27,17 @@ fn leave_no_memory_for_answers(world: &World) {
 
 #[tokio::test(start_paused = true)]
 async fn a_put_that_was_written_is_answered_however_little_memory_is_left() {
-    let world = World::open();
-    leave_no_memory_for_answers(&world);
+    let harness = Harness::open();
+    exhaust_memory_during_puts(&harness);
     let request = PutRecordsRequest { stream: orders(), entries: vec![entry("k", ""); 100] };
-    let answer = world.records().await.put_records(request).await.expect("it is written").into_inner();
-    assert_eq!((answer.results.len(), answer.failed_count), (100, 0));
+    let response = harness.records().await.put_records(request).await.expect("it is written").into_inner();
+    assert_eq!((response.results.len(), response.failed_count), (100, 0));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_produce_stream_answers_what_was_written_however_little_memory_is_left() {
-    let world = World::open();
-    leave_no_memory_for_answers(&world);
+    let harness = Harness::open();
+    exhaust_memory_during_puts(&harness);
     let record = |number| ProduceRecord { number, entry: Some(entry("k", "")) };
     let open = Step::Open(ProduceOpen { stream: orders(), record_timeout: None });
     let batch = Step::Batch(ProduceBatch { batch: 1, records: (1..=100).map(record).collect() });
@@ -46,38 +46,38 @@ async fn a_produce_stream_answers_what_was_written_however_little_memory_is_left
         granted.await.expect("credits come first");
         batch
     });
-    let said = stream::iter([open]).chain(once_granted).map(|step| ProduceRequest { step: Some(step) });
-    let mut answers = world.records().await.produce(said).await.expect("open").into_inner();
-    answers.message().await.expect("it goes on").expect("credits");
+    let produce_request = stream::iter([open]).chain(once_granted).map(|step| ProduceRequest { step: Some(step) });
+    let mut results = harness.records().await.produce(produce_request).await.expect("open").into_inner();
+    results.message().await.expect("it goes on").expect("credits");
     grant.send(()).expect("the client waits for them");
-    let mut told = 0;
-    while let Some(message) = answers.message().await.expect("it ends well") {
-        told += message.stored.len();
+    let mut results_of = 0;
+    while let Some(message) = results.message().await.expect("it ends well") {
+        results_of += message.stored.len();
     }
-    assert_eq!(told, 100);
+    assert_eq!(results_of, 100);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_without_room_gives_back_what_its_request_was_charged_when_its_client_does_not_take_it() {
-    let world = World::open();
-    leave_no_memory_for_answers(&world);
-    let mut client = Grpc::new(world.link_with_window(0).await);
+    let harness = Harness::open();
+    exhaust_memory_during_puts(&harness);
+    let mut client = Grpc::new(harness.link_with_window(0).await);
     client.ready().await.expect("a connection");
     let request = PutRecordsRequest { stream: orders(), entries: vec![entry("k", ""); 100] };
     let path = PathAndQuery::from_static("/anabranch.v1.Records/PutRecords");
     let codec = ProstCodec::<PutRecordsRequest, PutRecordsResponse>::default();
     // As if it were a stream: the head of the answer is enough.
     let _answer = client.server_streaming(Request::new(request), path, codec).await.expect("the head");
-    let _of_others = world.memory.charge(world.memory.free_bytes()).expect("it is free");
+    let _of_others = harness.memory.charge(harness.memory.free_bytes()).expect("it is free");
     tokio::time::advance(SLOW_AFTER).await;
-    assert_eq!(world.memory.open().grow_to_reclaiming(1).await, Ok(()));
+    assert_eq!(harness.memory.open().grow_to_reclaiming(1).await, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_that_its_client_does_not_take_keeps_nothing_of_its_request() {
-    let world = World::open();
-    let free = world.memory.free_bytes();
-    let mut client = Grpc::new(world.link_with_window(0).await);
+    let harness = Harness::open();
+    let free = harness.memory.free_bytes();
+    let mut client = Grpc::new(harness.link_with_window(0).await);
     client.ready().await.expect("a connection");
     let large = Some(entry("k", &"x".repeat(100_000)));
     let request = PutRecordRequest { stream: orders(), entry: large, sequence_number_for_ordering: None };
@@ -85,5 +85,5 @@ async fn an_answer_that_its_client_does_not_take_keeps_nothing_of_its_request() 
     let codec = ProstCodec::<PutRecordRequest, PutRecordResponse>::default();
     // As if it were a stream: the head of the answer is enough.
     let _answer = client.server_streaming(Request::new(request), path, codec).await.expect("the head");
-    assert_eq!(world.memory.free_bytes(), free);
+    assert_eq!(harness.memory.free_bytes(), free);
 }

@@ -50,8 +50,8 @@ async fn every_answer_fits_the_published_output_shape() {
                 // Its events are in `tests/event_streams.rs`.
                 Some("SubscribeToShardOutput") => {}
                 Some(shape) => {
-                    let answer: Value = serde_json::from_str(&body).expect("json");
-                    fits(&model, shape, &answer, operation.name());
+                    let response: Value = serde_json::from_str(&body).expect("json");
+                    fits(&model, shape, &response, operation.name());
                     assert!(!body.contains("StreamId"), "{body}");
                 }
             }

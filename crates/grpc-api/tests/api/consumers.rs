@@ -1,7 +1,7 @@
 //! Consumers and their subscriptions: asked for, sent on, ended.
 
 use crate::fake::{ARN, CONSUMER, CREATED, Events, child, number, record};
-use crate::world::{World, account, details, orders};
+use crate::harness::{Harness, account, details, orders};
 use anabranch_api::{ApiError, ErrorCode, SubscribeToShardEvent};
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
 use anabranch_http::Verification;
@@ -21,8 +21,8 @@ fn in_stream(stream: Option<StreamRef>, name: &str) -> Option<ConsumerRef> {
 
 #[tokio::test(start_paused = true)]
 async fn consumers_are_registered_described_listed_and_forgotten() {
-    let world = World::open();
-    let mut client = world.consumers().await;
+    let harness = Harness::open();
+    let mut client = harness.consumers().await;
     let arn = || Some(StreamRef { by: Some(stream_ref::By::Arn(ARN.to_owned())) });
     let tags = vec![Tag { key: "team".to_owned(), value: "a".to_owned() }];
     let request = RegisterStreamConsumerRequest { stream: arn(), name: "billing".to_owned(), tags };
@@ -44,7 +44,7 @@ async fn consumers_are_registered_described_listed_and_forgotten() {
     let own = format!("{:?}", anabranch_types::ConsumerArn::parse(CONSUMER).expect("an arn"));
     let name = "ConsumerName(\"billing\")";
     assert_eq!(
-        world.fake.seen(),
+        harness.fake.seen(),
         [
             format!(
                 "RegisterStreamConsumer {{ stream: {stream}, name: {name}, tags: {{TagKey(\"team\"): TagValue(\"a\")}} }}"
@@ -79,9 +79,9 @@ fn event(nth: u64) -> SubscribeToShardEvent {
     }
 }
 
-async fn subscribe(world: &World, events: Events) -> Streaming<SubscribeToShardResponse> {
-    *world.fake.events.lock().expect("nobody panicked") = events;
-    world.consumers().await.subscribe_to_shard(from_latest()).await.expect("subscribed").into_inner()
+async fn subscribe(harness: &Harness, events: Events) -> Streaming<SubscribeToShardResponse> {
+    *harness.fake.events.lock().expect("nobody panicked") = events;
+    harness.consumers().await.subscribe_to_shard(from_latest()).await.expect("subscribed").into_inner()
 }
 
 async fn next(events: &mut Streaming<SubscribeToShardResponse>) -> SubscribeToShardResponse {
@@ -90,25 +90,25 @@ async fn next(events: &mut Streaming<SubscribeToShardResponse>) -> SubscribeToSh
 
 #[tokio::test(start_paused = true)]
 async fn a_subscription_sends_each_event_and_ends_well_with_the_last() {
-    let world = World::open();
+    let harness = Harness::open();
     let end = SubscribeToShardEvent { continuation: None, child_shards: vec![child()], ..event(1) };
-    let mut events = subscribe(&world, [Ok(Some(event(0))), Ok(Some(end)), Ok(None)].into()).await;
+    let mut events = subscribe(&harness, [Ok(Some(event(0))), Ok(Some(end)), Ok(None)].into()).await;
     let first = next(&mut events).await;
     assert_eq!((&first.records[0].data[..], first.millis_behind_latest), (&b"hello"[..], 7));
     assert_eq!(first.continuation_sequence_number, Some(number(1, 0).to_string()));
     let last = next(&mut events).await;
     assert_eq!((last.continuation_sequence_number, last.child_shards.len()), (None, 1));
     assert!(events.message().await.expect("no error").is_none());
-    let seen = world.fake.seen();
+    let seen = harness.fake.seen();
     assert!(seen[0].starts_with("SubscribeToShard { consumer: ConsumerArn {"), "{}", seen[0]);
     assert!(seen[0].ends_with("shard: \"shardId-000000000001\", start: Latest }"), "{}", seen[0]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_subscription_that_is_taken_over_ends_with_the_errors_name() {
-    let world = World::open();
+    let harness = Harness::open();
     let taken = ApiError::new(ErrorCode::ResourceInUse, "another one");
-    let mut events = subscribe(&world, [Ok(Some(event(0))), Err(taken)].into()).await;
+    let mut events = subscribe(&harness, [Ok(Some(event(0))), Err(taken)].into()).await;
     next(&mut events).await;
     let status = events.message().await.expect_err("taken over");
     assert_eq!((status.code(), details(&status).code.as_str()), (Code::FailedPrecondition, "ResourceInUseException"));
@@ -117,18 +117,18 @@ async fn a_subscription_that_is_taken_over_ends_with_the_errors_name() {
 #[tokio::test(start_paused = true)]
 async fn a_subscription_that_finds_no_free_stream_does_not_take_over_the_running_one() {
     let limits = GrpcLimits { long_streams_max: 1, ..GrpcLimits::default() };
-    let world = World::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
-    let _running = subscribe(&world, [Ok(Some(event(0)))].into()).await;
-    let refused = world.consumers().await.subscribe_to_shard(from_latest()).await;
-    assert_eq!(refused.expect_err("one too many").code(), Code::ResourceExhausted);
-    assert_eq!(world.fake.count("SubscribeToShard"), 1, "the service is not asked for the consumer's place");
+    let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
+    let _running = subscribe(&harness, [Ok(Some(event(0)))].into()).await;
+    let rejected = harness.consumers().await.subscribe_to_shard(from_latest()).await;
+    assert_eq!(rejected.expect_err("one too many").code(), Code::ResourceExhausted);
+    assert_eq!(harness.fake.count("SubscribeToShard"), 1, "the service is not asked for the consumer's place");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_goes_away_takes_its_subscription_along() {
-    let world = World::open();
-    let tasks = world.door.api_tasks();
-    let mut events = subscribe(&world, [Ok(Some(event(0)))].into()).await;
+    let harness = Harness::open();
+    let tasks = harness.server.api_tasks();
+    let mut events = subscribe(&harness, [Ok(Some(event(0)))].into()).await;
     next(&mut events).await;
     drop(events);
     while tasks.running() > 0 {
@@ -138,10 +138,10 @@ async fn a_client_that_goes_away_takes_its_subscription_along() {
 
 #[tokio::test(start_paused = true)]
 async fn a_subscription_ends_at_the_drain() {
-    let world = World::open();
-    let mut events = subscribe(&world, [Ok(Some(event(0)))].into()).await;
+    let harness = Harness::open();
+    let mut events = subscribe(&harness, [Ok(Some(event(0)))].into()).await;
     next(&mut events).await;
-    let calls = world.door.api_tasks();
+    let calls = harness.server.api_tasks();
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(20)).await });
     assert_eq!(events.message().await.expect_err("the node drains").code(), Code::Unavailable);
     drained.await.expect("no panic").expect("nobody holds it up");
@@ -149,20 +149,20 @@ async fn a_subscription_ends_at_the_drain() {
 
 #[tokio::test(start_paused = true)]
 async fn consumers_that_are_none_are_refused_by_the_field_that_names_them() {
-    let world = World::open();
-    let mut client = world.consumers().await;
-    let mut refused = Vec::new();
+    let harness = Harness::open();
+    let mut client = harness.consumers().await;
+    let mut rejected = Vec::new();
     let request = RegisterStreamConsumerRequest { stream: orders(), name: "a b".to_owned(), tags: Vec::new() };
-    refused.push(client.register_stream_consumer(request).await.expect_err("no name"));
+    rejected.push(client.register_stream_consumer(request).await.expect_err("no name"));
     for consumer in [None, of_arn(ARN), in_stream(None, "billing"), in_stream(orders(), "")] {
         let request = DescribeStreamConsumerRequest { consumer };
-        refused.push(client.describe_stream_consumer(request).await.expect_err("no consumer"));
+        rejected.push(client.describe_stream_consumer(request).await.expect_err("no consumer"));
     }
     let request = SubscribeToShardRequest { consumer_arn: ARN.to_owned(), ..from_latest() };
-    refused.push(client.subscribe_to_shard(request).await.expect_err("a stream"));
+    rejected.push(client.subscribe_to_shard(request).await.expect_err("a stream"));
     let request = SubscribeToShardRequest { position: None, ..from_latest() };
-    refused.push(client.subscribe_to_shard(request).await.expect_err("no position"));
-    let fields: Vec<_> = refused.iter().map(|status| details(status).field).collect();
+    rejected.push(client.subscribe_to_shard(request).await.expect_err("no position"));
+    let fields: Vec<_> = rejected.iter().map(|status| details(status).field).collect();
     let expected = [
         "name",
         "consumer",
@@ -173,5 +173,5 @@ async fn consumers_that_are_none_are_refused_by_the_field_that_names_them() {
         "position",
     ];
     assert_eq!(fields, expected);
-    assert_eq!(world.fake.seen(), Vec::<String>::new(), "the service is not bothered");
+    assert_eq!(harness.fake.seen(), Vec::<String>::new(), "the service is not bothered");
 }

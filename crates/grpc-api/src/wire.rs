@@ -85,7 +85,7 @@ pub(crate) fn time_out(time: Timestamp) -> Option<prost_types::Timestamp> {
     i64::try_from(time.as_secs()).ok().map(|seconds| prost_types::Timestamp { seconds, nanos })
 }
 
-pub(crate) fn span_out(span: Duration) -> Option<prost_types::Duration> {
+pub(crate) fn duration_out(span: Duration) -> Option<prost_types::Duration> {
     prost_types::Duration::try_from(span).ok()
 }
 

@@ -1,13 +1,13 @@
 //! Every call that is no stream: what the service is asked, and what the client is told.
 
 use crate::fake::{ARN, number};
-use crate::world::{World, entry, orders};
+use crate::harness::{Harness, entry, orders};
 use anabranch_proto::v1::*;
 
 #[tokio::test(start_paused = true)]
 async fn streams_are_made_listed_described_and_deleted() {
-    let world = World::open();
-    let mut client = world.streams().await;
+    let harness = Harness::open();
+    let mut client = harness.streams().await;
     let request = CreateStreamRequest { name: "orders".to_owned(), shard_count: 3, ..CreateStreamRequest::default() };
     client.create_stream(request).await.expect("created");
     let described = client
@@ -42,7 +42,7 @@ async fn streams_are_made_listed_described_and_deleted() {
     let count = std::num::NonZeroU32::new(3).expect("not 0");
     let made = format!("{:?}", anabranch_api::CreateStream::provisioned(name, count));
     assert_eq!(
-        world.fake.seen(),
+        harness.fake.seen(),
         [
             made.as_str(),
             "DescribeStream { stream: StreamSelector { name: Some(StreamName(\"orders\")), arn: None }, limit: Some(10), \
@@ -59,8 +59,8 @@ async fn streams_are_made_listed_described_and_deleted() {
 
 #[tokio::test(start_paused = true)]
 async fn shards_are_split_merged_and_scaled() {
-    let world = World::open();
-    let mut client = world.streams().await;
+    let harness = Harness::open();
+    let mut client = harness.streams().await;
     let split = |key: &str| SplitShardRequest {
         stream: orders(),
         shard_id: "shardId-000000000007".to_owned(),
@@ -82,7 +82,7 @@ async fn shards_are_split_merged_and_scaled() {
     assert!(none.expect_err("no shards").message().contains("target_shard_count"));
     let stream = "StreamSelector { name: Some(StreamName(\"orders\")), arn: None }";
     assert_eq!(
-        world.fake.seen(),
+        harness.fake.seen(),
         [
             format!("SplitShard {{ stream: {stream}, shard: \"shardId-000000000007\", at: \"12\" }}"),
             format!("MergeShards {{ stream: {stream}, shard: \"shardId-000000000007\", adjacent: \"8\" }}"),
@@ -93,8 +93,8 @@ async fn shards_are_split_merged_and_scaled() {
 
 #[tokio::test(start_paused = true)]
 async fn shards_are_listed_by_filter_and_by_token() {
-    let world = World::open();
-    let mut client = world.streams().await;
+    let harness = Harness::open();
+    let mut client = harness.streams().await;
     let at = shard_filter::Filter::AtTimestamp(prost_types::Timestamp { seconds: 1_440_900_001, nanos: 5_000_000 });
     let first = ListShardsRequest {
         stream: orders(),
@@ -110,7 +110,7 @@ async fn shards_are_listed_by_filter_and_by_token() {
     client.list_shards(next).await.expect("listed");
     let all = ListShardsRequest { stream: orders(), ..ListShardsRequest::default() };
     client.list_shards(all).await.expect("listed");
-    let seen = world.fake.seen();
+    let seen = harness.fake.seen();
     assert!(
         seen[0].contains("AtTimestamp(Timestamp(1440900001005))") && seen[0].contains("Some(10000)"),
         "{}",
@@ -125,8 +125,8 @@ async fn shards_are_listed_by_filter_and_by_token() {
 
 #[tokio::test(start_paused = true)]
 async fn records_are_put_and_read() {
-    let world = World::open();
-    let mut client = world.records().await;
+    let harness = Harness::open();
+    let mut client = harness.records().await;
     let one = PutRecordRequest {
         stream: orders(),
         entry: Some(PutEntry { explicit_hash_key: Some("17".to_owned()), ..entry("k", "hello") }),
@@ -154,16 +154,17 @@ async fn records_are_put_and_read() {
     assert_eq!((end.next_shard_iterator, end.child_shards.len()), (None, 1));
     let parents = ["shardId-000000000000", "shardId-000000000001"];
     assert_eq!(end.child_shards[0].parent_shard_ids, parents);
-    let seen = world.fake.seen();
+    let seen = harness.fake.seen();
     assert!(seen[0].contains("explicit_hash_key: Some(HashKey(17))"), "{}", seen[0]);
     assert!(seen[2].contains("start: AfterSequenceNumber("), "{}", seen[2]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn every_answer_carries_the_request_id_that_the_service_saw() {
-    let world = World::open();
-    let answer = world.streams().await.list_streams(ListStreamsRequest::default()).await.expect("listed");
-    let told = answer.metadata().get("x-amzn-requestid").expect("an id").to_str().expect("ASCII").replace('-', "");
-    let contexts = world.fake.contexts.lock().expect("nobody panicked");
-    assert_eq!(told, contexts[0].request_id.to_string());
+    let harness = Harness::open();
+    let response = harness.streams().await.list_streams(ListStreamsRequest::default()).await.expect("listed");
+    let results_of =
+        response.metadata().get("x-amzn-requestid").expect("an id").to_str().expect("ASCII").replace('-', "");
+    let contexts = harness.fake.contexts.lock().expect("nobody panicked");
+    assert_eq!(results_of, contexts[0].request_id.to_string());
 }

@@ -1,6 +1,6 @@
 //! Health and reflection.
 
-use crate::world::{World, account};
+use crate::harness::{Harness, account};
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
 use anabranch_http::Verification;
 use anabranch_proto::health::v1::health_check_response::ServingStatus;
@@ -29,13 +29,13 @@ const NOT_SERVING: i32 = ServingStatus::NotServing as i32;
 
 #[tokio::test(start_paused = true)]
 async fn a_node_is_healthy_once_it_has_a_service() {
-    let world = World::closed(GrpcOptions::new(account(), Verification::FormOnly));
-    let mut client = HealthClient::new(world.link().await);
-    let status = |answer: Result<tonic::Response<HealthCheckResponse>, tonic::Status>| {
-        answer.map(|answer| answer.into_inner().status).map_err(|status| status.code())
+    let harness = Harness::closed(GrpcOptions::new(account(), Verification::FormOnly));
+    let mut client = HealthClient::new(harness.link().await);
+    let status = |response: Result<tonic::Response<HealthCheckResponse>, tonic::Status>| {
+        response.map(|response| response.into_inner().status).map_err(|status| status.code())
     };
     assert_eq!(status(client.check(of("")).await), Ok(NOT_SERVING));
-    world.backend.set(world.fake.clone());
+    harness.backend.set(harness.fake.clone());
     let ours = ["Streams", "Records", "Consumers", "Resources", "Account"].map(|name| format!("anabranch.v1.{name}"));
     for service in ours.iter().map(String::as_str).chain(["", "grpc.health.v1.Health"]) {
         assert_eq!(status(client.check(of(service)).await), Ok(SERVING), "{service}");
@@ -45,15 +45,15 @@ async fn a_node_is_healthy_once_it_has_a_service() {
 
 #[tokio::test(start_paused = true)]
 async fn who_watches_health_is_told_of_the_drain_and_does_not_hold_it_up() {
-    let world = World::open();
-    let mut client = HealthClient::new(world.link().await);
+    let harness = Harness::open();
+    let mut client = HealthClient::new(harness.link().await);
     let mut watched = client.watch(of("")).await.expect("watched").into_inner();
-    assert_eq!(watched.message().await.expect("told").map(|told| told.status), Some(SERVING));
+    assert_eq!(watched.message().await.expect("told").map(|results_of| results_of.status), Some(SERVING));
     let unknown = client.watch(of("x")).await.expect("watched").into_inner().message().await;
-    assert_eq!(unknown.expect("told").map(|told| told.status), Some(ServingStatus::ServiceUnknown as i32));
-    let draining = world.door.api_tasks();
+    assert_eq!(unknown.expect("told").map(|results_of| results_of.status), Some(ServingStatus::ServiceUnknown as i32));
+    let draining = harness.server.api_tasks();
     let drained = tokio::spawn(async move { draining.shutdown(Duration::from_secs(1)).await });
-    assert_eq!(watched.message().await.expect("told").map(|told| told.status), Some(NOT_SERVING));
+    assert_eq!(watched.message().await.expect("told").map(|results_of| results_of.status), Some(NOT_SERVING));
     assert_eq!(watched.message().await.expect_err("over").code(), Code::Unavailable);
     drained.await.expect("no panic").expect("nobody holds it up");
 }
@@ -61,14 +61,14 @@ async fn who_watches_health_is_told_of_the_drain_and_does_not_hold_it_up() {
 #[tokio::test(start_paused = true)]
 async fn as_many_as_may_be_watch_health_and_everybody_may_ask() {
     let limits = GrpcLimits { public_streams_max: 1, ..GrpcLimits::default() };
-    let world = World::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
-    let mut client = HealthClient::new(world.link().await);
+    let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
+    let mut client = HealthClient::new(harness.link().await);
     let watched = client.watch(of("")).await.expect("watched");
     assert_eq!(client.watch(of("")).await.expect_err("one too many").code(), Code::Unimplemented);
     let silent = stream::pending::<ServerReflectionRequest>();
-    let reflected = ServerReflectionClient::new(world.link().await).server_reflection_info(silent).await;
+    let reflected = ServerReflectionClient::new(harness.link().await).server_reflection_info(silent).await;
     assert_eq!(reflected.expect_err("one too many").code(), Code::ResourceExhausted);
-    let _others = world.memory.charge(world.memory.free_bytes()).expect("all of it");
+    let _others = harness.memory.charge(harness.memory.free_bytes()).expect("all of it");
     client.check(of("")).await.expect("answered without a place and without memory");
     drop(watched);
     while client.watch(of("")).await.is_err() {
@@ -78,28 +78,28 @@ async fn as_many_as_may_be_watch_health_and_everybody_may_ask() {
 
 #[tokio::test(start_paused = true)]
 async fn a_question_about_health_that_does_not_come_is_waited_for_no_longer_than_others() {
-    let world = World::open();
-    let mut client = Grpc::new(world.link().await);
+    let harness = Harness::open();
+    let mut client = Grpc::new(harness.link().await);
     client.ready().await.expect("a connection");
     let codec = ProstCodec::<HealthCheckRequest, HealthCheckResponse>::default();
     let path = PathAndQuery::from_static("/grpc.health.v1.Health/Check");
-    let answered = client.streaming(Request::new(stream::pending()), path, codec).await;
-    assert_eq!(answered.expect_err("nothing was asked").code(), Code::DeadlineExceeded);
+    let responded = client.streaming(Request::new(stream::pending()), path, codec).await;
+    assert_eq!(responded.expect_err("nothing was asked").code(), Code::DeadlineExceeded);
 }
 
 /// Asks one thing of reflection.
-async fn ask(world: &World, request: MessageRequest) -> ServerReflectionResponse {
-    let mut client = ServerReflectionClient::new(world.link().await);
+async fn query(harness: &Harness, request: MessageRequest) -> ServerReflectionResponse {
+    let mut client = ServerReflectionClient::new(harness.link().await);
     let request = ServerReflectionRequest { host: String::new(), message_request: Some(request) };
-    let mut answers = client.server_reflection_info(stream::iter([request])).await.expect("asked").into_inner();
-    answers.message().await.expect("answered").expect("an answer")
+    let mut results = client.server_reflection_info(stream::iter([request])).await.expect("asked").into_inner();
+    results.message().await.expect("answered").expect("an answer")
 }
 
 #[tokio::test(start_paused = true)]
 async fn reflection_lists_every_service_and_finds_messages() {
-    let world = World::open();
-    let answer = ask(&world, MessageRequest::ListServices(String::new())).await;
-    let Some(MessageResponse::ListServicesResponse(list)) = answer.message_response else { panic!("{answer:?}") };
+    let harness = Harness::open();
+    let response = query(&harness, MessageRequest::ListServices(String::new())).await;
+    let Some(MessageResponse::ListServicesResponse(list)) = response.message_response else { panic!("{response:?}") };
     let mut names: Vec<_> = list.service.into_iter().map(|service| service.name).collect();
     names.sort();
     let expected = [
@@ -112,34 +112,37 @@ async fn reflection_lists_every_service_and_finds_messages() {
         "grpc.reflection.v1.ServerReflection",
     ];
     assert_eq!(names, expected);
-    let answer = ask(&world, MessageRequest::FileContainingSymbol("anabranch.v1.ProduceRequest".to_owned())).await;
-    let Some(MessageResponse::FileDescriptorResponse(files)) = answer.message_response else { panic!("{answer:?}") };
+    let response =
+        query(&harness, MessageRequest::FileContainingSymbol("anabranch.v1.ProduceRequest".to_owned())).await;
+    let Some(MessageResponse::FileDescriptorResponse(files)) = response.message_response else {
+        panic!("{response:?}")
+    };
     assert_eq!(files.file_descriptor_proto.len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_open_reflection_call_does_not_hold_up_the_drain() {
-    let world = World::open();
-    let mut client = ServerReflectionClient::new(world.link().await);
+    let harness = Harness::open();
+    let mut client = ServerReflectionClient::new(harness.link().await);
     let silent = stream::pending::<ServerReflectionRequest>();
-    let mut answers = client.server_reflection_info(silent).await.expect("asked").into_inner();
-    world.door.api_tasks().shutdown(Duration::from_secs(1)).await.expect("nobody holds it up");
-    assert!(answers.message().await.is_ok_and(|answer| answer.is_none()));
+    let mut results = client.server_reflection_info(silent).await.expect("asked").into_inner();
+    harness.server.api_tasks().shutdown(Duration::from_secs(1)).await.expect("nobody holds it up");
+    assert!(results.message().await.is_ok_and(|response| response.is_none()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_reflection_call_whose_memory_others_need_ends_without_its_connection() {
-    let world = World::open();
-    let link = world.link().await;
+    let harness = Harness::open();
+    let link = harness.link().await;
     let message_request = Some(MessageRequest::ListServices(String::new()));
     let question = ServerReflectionRequest { host: String::new(), message_request };
     let questions = stream::iter([question]).chain(stream::pending());
-    let answers = ServerReflectionClient::new(link.clone()).server_reflection_info(questions).await;
-    let mut answers = answers.expect("asked").into_inner();
-    answers.message().await.expect("answered").expect("an answer");
+    let results = ServerReflectionClient::new(link.clone()).server_reflection_info(questions).await;
+    let mut results = results.expect("asked").into_inner();
+    results.message().await.expect("answered").expect("an answer");
     tokio::time::advance(SLOW_AFTER).await;
     let large = http::Request::post("/").body(Full::new(Bytes::from(vec![b'{'; 9 << 20]))).expect("well formed");
-    assert_eq!(world.door.handle(large).await.status(), 400, "nobody signed it");
-    assert!(answers.message().await.expect("its connection goes on").is_none());
+    assert_eq!(harness.server.handle(large).await.status(), 400, "nobody signed it");
+    assert!(results.message().await.expect("its connection goes on").is_none());
     HealthClient::new(link).check(of("")).await.expect("its connection goes on");
 }

@@ -1,7 +1,7 @@
 //! Follow streams: woken, flow-controlled, ended.
 
 use crate::fake::{Fake, child, number, record};
-use crate::world::{World, details, orders};
+use crate::harness::{Harness, details, orders};
 use anabranch_api::{ApiError, ErrorCode, GetRecords, GetRecordsOutput, Record, ShardIterator};
 use anabranch_proto::v1::records_client::RecordsClient;
 use anabranch_proto::v1::starting_position::{Here, Start};
@@ -80,8 +80,8 @@ fn texts(message: &FollowResponse) -> Vec<&str> {
     message.records.iter().map(|record| std::str::from_utf8(&record.data).expect("text")).collect()
 }
 
-async fn follow(world: &World) -> Streaming<FollowResponse> {
-    world.records().await.follow(from_latest()).await.expect("followed").into_inner()
+async fn follow(harness: &Harness) -> Streaming<FollowResponse> {
+    harness.records().await.follow(from_latest()).await.expect("followed").into_inner()
 }
 
 async fn next(follower: &mut Streaming<FollowResponse>) -> FollowResponse {
@@ -90,9 +90,9 @@ async fn next(follower: &mut Streaming<FollowResponse>) -> FollowResponse {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_is_woken_by_what_is_written_and_polls_nothing() {
-    let world = World::open();
-    let shard = Shard::of(&world.fake);
-    let mut follower = follow(&world).await;
+    let harness = Harness::open();
+    let shard = Shard::of(&harness.fake);
+    let mut follower = follow(&harness).await;
     let first = next(&mut follower).await;
     assert_eq!((texts(&first), first.millis_behind_latest), (Vec::new(), 0));
     let reads_before = shard.reads();
@@ -105,19 +105,19 @@ async fn a_follower_is_woken_by_what_is_written_and_polls_nothing() {
     assert!(silence.is_err(), "{silence:?}");
     let reads = shard.reads() - reads_before;
     assert!((239..=242).contains(&reads), "{reads}");
-    let begun = world.env.clock.monotonic();
+    let begun = harness.env.clock.monotonic();
     shard.write("two");
     assert_eq!(texts(&next(&mut follower).await), ["two"]);
-    assert_eq!(world.env.clock.monotonic(), begun, "at once");
+    assert_eq!(harness.env.clock.monotonic(), begun, "at once");
     let waits: Vec<_> = shard.reads.lock().expect("nobody panicked").iter().map(|read| read.wait_max).collect();
     assert_eq!((waits[0], waits[1]), (Duration::ZERO, Duration::from_secs(15)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_end_of_a_closed_shard_comes_with_its_children_and_ends_the_call_well() {
-    let world = World::open();
-    let shard = Shard::of(&world.fake);
-    let mut follower = follow(&world).await;
+    let harness = Harness::open();
+    let shard = Shard::of(&harness.fake);
+    let mut follower = follow(&harness).await;
     next(&mut follower).await;
     shard.write("last");
     assert_eq!(texts(&next(&mut follower).await), ["last"]);
@@ -129,9 +129,9 @@ async fn the_end_of_a_closed_shard_comes_with_its_children_and_ends_the_call_wel
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_does_not_read_stalls_only_itself() {
-    let world = World::open();
-    let shard = Shard::of(&world.fake);
-    let link = world.link_with_window(1_000).await;
+    let harness = Harness::open();
+    let shard = Shard::of(&harness.fake);
+    let link = harness.link_with_window(1_000).await;
     let mut slow = RecordsClient::new(link.clone()).follow(from_latest()).await.expect("followed").into_inner();
     next(&mut slow).await;
     let large = "x".repeat(200_000);
@@ -139,9 +139,9 @@ async fn a_follower_that_does_not_read_stalls_only_itself() {
         shard.write(&large);
     }
     let mut lively = RecordsClient::new(link).follow(from_latest()).await.expect("followed").into_inner();
-    let mut heard = 0;
-    while heard < 100 {
-        heard += next(&mut lively).await.records.len();
+    let mut received = 0;
+    while received < 100 {
+        received += next(&mut lively).await.records.len();
     }
     let reads = shard.reads.lock().expect("nobody panicked").clone();
     let furthest_twice = reads.iter().filter(|read| read.iterator.0 == "50").count();
@@ -154,10 +154,10 @@ async fn a_follower_that_does_not_read_stalls_only_itself() {
 
 #[tokio::test(start_paused = true)]
 async fn a_throttled_read_is_tried_again_after_the_hint() {
-    let world = World::open();
-    let (calls, shard) = (Arc::new(Mutex::new(0)), Shard::of(&world.fake));
+    let harness = Harness::open();
+    let (calls, shard) = (Arc::new(Mutex::new(0)), Shard::of(&harness.fake));
     let (counted, served) = (Arc::clone(&calls), shard.clone());
-    world.fake.on_get(move |request| {
+    harness.fake.on_get(move |request| {
         let (calls, shard) = (Arc::clone(&counted), served.clone());
         async move {
             let nth = {
@@ -173,19 +173,19 @@ async fn a_throttled_read_is_tried_again_after_the_hint() {
         }
         .boxed()
     });
-    let begun = world.env.clock.monotonic();
-    let mut follower = follow(&world).await;
+    let begun = harness.env.clock.monotonic();
+    let mut follower = follow(&harness).await;
     next(&mut follower).await;
-    assert_eq!(world.env.clock.monotonic() - begun, Duration::from_millis(2_100));
+    assert_eq!(harness.env.clock.monotonic() - begun, Duration::from_millis(2_100));
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_iterator_that_expired_is_found_again_behind_the_last_record() {
-    let world = World::open();
-    let shard = Shard::of(&world.fake);
+    let harness = Harness::open();
+    let shard = Shard::of(&harness.fake);
     shard.write("one");
     let (expires, served) = (Arc::new(Mutex::new(true)), shard.clone());
-    world.fake.on_get(move |request| {
+    harness.fake.on_get(move |request| {
         let (expires, shard) = (Arc::clone(&expires), served.clone());
         async move {
             if request.iterator.0 == "1" && std::mem::take(&mut *expires.lock().expect("nobody panicked")) {
@@ -195,27 +195,27 @@ async fn an_iterator_that_expired_is_found_again_behind_the_last_record() {
         }
         .boxed()
     });
-    let mut follower = follow(&world).await;
+    let mut follower = follow(&harness).await;
     assert_eq!(texts(&next(&mut follower).await), ["one"]);
-    while world.fake.count("GetShardIterator") < 2 {
+    while harness.fake.count("GetShardIterator") < 2 {
         tokio::task::yield_now().await;
     }
-    let asked = world.fake.seen().into_iter().rfind(|request| request.starts_with("GetShardIterator"));
-    assert!(asked.expect("asked").contains("AfterSequenceNumber(SequenceNumber"));
+    let input = harness.fake.seen().into_iter().rfind(|request| request.starts_with("GetShardIterator"));
+    assert!(input.expect("asked").contains("AfterSequenceNumber(SequenceNumber"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_failure_of_the_service_ends_the_call_with_its_name() {
-    let world = World::open();
-    world.fake.on_get(|_| async { Err(ApiError::new(ErrorCode::ResourceNotFound, "gone")) }.boxed());
-    let status = follow(&world).await.message().await.expect_err("gone");
+    let harness = Harness::open();
+    harness.fake.on_get(|_| async { Err(ApiError::new(ErrorCode::ResourceNotFound, "gone")) }.boxed());
+    let status = follow(&harness).await.message().await.expect_err("gone");
     assert_eq!((status.code(), details(&status).code.as_str()), (Code::NotFound, "ResourceNotFoundException"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_place_that_is_none_is_refused_in_the_head_of_the_answer() {
-    let world = World::open();
-    let mut client = world.records().await;
+    let harness = Harness::open();
+    let mut client = harness.records().await;
     let nowhere = FollowRequest { position: None, ..from_latest() };
     let status = client.follow(nowhere).await.expect_err("no position");
     assert_eq!((status.code(), details(&status).field.as_str()), (Code::InvalidArgument, "position"));
@@ -226,10 +226,10 @@ async fn a_place_that_is_none_is_refused_in_the_head_of_the_answer() {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_goes_away_takes_its_read_along() {
-    let world = World::open();
-    Shard::of(&world.fake);
-    let tasks = world.door.api_tasks();
-    let mut follower = follow(&world).await;
+    let harness = Harness::open();
+    Shard::of(&harness.fake);
+    let tasks = harness.server.api_tasks();
+    let mut follower = follow(&harness).await;
     next(&mut follower).await;
     drop(follower);
     while tasks.running() > 0 {
@@ -239,19 +239,22 @@ async fn a_client_that_goes_away_takes_its_read_along() {
 
 #[tokio::test(start_paused = true)]
 async fn a_follow_stream_ends_at_the_drain_and_when_its_client_said() {
-    let world = World::open();
-    Shard::of(&world.fake);
+    let harness = Harness::open();
+    Shard::of(&harness.fake);
     let mut request = Request::new(from_latest());
     request.set_timeout(Duration::from_secs(40));
-    let begun = world.env.clock.monotonic();
-    let mut timed = world.records().await.follow(request).await.expect("followed").into_inner();
+    let begun = harness.env.clock.monotonic();
+    let mut timed = harness.records().await.follow(request).await.expect("followed").into_inner();
     next(&mut timed).await;
     let status = timed.message().await.expect_err("its time is over");
-    assert_eq!((status.code(), world.env.clock.monotonic() - begun), (Code::DeadlineExceeded, Duration::from_secs(40)));
+    assert_eq!(
+        (status.code(), harness.env.clock.monotonic() - begun),
+        (Code::DeadlineExceeded, Duration::from_secs(40))
+    );
 
-    let mut follower = follow(&world).await;
+    let mut follower = follow(&harness).await;
     next(&mut follower).await;
-    let calls = world.door.api_tasks();
+    let calls = harness.server.api_tasks();
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(20)).await });
     let status = follower.message().await.expect_err("the node drains");
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "The node is draining; open the stream again."));

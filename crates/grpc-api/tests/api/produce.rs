@@ -1,8 +1,8 @@
 //! Produce streams: order, credits, failures and ends.
 
 use crate::fake::{Fake, stored};
+use crate::harness::{Harness, account, details, entry, orders};
 use crate::net::Link;
-use crate::world::{World, account, details, entry, orders};
 use anabranch_api::{ApiError, ErrorCode, PutRecords, PutRecordsOutput, PutResult, messages};
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
 use anabranch_http::Verification;
@@ -32,49 +32,51 @@ struct Producer {
     hears: Streaming<ProduceResponse>,
     /// Granted so far, less what was sent: records, bytes.
     credits: (i64, i64),
-    heard: VecDeque<ProduceResponse>,
+    received: VecDeque<ProduceResponse>,
 }
 
-fn said(step: Step) -> ProduceRequest {
+fn produce_request(step: Step) -> ProduceRequest {
     ProduceRequest { step: Some(step) }
 }
 
 fn opening() -> ProduceRequest {
-    said(Step::Open(ProduceOpen { stream: orders(), record_timeout: None }))
+    produce_request(Step::Open(ProduceOpen { stream: orders(), record_timeout: None }))
 }
 
 fn batch(batch: u64, records: &[(u64, &str)]) -> ProduceRequest {
     let record = |(number, key): &(u64, &str)| ProduceRecord { number: *number, entry: Some(entry(key, "data")) };
-    said(Step::Batch(ProduceBatch { batch, records: records.iter().map(record).collect() }))
+    produce_request(Step::Batch(ProduceBatch { batch, records: records.iter().map(record).collect() }))
 }
 
 fn acknowledge(number: u64) -> ProduceRequest {
-    said(Step::AcknowledgeFailure(AcknowledgeFailure { number }))
+    produce_request(Step::AcknowledgeFailure(AcknowledgeFailure { number }))
 }
 
 impl Producer {
     async fn begin(link: Link, first: ProduceRequest) -> Producer {
-        let (says, said) = mpsc::channel(100);
+        let (says, produce_request) = mpsc::channel(100);
         says.send(first).await.expect("room");
-        let messages = stream::unfold(said, |mut said| async { said.recv().await.map(|message| (message, said)) });
+        let messages = stream::unfold(produce_request, |mut request_of| async {
+            request_of.recv().await.map(|message| (message, request_of))
+        });
         let mut client = RecordsClient::new(link).max_decoding_message_size(64 << 20);
         let hears = client.produce(messages).await.expect("the head of the answer").into_inner();
-        Producer { says, hears, credits: (0, 0), heard: VecDeque::new() }
+        Producer { says, hears, credits: (0, 0), received: VecDeque::new() }
     }
 
     /// Opened, with its first credits.
     async fn open(link: Link) -> Producer {
         let mut producer = Producer::begin(link, opening()).await;
-        let first = producer.hear().await.expect("credits");
+        let first = producer.receive().await.expect("credits");
         assert!(first.stored.is_empty() && first.failed.is_empty());
         producer
     }
 
-    async fn say(&self, message: ProduceRequest) {
+    async fn send(&self, message: ProduceRequest) {
         self.says.send(message).await.expect("the stream is open");
     }
 
-    async fn hear(&mut self) -> Result<ProduceResponse, Status> {
+    async fn receive(&mut self) -> Result<ProduceResponse, Status> {
         let message = self.hears.message().await?.expect("not over");
         if let Some(credits) = &message.credits {
             self.credits.0 += credits.records as i64;
@@ -84,18 +86,18 @@ impl Producer {
     }
 
     /// Answers until there are `count`: number and what became of it.
-    async fn answers(&mut self, count: usize) -> Vec<(u64, String)> {
-        let mut answers = Vec::new();
-        while answers.len() < count {
-            let message = self.hear().await.expect("an answer");
-            answers.extend(message.stored.iter().map(|stored| (stored.number, "stored".to_owned())));
-            answers.extend(message.failed.iter().map(|failed| {
+    async fn results(&mut self, count: usize) -> Vec<(u64, String)> {
+        let mut results = Vec::new();
+        while results.len() < count {
+            let message = self.receive().await.expect("an answer");
+            results.extend(message.stored.iter().map(|stored| (stored.number, "stored".to_owned())));
+            results.extend(message.failed.iter().map(|failed| {
                 let code = failed.error.as_ref().expect("an error").code.clone();
                 (failed.number, failed.blocked_by.map_or(code.clone(), |by| format!("{code} {by}")))
             }));
-            self.heard.push_back(message);
+            self.received.push_back(message);
         }
-        answers
+        results
     }
 
     /// The status that ends the stream.
@@ -110,24 +112,24 @@ impl Producer {
     }
 }
 
-fn told(answers: &[(u64, &str)]) -> Vec<(u64, String)> {
-    answers.iter().map(|(number, fate)| (*number, (*fate).to_owned())).collect()
+fn results_of(results: &[(u64, &str)]) -> Vec<(u64, String)> {
+    results.iter().map(|(number, outcome)| (*number, (*outcome).to_owned())).collect()
 }
 
 /// What the service was asked to write, in order, as `key` and `data`.
 type Written = Arc<Mutex<Vec<String>>>;
 
 /// A service that takes everything but what `fate` refuses, and remembers the keys it took.
-fn remember(fake: &Fake, fate: impl Fn(&str, usize) -> PutResult + Send + Sync + 'static) -> Written {
+fn remember(fake: &Fake, outcome: impl Fn(&str, usize) -> PutResult + Send + Sync + 'static) -> Written {
     let written = Written::default();
     let log = Arc::clone(&written);
-    let fate = Arc::new(fate);
+    let outcome = Arc::new(outcome);
     fake.on_put(move |request: PutRecords| {
-        let (log, fate) = (Arc::clone(&log), Arc::clone(&fate));
+        let (log, outcome) = (Arc::clone(&log), Arc::clone(&outcome));
         async move {
             let mut log = log.lock().expect("nobody panicked");
             let result = |(nth, entry): (usize, &anabranch_api::PutEntry)| {
-                let result = fate(entry.partition_key.as_str(), nth);
+                let result = outcome(entry.partition_key.as_str(), nth);
                 if result.is_ok() {
                     log.push(entry.partition_key.as_str().to_owned());
                 }
@@ -158,8 +160,8 @@ struct Newer {
 
 #[tokio::test(start_paused = true)]
 async fn what_came_of_fields_that_nobody_knows_is_given_back_too() {
-    let world = World::open();
-    let free = world.memory.free_bytes();
+    let harness = Harness::open();
+    let free = harness.memory.free_bytes();
     let record = ProduceRecord { number: 1, entry: Some(entry("key", "data")) };
     let unknown = || vec![7; 100_000];
     let open = Some(ProduceOpen { stream: orders(), record_timeout: None });
@@ -168,26 +170,26 @@ async fn what_came_of_fields_that_nobody_knows_is_given_back_too() {
         Newer { open: None, batch: Some(ProduceBatch { batch: 1, records: vec![record] }), unknown: unknown() },
     ];
     // The client does not end its side, so that the stream stays.
-    let said = stream::iter(messages).chain(stream::pending());
+    let produce_request = stream::iter(messages).chain(stream::pending());
     let codec = ProstCodec::<Newer, ProduceResponse>::default();
-    let mut client = Grpc::new(world.link().await);
+    let mut client = Grpc::new(harness.link().await);
     client.ready().await.expect("a connection");
     let path = PathAndQuery::from_static("/anabranch.v1.Records/Produce");
-    let mut hears = client.streaming(Request::new(said), path, codec).await.expect("the head").into_inner();
+    let mut hears = client.streaming(Request::new(produce_request), path, codec).await.expect("the head").into_inner();
     while hears.message().await.expect("no end").expect("an answer").finished_batches.is_empty() {}
-    assert_eq!(world.memory.free_bytes(), free);
+    assert_eq!(harness.memory.free_bytes(), free);
 }
 
 #[tokio::test(start_paused = true)]
 async fn records_are_answered_with_shard_and_number_and_a_batch_when_it_is_whole() {
-    let world = World::open();
-    let mut producer = Producer::open(world.link().await).await;
+    let harness = Harness::open();
+    let mut producer = Producer::open(harness.link().await).await;
     assert_eq!(producer.credits, (10_000, 4 << 20));
-    producer.say(batch(1, &[(10, "a"), (11, "b"), (12, "a")])).await;
-    let mut answers = producer.answers(3).await;
-    answers.sort();
-    assert_eq!(answers, told(&[(10, "stored"), (11, "stored"), (12, "stored")]));
-    let last = producer.heard.back().expect("heard");
+    producer.send(batch(1, &[(10, "a"), (11, "b"), (12, "a")])).await;
+    let mut results = producer.results(3).await;
+    results.sort();
+    assert_eq!(results, results_of(&[(10, "stored"), (11, "stored"), (12, "stored")]));
+    let last = producer.received.back().expect("heard");
     assert_eq!((&last.finished_batches[..], &*last.stored[0].shard_id), (&[1][..], "shardId-000000000001"));
     assert!(last.stored[0].sequence_number.len() > 50);
     assert_eq!(producer.credits, (10_003, (4 << 20) + 15));
@@ -198,47 +200,47 @@ async fn records_are_answered_with_shard_and_number_and_a_batch_when_it_is_whole
 
 #[tokio::test(start_paused = true)]
 async fn records_of_a_key_keep_their_order_through_throttling() {
-    let world = World::open();
+    let harness = Harness::open();
     let calls = Mutex::new(0);
     // Each second call is refused from its second record on, as a shard's budget does.
-    let written = remember(&world.fake, move |_, nth| {
+    let written = remember(&harness.fake, move |_, nth| {
         let mut calls = calls.lock().expect("nobody panicked");
         *calls += usize::from(nth == 0);
         if nth > 0 && *calls % 2 == 1 { Err(throttled(200)) } else { Ok(stored(1, 0)) }
     });
-    let mut producer = Producer::open(world.link().await).await;
+    let mut producer = Producer::open(harness.link().await).await;
     for number in 0..20_u64 {
-        producer.say(batch(number + 1, &[(number * 2 + 1, "a"), (number * 2 + 2, "a")])).await;
+        producer.send(batch(number + 1, &[(number * 2 + 1, "a"), (number * 2 + 2, "a")])).await;
     }
-    let answers = producer.answers(40).await;
-    let numbers: Vec<u64> = answers.iter().map(|(number, _)| *number).collect();
+    let results = producer.results(40).await;
+    let numbers: Vec<u64> = results.iter().map(|(number, _)| *number).collect();
     assert_eq!(numbers, (1..=40).collect::<Vec<_>>(), "one key is answered in its order");
-    assert!(answers.iter().all(|(_, fate)| fate == "stored"));
+    assert!(results.iter().all(|(_, outcome)| outcome == "stored"));
     assert_eq!(written.lock().expect("nobody panicked").len(), 40);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_failure_blocks_its_key_and_no_other_until_it_is_acknowledged() {
-    let world = World::open();
+    let harness = Harness::open();
     let fails = Arc::new(Mutex::new(true));
     let failing = Arc::clone(&fails);
-    remember(&world.fake, move |key, _| {
+    remember(&harness.fake, move |key, _| {
         let fails = key == "a" && *failing.lock().expect("nobody panicked");
         if fails { Err(ApiError::new(ErrorCode::InternalFailure, "broken")) } else { Ok(stored(1, 0)) }
     });
-    let mut producer = Producer::open(world.link().await).await;
-    producer.say(batch(1, &[(1, "a")])).await;
-    assert_eq!(producer.answers(1).await, told(&[(1, "InternalFailure")]));
+    let mut producer = Producer::open(harness.link().await).await;
+    producer.send(batch(1, &[(1, "a")])).await;
+    assert_eq!(producer.results(1).await, results_of(&[(1, "InternalFailure")]));
     assert_eq!(producer.credits.0, 10_000, "the record of the failure is kept");
     *fails.lock().expect("nobody panicked") = false;
-    producer.say(batch(2, &[(2, "a"), (3, "b"), (4, "a")])).await;
-    let mut answers = producer.answers(3).await;
-    answers.sort();
+    producer.send(batch(2, &[(2, "a"), (3, "b"), (4, "a")])).await;
+    let mut results = producer.results(3).await;
+    results.sort();
     let blocked = "BlockedByEarlierFailure 1";
-    assert_eq!(answers, told(&[(2, blocked), (3, "stored"), (4, blocked)]));
-    producer.say(acknowledge(1)).await;
-    producer.say(batch(3, &[(5, "a")])).await;
-    assert_eq!(producer.answers(1).await, told(&[(5, "stored")]));
+    assert_eq!(results, results_of(&[(2, blocked), (3, "stored"), (4, blocked)]));
+    producer.send(acknowledge(1)).await;
+    producer.send(batch(3, &[(5, "a")])).await;
+    assert_eq!(producer.results(1).await, results_of(&[(5, "stored")]));
     assert_eq!(producer.credits.0, 10_005, "it came back with the acknowledgement");
 }
 
@@ -246,41 +248,41 @@ async fn a_failure_blocks_its_key_and_no_other_until_it_is_acknowledged() {
 fn odd_batch(batch: u64, numbers: Range<u64>) -> ProduceRequest {
     let odd = |number: u64| PutEntry { explicit_hash_key: Some("x".to_owned()), ..entry(&number.to_string(), "") };
     let records = numbers.map(|number| ProduceRecord { number, entry: Some(odd(number)) });
-    said(Step::Batch(ProduceBatch { batch, records: records.collect() }))
+    produce_request(Step::Batch(ProduceBatch { batch, records: records.collect() }))
 }
 
 #[tokio::test(start_paused = true)]
 async fn failures_are_charged_until_they_are_acknowledged() {
-    let world = World::open();
-    let free = world.memory.free_bytes();
-    let mut producer = Producer::open(world.link().await).await;
-    producer.say(odd_batch(1, 1..4)).await;
-    producer.answers(3).await;
-    assert!(world.memory.free_bytes() < free);
+    let harness = Harness::open();
+    let free = harness.memory.free_bytes();
+    let mut producer = Producer::open(harness.link().await).await;
+    producer.send(odd_batch(1, 1..4)).await;
+    producer.results(3).await;
+    assert!(harness.memory.free_bytes() < free);
     for number in 1..4 {
-        producer.say(acknowledge(number)).await;
+        producer.send(acknowledge(number)).await;
     }
-    producer.say(batch(2, &[(4, "1")])).await;
-    assert_eq!(producer.answers(1).await, told(&[(4, "stored")]));
-    assert_eq!(world.memory.free_bytes(), free);
+    producer.send(batch(2, &[(4, "1")])).await;
+    assert_eq!(producer.results(1).await, results_of(&[(4, "stored")]));
+    assert_eq!(harness.memory.free_bytes(), free);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_stream_does_not_give_way_for_a_failure_that_it_keeps() {
-    let world = World::open();
-    let mut producer = Producer::open(world.link().await).await;
-    producer.say(odd_batch(1, 1..2)).await;
-    producer.answers(1).await;
+    let harness = Harness::open();
+    let mut producer = Producer::open(harness.link().await).await;
+    producer.send(odd_batch(1, 1..2)).await;
+    producer.results(1).await;
     tokio::time::advance(SLOW_AFTER).await;
-    assert!(world.memory.charge(world.memory.free_bytes() + 1).is_err());
-    assert_eq!(world.memory.usage().reclaimed, 0);
+    assert!(harness.memory.charge(harness.memory.free_bytes() + 1).is_err());
+    assert_eq!(harness.memory.usage().reclaimed, 0);
 }
 
 /// Each put is answered once the gate has a permit for it.
-fn gated_puts(world: &World) -> Arc<Semaphore> {
+fn gated_puts(harness: &Harness) -> Arc<Semaphore> {
     let gate = Arc::new(Semaphore::new(0));
     let waiting = Arc::clone(&gate);
-    world.fake.on_put(move |request| {
+    harness.fake.on_put(move |request| {
         let gate = Arc::clone(&waiting);
         async move {
             gate.acquire().await.expect("never closed").forget();
@@ -292,11 +294,11 @@ fn gated_puts(world: &World) -> Arc<Semaphore> {
 }
 
 /// A stream whose first record is on its way to the disks until the gate opens.
-async fn with_a_record_under_way(world: &World) -> (Arc<Semaphore>, Producer) {
-    let gate = gated_puts(world);
-    let producer = Producer::open(world.link().await).await;
-    producer.say(batch(1, &[(1, "a")])).await;
-    while world.fake.count("PutRecords") == 0 {
+async fn with_a_record_in_flight(harness: &Harness) -> (Arc<Semaphore>, Producer) {
+    let gate = gated_puts(harness);
+    let producer = Producer::open(harness.link().await).await;
+    producer.send(batch(1, &[(1, "a")])).await;
+    while harness.fake.count("PutRecords") == 0 {
         tokio::task::yield_now().await;
     }
     (gate, producer)
@@ -304,104 +306,104 @@ async fn with_a_record_under_way(world: &World) -> (Arc<Semaphore>, Producer) {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_without_memory_for_another_failure_answers_what_it_took_and_ends() {
-    let world = World::open();
-    let gate = gated_puts(&world);
-    let mut producer = Producer::open(world.link().await).await;
+    let harness = Harness::open();
+    let gate = gated_puts(&harness);
+    let mut producer = Producer::open(harness.link().await).await;
     // With the next batch, nearly all of the first 16 KiB that a stream is charged.
-    producer.say(sized_batch(1, &[(1, "a", 7_800)])).await;
-    while world.fake.count("PutRecords") == 0 {
+    producer.send(sized_batch(1, &[(1, "a", 7_800)])).await;
+    while harness.fake.count("PutRecords") == 0 {
         tokio::task::yield_now().await;
     }
-    let _of_others = world.memory.charge(world.memory.free_bytes()).expect("it is free");
-    producer.say(odd_batch(2, 2..7)).await;
-    producer.answers(5).await;
+    let _of_others = harness.memory.charge(harness.memory.free_bytes()).expect("it is free");
+    producer.send(odd_batch(2, 2..7)).await;
+    producer.results(5).await;
     gate.add_permits(1);
-    assert_eq!(producer.answers(1).await, told(&[(1, "stored")]));
+    assert_eq!(producer.results(1).await, results_of(&[(1, "stored")]));
     assert_eq!(producer.end().await.code(), Code::Unavailable);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_without_memory_for_its_next_batch_answers_what_it_took_and_ends() {
-    let world = World::open();
-    let (gate, mut producer) = with_a_record_under_way(&world).await;
+    let harness = Harness::open();
+    let (gate, mut producer) = with_a_record_in_flight(&harness).await;
     // What it took is on its way to the disks, however long: neither its own next batch nor others that need memory
     // cut it off.
     tokio::time::advance(SLOW_AFTER).await;
-    let _of_others = world.memory.charge(world.memory.free_bytes()).expect("it is free");
-    producer.say(sized_batch(2, &[(2, "a", 10_000)])).await;
-    while world.memory.usage().rejected == 0 {
+    let _of_others = harness.memory.charge(harness.memory.free_bytes()).expect("it is free");
+    producer.send(sized_batch(2, &[(2, "a", 10_000)])).await;
+    while harness.memory.usage().rejected == 0 {
         tokio::task::yield_now().await;
     }
     tokio::time::advance(SLOW_AFTER).await;
-    assert!(world.memory.charge(1).is_err());
-    assert_eq!(world.memory.usage().reclaimed, 0);
+    assert!(harness.memory.charge(1).is_err());
+    assert_eq!(harness.memory.usage().reclaimed, 0);
     let credits = producer.credits;
     gate.add_permits(1);
-    assert_eq!(producer.answers(1).await, told(&[(1, "stored")]));
+    assert_eq!(producer.results(1).await, results_of(&[(1, "stored")]));
     assert_eq!(producer.credits, credits, "it takes no more");
     assert_eq!(producer.end().await.code(), Code::Unavailable);
 }
 
 #[tokio::test(start_paused = true)]
 async fn streams_that_end_without_memory_hold_up_no_other_call_on_their_connection() {
-    let world = World::open();
-    let _gate = gated_puts(&world);
-    let link = world.link().await;
+    let harness = Harness::open();
+    let _gate = gated_puts(&harness);
+    let link = harness.link().await;
     let mut producers = Vec::new();
     for count in 1..=5 {
         let producer = Producer::open(link.clone()).await;
-        producer.say(batch(1, &[(1, "a")])).await;
-        while world.fake.count("PutRecords") < count {
+        producer.send(batch(1, &[(1, "a")])).await;
+        while harness.fake.count("PutRecords") < count {
             tokio::task::yield_now().await;
         }
         producers.push(producer);
     }
-    let _of_others = world.memory.charge(world.memory.free_bytes()).expect("it is free");
+    let _of_others = harness.memory.charge(harness.memory.free_bytes()).expect("it is free");
     // Each says more than its stream takes unread, and all together more than their connection does.
     for producer in &producers {
-        producer.say(sized_batch(2, &[(2, "a", 1 << 20)])).await;
-        producer.say(sized_batch(3, &[(3, "a", 1 << 20)])).await;
+        producer.send(sized_batch(2, &[(2, "a", 1 << 20)])).await;
+        producer.send(sized_batch(3, &[(3, "a", 1 << 20)])).await;
     }
     // Paused time goes on once nobody has anything to do.
-    world.env.sleep(SLOW_AFTER).await;
-    let begun = world.env.clock.monotonic();
+    harness.env.sleep(SLOW_AFTER).await;
+    let begun = harness.env.clock.monotonic();
     HealthClient::new(link).check(HealthCheckRequest::default()).await.expect("it is answered");
-    assert_eq!(world.env.clock.monotonic(), begun, "at once");
+    assert_eq!(harness.env.clock.monotonic(), begun, "at once");
 }
 
 #[tokio::test(start_paused = true)]
 async fn throttling_beyond_a_records_time_is_its_failure() {
-    let world = World::open();
-    remember(&world.fake, |_, _| Err(throttled(300)));
+    let harness = Harness::open();
+    remember(&harness.fake, |_, _| Err(throttled(300)));
     let timeout = Some(prost_types::Duration { seconds: 2, nanos: 0 });
-    let first = said(Step::Open(ProduceOpen { stream: orders(), record_timeout: timeout }));
-    let mut producer = Producer::begin(world.link().await, first).await;
-    producer.hear().await.expect("credits");
-    let begun = world.env.clock.monotonic();
-    producer.say(batch(1, &[(1, "a")])).await;
-    assert_eq!(producer.answers(1).await, told(&[(1, "ProvisionedThroughputExceededException")]));
-    let error = producer.heard[0].failed[0].error.clone().expect("an error");
+    let first = produce_request(Step::Open(ProduceOpen { stream: orders(), record_timeout: timeout }));
+    let mut producer = Producer::begin(harness.link().await, first).await;
+    producer.receive().await.expect("credits");
+    let begun = harness.env.clock.monotonic();
+    producer.send(batch(1, &[(1, "a")])).await;
+    assert_eq!(producer.results(1).await, results_of(&[(1, "ProvisionedThroughputExceededException")]));
+    let error = producer.received[0].failed[0].error.clone().expect("an error");
     assert_eq!(error.retry_after.map(|span| span.nanos), Some(300_000_000));
-    let took = world.env.clock.monotonic() - begun;
+    let took = harness.env.clock.monotonic() - begun;
     assert!((Duration::from_millis(1_700)..=Duration::from_secs(2)).contains(&took), "{took:?}");
-    assert_eq!(world.fake.count("PutRecords"), 7);
+    assert_eq!(harness.fake.count("PutRecords"), 7);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_record_that_breaks_a_rule_fails_alone_and_names_it() {
-    let world = World::open();
-    let mut producer = Producer::open(world.link().await).await;
+    let harness = Harness::open();
+    let mut producer = Producer::open(harness.link().await).await;
     let large = PutEntry { data: vec![0; (1 << 20) + 1].into(), ..entry("large", "") };
     let odd = PutEntry { explicit_hash_key: Some("x".to_owned()), ..entry("odd", "") };
     let records = [entry("", ""), odd, large, entry("good", "")];
     let records = (1..).zip(records).map(|(number, entry)| ProduceRecord { number, entry: Some(entry) });
-    producer.say(said(Step::Batch(ProduceBatch { batch: 1, records: records.collect() }))).await;
-    let mut answers = producer.answers(4).await;
-    answers.sort();
+    producer.send(produce_request(Step::Batch(ProduceBatch { batch: 1, records: records.collect() }))).await;
+    let mut results = producer.results(4).await;
+    results.sort();
     let expected =
         [(1, "ValidationException"), (2, "InvalidArgumentException"), (3, "ValidationException"), (4, "stored")];
-    assert_eq!(answers, told(&expected));
-    let failed = producer.heard.iter().flat_map(|message| &message.failed);
+    assert_eq!(results, results_of(&expected));
+    let failed = producer.received.iter().flat_map(|message| &message.failed);
     let mut fields: Vec<_> = failed.map(|failed| failed.error.clone().expect("an error").field).collect();
     fields.sort();
     let expected = [
@@ -417,42 +419,42 @@ fn sized_batch(batch: u64, records: &[(u64, &str, usize)]) -> ProduceRequest {
         let entry = PutEntry { data: vec![0; *bytes].into(), ..entry(key, "") };
         ProduceRecord { number: *number, entry: Some(entry) }
     };
-    said(Step::Batch(ProduceBatch { batch, records: records.iter().map(record).collect() }))
+    produce_request(Step::Batch(ProduceBatch { batch, records: records.iter().map(record).collect() }))
 }
 
 #[tokio::test(start_paused = true)]
 async fn records_may_be_as_large_as_their_stream_takes_by_now() {
-    let world = World::open();
-    let mut producer = Producer::open(world.link().await).await;
-    world.fake.record_bytes_max.store(2 << 20, Ordering::Relaxed);
-    producer.say(sized_batch(1, &[(1, "a", (2 << 20) - 1)])).await;
-    assert_eq!(producer.answers(1).await, told(&[(1, "stored")]));
-    producer.say(sized_batch(2, &[(2, "a", 2 << 20)])).await;
-    assert_eq!(producer.answers(1).await, told(&[(2, "ValidationException")]));
+    let harness = Harness::open();
+    let mut producer = Producer::open(harness.link().await).await;
+    harness.fake.record_bytes_max.store(2 << 20, Ordering::Relaxed);
+    producer.send(sized_batch(1, &[(1, "a", (2 << 20) - 1)])).await;
+    assert_eq!(producer.results(1).await, results_of(&[(1, "stored")]));
+    producer.send(sized_batch(2, &[(2, "a", 2 << 20)])).await;
+    assert_eq!(producer.results(1).await, results_of(&[(2, "ValidationException")]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_record_that_became_too_large_on_its_way_fails_alone() {
-    let world = World::open();
-    let limit = Arc::clone(&world.fake.record_bytes_max);
-    world.fake.on_put(move |request: PutRecords| {
+    let harness = Harness::open();
+    let limit = Arc::clone(&harness.fake.record_bytes_max);
+    harness.fake.on_put(move |request: PutRecords| {
         limit.store(1_000, Ordering::Relaxed);
-        let is_refused = request.entries.iter().any(|entry| entry.data.len() >= 1_000);
+        let is_rejected = request.entries.iter().any(|entry| entry.data.len() >= 1_000);
         let results = request.entries.iter().map(|_| Ok(stored(1, 0))).collect();
-        let refusal = messages::record_too_large("records.2.member.data", 1_000);
-        async move { if is_refused { Err(refusal) } else { Ok(PutRecordsOutput { results }) } }.boxed()
+        let error = messages::record_too_large("records.2.member.data", 1_000);
+        async move { if is_rejected { Err(error) } else { Ok(PutRecordsOutput { results }) } }.boxed()
     });
-    let mut producer = Producer::open(world.link().await).await;
-    producer.say(sized_batch(1, &[(1, "a", 10), (2, "a", 1_000), (3, "b", 10), (4, "a", 10)])).await;
-    let mut answers = producer.answers(4).await;
-    answers.sort();
+    let mut producer = Producer::open(harness.link().await).await;
+    producer.send(sized_batch(1, &[(1, "a", 10), (2, "a", 1_000), (3, "b", 10), (4, "a", 10)])).await;
+    let mut results = producer.results(4).await;
+    results.sort();
     let expected = [(1, "stored"), (2, "ValidationException"), (3, "stored"), (4, "BlockedByEarlierFailure 2")];
-    assert_eq!(answers, told(&expected));
+    assert_eq!(results, results_of(&expected));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_breaks_the_protocol_is_told_how() {
-    let world = World::open();
+    let harness = Harness::open();
     let good = batch(5, &[(5, "a")]);
     let absent = Some(StreamRef { by: Some(stream_ref::By::Name("absent".to_owned())) });
     let long = Some(prost_types::Duration { seconds: 301, nanos: 0 });
@@ -465,19 +467,19 @@ async fn a_client_that_breaks_the_protocol_is_told_how() {
         (vec![opening(), good.clone(), batch(6, &[(5, "a")])], Code::InvalidArgument, "batch.records[0].number"),
         (vec![opening(), good, acknowledge(5)], Code::InvalidArgument, "acknowledge_failure.number"),
         (
-            vec![said(Step::Open(ProduceOpen { stream: None, record_timeout: None }))],
+            vec![produce_request(Step::Open(ProduceOpen { stream: None, record_timeout: None }))],
             Code::InvalidArgument,
             "open.stream",
         ),
-        (vec![said(Step::Open(ProduceOpen { stream: absent, record_timeout: None }))], Code::NotFound, ""),
+        (vec![produce_request(Step::Open(ProduceOpen { stream: absent, record_timeout: None }))], Code::NotFound, ""),
         (
-            vec![said(Step::Open(ProduceOpen { stream: orders(), record_timeout: long }))],
+            vec![produce_request(Step::Open(ProduceOpen { stream: orders(), record_timeout: long }))],
             Code::InvalidArgument,
             "open.record_timeout",
         ),
     ] {
         let mut messages = messages.into_iter();
-        let producer = Producer::begin(world.link().await, messages.next().expect("one")).await;
+        let producer = Producer::begin(harness.link().await, messages.next().expect("one")).await;
         for message in messages {
             // The stream may be over before the last one.
             let _ended = producer.says.send(message).await;
@@ -490,19 +492,19 @@ async fn a_client_that_breaks_the_protocol_is_told_how() {
 #[tokio::test(start_paused = true)]
 async fn credits_bound_what_a_client_may_have_unanswered() {
     let limits = GrpcLimits { produce_records: 10, produce_bytes: 1_000, ..GrpcLimits::default() };
-    let world = World::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
-    let gate = gated_puts(&world);
-    let mut producer = Producer::open(world.link().await).await;
+    let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
+    let gate = gated_puts(&harness);
+    let mut producer = Producer::open(harness.link().await).await;
     assert_eq!(producer.credits, (10, 1_000));
     // More than all credits, while nothing is outstanding.
     let large = ProduceRecord { number: 1, entry: Some(entry("a", &"x".repeat(5_000))) };
-    producer.say(said(Step::Batch(ProduceBatch { batch: 1, records: vec![large] }))).await;
+    producer.send(produce_request(Step::Batch(ProduceBatch { batch: 1, records: vec![large] }))).await;
     gate.add_permits(1);
-    assert_eq!(producer.answers(1).await, told(&[(1, "stored")]));
+    assert_eq!(producer.results(1).await, results_of(&[(1, "stored")]));
     assert_eq!(producer.credits, (11, 1_000 + 5_001));
     let ten: Vec<(u64, &str)> = (2..12).map(|number| (number, "a")).collect();
-    producer.say(batch(2, &ten)).await;
-    producer.say(batch(3, &[(12, "a")])).await;
+    producer.send(batch(2, &ten)).await;
+    producer.send(batch(3, &[(12, "a")])).await;
     let status = producer.end().await;
     assert_eq!(status.code(), Code::ResourceExhausted);
     assert!(status.message().contains("a batch of 1 records and 5 bytes, with credits for 0 and 950"), "{status:?}");
@@ -510,53 +512,53 @@ async fn credits_bound_what_a_client_may_have_unanswered() {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_never_hears_stalls_only_itself() {
-    let world = World::open();
-    let link = world.link_with_window(100).await;
+    let harness = Harness::open();
+    let link = harness.link_with_window(100).await;
     let deaf = Producer::begin(link.clone(), opening()).await;
     for number in 1..=90_u64 {
         let records: Vec<(u64, &str)> = (0..100).map(|nth| (number * 100 + nth, "a")).collect();
-        deaf.say(batch(number, &records)).await;
+        deaf.send(batch(number, &records)).await;
     }
     // The same connection, the same node.
     let other = Link::clone(&link);
     let mut lively = Producer::open(other).await;
-    lively.say(batch(1, &[(1, "b")])).await;
-    assert_eq!(lively.answers(1).await, told(&[(1, "stored")]));
+    lively.send(batch(1, &[(1, "b")])).await;
+    assert_eq!(lively.results(1).await, results_of(&[(1, "stored")]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_never_hears_gives_way_whether_or_not_it_has_said_all() {
-    for has_said_all in [true, false] {
-        let world = World::open();
-        let gate = gated_puts(&world);
+    for has_half_closed in [true, false] {
+        let harness = Harness::open();
+        let gate = gated_puts(&harness);
         gate.add_permits(9);
-        let producer = Producer::begin(world.link_with_window(0).await, opening()).await;
+        let producer = Producer::begin(harness.link_with_window(0).await, opening()).await;
         for number in 1..=10 {
-            producer.say(batch(number, &[(number, "a")])).await;
-            while world.fake.count("PutRecords") < number as usize {
+            producer.send(batch(number, &[(number, "a")])).await;
+            while harness.fake.count("PutRecords") < number as usize {
                 tokio::task::yield_now().await;
             }
         }
         let Producer { says, hears: _hears, .. } = producer;
-        let _says = (!has_said_all).then_some(says);
+        let _says = (!has_half_closed).then_some(says);
         // Paused time goes on once nobody has anything to do: the end of what is said has come by then. That a record
         // is written meanwhile does not mean that the client hears of it.
-        world.env.sleep(SLOW_AFTER / 2).await;
+        harness.env.sleep(SLOW_AFTER / 2).await;
         gate.add_permits(1);
-        world.env.sleep(SLOW_AFTER / 2).await;
-        assert!(world.memory.charge(world.memory.free_bytes() + 1).is_err());
-        assert_eq!(world.memory.usage().reclaimed, 1, "has said all: {has_said_all}");
+        harness.env.sleep(SLOW_AFTER / 2).await;
+        assert!(harness.memory.charge(harness.memory.free_bytes() + 1).is_err());
+        assert_eq!(harness.memory.usage().reclaimed, 1, "has said all: {has_half_closed}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_goes_away_takes_its_stream_along() {
-    let world = World::open();
-    let tasks = world.door.api_tasks();
-    world.fake.on_put(|_| std::future::pending().boxed());
-    let producer = Producer::open(world.link().await).await;
-    producer.say(batch(1, &[(1, "a")])).await;
-    while world.fake.count("PutRecords") == 0 {
+    let harness = Harness::open();
+    let tasks = harness.server.api_tasks();
+    harness.fake.on_put(|_| std::future::pending().boxed());
+    let producer = Producer::open(harness.link().await).await;
+    producer.send(batch(1, &[(1, "a")])).await;
+    while harness.fake.count("PutRecords") == 0 {
         tokio::task::yield_now().await;
     }
     drop(producer);
@@ -567,15 +569,18 @@ async fn a_client_that_goes_away_takes_its_stream_along() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_ends_when_the_client_said_it_would() {
-    let world = World::open();
+    let harness = Harness::open();
     let mut request = Request::new(stream::once(async { opening() }).chain_pending());
     request.set_timeout(Duration::from_secs(7));
-    let begun = world.env.clock.monotonic();
-    let mut client = world.records().await;
+    let begun = harness.env.clock.monotonic();
+    let mut client = harness.records().await;
     let mut hears = client.produce(request).await.expect("open").into_inner();
     hears.message().await.expect("credits");
     let status = hears.message().await.expect_err("time is over");
-    assert_eq!((status.code(), world.env.clock.monotonic() - begun), (Code::DeadlineExceeded, Duration::from_secs(7)));
+    assert_eq!(
+        (status.code(), harness.env.clock.monotonic() - begun),
+        (Code::DeadlineExceeded, Duration::from_secs(7))
+    );
 }
 
 /// A client that says no more and does not end.
@@ -589,15 +594,15 @@ impl<T: futures::Stream> ChainPending for T {}
 
 #[tokio::test(start_paused = true)]
 async fn a_draining_node_answers_what_it_took_and_asks_for_another_stream() {
-    let world = World::open();
-    let (gate, mut producer) = with_a_record_under_way(&world).await;
-    let calls = world.door.api_tasks();
+    let harness = Harness::open();
+    let (gate, mut producer) = with_a_record_in_flight(&harness).await;
+    let calls = harness.server.api_tasks();
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(20)).await });
-    while !world.door.api_tasks().stopping().is_cancelled() {
+    while !harness.server.api_tasks().stopping().is_cancelled() {
         tokio::task::yield_now().await;
     }
     gate.add_permits(1);
-    assert_eq!(producer.answers(1).await, told(&[(1, "stored")]));
+    assert_eq!(producer.results(1).await, results_of(&[(1, "stored")]));
     let status = producer.end().await;
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "The node is draining; open the stream again."));
     drained.await.expect("no panic").expect("nobody holds it up");
@@ -605,10 +610,10 @@ async fn a_draining_node_answers_what_it_took_and_asks_for_another_stream() {
 
 #[tokio::test(start_paused = true)]
 async fn a_draining_node_does_not_wait_for_the_message_that_opens_a_stream() {
-    let world = World::open();
-    let mut client = world.records().await;
+    let harness = Harness::open();
+    let mut client = harness.records().await;
     let mut hears = client.produce(stream::pending::<ProduceRequest>()).await.expect("its head").into_inner();
-    let calls = world.door.api_tasks();
+    let calls = harness.server.api_tasks();
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(1)).await });
     let status = hears.message().await.expect_err("it never opened");
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "The node is draining; open the stream again."));
@@ -617,10 +622,12 @@ async fn a_draining_node_does_not_wait_for_the_message_that_opens_a_stream() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_is_deleted_ends_the_produce_stream() {
-    let world = World::open();
-    world.fake.on_put(|_| async { Err(ApiError::new(ErrorCode::ResourceNotFound, "Stream orders is gone.")) }.boxed());
-    let producer = Producer::open(world.link().await).await;
-    producer.say(batch(1, &[(1, "a")])).await;
+    let harness = Harness::open();
+    harness
+        .fake
+        .on_put(|_| async { Err(ApiError::new(ErrorCode::ResourceNotFound, "Stream orders is gone.")) }.boxed());
+    let producer = Producer::open(harness.link().await).await;
+    producer.send(batch(1, &[(1, "a")])).await;
     let status = producer.end().await;
     assert_eq!((status.code(), details(&status).code.as_str()), (Code::NotFound, "ResourceNotFoundException"));
 }
@@ -628,11 +635,11 @@ async fn a_stream_that_is_deleted_ends_the_produce_stream() {
 #[tokio::test(start_paused = true)]
 async fn there_are_as_many_streams_as_may_be() {
     let limits = GrpcLimits { long_streams_max: 1, ..GrpcLimits::default() };
-    let world = World::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
-    let link = world.link().await;
+    let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
+    let link = harness.link().await;
     let first = Producer::open(link.clone()).await;
-    let refused = RecordsClient::new(link.clone()).produce(stream::iter([opening()])).await;
-    assert_eq!(refused.expect_err("one too many").code(), Code::ResourceExhausted);
+    let rejected = RecordsClient::new(link.clone()).produce(stream::iter([opening()])).await;
+    assert_eq!(rejected.expect_err("one too many").code(), Code::ResourceExhausted);
     drop(first);
     let mut again = RecordsClient::new(link);
     while again.produce(stream::iter([opening()])).await.is_err() {
@@ -642,10 +649,10 @@ async fn there_are_as_many_streams_as_may_be() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_is_opened_with_too_many_others_waits_for_its_turn() {
-    let world = World::open();
+    let harness = Harness::open();
     let stream = Some(StreamRef { by: Some(stream_ref::By::Name("sought-after".to_owned())) });
-    let opening = said(Step::Open(ProduceOpen { stream, record_timeout: None }));
-    let mut producer = Producer::begin(world.link().await, opening).await;
-    producer.hear().await.expect("credits");
-    assert_eq!(world.fake.count("DescribeStreamSummary"), 2);
+    let opening = produce_request(Step::Open(ProduceOpen { stream, record_timeout: None }));
+    let mut producer = Producer::begin(harness.link().await, opening).await;
+    producer.receive().await.expect("credits");
+    assert_eq!(harness.fake.count("DescribeStreamSummary"), 2);
 }

@@ -1,7 +1,7 @@
 //! Tags and policies: what the service is asked, and what the client is told.
 
 use crate::fake::{ARN, CONSUMER};
-use crate::world::{World, details};
+use crate::harness::{Harness, details};
 use anabranch_api::ResourceArn;
 use anabranch_proto::v1::resource_ref::By;
 use anabranch_proto::v1::*;
@@ -21,8 +21,8 @@ fn tag(key: &str, value: &str) -> Tag {
 
 #[tokio::test(start_paused = true)]
 async fn streams_are_tagged_by_name_and_by_arn() {
-    let world = World::open();
-    let mut client = world.resources().await;
+    let harness = Harness::open();
+    let mut client = harness.resources().await;
     let request = TagResourceRequest { resource: of_arn(ARN), tags: vec![tag("team", "billing")] };
     client.tag_resource(request).await.expect("tagged");
     let request = UntagResourceRequest { resource: of_arn(ARN), tag_keys: vec!["team".to_owned()] };
@@ -34,7 +34,7 @@ async fn streams_are_tagged_by_name_and_by_arn() {
     let resource = |arn: &str| format!("resource: {:?}", ResourceArn::parse(arn).expect("an arn"));
     let own = resource("arn:aws:kinesis:us-east-1:000000000042:stream/orders");
     assert_eq!(
-        world.fake.seen(),
+        harness.fake.seen(),
         [
             format!("TagResource {{ {}, tags: {{TagKey(\"team\"): TagValue(\"billing\")}} }}", resource(ARN)),
             format!("UntagResource {{ {}, keys: {{TagKey(\"team\")}} }}", resource(ARN)),
@@ -45,8 +45,8 @@ async fn streams_are_tagged_by_name_and_by_arn() {
 
 #[tokio::test(start_paused = true)]
 async fn policies_are_put_on_consumers_as_on_streams() {
-    let world = World::open();
-    let mut client = world.resources().await;
+    let harness = Harness::open();
+    let mut client = harness.resources().await;
     let request = PutResourcePolicyRequest { resource: of_arn(CONSUMER), policy: "{ }".to_owned() };
     client.put_resource_policy(request).await.expect("put");
     let request = GetResourcePolicyRequest { resource: of_arn(CONSUMER) };
@@ -55,7 +55,7 @@ async fn policies_are_put_on_consumers_as_on_streams() {
     client.delete_resource_policy(request).await.expect("deleted");
     let resource = format!("resource: {:?}", ResourceArn::parse(CONSUMER).expect("an arn"));
     assert_eq!(
-        world.fake.seen(),
+        harness.fake.seen(),
         [
             format!("PutResourcePolicy {{ {resource}, policy: \"{{ }}\" }}"),
             format!("GetResourcePolicy {{ {resource} }}"),
@@ -66,9 +66,9 @@ async fn policies_are_put_on_consumers_as_on_streams() {
 
 #[tokio::test(start_paused = true)]
 async fn resources_and_tags_that_break_a_rule_are_named() {
-    let world = World::open();
-    let mut client = world.resources().await;
-    let mut refused = Vec::new();
+    let harness = Harness::open();
+    let mut client = harness.resources().await;
+    let mut rejected = Vec::new();
     for (resource, tags) in [
         (None, vec![tag("a", "")]),
         (named("a b"), vec![tag("a", "")]),
@@ -77,14 +77,14 @@ async fn resources_and_tags_that_break_a_rule_are_named() {
         (named("orders"), vec![tag("a", ""); 201]),
         (named("orders"), vec![tag("a", ""), tag("b", &"x".repeat(257))]),
     ] {
-        refused.push(client.tag_resource(TagResourceRequest { resource, tags }).await.expect_err("refused"));
+        rejected.push(client.tag_resource(TagResourceRequest { resource, tags }).await.expect_err("refused"));
     }
     for tag_keys in [Vec::new(), vec!["a".to_owned(); 51], vec!["a".to_owned(), String::new()]] {
         let request = UntagResourceRequest { resource: named("orders"), tag_keys };
-        refused.push(client.untag_resource(request).await.expect_err("refused"));
+        rejected.push(client.untag_resource(request).await.expect_err("refused"));
     }
-    assert!(refused.iter().all(|status| status.code() == Code::InvalidArgument), "{refused:?}");
-    let fields: Vec<_> = refused.iter().map(|status| details(status).field).collect();
+    assert!(rejected.iter().all(|status| status.code() == Code::InvalidArgument), "{rejected:?}");
+    let fields: Vec<_> = rejected.iter().map(|status| details(status).field).collect();
     let expected = [
         "resource",
         "resource.stream_name",
@@ -97,5 +97,5 @@ async fn resources_and_tags_that_break_a_rule_are_named() {
         "tag_keys[1]",
     ];
     assert_eq!(fields, expected);
-    assert_eq!(world.fake.seen(), Vec::<String>::new(), "the service is not bothered");
+    assert_eq!(harness.fake.seen(), Vec::<String>::new(), "the service is not bothered");
 }

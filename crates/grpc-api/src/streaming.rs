@@ -12,10 +12,10 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tonic::{Response, Status};
 
 /// Messages that wait for the connection to take them.
-pub(crate) const WAITING_MAX: usize = 2;
+pub(crate) const BUFFERED_MESSAGES_MAX: usize = 2;
 
 /// What tonic takes as the answer of a call that goes on.
-pub(crate) type Answer<T> = BoxStream<'static, Result<T, Status>>;
+pub(crate) type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 
 /// How the task says that the call ends.
 type Ended = oneshot::Receiver<Result<(), Status>>;
@@ -28,38 +28,38 @@ pub(crate) fn admit<S>(call: &Call<S>) -> Result<OwnedSemaphorePermit, Status> {
     if call.env.tasks.stopping().is_cancelled() {
         return Err(draining());
     }
-    let place = Arc::clone(&call.shared.long_streams).try_acquire_owned();
-    place.map_err(|_| Status::resource_exhausted("This node serves as many streams as it may; retry."))
+    let permit = Arc::clone(&call.shared.long_streams).try_acquire_owned();
+    permit.map_err(|_| Status::resource_exhausted("This node serves as many streams as it may; retry."))
 }
 
 /// Starts `run` as a task that has the place. Its messages are the call's answer, and its result the status. The
 /// task ends by itself when its messages are not wanted any more.
 pub(crate) fn open<S, T, Run>(
     call: &Call<S>,
-    place: OwnedSemaphorePermit,
+    permit: OwnedSemaphorePermit,
     name: &'static str,
     run: impl FnOnce(mpsc::Sender<T>) -> Run,
-) -> Response<Answer<T>>
+) -> Response<ResponseStream<T>>
 where
     T: Send + 'static,
     Run: Future<Output = Result<(), Status>> + Send + 'static,
 {
-    let (messages, waiting) = mpsc::channel(WAITING_MAX);
+    let (messages, waiting) = mpsc::channel(BUFFERED_MESSAGES_MAX);
     let (end, ended) = oneshot::channel();
     let (running, bytes) = (run(messages), call.bytes.clone());
     call.env.tasks.spawn(name, OnFailure::Log, async move {
-        let _place = place;
+        let _permit = permit;
         let result = running.await;
         // The request is done with, however long the client takes to hear of it.
         bytes.release_all();
         // Nobody hears it when the client is gone.
-        let _heard = end.send(result);
+        let _is_received = end.send(result);
     });
-    Response::new(answer(waiting, ended))
+    Response::new(response_stream(waiting, ended))
 }
 
 /// First the messages, then the end. A task that went without a word was cut off with its group.
-fn answer<T: Send + 'static>(waiting: mpsc::Receiver<T>, ended: Ended) -> Answer<T> {
+fn response_stream<T: Send + 'static>(waiting: mpsc::Receiver<T>, ended: Ended) -> ResponseStream<T> {
     let next = |state: Option<(mpsc::Receiver<T>, Ended)>| async {
         let (mut waiting, ended) = state?;
         match waiting.recv().await {
@@ -77,7 +77,7 @@ fn answer<T: Send + 'static>(waiting: mpsc::Receiver<T>, ended: Ended) -> Answer
 ///
 /// # Errors
 /// The status that ends the stream: the node drains, or the client's time is over.
-pub(crate) async fn while_wanted<S, M, T>(
+pub(crate) async fn while_open<S, M, T>(
     call: &Call<S>,
     messages: &mpsc::Sender<M>,
     work: impl Future<Output = T>,

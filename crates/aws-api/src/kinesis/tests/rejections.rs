@@ -16,8 +16,8 @@ async fn every_bad_input_is_refused_in_the_words_of_the_service_and_none_reaches
     assert!(inputs.len() > 1_000, "only {} inputs", inputs.len());
     for input in inputs {
         let body = format!("{:?} {}", input.body.encoding, beginning(&input.body.bytes));
-        let refusal = serve_encoded(&service, input.operation, input.body).await;
-        let Err(error) = refusal else { panic!("{:?} took {body}", input.operation) };
+        let rejection = serve_encoded(&service, input.operation, input.body).await;
+        let Err(error) = rejection else { panic!("{:?} took {body}", input.operation) };
         assert_eq!(error.code, input.code, "{:?} {body}: {error}", input.operation);
         assert_eq!(error.message, input.message, "{:?} {body}", input.operation);
     }
@@ -28,27 +28,28 @@ async fn every_bad_input_is_refused_in_the_words_of_the_service_and_none_reaches
 async fn every_good_input_is_taken() {
     for operation in Operation::ALL {
         let service = Recorder::default();
-        let answer = serve(&service, *operation, good_input(*operation).to_string().as_bytes()).await;
-        assert!(answer.is_ok(), "{operation:?}: {answer:?}");
+        let response = serve(&service, *operation, good_input(*operation).to_string().as_bytes()).await;
+        assert!(response.is_ok(), "{operation:?}: {response:?}");
         assert_eq!(service.seen().len(), 1);
     }
 }
 
-async fn refusal(operation: Operation, body: &str) -> ApiError {
+async fn rejection(operation: Operation, body: &str) -> ApiError {
     serve(&Recorder::default(), operation, body.as_bytes()).await.expect_err("a bad request")
 }
 
 #[tokio::test]
 async fn a_change_of_a_retention_needs_hours_and_a_stream() {
     for operation in [IncreaseStreamRetentionPeriod, DecreaseStreamRetentionPeriod] {
-        let error = refusal(operation, "{}").await;
+        let error = rejection(operation, "{}").await;
         assert_eq!(error.code, ErrorCode::Validation);
         assert_eq!(
             error.message,
             "2 validation errors detected: Value null at 'retentionPeriodHours' failed to satisfy constraint: Member \
              must not be null; Value null at 'streamName' failed to satisfy constraint: Member must not be null"
         );
-        let unnamed = refusal(operation, r#"{"RetentionPeriodHours":48,"StreamId":"abcdefghijabcdefghij-abc"}"#).await;
+        let unnamed =
+            rejection(operation, r#"{"RetentionPeriodHours":48,"StreamId":"abcdefghijabcdefghij-abc"}"#).await;
         assert!(unnamed.message.contains("StreamId") || unnamed.message.contains("streamName"), "{unnamed}");
     }
 }
@@ -110,13 +111,13 @@ async fn rules_between_members_have_the_texts_that_were_recorded() {
         ),
     ];
     for (operation, body, text) in cases {
-        assert_eq!(refusal(operation, &body).await, ApiError::new(ErrorCode::InvalidArgument, text), "{body}");
+        assert_eq!(rejection(operation, &body).await, ApiError::new(ErrorCode::InvalidArgument, text), "{body}");
     }
 }
 
 #[tokio::test]
 async fn a_page_that_starts_after_no_shard_is_not_found() {
-    let error = refusal(DescribeStream, r#"{"StreamName":"s","ExclusiveStartShardId":"x"}"#).await;
+    let error = rejection(DescribeStream, r#"{"StreamName":"s","ExclusiveStartShardId":"x"}"#).await;
     let text = "Could not find shard x in stream s under account 000000000042.";
     assert_eq!(error, ApiError::new(ErrorCode::ResourceNotFound, text));
 }
@@ -125,7 +126,7 @@ async fn a_page_that_starts_after_no_shard_is_not_found() {
 async fn a_shard_that_cannot_be_is_refused_before_the_rest_of_its_request() {
     let body = r#"{"StreamName":"s","ShardId":"ABKLFD8","ShardIteratorType":"AT_SEQUENCE_NUMBER"}"#;
     let text = "Could not find shard ABKLFD8 in stream s under account 000000000042.";
-    assert_eq!(refusal(GetShardIterator, body).await, ApiError::new(ErrorCode::ResourceNotFound, text));
+    assert_eq!(rejection(GetShardIterator, body).await, ApiError::new(ErrorCode::ResourceNotFound, text));
 }
 
 #[tokio::test]
@@ -133,5 +134,5 @@ async fn who_asks_for_a_provisioned_stream_has_to_say_how_many_shards() {
     let body = r#"{"StreamName":"s","StreamModeDetails":{"StreamMode":"PROVISIONED"}}"#;
     let text = "1 validation error detected: Value null at 'shardCount' failed to satisfy constraint: Member must not \
                 be null";
-    assert_eq!(refusal(CreateStream, body).await, ApiError::new(ErrorCode::Validation, text));
+    assert_eq!(rejection(CreateStream, body).await, ApiError::new(ErrorCode::Validation, text));
 }

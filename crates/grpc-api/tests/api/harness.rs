@@ -3,7 +3,7 @@
 use crate::fake::Fake;
 use crate::net::Link;
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
-use anabranch_http::testing::NoService;
+use anabranch_http::testing::{NOW, NoService};
 use anabranch_http::{Backend, HttpOptions, HttpServer, Verification};
 use anabranch_proto::v1 as proto;
 use anabranch_proto::v1::account_client::AccountClient;
@@ -12,20 +12,18 @@ use anabranch_proto::v1::records_client::RecordsClient;
 use anabranch_proto::v1::resources_client::ResourcesClient;
 use anabranch_proto::v1::streams_client::StreamsClient;
 use anabranch_runtime::{Env, MemoryBudget};
-use anabranch_types::{AccountId, Timestamp};
+use anabranch_types::AccountId;
 use prost::Message;
 use std::sync::Arc;
 use tonic::Status;
 
-/// 20150830T123600Z, the date of AWS's published signatures.
-pub const NOW: Timestamp = Timestamp::from_millis(1_440_938_160_000);
 /// Far above what tests send.
 const WINDOW: u32 = 4 << 20;
 
-pub struct World {
+pub struct Harness {
     pub fake: Arc<Fake>,
     pub backend: Backend<Fake>,
-    pub door: Arc<HttpServer>,
+    pub server: Arc<HttpServer>,
     pub env: Env,
     /// What the port's requests and answers are charged to.
     pub memory: MemoryBudget,
@@ -35,27 +33,27 @@ pub fn account() -> AccountId {
     AccountId::parse("000000000042").expect("twelve digits")
 }
 
-impl World {
+impl Harness {
     /// A port that takes any credentials.
-    pub fn open() -> World {
-        World::with(GrpcOptions::new(account(), Verification::FormOnly))
+    pub fn open() -> Harness {
+        Harness::with(GrpcOptions::new(account(), Verification::FormOnly))
     }
 
-    pub fn with(options: GrpcOptions) -> World {
-        let world = World::closed(options);
-        world.backend.set(Arc::clone(&world.fake));
-        world
+    pub fn with(options: GrpcOptions) -> Harness {
+        let harness = Harness::closed(options);
+        harness.backend.set(Arc::clone(&harness.fake));
+        harness
     }
 
     /// A port whose service is still starting.
-    pub fn closed(options: GrpcOptions) -> World {
+    pub fn closed(options: GrpcOptions) -> Harness {
         let env = Env::simulated(NOW, 1);
         let aws = HttpOptions::new(options.account, options.verification.clone());
         let memory = aws.memory.clone();
         let backend = Backend::starting();
         let grpc = GrpcApi::new(backend.clone(), options, env.clone());
-        let door = HttpServer::new(NoService, aws, env.clone()).with_protocol(grpc);
-        World { fake: Arc::new(Fake::new(env.clone())), backend, door: Arc::new(door), env, memory }
+        let server = HttpServer::new(NoService, aws, env.clone()).with_protocol(grpc);
+        Harness { fake: Arc::new(Fake::new(env.clone())), backend, server: Arc::new(server), env, memory }
     }
 
     pub async fn link(&self) -> Link {
@@ -64,10 +62,10 @@ impl World {
 
     pub async fn link_with_window(&self, window: u32) -> Link {
         let (client, server) = tokio::io::duplex(64 << 10);
-        self.door.api_tasks().spawn(
+        self.server.api_tasks().spawn(
             "connection",
             anabranch_runtime::OnFailure::Log,
-            Arc::clone(&self.door).serve_connection(server),
+            Arc::clone(&self.server).serve_connection(server),
         );
         Link::over(client, window).await
     }
