@@ -1,8 +1,7 @@
-//! CBOR (RFC 8949) for serde, as the AWS protocols use it: texts and numbers as in JSON, bytes
-//! as they are, times as tag 1 around milliseconds.
+//! CBOR (RFC 8949) for serde, as Kinesis uses it. Blobs are byte strings, and timestamps are milliseconds with tag 1.
 //!
-//! The bytes are cbor4ii's business; here is what a body may announce, how deep it may nest and
-//! what serde makes of it. Knows nothing about the API model.
+//! cbor4ii reads and writes the items. This module maps them to serde and bounds lengths and nesting. It does not know
+//! the API model.
 
 mod decoder;
 mod encoder;

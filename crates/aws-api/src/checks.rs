@@ -16,14 +16,14 @@ use http::request::Parts;
 /// The prefix of `X-Amz-Target`, before the dot. Source: targetPrefix of the API model.
 const TARGET_PREFIX: &str = "Kinesis_20131202";
 
-/// The operation that the target names, if it is built.
+/// The operation in `X-Amz-Target`, if it is known.
 pub(crate) fn operation(parts: &Parts) -> Option<Operation> {
     let target = parts.headers.get("x-amz-target")?.to_str().ok()?;
     let (prefix, name) = target.split_once('.')?;
     Operation::from_name(name).filter(|_| prefix == TARGET_PREFIX)
 }
 
-/// The encoding that errors are printed in before the content type is judged.
+/// The encoding of errors that occur before the content type is checked.
 pub(crate) fn error_encoding(parts: &Parts) -> Encoding {
     match content_type(parts) {
         Some(ContentType::Served(encoding)) => encoding,
@@ -79,14 +79,14 @@ fn unless_malformed(body: &Encoded, error: ApiError) -> WireError {
     WireError::Api(error, body.encoding)
 }
 
-/// A content type that the real front end knows.
+/// A content type that AWS recognizes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ContentType {
     Served(Encoding),
     PlainJson,
 }
 
-/// What `Content-Type` says, without its parameters.
+/// Parses `Content-Type` and ignores its parameters.
 fn content_type(parts: &Parts) -> Option<ContentType> {
     let text = parts.headers.get(CONTENT_TYPE)?.to_str().ok()?;
     let media_type = text.split(';').next().unwrap_or(text).trim();
@@ -95,7 +95,7 @@ fn content_type(parts: &Parts) -> Option<ContentType> {
     known.find(|(name, _)| media_type.eq_ignore_ascii_case(name)).map(|(_, content_type)| content_type)
 }
 
-/// Whether a body is an object or a list of its encoding.
+/// Whether a body is a well-formed object or list.
 fn is_well_formed_request(body: &Encoded) -> bool {
     let begins = match body.encoding {
         Encoding::Json => {

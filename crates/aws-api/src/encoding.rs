@@ -1,13 +1,13 @@
-//! The encodings that requests, answers and errors come in.
+//! The encodings of requests, responses and errors.
 
 use bytes::Bytes;
 
-/// How a request's body is encoded, and so how its answer and its errors are.
+/// The encoding of a request. Its response or error uses the same one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encoding {
-    /// JSON 1.1, the encoding of all SDKs but Java's.
+    /// JSON 1.1, used by all SDKs except those for Java.
     Json,
-    /// CBOR 1.1, the encoding of the SDKs for Java.
+    /// CBOR 1.1, used by the SDKs for Java.
     Cbor,
 }
 
@@ -15,7 +15,7 @@ impl Encoding {
     /// Every encoding.
     pub const ALL: [Encoding; 2] = [Encoding::Json, Encoding::Cbor];
 
-    /// As `Content-Type` names it.
+    /// The value of `Content-Type`.
     pub const fn media_type(self) -> &'static str {
         match self {
             Encoding::Json => "application/x-amz-json-1.1",
@@ -24,7 +24,7 @@ impl Encoding {
     }
 }
 
-/// The body of a request or an answer, and how it is encoded.
+/// A request or response body with its encoding.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Encoded {
     /// The encoding.

@@ -71,7 +71,7 @@ fn plain_json(code: ErrorCode) -> Reply {
     Reply::error(status, code.name(), PLAIN_JSON, body.into())
 }
 
-/// `{"__type":name,"message":message}`. A SerializationException spells it `Message`.
+/// `{"__type":name,"message":message}`. A SerializationException spells the key `Message`.
 fn json_error(name: &str, message: &str) -> String {
     if message.is_empty() {
         return format!(r#"{{"__type":"{name}"}}"#);
@@ -81,7 +81,7 @@ fn json_error(name: &str, message: &str) -> String {
     format!(r#"{{"__type":"{name}","{key}":{message}}}"#)
 }
 
-/// The same in CBOR, where every error spells it `message`.
+/// In CBOR, every error spells the key `message`.
 fn cbor_error(name: &str, message: &str) -> Vec<u8> {
     #[derive(Serialize)]
     struct Body<'a> {
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_print_their_type_and_message() {
+    fn json_errors_have_a_type_and_a_message() {
         assert_eq!(
             json_error("ValidationException", "a \"b\"\n"),
             r#"{"__type":"ValidationException","message":"a \"b\"\n"}"#
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn every_code_prints_its_own_status() {
+    fn every_code_has_its_own_status() {
         for code in ErrorCode::ALL {
             let response = WireError::Api(ApiError::new(*code, "m"), Encoding::Json).into_reply();
             assert_eq!(response.status().as_u16(), code.http_status(), "{}", code.name());

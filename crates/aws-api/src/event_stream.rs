@@ -1,7 +1,7 @@
-//! Event streams: the answer of SubscribeToShard, message by message.
+//! Event streams: the response body of SubscribeToShard.
 //!
-//! The body asks the service for an event when the connection has taken the one before: a client that
-//! does not read holds up its own subscription and nothing else.
+//! The body fetches the next event only after the connection has accepted the previous one. A client that does not
+//! read therefore stalls only its own subscription.
 
 mod crc32;
 mod message;
@@ -25,48 +25,47 @@ use tracing::debug;
 /// The media type of an event stream.
 pub(crate) const MEDIA_TYPE: &str = "application/vnd.amazon.eventstream";
 
-/// Messages up to this size fit the buffers that every connection has anyway.
+/// Messages up to this size fit a connection's own buffers and are not charged.
 const SMALL_MESSAGE_BYTES: usize = 4 << 10;
-/// What an exception of the service's own has as its message's payload, at the most usually.
+/// The initial payload capacity of an exception message.
 const EXCEPTION_BYTES: usize = 256;
 
-/// How long the last event of a closed shard stands before its stream ends: what Flink's source has not looked at
-/// when it hears of the end is lost to it (FLINK-39540). The Kinesis Client Library ends the stream itself.
+/// The delay between the last event of a closed shard and the end of its stream. Flink's source loses events that it
+/// has not processed when the stream ends (FLINK-39540). KCL ends the stream itself.
 const SHARD_END_DELAY: Duration = Duration::from_secs(1);
 
-/// No subscription is ended by its node before: so long its consumer's place is taken, and Flink's source never asks
-/// again once it was refused. A second more than the place is kept, since the clocks of nodes differ.
+/// The node ends no subscription earlier than this. A new subscription would be rejected until the takeover time, and
+/// Flink's source does not retry after that rejection. The extra second covers clock differences between nodes.
 const DURATION_MIN: Duration = SUBSCRIPTION_TAKEOVER_AFTER.saturating_add(Duration::from_secs(1));
 
-/// What the events of one subscription need.
+/// The state of one subscription's event stream.
 pub(crate) struct Events<S: Kinesis> {
     pub(crate) service: Arc<S>,
     pub(crate) subscription: S::Subscription,
-    /// The request's.
+    /// The encoding of the request.
     pub(crate) encoding: Encoding,
-    /// Charged for each message until the client has taken it (D16).
+    /// Each message is charged to this until the client has read it (D16).
     pub(crate) memory: MemoryBudget,
-    /// Cancelled when its client keeps memory waiting that others need.
+    /// Closes the connection when a slow client holds memory that others need.
     pub(crate) connection: CancellationToken,
     /// Cancelled when the node drains.
     pub(crate) stopping: CancellationToken,
     pub(crate) env: Env,
-    /// When the subscription began, in time since node start.
+    /// When the subscription began, on the monotonic clock.
     pub(crate) started: Duration,
 }
 
-/// How far a stream is.
 enum Stage {
     Opening,
     Running,
-    /// The shard's end is told.
+    /// The last event of the shard has been sent.
     ShardEnded,
     Over,
 }
 
 impl<S: Kinesis> Events<S> {
-    /// The whole answer. It ends without a word when the subscription is over, when the node drains and
-    /// when there is no memory for an event: the client subscribes anew, after what it was given.
+    /// Builds the response body. It ends without an exception when the subscription expires, the node drains, or an
+    /// event does not fit in memory. The client then subscribes again after its last event.
     pub(crate) fn into_body(self) -> StreamingBody {
         let messages = stream::unfold((self, Stage::Opening), |(mut events, stage)| async move {
             let (message, stage) = match stage {
@@ -111,16 +110,16 @@ impl<S: Kinesis> Events<S> {
     }
 }
 
-/// Waits until the client of a subscription that began at `begun` may subscribe anew.
+/// Waits until a subscription that began at `started` can be replaced.
 async fn wait_for_duration_min(env: &Env, started: Duration) {
     let left = (started + DURATION_MIN).saturating_sub(env.clock.monotonic());
-    // Even a sleep of no time would let events go first, one after the other.
+    // Even a zero sleep yields, so ready events would keep winning the `select!`.
     if !left.is_zero() {
         env.sleep(left).await;
     }
 }
 
-/// The message, charged until the client has taken it; none when there is no memory for it.
+/// Charges a message until the client has read it. Returns `None` if it does not fit.
 async fn charged(message: Bytes, memory: &MemoryBudget, connection: &CancellationToken) -> Option<Bytes> {
     if message.len() <= SMALL_MESSAGE_BYTES {
         return Some(message);
@@ -129,7 +128,7 @@ async fn charged(message: Bytes, memory: &MemoryBudget, connection: &Cancellatio
     match charge.grow_to_reclaiming(message.len()).await {
         Ok(()) => Some(charge.hold_for_client(message, connection.clone())),
         Err(spent) => {
-            debug!(%spent, "subscription ended, no memory for its next event");
+            debug!(%spent, "subscription ended: no memory for its next event");
             None
         }
     }
@@ -139,7 +138,7 @@ fn initial_response(encoding: Encoding) -> Bytes {
     let mut message = Message::new(&headers("event", ":event-type", "initial-response", encoding), 2);
     message.payload().extend_from_slice(match encoding {
         Encoding::Json => b"{}",
-        // A map of indefinite length, as all of them.
+        // An empty map of indefinite length.
         Encoding::Cbor => b"\xbf\xff",
     });
     message.finish()
@@ -152,7 +151,7 @@ fn event_message(event: kinesis::EventEncoder) -> Bytes {
     message.finish()
 }
 
-/// The model knows these exceptions here; whatever is wrong inside is the last. Source: AWS API model,
+/// An error that the model does not list for this stream becomes InternalFailureException. Source: AWS API model,
 /// shape SubscribeToShardEventStream.
 fn exception(encoding: Encoding, error: &ApiError) -> Bytes {
     let name = match error.code {

@@ -1,7 +1,7 @@
-//! The operations of Kinesis on the wire, in either encoding: one file each, from body to trait call to body.
+//! The Kinesis operations, one file each.
 //!
-//! Nothing here decides about streams: a file reads, calls one method of the service and
-//! prints. A body of zero bytes is the answer of operations without output.
+//! An operation parses its request, calls one method of the backend and encodes the result. An operation without
+//! output returns an empty body.
 
 mod account_settings;
 mod add_tags_to_stream;
@@ -64,22 +64,22 @@ use crate::encoding::Encoded;
 use anabranch_api::{ApiError, Kinesis, RequestContext};
 use bytes::Bytes;
 
-/// What an operation answers, in the encoding of its request.
+/// The result of an operation, in the encoding of its request.
 #[derive(Debug)]
 pub enum Output<Subscription> {
-    /// All of it.
+    /// A complete body.
     Buffered(Bytes),
-    /// A subscription, whose events are asked for one by one.
+    /// A subscription, whose events are fetched one at a time.
     Events(Subscription),
 }
 
-/// Serves one request of `operation`. The answer has the encoding of `body`.
+/// Serves one request of `operation`. The response has the encoding of `body`.
 ///
 /// # Errors
-/// SerializationException when the body is not in its encoding (then the message is empty) or a member has
-/// another type than the API model's; ValidationException when a member breaks a constraint of
-/// the model; InvalidArgumentException when members contradict each other or ask for what
-/// is not served; else what the service answers.
+/// - SerializationException if the body is malformed (with an empty message) or a member has the wrong type.
+/// - ValidationException if a member violates a constraint of the model.
+/// - InvalidArgumentException if members contradict each other or request an unsupported feature.
+/// - Any error of the backend.
 pub async fn dispatch<S: Kinesis>(
     service: &S,
     context: &RequestContext,

@@ -1,8 +1,7 @@
-//! The API model of the service, and the two checks that it drives: types, then constraints.
+//! The Kinesis API model, and the type and constraint checks that it drives.
 //!
-//! Source: `model/kinesis-api.json`, the service description that AWS publishes with botocore;
-//! where recorded answers of the service differ from it, `recorded.rs` says so. Knows nothing
-//! about what the operations do.
+//! Source: `model/kinesis-api.json`, the service description that AWS publishes with botocore. `recorded.rs` lists
+//! where recorded AWS responses differ from it. This module does not know what the operations do.
 
 mod blob;
 mod constraints;

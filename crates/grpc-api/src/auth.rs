@@ -1,6 +1,6 @@
-//! Who makes a call: its signature, the client's certificate, or nobody in particular.
+//! Authenticates a call by its signature or client certificate.
 //!
-//! The same credentials as the AWS door's; the body is not signed, because it may be a stream.
+//! The credentials are those of the AWS APIs. The body is not signed, because it may be a stream.
 
 use crate::options::GrpcOptions;
 use anabranch_api::{ApiError, AuthMethod, Origin, Principal};
@@ -10,17 +10,16 @@ use http::header::AUTHORIZATION;
 use http::request::Parts;
 use std::sync::Arc;
 
-/// The region in printed ARNs when no signature names one.
+/// The region in ARNs if no signature names one.
 const REGION_DEFAULT: &str = "us-east-1";
 
-/// Says who calls.
 pub(crate) struct Authenticator {
     verifier: Verifier,
     /// For callers without a signature.
     region: Region,
 }
 
-/// Who calls, and in which region they see their streams.
+/// An authenticated caller, and the region of its ARNs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Caller {
     pub principal: Principal,
@@ -36,11 +35,11 @@ impl Authenticator {
         }
     }
 
-    /// A signature, where there is one, decides: a wrong one is refused whatever else the client
-    /// has. Then the name in the client's certificate. Then, where any credentials pass, nobody.
+    /// A signature takes precedence, and a wrong one is rejected even if the client has a certificate. Next comes the
+    /// name in the certificate. If any credentials are accepted, a caller with neither is anonymous.
     ///
     /// # Errors
-    /// Those of a signature; MissingAuthenticationToken when there is nothing to go by.
+    /// A signature error, or MissingAuthenticationToken if the caller has no credentials.
     pub fn identify(
         &self,
         parts: &Parts,

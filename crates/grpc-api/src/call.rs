@@ -1,4 +1,4 @@
-//! One call on its way to the service: who makes it, by when it is wanted, what it may use.
+//! The context of one call: its caller, deadline and resources.
 
 use crate::auth::Caller;
 use crate::charged_body::{CallMemory, RequestBody};
@@ -12,25 +12,25 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tonic::{Response, Status};
 
-/// A call that was let in. The generated servers are made anew for each, around it.
+/// An authenticated call. It implements the service traits, and each call gets its own generated server.
 pub(crate) struct Call<S> {
     pub service: Arc<S>,
     pub caller: Caller,
     pub request_id: RequestId,
-    /// Time since node start by which a call that is no stream must have its answer.
+    /// The deadline of a unary call, on the monotonic clock.
     pub deadline: Duration,
-    /// Time since node start at which the client breaks the call off, where it said so.
+    /// The client's own deadline on the monotonic clock, if it set one.
     pub ends_at: Option<Duration>,
-    /// For a stream that hears no more of it and reads on.
+    /// Lets a stream discard input that it no longer processes.
     pub body: RequestBody,
-    /// What its body costs.
+    /// The call's memory charge.
     pub bytes: CallMemory,
     pub shared: Arc<Shared>,
-    /// With the task group of the port's calls: its stop is the drain.
+    /// Its task group starts stopping when the node drains.
     pub env: Env,
 }
 
-/// What all calls share.
+/// The state that all calls share.
 pub(crate) struct Shared {
     pub options: GrpcOptions,
     pub long_streams: Arc<Semaphore>,
@@ -53,17 +53,17 @@ impl<S> Clone for Call<S> {
 }
 
 impl<S> Call<S> {
-    /// How long one request to the service may take.
+    /// The timeout of one backend request.
     pub fn request_timeout(&self) -> Duration {
         self.shared.options.timeouts.request
     }
 
-    /// What accompanies the call through the house.
+    /// The context for the backend request of a unary call.
     pub fn context(&self) -> RequestContext {
         self.context_until(self.request_id, self.deadline)
     }
 
-    /// The same for one of several requests that a stream makes.
+    /// The context for one of a stream's backend requests.
     pub fn context_until(&self, request_id: RequestId, deadline: Duration) -> RequestContext {
         RequestContext {
             request_id,
@@ -74,7 +74,7 @@ impl<S> Call<S> {
         }
     }
 
-    /// A request id of its own for a request that a stream makes.
+    /// A new id for one of a stream's backend requests.
     pub fn new_request_id(&self) -> RequestId {
         new_request_id(&self.env)
     }
@@ -87,7 +87,7 @@ pub(crate) fn new_request_id(env: &Env) -> RequestId {
     RequestId(uuid::Builder::from_random_bytes(random).into_uuid().as_u128())
 }
 
-/// What tonic wants of a result.
+/// Converts a result for tonic.
 pub(crate) fn into_response<T>(result: Result<T, CallError>) -> Result<Response<T>, Status> {
     result.map(Response::new).map_err(|error| error.to_status())
 }

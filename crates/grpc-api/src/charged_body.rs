@@ -1,11 +1,10 @@
-//! The bytes of a call in both directions, charged to the node's memory (D16).
+//! Charges the bytes of a call, in both directions, to the node's memory budget (D16).
 //!
-//! Of a request, charged is what has arrived and not been given back: a call that is no stream keeps
-//! its charge until it is answered, a produce stream gives back what it has answered. Of an answer,
-//! what the client has not taken yet.
+//! A request is charged as it arrives. A unary call holds that charge until its response is ready, and a Produce
+//! stream releases it batch by batch. A response is charged until the client has read it.
 //!
-//! Charged bytes give way to others while they wait for their client: a message that has not come to its end, an answer
-//! that is not taken. What a produce stream has taken in is on its way to the disks, and does not.
+//! Bytes that wait for the client can be evicted: an incomplete message or an unread response. Records that Produce
+//! has accepted are being written, and cannot.
 
 use crate::message_lengths::MessageLengths;
 use anabranch_runtime::{BudgetExhausted, Charge, ClientWait, MemoryBudget, charge_ahead};
@@ -20,20 +19,20 @@ use std::task::{Context, Poll, ready};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-/// What is charged ahead at the most, so that small frames do not each ask the budget.
+/// The most that is charged in advance, so that not every small frame locks the budget.
 const CHARGE_STEP_BYTES: usize = 16 << 10;
-/// Parts of an answer up to this size fit the buffers that every connection has anyway.
+/// Response chunks up to this size fit a connection's own buffers and are not charged.
 const SMALL_PART_BYTES: usize = 4 << 10;
 
-/// What an arrived byte costs: itself, and the command that carries its record to the log.
+/// A received byte is held twice: in the request, and in the command that carries its record to the log.
 const COST_PER_BYTE: usize = 2;
 
-/// What the bytes of one call cost. Clones share it; all is given back with the last.
+/// The memory charge of one call. Clones share it, and the last one releases it.
 #[derive(Debug, Clone)]
 pub(crate) struct CallMemory {
     state: Arc<Mutex<State>>,
     memory: MemoryBudget,
-    /// Cancelled when the client keeps memory waiting that others need.
+    /// Cancelled when a slow client holds memory that others need.
     pub evict: CancellationToken,
 }
 
@@ -42,7 +41,8 @@ struct State {
     charge: Charge,
     held: usize,
     lengths: MessageLengths,
-    /// While a message has begun that nobody has taken: of one that does not come to its end, nobody else can tell.
+    /// Set while a message has begun to arrive but has not been taken. Only this code can see that a message has
+    /// stalled.
     wait: Option<ClientWait>,
 }
 
@@ -51,8 +51,7 @@ fn cost(bytes: usize) -> usize {
 }
 
 impl CallMemory {
-    /// No bytes yet. `gives_up` ends the call, or its whole connection, when its client keeps memory waiting
-    /// that others need.
+    /// Creates an empty charge. Cancelling `evict` ends the call or its whole connection.
     pub fn new(memory: MemoryBudget, evict: CancellationToken) -> Self {
         let state = Arc::new(Mutex::new(State {
             charge: memory.open(),
@@ -74,13 +73,12 @@ impl CallMemory {
         Ok(())
     }
 
-    /// An empty charge, for what a call keeps beside its bytes: it does not wait for the client.
+    /// Opens a separate charge for a call's other state. It cannot be evicted.
     pub fn open_charge(&self) -> Charge {
         self.memory.open()
     }
 
-    /// Takes the next message: the bytes that it took on its way here, with its frame. To be asked once for each
-    /// message, when it has been read.
+    /// Returns the wire size of the next message, including its prefix. Call it once per message, after decoding it.
     pub fn take_message_bytes(&self) -> usize {
         let mut state = self.state.lock();
         let message_bytes = state.lengths.next().unwrap_or_default();
@@ -90,22 +88,22 @@ impl CallMemory {
         message_bytes
     }
 
-    /// What is charged of the request now.
+    /// The request's current charge.
     pub fn charged(&self) -> usize {
         self.state.lock().charge.bytes()
     }
 
-    /// No more of the request is waited for: what it holds waits for its client no more.
+    /// Marks the request as complete, so that its bytes can no longer be evicted.
     pub fn complete(&self) {
         self.state.lock().wait = None;
     }
 
-    /// Says that so many bytes wait for the client, until the guard is dropped.
+    /// Marks `bytes` as waiting for the client, and thus evictable, until the guard is dropped.
     pub fn wait_for_client(&self, bytes: usize) -> ClientWait {
         self.memory.wait_for_client(bytes, self.evict.clone())
     }
 
-    /// A part of the answer, charged until the client has taken it.
+    /// Charges a response chunk until the client has read it.
     pub fn outgoing(&self, part: Bytes) -> Result<Bytes, BudgetExhausted> {
         if part.len() <= SMALL_PART_BYTES {
             return Ok(part);
@@ -113,8 +111,8 @@ impl CallMemory {
         Ok(self.memory.charge(part.len())?.hold_for_client(part, self.evict.clone()))
     }
 
-    /// The same for what a client has to hear. It takes over what its request was charged, if that is done with, which
-    /// has to do where there is no room for more.
+    /// Like [`CallMemory::outgoing`], for a chunk that the client must receive. It takes over the charge of a
+    /// completed request, and is sent even if that charge cannot grow.
     pub fn outgoing_unconditionally(&self, part: Bytes, request_charge: Option<Charge>) -> Bytes {
         if part.len() <= SMALL_PART_BYTES {
             return part;
@@ -125,8 +123,7 @@ impl CallMemory {
         charge.hold_for_client(part, self.evict.clone())
     }
 
-    /// Hands over what the request was charged: it is read, and what follows needs nothing of it for as long as
-    /// the client likes.
+    /// Takes the charge of a fully processed request, so that a long-lived response does not keep it.
     pub fn take_charge(&self) -> Charge {
         let mut state = self.state.lock();
         state.held = 0;
@@ -134,12 +131,12 @@ impl CallMemory {
         std::mem::replace(&mut state.charge, self.open_charge())
     }
 
-    /// Gives back all.
+    /// Releases the whole charge.
     pub fn release_all(&self) {
         drop(self.take_charge());
     }
 
-    /// Gives back bytes that are not in memory any more.
+    /// Releases the charge for `bytes` that have been freed.
     pub fn release(&self, bytes: usize) {
         let mut state = self.state.lock();
         state.held = state.held.saturating_sub(bytes);
@@ -151,7 +148,7 @@ impl CallMemory {
     }
 }
 
-/// A request's body as it comes. Clones share it.
+/// A streaming request body. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct RequestBody(Arc<Mutex<Incoming>>);
 
@@ -164,15 +161,16 @@ impl RequestBody {
         Pin::new(&mut *self.0.lock()).poll_frame(cx)
     }
 
-    /// Drops the next part, uncharged; none when there is none. What is left unread takes room from the other calls
-    /// on its connection. Cancel-safe.
+    /// Drops the next frame without charging it. Returns `None` at the end. Cancel-safe.
+    ///
+    /// Unread frames would use up the flow-control window of the other calls on the connection.
     pub async fn skip(&self) -> Option<()> {
         let part = poll_fn(|cx| self.poll_frame(cx)).await?;
         part.ok().map(drop)
     }
 }
 
-/// The body. When the budget is used up, it fails with a status that says so.
+/// A request body that is charged as it arrives. It fails with [`no_memory`] when the budget is exhausted.
 pub(crate) struct ChargedBody {
     pub body: RequestBody,
     pub bytes: CallMemory,
@@ -212,9 +210,9 @@ impl Body for ChargedBody {
     }
 }
 
-/// What a client is told when the budget is used up.
+/// The status for an exhausted memory budget.
 pub(crate) fn no_memory() -> Status {
-    Status::unavailable("Too many bytes of requests and answers are in flight on this node; retry.")
+    Status::unavailable("Too many bytes of requests and responses are in flight on this node; retry.")
 }
 
 #[cfg(test)]
@@ -228,7 +226,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_arrives_is_charged_and_what_is_answered_is_given_back() {
+    async fn received_bytes_are_charged_until_they_are_released() {
         let memory = MemoryBudget::new(100_000);
         let (bytes, _) = call(&memory);
         bytes.arrived(&[0; 20_000]).expect("it fits");
@@ -242,7 +240,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_request_that_does_not_come_to_its_end_gives_way_and_a_whole_one_does_not() {
+    async fn only_an_incomplete_request_is_evicted() {
         let memory = MemoryBudget::new(100_000);
         let ((part, of_part), (whole, of_whole)) = (call(&memory), call(&memory));
         part.arrived(&[0; 20_000]).expect("it fits");
@@ -255,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_stream_waits_for_its_client_only_while_a_message_does_not_come_to_its_end() {
+    async fn a_stream_is_evictable_only_while_a_message_is_incomplete() {
         let memory = MemoryBudget::new(100_000);
         let (stream, connection) = call(&memory);
         let message = [&[0, 0, 0, 0x27, 0x10][..], &[7_u8; 10_000]].concat();
@@ -263,7 +261,7 @@ mod tests {
         assert_eq!(stream.take_message_bytes(), message.len());
         tokio::time::advance(SLOW_AFTER).await;
         assert!(memory.charge(90_000).is_err());
-        assert!(!connection.is_cancelled(), "it is taken, and not answered");
+        assert!(!connection.is_cancelled(), "the message is accepted and pending");
         stream.arrived(&message[..5_000]).expect("it fits");
         tokio::time::advance(SLOW_AFTER).await;
         assert!(memory.charge(90_000).is_err());
@@ -271,7 +269,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_call_that_goes_on_keeps_nothing_of_its_request() {
+    async fn a_streaming_call_can_release_its_whole_request() {
         let memory = MemoryBudget::new(100_000);
         let (bytes, _) = call(&memory);
         bytes.arrived(&[0; 5]).expect("it fits");
@@ -280,7 +278,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn parts_of_an_answer_are_charged_until_they_are_taken() {
+    async fn response_chunks_are_charged_until_they_are_read() {
         let memory = MemoryBudget::new(10_000);
         let (bytes, _) = call(&memory);
         let part = bytes.outgoing(Bytes::from(vec![7; 9_000])).expect("it fits");

@@ -1,4 +1,4 @@
-//! Errors on the wire: the one table of gRPC statuses, and the typed details that go with them.
+//! Maps errors to gRPC statuses with typed details.
 
 use anabranch_api::{ApiError, ErrorCode};
 use anabranch_proto::v1 as proto;
@@ -7,35 +7,35 @@ use prost::Message;
 use std::borrow::Cow;
 use tonic::{Code, Status};
 
-/// Texts of errors that are longer, in bytes, lose their middle. A status travels in headers, of
-/// which connections take 16 KiB: the text is there three times, once with up to three bytes for one.
+/// A longer error message loses its middle. A status travels in headers, which are limited to 16 KiB. It contains the
+/// message three times, and percent-encoding can triple one copy.
 const TEXT_BYTES_MAX: usize = 1_024;
-/// What is kept of the end: a rule stands behind the value that breaks it.
+/// The end is kept, because the violated rule follows the quoted value.
 const TEXT_END_BYTES: usize = 384;
-/// Stands for what was cut out.
+/// Replaces the omitted middle.
 const CUT: &str = " … ";
 
-/// A refused or failed call, with the field that is at fault where one is.
+/// An error, and the request field that caused it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CallError {
     pub error: ApiError,
-    /// As a path in the request; empty when the error is not about one field.
+    /// The field's path in the request. Empty if no single field is at fault.
     pub field: String,
 }
 
 impl CallError {
-    /// A field of the request breaks a rule, which `rule` says: "must be …".
+    /// A validation error. `rule` has the form "must be …".
     pub fn field(field: impl Into<String>, rule: &str) -> Self {
         let field = field.into();
         CallError { error: ApiError::new(ErrorCode::Validation, format!("{field} {rule}")), field }
     }
 
-    /// The service's own error about a value of this field.
+    /// Attributes an API error to `field`.
     pub fn about(field: impl Into<String>, error: ApiError) -> Self {
         CallError { error, field: field.into() }
     }
 
-    /// The same, where the message is a part of a larger one: `outer.` goes before the field.
+    /// Prefixes the field's path with `outer`, for an error in a nested message.
     pub fn within(self, outer: &str) -> Self {
         let field = format!("{outer}.{}", self.field);
         let message = match self.error.message.strip_prefix(&self.field) {
@@ -45,12 +45,12 @@ impl CallError {
         CallError { error: ApiError { message, ..self.error }, field }
     }
 
-    /// As the message that clients read.
+    /// Converts to the `Error` message of the API.
     pub fn to_message(&self) -> proto::Error {
         error_message(&self.error, &self.field)
     }
 
-    /// As the status of a call, with [`proto::Error`] as its details.
+    /// Converts to a status with [`proto::Error`] in its details.
     pub fn to_status(&self) -> Status {
         let (code, message) = (status_code(self.error.code), bounded(&self.error.message).into_owned());
         let details = Details {
@@ -71,7 +71,7 @@ impl From<ApiError> for CallError {
     }
 }
 
-/// As the message that clients read.
+/// Converts to the `Error` message of the API.
 pub(crate) fn error_message(error: &ApiError, field: &str) -> proto::Error {
     proto::Error {
         code: error.code.name().to_owned(),
@@ -81,7 +81,7 @@ pub(crate) fn error_message(error: &ApiError, field: &str) -> proto::Error {
     }
 }
 
-/// `text` in at most [`TEXT_BYTES_MAX`]: what a client sent and an error quotes may be of any length.
+/// Shortens `text` to [`TEXT_BYTES_MAX`]. An error can quote client input of any length.
 fn bounded(text: &str) -> Cow<'_, str> {
     if text.len() <= TEXT_BYTES_MAX {
         return Cow::Borrowed(text);
@@ -103,7 +103,8 @@ struct Details {
     details: Vec<prost_types::Any>,
 }
 
-/// The one table (D10). Generic clients retry UNAVAILABLE; RESOURCE_EXHAUSTED says when.
+/// The mapping of error codes to statuses (D10). Generic clients retry UNAVAILABLE. RESOURCE_EXHAUSTED carries a retry
+/// hint.
 pub(crate) const fn status_code(code: ErrorCode) -> Code {
     match code {
         ErrorCode::AccessDenied | ErrorCode::KmsAccessDenied => Code::PermissionDenied,
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_names_its_field_from_the_outside_in() {
+    fn a_nested_error_names_the_full_path_of_its_field() {
         let error = CallError::field("partition_key", "must not be empty").within("entries[7]").within("batch");
         assert_eq!(error.field, "batch.entries[7].partition_key");
         assert_eq!(error.error.message, "batch.entries[7].partition_key must not be empty");
@@ -182,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_cut_between_its_letters_and_only_where_it_is_long() {
+    fn only_a_long_text_is_cut_and_between_characters() {
         for length in 0..TEXT_BYTES_MAX {
             let (short, long) = ("a".repeat(length), format!("{}{}", "a".repeat(length), "€".repeat(1_000)));
             assert_eq!(bounded(&short), short);
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn no_error_is_called_ok() {
+    fn no_error_maps_to_ok_or_unknown() {
         assert!(
             ErrorCode::ALL.iter().all(|code| status_code(*code) != Code::Ok && status_code(*code) != Code::Unknown)
         );

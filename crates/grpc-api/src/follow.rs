@@ -1,8 +1,7 @@
-//! Follow: a shard's records as they are committed, sent for as long as the client takes them.
+//! Follow: streams a shard's records as they are committed.
 //!
-//! It reads as a client would, from iterator to iterator, but its reads wait at the tip where the
-//! shard's leader is, so that nothing polls. No read begins before the client has room for what the
-//! last one found.
+//! It reads from iterator to iterator like a client, but each read waits at the tip on the shard's leader, so nothing
+//! polls. The next read starts only once the previous result has been queued for the client.
 
 use crate::call::Call;
 use crate::errors::CallError;
@@ -18,10 +17,10 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-/// Pause before a throttled read is tried again, where the refusal has no hint.
+/// The pause before retrying a throttled read, if the error has no hint.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A place in a shard, and how to find it again.
+/// A position in a shard, with the data needed to renew its iterator.
 pub(crate) struct Cursor {
     stream: StreamSelector,
     shard: String,
@@ -30,10 +29,10 @@ pub(crate) struct Cursor {
     last: Option<SequenceNumber>,
 }
 
-/// Finds the place where a client wants to begin.
+/// Resolves the requested starting position.
 ///
 /// # Errors
-/// Those of GetShardIterator, and fields that cannot be read.
+/// Those of GetShardIterator, and invalid fields.
 pub(crate) async fn locate<S: Kinesis>(call: &Call<S>, request: FollowRequest) -> Result<Cursor, CallError> {
     let stream = wire::stream_in(request.stream)?;
     let start = wire::position_in(request.position)?;
@@ -42,18 +41,17 @@ pub(crate) async fn locate<S: Kinesis>(call: &Call<S>, request: FollowRequest) -
     Ok(Cursor { stream, shard: request.shard_id, iterator, last: None })
 }
 
-/// Sends what is at `place` and after it, until the shard's end. Dropping the future ends it.
+/// Sends the records from `cursor` to the end of the shard. Dropping the future stops it.
 ///
 /// # Errors
-/// The status that ends the stream: the service's, or the node drains, or the client's time is
-/// over.
+/// The final status after a backend error, a drain or the client's deadline.
 pub(crate) async fn run<S: Kinesis>(
     call: Call<S>,
     mut cursor: Cursor,
     messages: mpsc::Sender<FollowResponse>,
 ) -> Result<(), Status> {
     let mut wait_max = Duration::ZERO;
-    // The first answer is told even if it is empty: it says that the place is found.
+    // The first result is sent even if it is empty, to confirm the position.
     let mut is_first = true;
     loop {
         let Some(page) = while_open(&call, &messages, read(&call, &cursor, wait_max)).await? else { return Ok(()) };
@@ -67,7 +65,7 @@ pub(crate) async fn run<S: Kinesis>(
                 continue;
             }
             Err(error) if error.code == ErrorCode::ExpiredIterator => {
-                // The client took nothing for minutes.
+                // The client has not read for minutes.
                 cursor.iterator = renew_iterator(&call, &cursor, error).await.map_err(|error| error.to_status())?;
                 continue;
             }
@@ -89,7 +87,7 @@ pub(crate) async fn run<S: Kinesis>(
     }
 }
 
-/// What a stream holds while its client takes nothing: this message and those before it.
+/// The memory that a stalled stream holds: the current message and the buffered ones.
 fn held_bytes<S>(call: &Call<S>) -> usize {
     usize::try_from(call.shared.options.limits.follow_bytes)
         .unwrap_or(usize::MAX)
@@ -109,7 +107,7 @@ async fn read<S: Kinesis>(call: &Call<S>, cursor: &Cursor, wait_max: Duration) -
     call.service.get_records(&context, input).await
 }
 
-/// An iterator behind the last record that was sent; without one there is nothing to go by.
+/// Returns an iterator after the last record sent. Fails with `expired` if no record was sent.
 async fn renew_iterator<S: Kinesis>(
     call: &Call<S>,
     cursor: &Cursor,

@@ -1,4 +1,4 @@
-//! `grpc.health.v1`: whether the node takes calls.
+//! `grpc.health.v1`: reports whether the node accepts calls.
 
 use crate::router::{ACCOUNT, CONSUMER_GROUPS, CONSUMERS, HEALTH, RECORDS, REFLECTION, RESOURCES, STREAMS};
 use anabranch_proto::health::v1::health_check_response::ServingStatus;
@@ -8,9 +8,9 @@ use futures::stream::{self, BoxStream, StreamExt};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
-/// As seen by one call.
+/// The node's health as one call sees it.
 pub(crate) struct HealthService {
-    /// Whether there is a service.
+    /// Whether the backend is available to this connection.
     pub serving: bool,
     /// Cancelled when the node drains.
     pub stopping: CancellationToken,
@@ -39,16 +39,16 @@ impl Health for HealthService {
 
     async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
         match self.status(&request.get_ref().service) {
-            ServingStatus::ServiceUnknown => Err(Status::not_found("this build knows no such service")),
+            ServingStatus::ServiceUnknown => Err(Status::not_found("This server has no such service.")),
             status => Ok(Response::new(response(status))),
         }
     }
 
-    /// Ends when the node drains; a node that is still starting is to be asked again.
+    /// Ends when the node drains. On a starting node it ends at once, and the client must watch again.
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
         let first = self.status(&request.get_ref().service);
         let first_message = stream::iter([Ok(response(first))]);
-        let over = || Err(Status::unavailable("The node does not serve now; watch again."));
+        let over = || Err(Status::unavailable("The node is not serving; watch again."));
         if first == ServingStatus::NotServing {
             return Ok(Response::new(first_message.chain(stream::iter([over()])).boxed()));
         }

@@ -1,8 +1,11 @@
-//! The gRPC door: `anabranch.v1` on the port of the AWS door, with health and reflection.
+//! The gRPC API: `anabranch.v1`, health and reflection.
 //!
-//! Parses, authenticates, calls methods of [`anabranch_api::Kinesis`] and prints. No rule about
-//! streams lives here, but for one: a produce stream keeps the order of each key. Connections, TLS,
-//! pages and the drain are the AWS door's (`other_calls.rs` there).
+//! It authenticates and parses calls, passes them to [`anabranch_api::Kinesis`] and converts the results. Its only
+//! rule about streams is that Produce keeps the order of each partition key. Connections, TLS and draining belong to
+//! `anabranch-http`.
+//!
+//! Start with `router.rs`, then read a service in `services/`. The streaming methods are in `produce.rs`, `follow.rs`
+//! and `subscribe.rs`.
 
 mod auth;
 mod call;

@@ -1,26 +1,25 @@
-//! How long messages were on the wire, by the frames that pass.
+//! Tracks the wire size of each message in a body.
 //!
-//! What a message is encoded as again may be shorter: fields that this build does not know are gone.
-//! Looks at lengths only; whether frames make sense is for their reader to say.
+//! Re-encoding a decoded message could give a smaller size, because unknown fields are dropped. This module reads only
+//! the length prefixes and validates nothing.
 
 use std::collections::VecDeque;
 
-/// What frames a message: whether it is compressed, and its length. Source: gRPC over HTTP/2,
-/// Length-Prefixed-Message.
+/// A compression flag and a length. Source: gRPC over HTTP/2, Length-Prefixed-Message.
 const PREFIX_BYTES: usize = 5;
 
-/// The messages of one body, in pieces as they come.
+/// The message sizes of one body.
 #[derive(Debug, Default)]
 pub(crate) struct MessageLengths {
     prefix: Vec<u8>,
-    /// Bytes of the message at hand that have not come.
+    /// The bytes of the current message that have not arrived.
     missing: usize,
-    /// Of messages that nobody has asked for: those that have begun.
+    /// The sizes of the messages that have begun and have not been taken.
     begun: VecDeque<usize>,
 }
 
 impl MessageLengths {
-    /// The next piece of the body.
+    /// Processes the next chunk of the body.
     pub fn pass(&mut self, mut piece: &[u8]) {
         while !piece.is_empty() {
             let passed = self.missing.min(piece.len());
@@ -37,12 +36,12 @@ impl MessageLengths {
         }
     }
 
-    /// Bytes of the next message, with its frame; none when no other one has begun.
+    /// Takes the size of the next message, including its prefix, if one has begun.
     pub fn next(&mut self) -> Option<usize> {
         self.begun.pop_front()
     }
 
-    /// Whether there is a next message.
+    /// Whether another message has begun.
     pub fn has_next(&self) -> bool {
         !self.begun.is_empty()
     }
@@ -53,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lengths_are_the_same_whatever_the_pieces_are() {
+    fn lengths_do_not_depend_on_chunk_boundaries() {
         let body = [&[0, 0, 0, 0, 3][..], b"abc", &[0, 0, 0, 0, 0], &[1, 0, 0, 1, 0], &[7; 256], &[0, 0]].concat();
         for size in [1, 2, 3, 5, 7, 100, body.len()] {
             let mut lengths = MessageLengths::default();
@@ -64,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_told_once_it_has_begun() {
+    fn a_length_is_available_once_its_prefix_is_complete() {
         let mut lengths = MessageLengths::default();
         lengths.pass(&[0, 0, 0, 0]);
         assert_eq!((lengths.has_next(), lengths.next()), (false, None));

@@ -1,16 +1,16 @@
-//! What the door counts and times.
+//! The metrics of the gRPC API.
 
 use metrics::{counter, gauge, histogram};
 use std::time::Duration;
 use tonic::Code;
 
-/// A call has ended with `code`; a stream lasts from its head to its end.
+/// Records a finished call. For a stream, `elapsed` is its whole lifetime.
 pub(crate) fn call_ended(method: &'static str, code: Code, elapsed: Duration) {
     counter!("anabranch_grpc_calls_total", "method" => method, "code" => code_name(code)).increment(1);
     histogram!("anabranch_grpc_call_seconds", "method" => method).record(elapsed.as_secs_f64());
 }
 
-/// A code as its specification spells it.
+/// The code's name in the gRPC specification.
 fn code_name(code: Code) -> &'static str {
     match code {
         Code::Ok => "OK",
@@ -33,12 +33,11 @@ fn code_name(code: Code) -> &'static str {
     }
 }
 
-/// Counts itself into the gauge of open calls while it lives.
+/// Adds one to the gauge of open calls until it is dropped.
 #[derive(Debug)]
 pub(crate) struct OpenCallGuard(());
 
 impl OpenCallGuard {
-    /// One more open call.
     pub fn call() -> Self {
         gauge!("anabranch_grpc_calls_open").increment(1.0);
         OpenCallGuard(())

@@ -1,5 +1,4 @@
-//! An answer's body that is charged until its client has taken it, and tells, at its end, how the call
-//! went: the status is in its trailers.
+//! A response body that charges its chunks to the budget and records the call's final status.
 
 use crate::charged_body::{CallMemory, no_memory};
 use crate::metrics::{self, OpenCallGuard};
@@ -15,47 +14,45 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Code, Status};
 
-/// A call that has not ended.
+/// An open call. Dropping it records the call's metrics.
 pub(crate) struct Observation {
     method: &'static str,
     clock: Arc<dyn Clock>,
     started: Duration,
     code: Option<Code>,
-    /// What the call occupies until its end.
+    /// Held until the call ends.
     pub permit: Option<OwnedSemaphorePermit>,
     _open: OpenCallGuard,
 }
 
 impl Observation {
-    /// A call of `method` begins.
     pub fn begin(method: &'static str, clock: Arc<dyn Clock>) -> Self {
         let started = clock.monotonic();
         Observation { method, clock, started, code: None, permit: None, _open: OpenCallGuard::call() }
     }
 
-    /// The call has ended in the head of its answer, if that carries a status.
+    /// Takes the call's status from its response headers or trailers, if they have one.
     pub fn head(&mut self, headers: &http::HeaderMap) {
         self.code = Status::from_header_map(headers).map(|status| status.code());
     }
 }
 
 impl Drop for Observation {
-    /// A call without a status was broken off by its client.
+    /// A call without a status was cancelled by its client.
     fn drop(&mut self) {
         let elapsed = self.clock.monotonic().saturating_sub(self.started);
         metrics::call_ended(self.method, self.code.unwrap_or(Code::Cancelled), elapsed);
     }
 }
 
-/// The body of an answer, observed to its end.
 pub(crate) struct ObservedBody {
     pub body: tonic::body::Body,
     pub bytes: CallMemory,
-    /// What the request was charged, where the answer is to take it over.
+    /// The request's charge, if the response takes it over.
     pub request_charge: Option<Charge>,
-    /// It says what was written: it is sent however little memory is left, or its client would write it again.
+    /// Such a response is sent even without memory. Otherwise the client would repeat the write.
     pub reports_writes: bool,
-    /// The call has ended, for there was no memory for the rest of its answer.
+    /// Set once the call has been ended for lack of memory.
     pub is_out_of_memory: bool,
     pub observation: Observation,
 }
@@ -83,7 +80,7 @@ impl Body for ObservedBody {
             Ok(data) => match self.bytes.outgoing(data) {
                 Ok(data) => Ok(Frame::data(data)),
                 Err(BudgetExhausted) => {
-                    // The call's end, as its client reads it; an error of the body would break it off.
+                    // End with trailers, so that the client gets a status. A body error would reset the stream.
                     self.is_out_of_memory = true;
                     let mut trailers = HeaderMap::new();
                     no_memory().add_header(&mut trailers)?;

@@ -1,26 +1,26 @@
-//! What the door is given: identity, verification, limits and times, each with unit and reason.
+//! The configuration of the gRPC API.
 
 use anabranch_http::Verification;
 use anabranch_types::{AccountId, Region};
 use std::time::Duration;
 
-/// Everything that can be set about the door.
+/// The configuration of a [`GrpcApi`](crate::GrpcApi).
 #[derive(Debug, Clone)]
 pub struct GrpcOptions {
-    /// The account whose streams are served; it is part of printed ARNs.
+    /// The account that is served. It appears in ARNs.
     pub account: AccountId,
-    /// The only region that signatures may be scoped to; none accepts all.
+    /// The only region that signatures may be scoped to. `None` accepts all regions.
     pub region: Option<Region>,
-    /// How far signatures are checked. Where any credentials pass, none pass as well.
+    /// How strictly signatures are checked. If any credentials are accepted, so are unsigned calls.
     pub verification: Verification,
-    /// What a client may cost.
+    /// Limits on sizes and counts.
     pub limits: GrpcLimits,
-    /// How long a client may take.
+    /// Limits on time.
     pub timeouts: GrpcTimeouts,
 }
 
 impl GrpcOptions {
-    /// Options with default limits and times.
+    /// Creates options with the default limits.
     pub fn new(account: AccountId, verification: Verification) -> Self {
         GrpcOptions {
             account,
@@ -32,21 +32,21 @@ impl GrpcOptions {
     }
 }
 
-/// What one client, and all together, may cost.
+/// Limits on sizes and counts.
 #[derive(Debug, Clone)]
 pub struct GrpcLimits {
-    /// Largest message in bytes. 12 MiB: 10 MiB of records and what frames 5,000 of them.
+    /// The largest message. The default of 12 MiB fits 10 MiB of data in 5,000 records.
     pub message_bytes_max: usize,
-    /// Produce and follow streams of all connections together.
+    /// The most Produce, Follow and SubscribeToShard streams across all connections.
     pub long_streams_max: usize,
-    /// Calls of all connections together that need no credentials and last as long as their clients like: who watches
-    /// health, and who asks by reflection.
+    /// The most health watches and reflection calls across all connections. They need no credentials and have no time
+    /// limit.
     pub public_streams_max: usize,
-    /// Bytes of data and keys that a produce stream may have unanswered.
+    /// The data and key bytes that a Produce stream may have pending.
     pub produce_bytes: u64,
-    /// Records that a produce stream may have unanswered.
+    /// The records that a Produce stream may have pending.
     pub produce_records: u64,
-    /// Data and key bytes of one message of a follow stream; a larger record comes alone.
+    /// The data and key bytes in one Follow message. A larger record is sent alone.
     pub follow_bytes: u64,
 }
 
@@ -63,20 +63,18 @@ impl Default for GrpcLimits {
     }
 }
 
-/// How long a client may take.
+/// Limits on time.
 #[derive(Debug, Clone)]
 pub struct GrpcTimeouts {
-    /// How long a call that is no stream may take, its request included; its deadline where the
-    /// client sets none or a later one.
+    /// The longest time for a unary call, including the upload of its request. A client may set a shorter deadline.
     pub request: Duration,
-    /// How long a produce stream goes on trying to write a record when its client does not say.
+    /// How long Produce retries a record by default.
     pub produce_record: Duration,
-    /// The most that a client may ask for.
+    /// The longest record timeout that a client may set.
     pub produce_record_max: Duration,
-    /// How long a produce stream may take to answer what it has taken once the node drains.
+    /// The time that Produce gets to finish its pending records once the node drains.
     pub produce_drain: Duration,
-    /// How long a follow stream at the tip lets the leader hold one read. Below what nodes grant
-    /// a call (30 s).
+    /// How long a Follow read waits at the tip on the leader. It must be below the timeout of peer calls (30 s).
     pub follow_wait: Duration,
 }
 

@@ -1,7 +1,7 @@
-//! Produce: records in the order of their keys, within credits, each answered.
+//! Produce: a streaming write with per-key order, credits and a result for each record.
 //!
-//! `sequencer.rs` decides what is written next and what a failure means; `credits.rs` what a client
-//! may send; `session.rs` drives both and talks to the service.
+//! `sequencer.rs` decides what to write next and how to handle failures. `credits.rs` limits what a client may send.
+//! `session.rs` drives both and calls the backend.
 
 mod batches;
 mod credits;

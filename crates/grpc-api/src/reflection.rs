@@ -1,4 +1,4 @@
-//! `grpc.reflection.v1`: what services and messages there are, for clients that ask.
+//! `grpc.reflection.v1`: describes the services and messages.
 
 use crate::charged_body::ChargedBody;
 use anabranch_proto::PUBLIC_DESCRIPTORS;
@@ -16,14 +16,14 @@ use tonic::codegen::Service;
 
 type Serve = dyn Fn(Request<CancellableBody>) -> BoxFuture<'static, Response<Body>> + Send + Sync;
 
-/// Answers from the descriptors that were compiled in.
+/// Serves the compiled-in descriptors.
 pub(crate) struct Reflection(Box<Serve>);
 
 impl Reflection {
     pub fn new() -> Self {
         let builder = tonic_reflection::server::Builder::configure();
         let server = builder.register_encoded_file_descriptor_set(PUBLIC_DESCRIPTORS).build_v1();
-        let server = server.expect("the descriptors are those of this build, and tests read them");
+        let server = server.expect("the compiled-in descriptors are valid");
         Reflection(Box::new(move |request| {
             let mut server = server.clone();
             Box::pin(async move { server.call(request).await.unwrap_or_else(|never| match never {}) })
@@ -36,8 +36,8 @@ impl Reflection {
     }
 }
 
-/// A request's body that ends when the node drains, so that nobody's open question holds it up, or when others need
-/// its memory.
+/// A request body that ends on cancellation, so that an idle call can neither delay a drain nor keep memory that
+/// others need.
 struct CancellableBody {
     body: ChargedBody,
     ends: Pin<Box<WaitForCancellationFutureOwned>>,

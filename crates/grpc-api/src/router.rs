@@ -1,4 +1,4 @@
-//! From a request's head to the service that its path names: identity, deadline, budget, headers.
+//! Routes a request to its service, and sets up its identity, deadline and memory charge.
 
 use crate::auth::Authenticator;
 use crate::call::{Call, Shared, new_request_id};
@@ -46,17 +46,17 @@ pub(crate) const ACCOUNT: &str = "anabranch.v1.Account";
 pub(crate) const HEALTH: &str = "grpc.health.v1.Health";
 pub(crate) const REFLECTION: &str = "grpc.reflection.v1.ServerReflection";
 
-/// The methods that anybody may call for as long as he likes.
+/// The streaming methods that need no credentials.
 const WATCH: &str = "grpc.health.v1.Health/Watch";
 const REFLECT: &str = "grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
-/// The methods whose answers say what was written.
+/// The methods whose responses report writes.
 const PUT_RECORD: &str = "anabranch.v1.Records/PutRecord";
 const PUT_RECORDS: &str = "anabranch.v1.Records/PutRecords";
 const PRODUCE: &str = "anabranch.v1.Records/Produce";
-/// Bytes of the longest question about health, which is the name of a service.
+/// The size limit of a health request, which holds only a service name.
 const HEALTH_BYTES_MAX: usize = 1 << 10;
 
-/// Every method, as metrics and logs call it: the path of its calls without the first slash.
+/// The `method` label of every method: its path without the leading slash.
 const METHODS: &[&str] = &[
     "anabranch.v1.Streams/CreateStream",
     "anabranch.v1.Streams/DeleteStream",
@@ -120,7 +120,7 @@ pub struct GrpcApi<S> {
 }
 
 impl<S: Kinesis> GrpcApi<S> {
-    /// A door with these options. Tasks run in the group of the port's calls, not in that of `env`.
+    /// Creates the API. Its tasks run in the server's API task group, not in that of `env`.
     pub fn new(backend: Backend<S>, options: GrpcOptions, env: Env) -> Self {
         let semaphore = |max: usize| Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
         let (long_streams, public_streams) =
@@ -136,21 +136,21 @@ impl<S: Kinesis> GrpcApi<S> {
         }
     }
 
-    /// A place for a call of `method`, if it needs one.
+    /// Acquires a permit if `method` is a public stream.
     fn permit_for(&self, method: &str) -> Result<Option<OwnedSemaphorePermit>, Status> {
         let full = match method {
-            // Clients that want to watch go on without; after any other status they would not call at all.
-            // Source: gRFC A17.
-            WATCH => Status::unimplemented("This node is watched by as many as may be; ask Check."),
-            REFLECT => Status::resource_exhausted("This node serves as many streams as it may; retry."),
+            // After UNIMPLEMENTED a client continues without health checks. After any other status it would stop
+            // calling this node. Source: gRFC A17.
+            WATCH => Status::unimplemented("This node has reached its limit of health watchers; call Check instead."),
+            REFLECT => Status::resource_exhausted("This node has reached its limit of streaming calls; retry."),
             _ => return Ok(None),
         };
         Arc::clone(&self.public_streams).try_acquire_owned().map(Some).map_err(|_| full)
     }
 
-    /// Health and reflection are for everyone and at any time; all else is for who is known, while
-    /// there is a service.
-    async fn answer(
+    /// Health and reflection are always available, without credentials. All other services need an authenticated
+    /// caller and a started node.
+    async fn route(
         &self,
         request: Request<Incoming>,
         connection: ConnectionContext,
@@ -160,7 +160,7 @@ impl<S: Kinesis> GrpcApi<S> {
         let (parts, body) = request.into_parts();
         let (service, longest) = (service_of(&parts), self.shared.options.timeouts.request);
         if service == HEALTH {
-            // Not charged, so that probes are answered however little memory is left.
+            // Not charged, so that probes succeed even when memory is exhausted.
             let calls = HealthService {
                 serving: connection.resolve(&self.backend).is_ok(),
                 stopping: connection.tasks.stopping(),
@@ -215,25 +215,26 @@ impl<S: Kinesis> Http2Protocol for GrpcApi<S> {
             let mut observation = Observation::begin(method, Arc::clone(&self.env.clock));
             let span = info_span!("grpc_request", request_id = %uuid, method);
             let bytes = if method == REFLECT {
-                // Who asks may share the connection with clients that are known: the call ends alone.
+                // An unauthenticated caller may share its connection with authenticated ones, so eviction ends only
+                // this call.
                 CallMemory::new(connection.unauthenticated_memory.clone(), connection.tasks.stopping().child_token())
             } else {
                 CallMemory::new(connection.memory.clone(), connection.close.clone())
             };
-            let answer = match self.permit_for(method) {
+            let result = match self.permit_for(method) {
                 Ok(permit) => {
                     observation.permit = permit;
-                    self.answer(request, connection, id, bytes.clone()).instrument(span).await
+                    self.route(request, connection, id, bytes.clone()).instrument(span).await
                 }
                 Err(full) => Err(full),
             };
-            let mut response = answer.unwrap_or_else(Status::into_http);
+            let mut response = result.unwrap_or_else(Status::into_http);
             observation.head(response.headers());
             let uuid = HeaderValue::try_from(uuid.to_string()).expect("a UUID is ASCII");
             response.headers_mut().insert("x-amzn-requestid", uuid);
             let reports_writes = matches!(method, PUT_RECORD | PUT_RECORDS | PRODUCE);
-            // The request is done with, however long the client takes to hear of it: what it was charged is given back,
-            // or goes over to an answer that tells of writes.
+            // The request is processed, however slowly the client reads the response. Release its charge, or pass it
+            // to a response that reports writes.
             let request_charge = (!matches!(method, PRODUCE | REFLECT)).then(|| bytes.take_charge());
             let request_charge = request_charge.filter(|_| reports_writes);
             response.map(|body| {
@@ -244,17 +245,17 @@ impl<S: Kinesis> Http2Protocol for GrpcApi<S> {
     }
 }
 
-/// What `answered` gives, if it does so in time.
+/// Applies a timeout to a call.
 async fn within(
     span: Duration,
     result: impl Future<Output = Result<Response<Body>, Status>>,
 ) -> Result<Response<Body>, Status> {
     tokio::time::timeout(span, result).await.unwrap_or_else(|_| {
-        Err(Status::deadline_exceeded(format!("The request was not answered within {span:?}; its outcome is unknown.")))
+        Err(Status::deadline_exceeded(format!("The request timed out after {span:?}; its outcome is unknown.")))
     })
 }
 
-/// Has the generated server of `service` read the call, carry it out and print the answer.
+/// Passes the request to the generated server of `service`.
 async fn serve<S: Kinesis>(
     service: &str,
     call: Call<S>,
@@ -272,8 +273,7 @@ async fn serve<S: Kinesis>(
     }))
 }
 
-/// A question about health as it is kept until it has come. Anybody may ask, and take his time: of its head there is
-/// the path alone.
+/// Drops all of the head but the path. Anyone can open a health request and stall it, and it is not charged.
 fn path_only<B>(request: Request<B>) -> Request<B> {
     let path: Uri = request.uri().path().parse().unwrap_or_default();
     let mut stripped = Request::new(request.into_body());
@@ -282,17 +282,17 @@ fn path_only<B>(request: Request<B>) -> Request<B> {
 }
 
 fn no_such_service() -> Status {
-    Status::unimplemented("this build knows no such service")
+    Status::unimplemented("This server has no such service.")
 }
 
-/// The service that a path names; empty when it is none of this door.
+/// The service that a path names, or an empty string if it is unknown.
 fn service_of(parts: &Parts) -> &'static str {
     let name = parts.uri.path().trim_start_matches('/').split('/').next();
     let services = [STREAMS, RECORDS, CONSUMERS, CONSUMER_GROUPS, RESOURCES, ACCOUNT, HEALTH, REFLECTION];
     services.into_iter().find(|service| Some(*service) == name).unwrap_or_default()
 }
 
-/// The method that a path names, if it is one of ours.
+/// The `method` label for a path.
 fn method_of(path: &str) -> &'static str {
     let name = path.strip_prefix('/').unwrap_or(path);
     METHODS.iter().find(|method| **method == name).copied().unwrap_or("unknown")
@@ -310,7 +310,7 @@ mod tests {
     use prost_types::FileDescriptorSet;
 
     #[test]
-    fn a_question_about_health_keeps_nothing_of_its_head_but_the_path() {
+    fn a_health_request_keeps_only_its_path() {
         let input = Request::post("http://broker/grpc.health.v1.Health/Check?x=y").header("x", "y").body(());
         let (kept, ()) = path_only(input.expect("well formed")).into_parts();
         assert_eq!((kept.uri.to_string().as_str(), kept.headers.len()), ("/grpc.health.v1.Health/Check", 0));

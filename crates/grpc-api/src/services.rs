@@ -1,4 +1,4 @@
-//! The services of `anabranch.v1`: from message to trait call to message.
+//! The services of `anabranch.v1`. A method parses its request, calls the backend and encodes the result.
 
 mod account;
 mod consumer_groups;

@@ -1,7 +1,6 @@
-//! A call that goes on: a task of the port that sends messages until it says how the call ends.
+//! Runs a streaming call as a task that sends messages and then a final status.
 //!
-//! Between the task and its client are few messages: a client that does not read stalls its task,
-//! and nothing else.
+//! Only a few messages are buffered, so a client that does not read stalls only its own task.
 
 use crate::call::Call;
 use anabranch_runtime::OnFailure;
@@ -11,29 +10,29 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tonic::{Response, Status};
 
-/// Messages that wait for the connection to take them.
+/// The messages buffered between a task and its connection.
 pub(crate) const BUFFERED_MESSAGES_MAX: usize = 2;
 
-/// What tonic takes as the answer of a call that goes on.
+/// The response type of a streaming method.
 pub(crate) type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 
-/// How the task says that the call ends.
+/// Receives the task's final status.
 type Ended = oneshot::Receiver<Result<(), Status>>;
 
-/// A place for a call that goes on. To be had before the call changes anything.
+/// Acquires a permit for a streaming call. Call it before the call has any effect.
 ///
 /// # Errors
-/// UNAVAILABLE when the node drains, RESOURCE_EXHAUSTED when there are as many streams as may be.
+/// UNAVAILABLE if the node is draining, RESOURCE_EXHAUSTED at the stream limit.
 pub(crate) fn admit<S>(call: &Call<S>) -> Result<OwnedSemaphorePermit, Status> {
     if call.env.tasks.stopping().is_cancelled() {
         return Err(draining());
     }
     let permit = Arc::clone(&call.shared.long_streams).try_acquire_owned();
-    permit.map_err(|_| Status::resource_exhausted("This node serves as many streams as it may; retry."))
+    permit.map_err(|_| Status::resource_exhausted("This node has reached its limit of streaming calls; retry."))
 }
 
-/// Starts `run` as a task that has the place. Its messages are the call's answer, and its result the status. The
-/// task ends by itself when its messages are not wanted any more.
+/// Spawns `run` as a task that holds `permit`. Its messages form the response, and its result is the status. `run`
+/// must return once the receiver of its messages is gone.
 pub(crate) fn open<S, T, Run>(
     call: &Call<S>,
     permit: OwnedSemaphorePermit,
@@ -50,15 +49,15 @@ where
     call.env.tasks.spawn(name, OnFailure::Log, async move {
         let _permit = permit;
         let result = running.await;
-        // The request is done with, however long the client takes to hear of it.
+        // The request is processed, however slowly the client reads the response.
         bytes.release_all();
-        // Nobody hears it when the client is gone.
+        // This fails if the client is gone.
         let _is_received = end.send(result);
     });
     Response::new(response_stream(waiting, ended))
 }
 
-/// First the messages, then the end. A task that went without a word was cut off with its group.
+/// Yields the messages and then the status. A task that ends without a status was aborted by a drain.
 fn response_stream<T: Send + 'static>(waiting: mpsc::Receiver<T>, ended: Ended) -> ResponseStream<T> {
     let next = |state: Option<(mpsc::Receiver<T>, Ended)>| async {
         let (mut waiting, ended) = state?;
@@ -73,10 +72,10 @@ fn response_stream<T: Send + 'static>(waiting: mpsc::Receiver<T>, ended: Ended) 
     stream::unfold(Some((waiting, ended)), next).boxed()
 }
 
-/// Does `work` while the stream is wanted; none when the client is gone.
+/// Runs `work` while the stream is open. Returns `None` if the client is gone.
 ///
 /// # Errors
-/// The status that ends the stream: the node drains, or the client's time is over.
+/// The final status after a drain or the client's deadline.
 pub(crate) async fn while_open<S, M, T>(
     call: &Call<S>,
     messages: &mpsc::Sender<M>,
@@ -89,12 +88,12 @@ pub(crate) async fn while_open<S, M, T>(
         () = messages.closed() => Ok(None),
         () = stopping.cancelled() => Err(draining()),
         () = call.env.sleep(time_left.unwrap_or_default()), if time_left.is_some() => {
-            Err(Status::deadline_exceeded("The time that the client granted the stream is over."))
+            Err(Status::deadline_exceeded("The stream has reached the client's deadline."))
         }
     }
 }
 
-/// How long streams end when the node stops.
+/// The status that ends streams when the node drains.
 pub(crate) fn draining() -> Status {
     Status::unavailable("The node is draining; open the stream again.")
 }

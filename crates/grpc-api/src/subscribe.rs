@@ -1,7 +1,7 @@
-//! SubscribeToShard: the events of a consumer's subscription, sent for as long as it lasts.
+//! SubscribeToShard: streams the events of a consumer's subscription.
 //!
-//! The service is asked for an event when the client has room for it: a client that does not read holds
-//! up its own subscription and nothing else.
+//! The next event is fetched only once the previous one has been queued, so a client that does not read stalls only
+//! its own subscription.
 
 use crate::call::Call;
 use crate::errors::CallError;
@@ -13,10 +13,10 @@ use prost::Message;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-/// Takes the consumer's place at the shard.
+/// Starts the consumer's subscription to the shard.
 ///
 /// # Errors
-/// The service's, and fields that cannot be read.
+/// Backend errors and invalid fields.
 pub(crate) async fn begin<S: Kinesis>(
     call: &Call<S>,
     request: SubscribeToShardRequest,
@@ -27,10 +27,10 @@ pub(crate) async fn begin<S: Kinesis>(
     Ok(call.service.subscribe_to_shard(&call.context(), input).await?)
 }
 
-/// Sends its events until the subscription is over. Dropping the future ends it.
+/// Sends events until the subscription ends. Dropping the future stops it.
 ///
 /// # Errors
-/// The status that ends the stream: the service's, or the node drains, or the client's time is over.
+/// The final status after a backend error, a drain or the client's deadline.
 pub(crate) async fn run<S: Kinesis>(
     call: Call<S>,
     mut subscription: S::Subscription,
@@ -41,7 +41,7 @@ pub(crate) async fn run<S: Kinesis>(
         let Some(next) = next else { return Ok(()) };
         let Some(event) = next.map_err(|error| CallError::from(error).to_status())? else { return Ok(()) };
         let message = message(event);
-        // This message and those before it, which were of its size.
+        // Assume that the buffered messages are as large as this one.
         let _wait = call.bytes.wait_for_client(message.encoded_len().saturating_mul(1 + BUFFERED_MESSAGES_MAX));
         let sent = async { messages.send(message).await.is_ok() };
         if while_open(&call, &messages, sent).await? != Some(true) {

@@ -1,5 +1,6 @@
-//! Between the messages of `anabranch.v1` and the words of the house. Checks form only: whether a
-//! stream or shard exists is for the service to say.
+//! Converts between the messages of `anabranch.v1` and the domain types: `*_in` parses and `*_out` encodes.
+//!
+//! Only the form is checked. The backend decides whether a stream or shard exists.
 
 mod account;
 mod consumers;
@@ -25,13 +26,13 @@ use anabranch_types::{HashKeyRange, StreamArn, StreamName, Timestamp};
 use proto::stream_ref::By;
 use std::time::Duration;
 
-/// The most that a limit of a page may be. Source: AWS API model.
+/// The largest page size. Source: AWS API model.
 const LIMIT_MAX: u32 = 10_000;
 
-/// What names of streams and consumers are. Source: AWS API model.
+/// The rule for stream and consumer names. Source: AWS API model.
 const NAME_RULE: &str = "must have 1 to 128 of the characters a-z, A-Z, 0-9, '_', '.' and '-'";
 
-/// Reads a name, which the request has in `field`.
+/// Parses the stream name in `field`.
 pub(crate) fn name_in(name: &str, field: &str) -> Result<StreamName, CallError> {
     StreamName::new(name).map_err(|_| CallError::field(field, NAME_RULE))
 }
@@ -49,7 +50,7 @@ pub(crate) fn stream_in(stream: Option<proto::StreamRef>) -> Result<StreamSelect
     }
 }
 
-/// Reads the field `stream` for an operation that knows streams by their ARN alone.
+/// Reads the field `stream` for an operation that takes only an ARN.
 pub(crate) fn stream_arn_in(
     stream: Option<proto::StreamRef>,
     context: &RequestContext,
@@ -64,7 +65,7 @@ fn own_arn(name: StreamName, context: &RequestContext) -> StreamArn {
     StreamArn { region: context.region.clone(), account: context.account, name }
 }
 
-/// Reads a number of things on a page.
+/// Reads a page size.
 pub(crate) fn limit_in(limit: Option<u32>, field: &str) -> Result<Option<usize>, CallError> {
     match limit {
         Some(limit) if !(1..=LIMIT_MAX).contains(&limit) => Err(CallError::field(field, "must be from 1 to 10,000")),
@@ -72,12 +73,13 @@ pub(crate) fn limit_in(limit: Option<u32>, field: &str) -> Result<Option<usize>,
     }
 }
 
-/// Reads a time; its part below the millisecond is dropped.
+/// Reads a timestamp, truncated to milliseconds.
 pub(crate) fn time_in(time: &prost_types::Timestamp, field: &str) -> Result<Timestamp, CallError> {
     let seconds = u64::try_from(time.seconds).ok().and_then(|seconds| seconds.checked_mul(1_000));
     let millis = u64::try_from(time.nanos).ok().filter(|nanos| *nanos < 1_000_000_000).map(|nanos| nanos / 1_000_000);
     let time = seconds.zip(millis).and_then(|(seconds, millis)| seconds.checked_add(millis));
-    time.map(Timestamp::from_millis).ok_or_else(|| CallError::field(field, "must be a time from 1970 on"))
+    time.map(Timestamp::from_millis)
+        .ok_or_else(|| CallError::field(field, "must be a valid timestamp in 1970 or later"))
 }
 
 pub(crate) fn time_out(time: Timestamp) -> Option<prost_types::Timestamp> {
@@ -113,19 +115,19 @@ mod tests {
             (Some(proto::StreamRef { by: Some(By::Name("a b".to_owned())) }), "stream.name"),
             (Some(proto::StreamRef { by: Some(By::Arn("arn:aws:s3:::b".to_owned())) }), "stream.arn"),
         ] {
-            assert_eq!(stream_in(stream).expect_err("refused").field, field);
+            assert_eq!(stream_in(stream).expect_err("rejected").field, field);
         }
     }
 
     proptest! {
         #[test]
-        fn times_come_back_as_they_went(millis in 0u64..4_000_000_000_000) {
+        fn timestamps_round_trip(millis in 0u64..4_000_000_000_000) {
             let time = Timestamp::from_millis(millis);
             prop_assert_eq!(time_in(&time_out(time).expect("in range"), "t"), Ok(time));
         }
 
         #[test]
-        fn any_time_is_read_or_refused(seconds: i64, nanos: i32) {
+        fn any_timestamp_is_parsed_or_rejected(seconds: i64, nanos: i32) {
             match time_in(&prost_types::Timestamp { seconds, nanos }, "t") {
                 Ok(time) => prop_assert_eq!(time.as_secs(), seconds as u64),
                 Err(error) => prop_assert_eq!(error.field, "t"),

@@ -1,7 +1,7 @@
-//! Collects a request's body into one piece, hashing as it comes.
+//! Buffers a request body and hashes it as it arrives.
 //!
-//! Memory is charged for bytes that have arrived, not for bytes that were announced, and no more is
-//! taken than was charged: a client must send what it wants to occupy.
+//! Memory is charged and allocated for the bytes received, not for the declared length. A client must therefore send
+//! what it wants to occupy.
 
 use crate::options::{HttpLimits, HttpTimeouts};
 use crate::sigv4::BodyHash;
@@ -14,47 +14,47 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-/// What is charged ahead at the most, so that small frames do not each ask the budget.
+/// The most that is charged in advance, so that not every small frame locks the budget.
 const CHARGE_STEP_BYTES: usize = 64 << 10;
-/// What is read and dropped of a body that is too large, in multiples of the largest allowed.
+/// How much of an oversized body is read and dropped, as a multiple of the body limit.
 const DISCARD_FACTOR: usize = 4;
 
-/// What a body of so many bytes costs: itself, its records decoded from base64, and the command that
-/// carries them to the log, each of which is three quarters of it.
+/// The memory cost of a body: the body, its records decoded from base64, and the command that carries them to the log.
+/// The last two are each three quarters of the body.
 fn cost(bytes: usize) -> usize {
     charge_ahead(bytes + bytes / 2 * 3, CHARGE_STEP_BYTES)
 }
 
-/// Room for a body of which so many bytes have come: as much as they cost, until the body is whole and
-/// what else they pay for begins. Memory that was used before counts as soon as it is reserved.
+/// The buffer capacity after `bytes` have arrived. The buffer may use the whole charge, because the other costs begin
+/// only when the body is complete. Capacity counts in full, since the allocator may reuse resident memory.
 fn capacity(bytes: usize, expected_bytes: Option<usize>) -> usize {
     cost(bytes).min(expected_bytes.unwrap_or(usize::MAX)).max(bytes)
 }
 
-/// A whole body.
+/// A complete body.
 #[derive(Debug)]
 pub(crate) struct Collected {
     pub(crate) bytes: Bytes,
-    /// Zeroes when no hash was asked for.
+    /// All zeroes if hashing is off.
     pub(crate) hash: BodyHash,
-    /// Kept until the request is answered.
+    /// Held until the response is ready.
     pub(crate) charge: Charge,
 }
 
-/// Why there is no body.
+/// Why a body was not read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BodyError {
-    /// Larger than the limit.
+    /// It exceeds the size limit.
     TooLarge,
-    /// All requests together are larger than the budget, or it was needed for quicker ones.
+    /// The budget is exhausted, or faster requests reclaimed this one's share.
     NoMemory,
-    /// Slower than the limit.
+    /// It arrived below the minimum rate.
     TooSlow,
-    /// The client broke off or broke the protocol.
+    /// The client disconnected or violated the protocol.
     Broken,
 }
 
-/// The rules a body is read by.
+/// Reads bodies within the limits on size, rate and memory.
 #[derive(Debug, Clone)]
 pub(crate) struct BodyReader {
     pub(crate) memory: MemoryBudget,
@@ -75,8 +75,7 @@ impl BodyReader {
         }
     }
 
-    /// Reads `body` to its end. A body of one frame is not copied, any other once or twice. Not
-    /// cancel-safe: what was read is lost.
+    /// Reads `body` to its end. A body of one frame is not copied. Any other is copied once or twice. Not cancel-safe.
     pub(crate) async fn collect<B: Body<Data = Bytes> + Unpin>(&self, body: &mut B) -> Result<Collected, BodyError> {
         let declared = body.size_hint().exact();
         if declared.is_some_and(|bytes| bytes > self.bytes_max as u64) {
@@ -113,9 +112,8 @@ impl BodyReader {
         Ok(Collected { bytes: chunks.join(), hash, charge })
     }
 
-    /// Reads on and drops what comes, so that a client which sends before it reads gets to see
-    /// its answer. Stops at the latest after a few times the largest allowed body. Says whether
-    /// the end was reached.
+    /// Reads and drops up to a few times the body limit, so that a client that writes before it reads sees its
+    /// response. Returns whether the body has ended.
     pub(crate) async fn discard<B: Body<Data = Bytes> + Unpin>(&self, body: &mut B) -> bool {
         let (started, mut discarded) = (Instant::now(), 0_usize);
         while discarded <= self.bytes_max.saturating_mul(DISCARD_FACTOR) {
@@ -128,7 +126,7 @@ impl BodyReader {
         false
     }
 
-    /// The next piece, none at the end. `received` bytes have come since `started`.
+    /// Returns the next chunk, or `None` at the end. `received` bytes have arrived since `started`.
     async fn next<B: Body<Data = Bytes> + Unpin>(
         &self,
         body: &mut B,
@@ -141,7 +139,7 @@ impl BodyReader {
                 Err(_) => return Err(BodyError::TooSlow),
                 Ok(None) => return Ok(None),
                 Ok(Some(Err(_))) => return Err(BodyError::Broken),
-                // Trailers carry nothing that is of use here.
+                // Trailers are ignored.
                 Ok(Some(Ok(frame))) => match frame.into_data() {
                     Ok(data) => return Ok(Some(data)),
                     Err(_) => continue,
@@ -151,7 +149,7 @@ impl BodyReader {
     }
 }
 
-/// The pieces so far: none, one as it came, or all of them copied into one.
+/// The chunks so far. A single chunk stays in `only`. Several are copied into `joined`.
 struct Chunks {
     expected_bytes: Option<usize>,
     only: Bytes,
@@ -213,32 +211,32 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn pieces_are_joined_in_order_and_hashed_as_one() {
+    async fn chunks_are_joined_in_order_and_hashed_as_one() {
         let collected = reader().collect(&mut frames(&[1, 0, 70_000, 5])).await.expect("it fits");
         assert_eq!(collected.bytes, vec![7; 70_006]);
         assert_eq!(collected.hash.as_slice(), aws_lc_rs::digest::digest(&SHA256, &collected.bytes).as_ref());
     }
 
     #[test]
-    fn no_more_room_is_taken_than_was_charged() {
+    fn the_buffer_never_exceeds_its_charge() {
         let declared = 5 << 20;
         let mut chunks = Chunks::new(Some(declared));
         for nth in 1..=declared / 1024 {
             chunks.push(Bytes::from(vec![7; 1024]));
-            assert!(chunks.joined.capacity() <= cost(nth * 1024), "{nth} KiB have come");
+            assert!(chunks.joined.capacity() <= cost(nth * 1024), "{nth} KiB have arrived");
         }
-        assert_eq!(chunks.joined.capacity(), declared, "a whole body has no room to spare");
+        assert_eq!(chunks.joined.capacity(), declared, "a complete body has no spare capacity");
     }
 
     #[tokio::test]
     async fn a_small_body_costs_little() {
         let one_byte = reader().collect(&mut frames(&[1])).await.expect("it fits");
-        let two_pieces = reader().collect(&mut frames(&[100, 100])).await.expect("it fits");
-        assert_eq!((one_byte.charge.bytes(), two_pieces.charge.bytes()), (1, 512));
+        let two_chunks = reader().collect(&mut frames(&[100, 100])).await.expect("it fits");
+        assert_eq!((one_byte.charge.bytes(), two_chunks.charge.bytes()), (1, 512));
     }
 
     #[tokio::test]
-    async fn announced_and_unannounced_bodies_over_the_limit_are_refused() {
+    async fn oversized_bodies_are_rejected_with_or_without_a_declared_length() {
         let declared = reader().collect(&mut Full::new(Bytes::from(vec![0; 100_001]))).await;
         assert_eq!(declared.err(), Some(BodyError::TooLarge));
         assert_eq!(reader().collect(&mut frames(&[100_000, 1])).await.err(), Some(BodyError::TooLarge));
@@ -246,7 +244,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_spent_budget_refuses_until_an_answered_request_gives_back() {
+    async fn an_exhausted_budget_rejects_bodies_until_a_request_completes() {
         let reader = reader();
         let held = reader.collect(&mut frames(&[100_000])).await.expect("the budget is free");
         assert_eq!(reader.collect(&mut frames(&[90_000])).await.err(), Some(BodyError::NoMemory));
@@ -256,7 +254,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_body_that_comes_slowly_gives_way_to_a_quick_one() {
+    async fn a_fast_body_reclaims_the_memory_of_a_slow_one() {
         let reader = reader();
         let half = futures::stream::iter([Ok::<_, Infallible>(Frame::data(Bytes::from(vec![7; 60_000])))]);
         let mut slow = StreamBody::new(half.chain(futures::stream::pending()));
@@ -267,13 +265,13 @@ mod tests {
         let mut large = frames(&[100_000]);
         let quick = reader.collect(&mut large);
         let (slow, quick) = futures::join!(collecting, quick);
-        assert!(taken > 400_000 - cost(100_000), "there is no room for both");
+        assert!(taken > 400_000 - cost(100_000), "the budget does not fit both");
         assert_eq!((slow.err(), quick.is_ok()), (Some(BodyError::NoMemory), true));
     }
 
     #[tokio::test(start_paused = true)]
     #[allow(clippy::disallowed_methods, reason = "the time of this test is paused")]
-    async fn a_body_that_stalls_is_refused_and_one_that_keeps_its_rate_is_not() {
+    async fn a_body_is_rejected_only_below_the_minimum_rate() {
         let slow = HttpTimeouts { body_bytes_per_second_min: 1000, ..HttpTimeouts::default() };
         let reader = BodyReader::new(&HttpLimits::default(), &slow, MemoryBudget::unbounded(), false);
         let drip = |seconds: u64| {

@@ -1,4 +1,4 @@
-//! Lets pages of other origins call the broker, as the real front end does.
+//! CORS, with the headers that AWS sends.
 
 use crate::response::{ResponseBody, full_body};
 use bytes::Bytes;
@@ -14,23 +14,23 @@ use std::net::IpAddr;
 const EXPOSED: HeaderValue =
     HeaderValue::from_static("x-amzn-RequestId,x-amzn-ErrorType,x-amz-request-id,x-amz-id-2,x-amzn-ErrorMessage,Date");
 
-/// Whether a request comes from a page of this machine or of one of the `allowed` origins, or from no page at all.
+/// Whether a request has no origin, an origin on this host, or one of the `allowed` origins.
 pub(crate) fn is_origin_allowed(parts: &Parts, allowed: &[String]) -> bool {
     let is_allowed = |origin: &HeaderValue| allowed.iter().any(|allowed| allowed.as_bytes() == origin.as_bytes());
     parts.headers.get_all(ORIGIN).iter().all(|origin| is_local(origin) || is_allowed(origin))
 }
 
-/// Names below `localhost` are nobody else's, and the unspecified address leads to this machine only. Source: RFC 6761,
-/// section 6.3; RFC 1122, section 3.2.1.3.
+/// Names under `localhost` and the unspecified address always refer to this host. Source: RFC 6761, section 6.3; RFC
+/// 1122, section 3.2.1.3.
 fn is_local(origin: &HeaderValue) -> bool {
     let uri = origin.to_str().ok().and_then(|text| text.parse::<Uri>().ok());
     let Some(host) = uri.as_ref().and_then(Uri::host) else { return false };
-    let number = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    let is_local = number.is_ok_and(|address| address.is_loopback() || address.is_unspecified());
-    is_local || host == "localhost" || host.ends_with(".localhost")
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    let is_local_address = address.is_ok_and(|address| address.is_loopback() || address.is_unspecified());
+    is_local_address || host == "localhost" || host.ends_with(".localhost")
 }
 
-/// The answer to a browser's question whether it may call; none when this is no such question.
+/// Returns the response to a preflight request, or `None` for any other request.
 pub(crate) fn preflight(parts: &Parts) -> Option<Response<ResponseBody>> {
     if parts.method != Method::OPTIONS || !parts.headers.contains_key(ORIGIN) {
         return None;
@@ -52,7 +52,7 @@ pub(crate) fn preflight(parts: &Parts) -> Option<Response<ResponseBody>> {
     Some(response)
 }
 
-/// Adds to any other answer what a browser needs to show it to the page.
+/// Adds the headers that let a web page read a response.
 pub(crate) fn expose(response: &mut Response<ResponseBody>) {
     let headers = response.headers_mut();
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));

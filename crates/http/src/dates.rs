@@ -1,7 +1,7 @@
-//! The two ways HTTP and SigV4 write an instant, without time zones or a clock.
+//! The date formats of SigV4 and HTTP. Both are UTC with whole seconds.
 //!
-//! `20130524T000000Z` is ISO 8601's basic form (`X-Amz-Date`); `Fri, 24 May 2013 00:00:00 GMT`
-//! is RFC 9110's IMF-fixdate (`Date`). Both hold whole seconds.
+//! `X-Amz-Date` uses the basic form of ISO 8601: `20130524T000000Z`. `Date` uses the IMF-fixdate of RFC 9110: `Fri, 24
+//! May 2013 00:00:00 GMT`.
 
 use anabranch_types::Timestamp;
 
@@ -9,7 +9,7 @@ const SECONDS_PER_DAY: u64 = 86_400;
 const WEEKDAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
 const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
-/// A day and a time of it, UTC. `month` and `day` count from 1.
+/// A UTC date and time. `month` and `day` count from 1.
 struct DateTime {
     year: u64,
     month: u64,
@@ -19,13 +19,13 @@ struct DateTime {
     second: u64,
 }
 
-/// Prints `yyyymmddThhmmssZ`.
+/// Formats as `yyyymmddThhmmssZ`.
 pub(crate) fn format_basic(instant: Timestamp) -> String {
     let at = date_time(instant);
     format!("{:04}{:02}{:02}T{:02}{:02}{:02}Z", at.year, at.month, at.day, at.hour, at.minute, at.second)
 }
 
-/// Reads `yyyymmddThhmmssZ`; none when it is no instant since 1970.
+/// Parses `yyyymmddThhmmssZ`. Returns `None` for an invalid date or one before 1970.
 pub(crate) fn parse_basic(text: &str) -> Option<Timestamp> {
     let bytes = text.as_bytes();
     if bytes.len() != 16 || bytes[8] != b'T' || bytes[15] != b'Z' {
@@ -41,7 +41,7 @@ pub(crate) fn parse_basic(text: &str) -> Option<Timestamp> {
     })
 }
 
-/// Prints IMF-fixdate. Source: RFC 9110, 5.6.7.
+/// Formats as IMF-fixdate. Source: RFC 9110, 5.6.7.
 pub(crate) fn format_http(instant: Timestamp) -> String {
     let at = date_time(instant);
     let weekday = WEEKDAYS[(instant.as_secs() / SECONDS_PER_DAY % 7) as usize];
@@ -49,7 +49,7 @@ pub(crate) fn format_http(instant: Timestamp) -> String {
     format!("{weekday}, {:02} {month} {:04} {:02}:{:02}:{:02} GMT", at.day, at.year, at.hour, at.minute, at.second)
 }
 
-/// Reads IMF-fixdate; none when it is no instant since 1970. The weekday is not compared.
+/// Parses IMF-fixdate and ignores the weekday. Returns `None` for an invalid date or one before 1970.
 pub(crate) fn parse_http(text: &str) -> Option<Timestamp> {
     let bytes = text.as_bytes();
     let shaped = bytes.len() == 29 && &bytes[3..5] == b", " && &bytes[25..] == b" GMT";
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_instants_print_in_both_forms() {
+    fn known_instants_are_formatted_in_both_forms() {
         let instant = Timestamp::from_millis(784_111_777_000);
         assert_eq!(format_http(instant), "Sun, 06 Nov 1994 08:49:37 GMT");
         assert_eq!(format_basic(instant), "19941106T084937Z");
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn every_day_of_five_centuries_reads_back_as_it_prints() {
+    fn every_day_of_five_centuries_round_trips() {
         for day in 0..(500 * 366) {
             let instant = Timestamp::from_millis((day * SECONDS_PER_DAY + day % SECONDS_PER_DAY) * 1000);
             assert_eq!(parse_basic(&format_basic(instant)), Some(instant), "day {day}");
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_are_no_instant_are_refused() {
+    fn invalid_dates_are_rejected() {
         for bad in [
             "",
             "20130524T000000",

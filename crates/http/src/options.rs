@@ -1,4 +1,4 @@
-//! What the door is given: identity, verification, limits and times, each with unit and reason.
+//! The server's configuration.
 
 use crate::admin::AdminRoutes;
 use crate::endpoints::EndpointRoutes;
@@ -7,35 +7,35 @@ use anabranch_runtime::MemoryBudget;
 use anabranch_types::{AccountId, Region};
 use std::time::Duration;
 
-/// The memory of a door that is given none to share.
+/// The default memory budget.
 const MEMORY_BYTES: usize = 256 << 20;
 
-/// Everything that can be set about the door.
+/// The configuration of an [`HttpServer`](crate::HttpServer).
 #[derive(Debug, Clone)]
 pub struct HttpOptions {
-    /// The account whose streams are served; it is part of printed ARNs.
+    /// The account that is served. It appears in ARNs.
     pub account: AccountId,
-    /// The only region that signatures may be scoped to; none accepts all.
+    /// The only region that signatures may be scoped to. `None` accepts all regions.
     pub region: Option<Region>,
-    /// How far signatures are checked.
+    /// How strictly signatures are checked.
     pub verification: Verification,
-    /// Whose pages may call from a browser where any credentials pass, as `http://HOST:PORT`; those of this machine may
-    /// anyway. Where signatures are verified, all may.
+    /// The browser origins (`http://HOST:PORT`) that may call a node that accepts any credentials. Origins on this
+    /// host always may. A node that verifies signatures allows all origins.
     pub allowed_origins: Vec<String>,
-    /// Health and metrics pages.
+    /// The health, status and metrics endpoints.
     pub endpoints: EndpointRoutes,
-    /// Calls of operators.
+    /// The routes for operators.
     pub admin_routes: AdminRoutes,
-    /// What a client may cost.
+    /// Limits on sizes and counts.
     pub limits: HttpLimits,
-    /// What all requests and answers may occupy together (D16).
+    /// The budget for all requests and responses (D16).
     pub memory: MemoryBudget,
-    /// How long a client may take.
+    /// Limits on time.
     pub timeouts: HttpTimeouts,
 }
 
 impl HttpOptions {
-    /// Options with default limits and times, without pages and calls of operators.
+    /// Creates options with the default limits, no endpoints and no admin routes.
     pub fn new(account: AccountId, verification: Verification) -> Self {
         HttpOptions {
             account,
@@ -51,23 +51,23 @@ impl HttpOptions {
     }
 }
 
-/// What one client, and all together, may cost.
+/// Limits on sizes and counts.
 #[derive(Debug, Clone)]
 pub struct HttpLimits {
-    /// Largest request body in bytes. 16 MiB: 10 MiB of records in base64 and JSON.
+    /// The largest request body. The default of 16 MiB fits 10 MiB of records in base64 and JSON.
     pub body_bytes_max: usize,
-    /// Header bytes of one request, the request line included.
+    /// The largest request head, including its path and query.
     pub header_bytes_max: u32,
-    /// Connections of all listeners together. A further one takes the place of the oldest on which nobody was let in,
-    /// and is closed at once where there is none.
+    /// The most connections across all listeners. At the limit, a new connection evicts the oldest unauthenticated
+    /// one. If there is none, the new connection is closed.
     pub connections_max: usize,
-    /// Unanswered requests on one HTTP/2 connection.
+    /// The most open requests on one HTTP/2 connection.
     pub concurrent_streams_max: u32,
-    /// Streams that a client has reset and the door has not yet dropped (CVE-2023-44487).
+    /// The most streams that a client has reset and the server has not dropped yet (CVE-2023-44487).
     pub pending_reset_streams_max: usize,
-    /// Bytes a client may send ahead on one HTTP/2 stream.
+    /// The flow-control window of an HTTP/2 stream.
     pub stream_window_bytes: u32,
-    /// Bytes a client may send ahead on one HTTP/2 connection; at least `stream_window_bytes`.
+    /// The flow-control window of an HTTP/2 connection. At least `stream_window_bytes`.
     pub connection_window_bytes: u32,
 }
 
@@ -85,29 +85,29 @@ impl Default for HttpLimits {
     }
 }
 
-/// How long a client may take.
+/// Limits on time.
 #[derive(Debug, Clone)]
 pub struct HttpTimeouts {
-    /// From the start of a TLS connection to the end of its handshake.
+    /// The time for a TLS handshake.
     pub handshake: Duration,
-    /// From a connection's start to its first whole request head, and for each later HTTP/1.1
-    /// head from its first byte; noticed at the latest after twice this time.
+    /// The time from the start of a connection to its first complete request head. A later HTTP/1.1 head gets the same
+    /// time from its first byte. A violation is detected within twice this time.
     pub header_read: Duration,
-    /// A connection without a request and without bytes to write for so long is closed. Longer
-    /// than the 60 s for which AWS SDKs keep a connection in their pools.
+    /// A connection with no open request and nothing to write is closed after this time. The default exceeds the 60 s
+    /// for which AWS SDKs pool a connection.
     pub idle: Duration,
-    /// A body may take this long before [`HttpTimeouts::body_bytes_per_second_min`] counts.
+    /// The time that a body gets before [`HttpTimeouts::body_bytes_per_second_min`] applies.
     pub body_grace: Duration,
-    /// A body that comes slower is refused.
+    /// A body that arrives more slowly is rejected.
     pub body_bytes_per_second_min: u32,
-    /// How long the service may take for an answer; becomes the deadline of the request. Below
-    /// the read timeout of the SDKs (boto3: 60 s).
+    /// The time that a service gets for a call. It sets the request's deadline. The default is below the read timeout
+    /// of the SDKs (60 s in boto3).
     pub request: Duration,
-    /// Time between pings on an HTTP/2 connection.
+    /// The interval of pings on an HTTP/2 connection.
     pub ping_interval: Duration,
-    /// A ping unanswered for so long ends its connection.
+    /// A connection is closed if a ping gets no reply within this time.
     pub ping_timeout: Duration,
-    /// How long open requests may take to end once the node is stopping.
+    /// The time that open requests get once the node is stopping.
     pub drain: Duration,
 }
 

@@ -182,10 +182,10 @@ impl HttpServer {
         let Exchange { service, head, connection, request_id, operation } = *exchange;
         connection.authenticated.set();
         let timeout = self.options.timeouts.request;
-        let (proof, origin) = (self.verifier.auth_method(), connection.origin);
+        let (auth_method, origin) = (self.verifier.auth_method(), connection.origin);
         let context = RequestContext {
             request_id,
-            principal: Principal { access_key: signer.access_key.into(), auth_method: proof, origin },
+            principal: Principal { access_key: signer.access_key.into(), auth_method, origin },
             account: self.options.account,
             region: signer.region,
             deadline: self.env.clock.monotonic() + timeout,

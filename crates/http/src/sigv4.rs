@@ -1,6 +1,6 @@
-//! Verifies AWS Signature Version 4, in the header and in the presigned form.
+//! Verifies AWS Signature Version 4, in the header form and the presigned form.
 //!
-//! Pure: the caller passes `now` and the body's hash. Says who signed, not what they may do.
+//! The caller passes the time and the body's hash. This module authenticates but does not authorize.
 
 mod authorization;
 mod canonical;
@@ -29,35 +29,35 @@ use query::Query;
 use scope::Scope;
 use std::time::Duration;
 
-/// How far a request's date may be from ours, both ways. Source: AWS Signature Version 4.
+/// The allowed clock skew in either direction. Source: AWS Signature Version 4.
 const SKEW_MAX: Duration = Duration::from_secs(300);
 
 /// The service name that gRPC calls and admin requests are signed for.
 pub(crate) const OWN_SIGNING_NAME: &str = "kinesis";
 
-/// Stands for the hash of a body that is not signed. Source: AWS Signature Version 4.
+/// Replaces the hash of an unsigned body. Source: AWS Signature Version 4.
 const UNSIGNED_PAYLOAD: &str = "UNSIGNED-PAYLOAD";
 
 /// The SHA-256 of a request's body.
 pub(crate) type BodyHash = [u8; 32];
 
-/// What a signature says about the body.
+/// How a signature covers the body.
 #[derive(Debug, Clone, Copy)]
 enum PayloadHash<'a> {
-    /// Its hash, as received.
+    /// By the hash of the body as received.
     Hashed(&'a BodyHash),
-    /// Nothing, and it has to say so.
+    /// Not at all. The request must declare that.
     Unsigned,
 }
 
 impl PayloadHash<'_> {
-    /// What stands for the body in the canonical request, if the request declares the same.
+    /// Returns the payload hash for the canonical request, unless `x-amz-content-sha256` contradicts it.
     fn check_declared(self, parts: &Parts) -> Result<String, ApiError> {
         let mut declared = parts.headers.get_all("x-amz-content-sha256").iter();
         match self {
             PayloadHash::Hashed(hash) => {
                 let hash = hex(hash);
-                // Also refuses UNSIGNED-PAYLOAD and the streaming forms.
+                // This also rejects UNSIGNED-PAYLOAD and the streaming forms.
                 if declared.any(|value| value.as_bytes() != hash.as_bytes()) {
                     return Err(errors::invalid("The value of 'x-amz-content-sha256' is not the SHA-256 of the body."));
                 }
@@ -74,16 +74,16 @@ impl PayloadHash<'_> {
     }
 }
 
-/// What a request's head says of its signature. All is right that can be judged without the body.
+/// A signature that has passed all checks that need no body.
 pub(crate) struct Claim {
     query: Query,
     authorization: Authorization,
     scope: Scope,
-    /// What the signature has to be made with; none where any credentials pass.
+    /// The secret of the access key. `None` if any credentials are accepted.
     secret: Option<SecretKey>,
 }
 
-/// Who signed a request, and for which region.
+/// The authenticated signer of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Signer {
     /// The access key id.
@@ -92,26 +92,26 @@ pub struct Signer {
     pub region: Region,
 }
 
-/// Checks signatures as far as [`Verification`] says.
+/// Checks signatures as strictly as its [`Verification`] specifies.
 pub struct Verifier {
     verification: Verification,
-    /// The only region served, where one is configured.
+    /// The only accepted region, if one is configured.
     region: Option<Region>,
     keys: SigningKeys,
 }
 
 impl Verifier {
-    /// A verifier; `region`, where given, is the only one that signatures may be scoped to.
+    /// Creates a verifier. If `region` is given, signatures must be scoped to it.
     pub fn new(verification: Verification, region: Option<Region>) -> Self {
         Verifier { verification, region, keys: SigningKeys::default() }
     }
 
-    /// Whether any credentials pass, so that none need to be asked for.
+    /// Whether any credentials are accepted.
     pub fn accepts_anyone(&self) -> bool {
         matches!(self.verification, Verification::FormOnly)
     }
 
-    /// What it proves that somebody has signed.
+    /// How a caller with an accepted signature counts as authenticated.
     pub fn auth_method(&self) -> AuthMethod {
         match self.verification {
             Verification::FormOnly => AuthMethod::Anonymous,
@@ -119,12 +119,12 @@ impl Verifier {
         }
     }
 
-    /// Whether [`Verifier::verify_claim`] looks at the body's hash.
+    /// Whether [`Verifier::verify_claim`] uses the body's hash.
     pub(crate) fn needs_body_hash(&self) -> bool {
         matches!(self.verification, Verification::Full(_))
     }
 
-    /// Whether who has signed may make the calls of operators.
+    /// Whether `signer` may call admin routes.
     pub(crate) fn is_operator(&self, signer: &Signer) -> bool {
         match &self.verification {
             Verification::FormOnly => true,
@@ -132,8 +132,7 @@ impl Verifier {
         }
     }
 
-    /// Says who signed a call whose body is not signed, because it is a stream: its
-    /// `x-amz-content-sha256` is `UNSIGNED-PAYLOAD`.
+    /// Authenticates a streaming call by its head. Its `x-amz-content-sha256` must be `UNSIGNED-PAYLOAD`.
     ///
     /// # Errors
     /// MissingAuthenticationToken, IncompleteSignature, InvalidSignature or UnrecognizedClient.
@@ -141,7 +140,7 @@ impl Verifier {
         self.verify_payload(parts, self.check_head(parts, OWN_SIGNING_NAME, now)?, PayloadHash::Unsigned)
     }
 
-    /// Reads the signature, before the body is here: who has none, or an access key that nobody knows, is told.
+    /// Runs the checks that need no body: form, scope, date, signed headers and access key.
     ///
     /// # Errors
     /// MissingAuthenticationToken, IncompleteSignature, InvalidSignature or UnrecognizedClient.
@@ -156,14 +155,14 @@ impl Verifier {
         };
         check_signed_headers(parts, &authorization)?;
         let secret = credentials.secret(&scope.access_key).ok_or_else(errors::unrecognized)?;
-        // Configured keys are long-lived; a session token can only belong to another service's keys.
+        // Configured keys are long-lived, so a session token cannot belong to one of them.
         if parts.headers.contains_key("x-amz-security-token") || query.has("X-Amz-Security-Token") {
             return Err(errors::unrecognized());
         }
         Ok(Claim { query, authorization, scope, secret: Some(secret) })
     }
 
-    /// Says who signed the request, now that its body is here.
+    /// Verifies the signature itself, once the body has arrived.
     ///
     /// # Errors
     /// InvalidSignature.
@@ -201,7 +200,7 @@ fn string_to_sign(date: Timestamp, scope: &Scope, canonical: &[u8]) -> String {
     format!("AWS4-HMAC-SHA256\n{}\n{}\n{hash}", format_basic(date), scope.text())
 }
 
-/// A date may be off by [`SKEW_MAX`]; a presigned request with an expiry may be that much older.
+/// The date may be off by [`SKEW_MAX`]. A presigned request with an expiry may be as old as that expiry.
 fn check_date(authorization: &Authorization, now: Timestamp) -> Result<(), ApiError> {
     let date = authorization.date;
     let (age_max, age_text) = match authorization.location {
@@ -209,7 +208,7 @@ fn check_date(authorization: &Authorization, now: Timestamp) -> Result<(), ApiEr
         Location::Header { .. } | Location::Query { expires_seconds: None } => (SKEW_MAX, "5 min".to_owned()),
     };
     let (written, node) = (format_basic(date), format_basic(now));
-    // Dates hold whole seconds, so the node's milliseconds are no part of the age.
+    // Dates have whole seconds, so the node's milliseconds must not count towards the age.
     if date.plus(age_max).as_secs() < now.as_secs() {
         let oldest = format_basic(now.minus(age_max));
         return Err(errors::invalid(format!(
@@ -225,8 +224,8 @@ fn check_date(authorization: &Authorization, now: Timestamp) -> Result<(), ApiEr
     Ok(())
 }
 
-/// What decides the meaning of a request must be signed: the host, its date and every `x-amz-` header.
-/// Not the content type, which the SDKs for PHP and for JavaScript up to version 2 leave out.
+/// The host, the date and every `x-amz-` header determine what a request means, so they must be signed. The content
+/// type need not be, because the SDKs for PHP and for JavaScript v2 do not sign it.
 fn check_signed_headers(parts: &Parts, authorization: &Authorization) -> Result<(), ApiError> {
     let is_signed = |name: &str| authorization.signed_headers.split(';').any(|signed| signed == name);
     let must =
@@ -249,7 +248,7 @@ fn hex(bytes: &[u8]) -> String {
     digits.map(char::from).collect()
 }
 
-/// Reads the 64 lower-case digits of a signature.
+/// Parses the 64 lower-case hex digits of a signature.
 fn read_hex(text: &str) -> Option<[u8; 32]> {
     let digit = |byte: u8| match byte {
         b'0'..=b'9' => Some(byte - b'0'),

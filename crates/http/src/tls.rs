@@ -1,6 +1,6 @@
-//! The door's certificate and key, given or made on first start.
+//! The server's certificate and key, either configured or generated on first start.
 //!
-//! Only for clients: traffic between nodes has its own listener and identities.
+//! This is for client connections only. Peer traffic has its own listener.
 
 mod client_name;
 mod error;
@@ -19,31 +19,32 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-/// What new connections are shown. Clones share it, so a replaced certificate reaches every
-/// listener; open connections keep theirs.
+/// The certificate for new connections. Clones share it, so a replacement reaches every listener. Open connections are
+/// not affected.
 #[derive(Clone)]
 pub struct TlsIdentity {
     config: Arc<ArcSwap<ServerConfig>>,
-    /// Who vouches for clients; none asks clients for no certificate.
+    /// The CAs for client certificates. With `None`, no client certificate is requested.
     client_authority: Option<Arc<RootCertStore>>,
 }
 
 impl TlsIdentity {
-    /// Reads a certificate chain and its key, both PEM, leaf first.
+    /// Reads a certificate chain, leaf first, and its key from PEM files.
     ///
     /// # Errors
-    /// [`TlsError`] when a file cannot be read, holds nothing of the kind, or key and
-    /// certificate do not belong together.
+    /// [`TlsError`] if a file is unreadable or lacks the expected item, or if the key does not match the certificate.
     pub fn from_files(certificates: &Path, key: &Path) -> Result<Self, TlsError> {
         TlsIdentity::read(certificates, key, None)
     }
 
-    /// The same, and asks clients for a certificate of an authority in the PEM file
-    /// `client_authority`. A client may come without one and sign its calls instead; one whose
-    /// certificate is not of these authorities is refused.
+    /// Like [`TlsIdentity::from_files`], and also requests a client certificate issued by a CA in the PEM file
+    /// `client_authority`.
+    ///
+    /// A client may omit the certificate and sign its calls instead. A certificate from another CA fails the
+    /// handshake.
     ///
     /// # Errors
-    /// As [`TlsIdentity::from_files`], for the third file as well.
+    /// As [`TlsIdentity::from_files`], for all three files.
     pub fn with_client_authority(certificates: &Path, key: &Path, client_authority: &Path) -> Result<Self, TlsError> {
         let mut roots = RootCertStore::empty();
         for authority in read_certificates(client_authority)? {
@@ -57,24 +58,25 @@ impl TlsIdentity {
         Ok(TlsIdentity { config, client_authority: authority })
     }
 
-    /// Uses the self-signed certificate in `directory`, making it when there is none. It is for
-    /// `names` (host names or addresses) and never expires; clients trust it by its file,
-    /// [`TlsIdentity::SELF_SIGNED_CERTIFICATE`]. The key's file is readable by its owner only.
+    /// Uses the self-signed certificate in `directory`, and generates it if it is missing.
+    ///
+    /// The certificate is valid for `names` (host names or addresses) and never expires. Clients trust it through the
+    /// file [`TlsIdentity::SELF_SIGNED_CERTIFICATE`]. Only the owner can read the key file.
     ///
     /// # Errors
-    /// [`TlsError`] when the files cannot be written or read.
+    /// [`TlsError`] if the files cannot be written or read.
     pub fn self_signed(directory: &Path, names: &[String]) -> Result<Self, TlsError> {
         let (certificate, key) = self_signed::ensure(directory, names)?;
         Self::from_files(&certificate, &key)
     }
 
-    /// The file name of the certificate that [`TlsIdentity::self_signed`] makes.
+    /// The file name of the certificate that [`TlsIdentity::self_signed`] generates.
     pub const SELF_SIGNED_CERTIFICATE: &str = "self-signed.crt";
 
-    /// Shows another certificate from now on.
+    /// Replaces the certificate for new connections.
     ///
     /// # Errors
-    /// As [`TlsIdentity::from_files`]; then the old one stays.
+    /// As [`TlsIdentity::from_files`]. The old certificate then stays in use.
     pub fn replace(&self, certificates: &Path, key: &Path) -> Result<(), TlsError> {
         self.config.store(load(certificates, key, self.client_authority.as_ref())?);
         Ok(())
@@ -117,7 +119,7 @@ fn load(
     let mut config = builder.with_single_cert(chain, key)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     if client_authority.is_some() {
-        // A session that is taken up again proves a certificate that may have expired since.
+        // A resumed session would accept a client certificate that has expired in the meantime.
         config.session_storage = Arc::new(NoServerSessionStorage {});
     }
     Ok(Arc::new(config))

@@ -1,7 +1,6 @@
-//! Reads CBOR. Bytes and texts that stand in one piece are borrowed from the body.
+//! Decodes CBOR. Definite-length strings are borrowed from the body.
 //!
-//! Tags are passed over: what is tagged is what the tag is on. That a number is a time says the
-//! API model, as it does in JSON.
+//! Tags are skipped. As in JSON, the API model determines which numbers are timestamps.
 
 use cbor4ii::core::dec::{self, Decode, Read, Reference};
 use cbor4ii::core::types::{Array, Bytes, F16, Map, Negative, Tag};
@@ -12,12 +11,12 @@ use serde::forward_to_deserialize_any;
 use std::borrow::Cow;
 use std::fmt::Display;
 
-/// Lists, maps and tags inside of each other; as many as the reader of JSON takes.
+/// The nesting limit for lists, maps and tags. It equals that of the JSON parser.
 const DEPTH_MAX: u8 = 127;
 
-/// The body is no CBOR, or none that is wanted here. The service says no more about it.
+/// The body is malformed or has an unexpected structure. AWS gives no detail either.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not the CBOR that is wanted")]
+#[error("malformed or unexpected CBOR")]
 pub(crate) struct DecodeError;
 
 impl de::Error for DecodeError {
@@ -32,11 +31,11 @@ impl From<dec::Error<DecodeError>> for DecodeError {
     }
 }
 
-/// Reads all of `body` as one `T`.
+/// Decodes all of `body` as one `T`.
 ///
 /// # Errors
-/// [`DecodeError`] when it is none or when something follows it.
-// Apart from its callers, whose other way is JSON's: what is hot there stays small.
+/// [`DecodeError`] if it is not a `T` or has trailing bytes.
+// Not inlined, to keep the callers' hot JSON path small.
 #[inline(never)]
 pub(crate) fn from_slice<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, DecodeError> {
     let mut decoder = Decoder::new(body);
@@ -50,8 +49,7 @@ pub(crate) fn begins_list_or_map(body: &[u8]) -> bool {
     body.first().is_some_and(|first| matches!(dec::if_major(*first), major::ARRAY | major::MAP))
 }
 
-/// What is left of a body. A length that is announced beyond its end is an error before anything
-/// is kept of it.
+/// The unread rest of a body. A declared length past its end fails before anything is allocated.
 struct Input<'b>(&'b [u8]);
 
 impl<'b> Read<'b> for Input<'b> {
@@ -66,20 +64,19 @@ impl<'b> Read<'b> for Input<'b> {
     }
 }
 
-/// A reader of one body.
+/// Decodes one body.
 pub(crate) struct Decoder<'b> {
     rest: Input<'b>,
     depth_left: u8,
 }
 
 impl<'b> Decoder<'b> {
-    /// Before the first byte of `body`.
     pub(crate) fn new(body: &'b [u8]) -> Self {
         Decoder { rest: Input(body), depth_left: DEPTH_MAX }
     }
 
     /// # Errors
-    /// [`DecodeError`] when something is left.
+    /// [`DecodeError`] if bytes remain.
     pub(crate) fn end(&self) -> Result<(), DecodeError> {
         if self.rest.0.is_empty() { Ok(()) } else { Err(DecodeError) }
     }
@@ -88,7 +85,7 @@ impl<'b> Decoder<'b> {
         self.rest.0.first().copied().ok_or(DecodeError)
     }
 
-    /// Reads what is one deeper.
+    /// Runs `read` one nesting level deeper.
     fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, DecodeError>) -> Result<T, DecodeError> {
         self.depth_left = self.depth_left.checked_sub(1).ok_or(DecodeError)?;
         let value = read(self)?;
@@ -109,7 +106,7 @@ impl<'b> Decoder<'b> {
         })
     }
 
-    /// Major type 7. Undefined is null; what has no meaning yet is an error.
+    /// Major type 7. Undefined decodes as null, and unassigned values are errors.
     fn simple<V: Visitor<'b>>(&mut self, first: u8, visitor: V) -> Result<V::Value, DecodeError> {
         match first {
             marker::F16 => visitor.visit_f64(from_half(F16::decode(&mut self.rest)?.0)),
@@ -125,7 +122,7 @@ impl<'b> Decoder<'b> {
     }
 }
 
-/// A float of 16 bits: a sign, 5 bits of exponent, 10 of fraction. Source: RFC 8949, appendix D.
+/// Converts a half-precision float: 1 sign bit, 5 exponent bits and 10 fraction bits. Source: RFC 8949, appendix D.
 fn from_half(bits: u16) -> f64 {
     let (exponent, fraction) = (i32::from(bits >> 10 & 0x1f), f64::from(bits & 0x3ff));
     let magnitude = match exponent {
@@ -146,7 +143,7 @@ impl<'b> Deserializer<'b> for &mut Decoder<'b> {
             major::UNSIGNED => visitor.visit_u64(u64::decode(&mut self.rest)?),
             major::NEGATIVE => {
                 let Negative(below_minus_one) = Negative::<u64>::decode(&mut self.rest)?;
-                // What lies below 64 bits lies as far below every range of the model.
+                // Clamping is safe, because `i64::MIN` is below every range of the model too.
                 visitor.visit_i64(i64::try_from(below_minus_one).map_or(i64::MIN, |distance| -1 - distance))
             }
             major::BYTES => self.deserialize_bytes(visitor),
@@ -167,7 +164,7 @@ impl<'b> Deserializer<'b> for &mut Decoder<'b> {
         }
     }
 
-    /// Bytes and nothing else; serde by itself would take a text for them.
+    /// Accepts only a byte string. By default serde would also accept a text string.
     fn deserialize_bytes<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match Bytes::<Cow<'b, [u8]>>::decode(&mut self.rest)?.0 {
             Cow::Borrowed(bytes) => visitor.visit_borrowed_bytes(bytes),
@@ -179,7 +176,7 @@ impl<'b> Deserializer<'b> for &mut Decoder<'b> {
         self.deserialize_bytes(visitor)
     }
 
-    /// A text and nothing else; serde by itself would take bytes for one.
+    /// Accepts only a text string. By default serde would also accept a byte string.
     fn deserialize_str<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match Cow::<'b, str>::decode(&mut self.rest)? {
             Cow::Borrowed(text) => visitor.visit_borrowed_str(text),
@@ -223,12 +220,12 @@ impl<'b> Deserializer<'b> for &mut Decoder<'b> {
 /// The entries of a list, or the keys and values of a map.
 struct Entries<'d, 'b> {
     decoder: &'d mut Decoder<'b>,
-    /// None as long as their end has not been seen and was not announced.
+    /// `None` for an indefinite length, until the break is read.
     left: Option<usize>,
 }
 
 impl Entries<'_, '_> {
-    /// Whether none is left; else the next one is counted.
+    /// Returns whether no entry is left. Otherwise counts the next entry as read.
     fn is_at_end(&mut self) -> Result<bool, DecodeError> {
         match &mut self.left {
             Some(0) => Ok(true),

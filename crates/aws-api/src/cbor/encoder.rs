@@ -1,4 +1,4 @@
-//! Writes CBOR: lists and maps of indefinite length, as the service does; all else in one piece.
+//! Encodes CBOR as AWS does: lists and maps have an indefinite length, and strings a definite one.
 
 use cbor4ii::core::enc::{self, Encode, Write};
 use cbor4ii::core::types::{Array, Bytes, Map, Nothing, Null, Tag};
@@ -7,21 +7,21 @@ use serde::ser::{self, Impossible, SerializeMap, SerializeSeq, SerializeStruct, 
 use std::convert::Infallible;
 use std::fmt::{Display, Write as _};
 
-/// A newtype of this name is a time: its number of milliseconds gets tag 1. RFC 8949 counts seconds
-/// there; the AWS protocols do not.
+/// A newtype with this name is a timestamp in milliseconds and gets tag 1. RFC 8949 specifies seconds for that tag,
+/// but Kinesis uses milliseconds.
 pub(crate) const TIMESTAMP: &str = "Timestamp";
 /// Source: RFC 8949, 3.4.2.
 const TIMESTAMP_TAG: u64 = 1;
 
-/// Writes `value` behind what `out` holds.
+/// Appends `value` to `out`.
 ///
 /// # Panics
-/// When it has something that no answer has: single characters, small floats, enums with content.
-// Apart from its callers, whose other way is JSON's: what is hot there stays small.
+/// If it contains a type that no response has: `char`, `f32`, a tuple struct or an enum with data.
+// Not inlined, to keep the callers' hot JSON path small.
 #[inline(never)]
 pub(crate) fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) {
     let mut encoder = Encoder { out: Output(out), text: String::new() };
-    value.serialize(&mut encoder).expect("a vector takes every write, and no answer has such a value");
+    value.serialize(&mut encoder).expect("responses contain only types that the CBOR encoder supports");
 }
 
 struct Output<'o>(&'o mut Vec<u8>);
@@ -35,7 +35,7 @@ impl Write for Output<'_> {
     }
 }
 
-/// No answer has such a value.
+/// A value has a type that no response uses.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct EncodeError(String);
@@ -53,12 +53,12 @@ impl From<enc::Error<Infallible>> for EncodeError {
 }
 
 fn unsupported<T>(what: &str) -> Result<T, EncodeError> {
-    Err(EncodeError(format!("{what} are not written as CBOR")))
+    Err(EncodeError(format!("the CBOR encoder does not support {what}")))
 }
 
 struct Encoder<'o> {
     out: Output<'o>,
-    /// Where texts are made whose length is not known before.
+    /// A scratch buffer for `collect_str`, which must know the length before it writes.
     text: String,
 }
 
@@ -116,7 +116,7 @@ impl<'e, 'o> Serializer for &'e mut Encoder<'o> {
     }
 
     fn serialize_f32(self, _: f32) -> Result<(), EncodeError> {
-        unsupported("small floats")
+        unsupported("f32 values")
     }
 
     fn serialize_f64(self, number: f64) -> Result<(), EncodeError> {
@@ -169,7 +169,7 @@ impl<'e, 'o> Serializer for &'e mut Encoder<'o> {
         _: &'static str,
         _: &T,
     ) -> Result<(), EncodeError> {
-        unsupported("enums with content")
+        unsupported("enums with data")
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<Entries<'e, 'o>, EncodeError> {
@@ -182,7 +182,7 @@ impl<'e, 'o> Serializer for &'e mut Encoder<'o> {
     }
 
     fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Self::SerializeTupleStruct, EncodeError> {
-        unsupported("tuples with a name")
+        unsupported("tuple structs")
     }
 
     fn serialize_tuple_variant(
@@ -192,7 +192,7 @@ impl<'e, 'o> Serializer for &'e mut Encoder<'o> {
         _: &'static str,
         _: usize,
     ) -> Result<Self::SerializeTupleVariant, EncodeError> {
-        unsupported("enums with content")
+        unsupported("enums with data")
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<Entries<'e, 'o>, EncodeError> {
@@ -211,7 +211,7 @@ impl<'e, 'o> Serializer for &'e mut Encoder<'o> {
         _: &'static str,
         _: usize,
     ) -> Result<Self::SerializeStructVariant, EncodeError> {
-        unsupported("enums with content")
+        unsupported("enums with data")
     }
 
     fn collect_str<T: Display + ?Sized>(self, value: &T) -> Result<(), EncodeError> {
@@ -225,7 +225,7 @@ impl<'e, 'o> Serializer for &'e mut Encoder<'o> {
     }
 }
 
-/// A list or map that is open until its end.
+/// An open list or map.
 struct Entries<'e, 'o> {
     encoder: &'e mut Encoder<'o>,
 }
@@ -236,7 +236,7 @@ impl Entries<'_, '_> {
     }
 
     fn close(self) -> Result<(), EncodeError> {
-        // Maps end as lists do.
+        // Maps and lists end with the same break byte.
         Ok(Array::end(&mut self.encoder.out)?)
     }
 }

@@ -1,4 +1,4 @@
-//! The codec: what is written is read, however it announces itself, and nothing else is.
+//! Round trips, alternative length forms and malformed input.
 
 use super::*;
 use cbor4ii::core::enc::Encode;
@@ -14,7 +14,7 @@ fn written(value: &Value) -> Vec<u8> {
     bytes
 }
 
-/// How lists, maps and texts announce themselves.
+/// The length form of lists, maps and strings.
 #[derive(Debug, Clone, Copy)]
 enum Style {
     Counted,
@@ -82,12 +82,12 @@ fn value() -> impl Strategy<Value = Value> {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(value in value()) {
+    fn values_round_trip(value in value()) {
         prop_assert_eq!(from_slice::<Value>(&written(&value)), Ok(value));
     }
 
     #[test]
-    fn it_does_not_matter_how_it_announces_itself(
+    fn every_length_form_decodes_to_the_same_value(
         value in value(),
         style in prop_oneof![Just(Style::Counted), Just(Style::Open)],
     ) {
@@ -97,7 +97,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_cut_short_or_goes_on_is_unreadable(value in value(), at in any::<prop::sample::Index>(), more in any::<u8>()) {
+    fn truncated_input_and_trailing_bytes_are_errors(value in value(), at in any::<prop::sample::Index>(), more in any::<u8>()) {
         let mut bytes = written(&value);
         let at = at.index(bytes.len());
         prop_assert_eq!(from_slice::<Value>(&bytes[..at]), Err(decoder::DecodeError));
@@ -106,7 +106,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bytes_are_decoded_or_rejected(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let value = from_slice::<Value>(&bytes).is_ok();
         prop_assert!(!value || from_slice::<IgnoredAny>(&bytes).is_ok());
     }
@@ -159,7 +159,7 @@ fn nesting_is_read_as_deep_as_in_json() {
 }
 
 #[test]
-fn a_reader_that_does_not_read_to_the_end_of_a_list_gets_nothing() {
+fn a_partly_consumed_list_is_an_error() {
     assert_eq!(from_slice::<(u8, u8)>(b"\x82\x01\x02"), Ok((1, 2)));
     assert_eq!(from_slice::<(u8, u8)>(b"\x9f\x01\x02\xff"), Ok((1, 2)));
     assert!(from_slice::<(u8, u8)>(b"\x83\x01\x02\x03").is_err());

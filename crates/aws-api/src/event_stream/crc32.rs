@@ -1,14 +1,13 @@
-//! CRC-32 of IEEE 802.3, as event streams have it; storage has another polynomial.
+//! The CRC-32 of IEEE 802.3, which event streams use. Storage uses another polynomial.
 //!
-//! All that subscriptions are sent passes here, so sixteen bytes are taken at once: what each of them adds does not
-//! depend on the others. Source: Kounavis and Berry 2005, slicing by eight.
+//! All subscription data passes through here, so it processes 16 bytes per step with independent table lookups.
+//! Source: Kounavis and Berry 2005, slicing-by-8.
 
-/// The polynomial, its lowest power first.
+/// The polynomial in reflected form.
 const POLYNOMIAL: u32 = 0xedb8_8320;
-/// Bytes that are taken at once.
 const STEP_BYTES: usize = 16;
 
-/// What each byte adds, by how many bytes of its step follow it.
+/// The contribution of each byte value, indexed by the number of bytes that follow it in a step.
 static TABLES: [[u32; 256]; STEP_BYTES] = tables();
 
 const fn tables() -> [[u32; 256]; STEP_BYTES] {
@@ -38,7 +37,7 @@ pub(crate) fn crc32(bytes: &[u8]) -> u32 {
     !last.iter().fold(rest, |rest, byte| rest >> 8 ^ TABLES[0][usize::from(rest as u8 ^ byte)])
 }
 
-/// What is left after a step, of `rest` before it.
+/// The remainder after `step`, given the remainder `rest` before it.
 fn after_step(rest: u32, step: &[u8; STEP_BYTES]) -> u32 {
     let mut step = *step;
     for (byte, left) in step.iter_mut().zip(rest.to_le_bytes()) {
@@ -60,7 +59,7 @@ mod tests {
         assert_eq!(crc32(b"The quick brown fox jumps over the lazy dog"), 0x414f_a339);
     }
 
-    /// Bit after bit, as the polynomial says.
+    /// A bitwise reference implementation.
     fn model(bytes: &[u8]) -> u32 {
         let shifted = |rest: u32, _| if rest & 1 == 1 { rest >> 1 ^ POLYNOMIAL } else { rest >> 1 };
         !bytes.iter().fold(u32::MAX, |rest, byte| (0..8).fold(rest ^ u32::from(*byte), shifted))
@@ -68,7 +67,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bytes_of_any_length_have_the_checksum_that_they_have_one_by_one(
+        fn the_checksum_matches_the_bitwise_reference(
             bytes in prop::collection::vec(any::<u8>(), 0..200),
         ) {
             prop_assert_eq!(crc32(&bytes), model(&bytes));

@@ -1,11 +1,11 @@
-//! One message of an event stream, as bytes.
+//! The framing of an event stream message.
 //!
 //! ```text
 //! total length u32 | headers length u32 | CRC-32 of these 8 bytes
-//!   | headers | payload | CRC-32 of all before
+//!   | headers | payload | CRC-32 of all preceding bytes
 //! header = length of name u8 | name | type u8 = 7 (text) | length of value u16 | value
 //! ```
-//! All integers big-endian. Source: the event stream encoding that AWS publishes.
+//! All integers are big-endian. Source: the event stream encoding that AWS publishes.
 
 use super::crc32::crc32;
 use bytes::Bytes;
@@ -14,20 +14,20 @@ use bytes::Bytes;
 const PRELUDE_BYTES: usize = 12;
 /// Bytes of the checksum at the end.
 const CHECKSUM_BYTES: usize = 4;
-/// The type of a header whose value is a text.
+/// The type code of a string header.
 const TEXT: u8 = 7;
 
-/// A message in the making: its headers are written, its payload is to be appended.
+/// A message whose headers are written and whose payload is still to be appended.
 pub(crate) struct Message {
     bytes: Vec<u8>,
     headers_bytes: usize,
 }
 
 impl Message {
-    /// A message with these headers and room for so many bytes of payload.
+    /// Starts a message with `headers` and capacity for `payload_bytes`.
     ///
     /// # Panics
-    /// When a name or a value is too long for its length: they are ours, and short.
+    /// If a header name or value overflows its length field. Headers never contain client text.
     pub(crate) fn new(headers: &[(&str, &str)], payload_bytes: usize) -> Self {
         let of_header = |(name, value): &(&str, &str)| 1 + name.len() + 1 + 2 + value.len();
         let headers_bytes = headers.iter().map(of_header).sum::<usize>();
@@ -44,15 +44,15 @@ impl Message {
         Message { bytes, headers_bytes }
     }
 
-    /// Where the payload is appended.
+    /// The buffer to append the payload to.
     pub(crate) fn payload(&mut self) -> &mut Vec<u8> {
         &mut self.bytes
     }
 
-    /// The whole message.
+    /// Writes the lengths and checksums.
     ///
     /// # Panics
-    /// When it has 4 GiB: an event is limited far below that.
+    /// If the message reaches 4 GiB. Events are limited to far less.
     pub(crate) fn finish(self) -> Bytes {
         let Message { mut bytes, headers_bytes } = self;
         let length = |bytes: usize| u32::try_from(bytes).expect("an event is far below 4 GiB").to_be_bytes();
@@ -72,7 +72,7 @@ pub(crate) mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// A message as a client reads it.
+    /// A decoded message.
     #[derive(Debug, PartialEq, Eq)]
     pub(crate) struct DecodedMessage {
         pub(crate) headers: Vec<(String, String)>,
@@ -89,7 +89,7 @@ pub(crate) mod tests {
         bytes.iter().fold(0, |number, byte| number << 8 | usize::from(*byte))
     }
 
-    /// Reads the first message and gives the rest; none while it is not whole.
+    /// Decodes the first message and returns the remaining bytes. Returns `None` if it is incomplete.
     pub(crate) fn read(bytes: &[u8]) -> Option<(DecodedMessage, &[u8])> {
         if bytes.len() < PRELUDE_BYTES || bytes.len() < number(&bytes[..4]) {
             return None;

@@ -1,4 +1,4 @@
-//! How the settings of an account are printed.
+//! Encodes account settings.
 
 use super::output;
 use crate::encoding::Encoding;

@@ -1,8 +1,7 @@
-//! Requests that must be refused, made from the model: every member of every operation absent,
-//! of every wrong type, too small, too large, outside of its pattern or its set; in JSON and in
-//! CBOR.
+//! Invalid requests generated from the model, in JSON and CBOR. Every member of every operation is in turn absent, of
+//! each wrong type, too small, too large, and outside its pattern or enumeration.
 //!
-//! For tests, in this crate and (feature `bad-inputs`) against a running server.
+//! Tests use them in this crate and, with the feature `bad-inputs`, against a running server.
 
 mod messages;
 mod rules;
@@ -17,25 +16,25 @@ use anabranch_api::ErrorCode;
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
 
-/// One request and the refusal that it must get.
+/// An invalid request and its expected error.
 #[derive(Debug, Clone)]
 pub struct BadInput {
-    /// What is asked for.
+    /// The operation to call.
     pub operation: Operation,
-    /// The request, or bytes that are none.
+    /// The request body, which may be malformed.
     pub body: Encoded,
-    /// The code of the refusal.
+    /// The expected error code.
     pub code: ErrorCode,
-    /// The refusal's whole message; empty where there is none.
+    /// The complete expected message, which may be empty.
     pub message: String,
 }
 
-/// A bad value of some member, and how it is refused.
+/// An invalid value of a member, and its expected error.
 struct Fault {
     value: Value,
     code: ErrorCode,
     message: String,
-    /// The message in CBOR, where it is another one.
+    /// The message for CBOR, if it differs.
     in_cbor: Option<String>,
 }
 
@@ -44,19 +43,18 @@ impl Fault {
         Fault { value, code, message, in_cbor: None }
     }
 
-    /// The same fault in a larger value.
+    /// Embeds the value in a larger one.
     fn within(self, whole: impl FnOnce(Value) -> Value) -> Self {
         Fault { value: whole(self.value), ..self }
     }
 }
 
-/// A stream and a consumer of it, of an account that no server has by itself.
+/// A stream and its consumer, in an account that is not a server's default.
 const STREAM: &str = "arn:aws:kinesis:eu-west-1:000000000042:stream/orders";
 const CONSUMER: &str = "arn:aws:kinesis:eu-west-1:000000000042:stream/orders/consumer/audit:1742000000";
-/// A stream's.
 const RESOURCE: &str = "arn:aws:kinesis:eu-west-1:000000000000:stream/orders";
 
-/// Texts that are no base64, and why.
+/// Invalid base64, with the expected reason.
 const NO_BASE64: [(&str, &str); 4] = [
     ("abc", "Base64 encoded length is expected a multiple of 4 bytes but found: 3"),
     ("a=bc", "Invalid Base64 character: '='"),
@@ -64,7 +62,7 @@ const NO_BASE64: [(&str, &str); 4] = [
     ("YR==", "Invalid last non-pad Base64 character dectected"),
 ];
 
-/// A request of `operation` without a fault.
+/// A valid request of `operation`.
 pub fn good_input(operation: Operation) -> Value {
     match operation {
         Operation::AddTagsToStream => json!({"StreamName": "orders", "Tags": {"team": "a"}}),
@@ -127,8 +125,8 @@ pub fn good_input(operation: Operation) -> Value {
     }
 }
 
-/// All bad requests, each in every encoding, and what a caller of `account` is told. Four of them hold
-/// more than 10 MiB of data.
+/// All invalid requests in every encoding, with the errors that a caller in `account` gets. Four of them hold more
+/// than 10 MiB of data.
 pub fn bad_inputs(account: &str) -> Vec<BadInput> {
     let mut inputs = Vec::new();
     for (operation, shape) in MODEL.inputs() {
@@ -155,13 +153,13 @@ fn in_every_encoding(operation: Operation, fault: Fault) -> [BadInput; 2] {
     })
 }
 
-/// A body that is no request: without a message where it is not even in its encoding.
+/// A body that is not a request. `message` is empty if the body is malformed.
 fn unreadable(operation: Operation, encoding: Encoding, bytes: &[u8], message: &str) -> BadInput {
     let body = Encoded { encoding, bytes: Bytes::copy_from_slice(bytes) };
     BadInput { operation, body, code: ErrorCode::Serialization, message: message.to_owned() }
 }
 
-/// Bodies that are no JSON object.
+/// Bodies that are not a JSON object.
 fn malformed(operation: Operation) -> Vec<BadInput> {
     let deep = format!("{{\"Unknown\":{}{}}}", "[".repeat(5_000), "]".repeat(5_000));
     let trailing = format!("{} x", good_input(operation));
@@ -180,7 +178,7 @@ fn malformed(operation: Operation) -> Vec<BadInput> {
     bodies.into_iter().map(|body| unreadable(operation, Encoding::Json, body, "")).chain([text]).collect()
 }
 
-/// Bodies that are no CBOR map with texts for names.
+/// Bodies that are not a CBOR map with string keys.
 fn malformed_cbor(operation: Operation) -> Vec<BadInput> {
     let good = encoded(operation, &good_input(operation), Encoding::Cbor).bytes;
     let unknown = |value: &[u8]| [b"\xbf\x67Unknown", value, b"\xff"].concat();
@@ -191,17 +189,17 @@ fn malformed_cbor(operation: Operation) -> Vec<BadInput> {
         b"\xff".to_vec(),
         good[..good.len() - 1].to_vec(),
         [&good[..], b"\x00"].concat(),
-        // Names that are no texts.
+        // Keys that are not strings.
         b"\xa1\x01\x02".to_vec(),
         b"\xa1\x41a\x02".to_vec(),
         b"\xa1\xf6\x02".to_vec(),
-        // More entries, bytes and characters than there are.
+        // Declared lengths past the end of the body.
         b"\xbb\xff\xff\xff\xff\xff\xff\xff\xff".to_vec(),
         unknown(b"\x9b\xff\xff\xff\xff\xff\xff\xff\xff"),
         unknown(b"\x5b\x00\x00\x00\xff\xff\xff\xff\xff"),
         unknown(b"\x7b\x7f\xff\xff\xff\xff\xff\xff\xff"),
-        // No Unicode, a piece of bytes in a text, a break where a value belongs, a reserved length
-        // and a simple value without a meaning.
+        // Invalid UTF-8, a byte chunk in a text string, a break in place of a value, a reserved length and an
+        // unassigned simple value.
         unknown(b"\x61\xff"),
         unknown(b"\x7f\x41a\xff"),
         unknown(b"\x82\x01\xff"),
@@ -275,16 +273,15 @@ fn faults_of(shape: &Shape, good: &Value, path: &str) -> Vec<Fault> {
     faults
 }
 
-/// Lists or maps, made by `within`, of one bad entry that has no members: what is wrong with it is told
-/// of all of them.
+/// Lists or maps, built by `within`, with one invalid scalar entry. The error names the whole collection.
 fn collection_faults(
     whole: &Shape,
     entry: &Shape,
     path: &str,
-    who: &str,
+    subject: &str,
     within: impl Fn(Value) -> Value,
 ) -> Vec<Fault> {
-    let constraint = [format!("{who} must satisfy constraint: [{}]", messages::entry_constraints(entry))];
+    let constraint = [format!("{subject} must satisfy constraint: [{}]", messages::entry_constraints(entry))];
     let fault = |bad| {
         let value = within(bad);
         let message = messages::violations(&messages::formatted(whole, &value), path, &constraint);
@@ -337,7 +334,7 @@ fn wrong_types(kind: &Kind) -> Vec<Fault> {
     if let Kind::Blob(_) = kind {
         faults.extend(NO_BASE64.iter().map(|(violated, why)| {
             let value = json!(violated);
-            // In CBOR data are bytes, and no text is any.
+            // CBOR data must be a byte string, so any text is a type error.
             let in_cbor = Some(messages::wrong_type(kind, &value));
             Fault { in_cbor, ..Fault::new(ErrorCode::Serialization, value, messages::no_base64(violated, why)) }
         }));

@@ -1,4 +1,4 @@
-//! How a request names a consumer, and how one is printed.
+//! Parses and encodes consumers.
 
 use super::input::stream_arn;
 use super::output;
@@ -27,9 +27,9 @@ pub(super) fn required_stream(fields: &mut Fields) -> Result<StreamArn, ApiError
     Ok(stream_arn(fields)?.expect("the model requires it"))
 }
 
-/// A name that the constraint check has passed.
+/// Converts a name that has passed the constraint check.
 pub(super) fn consumer_name(checked: &str) -> ConsumerName {
-    ConsumerName::new(checked).expect("the model's constraints on names are the domain's")
+    ConsumerName::new(checked).expect("the model's constraints on names match the type's")
 }
 
 #[derive(Serialize)]

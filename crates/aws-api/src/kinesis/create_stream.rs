@@ -10,11 +10,10 @@ use anabranch_types::StreamMode;
 use bytes::Bytes;
 use std::num::NonZeroU32;
 
-/// The shards of a stream whose creator named neither a mode nor a count. Source: a recorded
-/// answer of the service.
+/// The shard count if the request has neither a mode nor a count. Source: a recorded AWS response.
 const SHARDS_DEFAULT: NonZeroU32 = NonZeroU32::new(4).expect("4 is not 0");
 
-/// The service alone decides how many shards an on-demand stream has. Source: a recorded answer of the service.
+/// AWS does not let the client choose the shard count of an on-demand stream. Source: a recorded AWS response.
 const COUNTED_ON_DEMAND: &str = "ShardCount cannot be set while creating stream in On-Demand StreamMode";
 
 pub(super) async fn serve<S: Kinesis>(
@@ -38,7 +37,7 @@ fn read(body: &Encoded) -> Result<CreateStream, ApiError> {
             let count = u32::try_from(count).ok().and_then(NonZeroU32::new);
             count.expect("the model's minimum is 1 and integers have 32 bits")
         }
-        // Whoever asks for PROVISIONED has to say how much.
+        // An explicit PROVISIONED mode requires a shard count.
         None if mode == Some(StreamMode::Provisioned) => return model::absent("shardCount"),
         None => SHARDS_DEFAULT,
     };

@@ -1,5 +1,5 @@
-//! DescribeStreamSummary. Never prints StreamId: SDKs that learn one leave the endpoint they
-//! were given (D13).
+//! DescribeStreamSummary. It never returns StreamId, because an SDK that has one stops using its configured endpoint
+//! (D13).
 
 use super::Operation;
 use super::input::{checked, stream};

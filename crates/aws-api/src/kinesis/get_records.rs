@@ -35,8 +35,8 @@ fn read(body: &Encoded) -> Result<GetRecords, ApiError> {
     })
 }
 
-/// The service reads an iterator that a shell script left in its double quotes; one pair of them.
-/// Source: tests of LocalStack that were validated against AWS.
+/// AWS accepts an iterator that a shell script has left in one pair of double quotes. Source: LocalStack tests that
+/// were validated against AWS.
 fn unquoted(iterator: String) -> String {
     let inner = iterator.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).map(str::to_owned);
     inner.unwrap_or(iterator)

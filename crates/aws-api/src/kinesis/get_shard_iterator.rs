@@ -31,7 +31,7 @@ fn read(context: &RequestContext, body: &Encoded) -> Result<GetShardIterator, Ap
     Ok(GetShardIterator { stream, shard, start })
 }
 
-/// Where a reader wants to begin, as the request says it.
+/// A starting position as the request specifies it.
 pub(super) struct Start {
     /// One of the model's types.
     pub(super) kind: String,
@@ -39,9 +39,8 @@ pub(super) struct Start {
     pub(super) timestamp: Option<Timestamp>,
 }
 
-/// Type, starting sequence number and timestamp as one. A timestamp beside another type
-/// than AT_TIMESTAMP means nothing, as in the service. A shard that cannot be is the first thing that
-/// the service would notice.
+/// Validates a starting position. As in AWS, the timestamp is ignored unless the type is AT_TIMESTAMP, and a malformed
+/// shard id is reported before other errors.
 pub(super) fn start_of(
     start: Start,
     shard: &str,

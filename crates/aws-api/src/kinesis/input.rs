@@ -1,4 +1,4 @@
-//! What the operations' readers share: the checks in their order, and how a stream is named.
+//! Request parsing that several operations share.
 
 use super::{Operation, unsupported};
 use crate::encoding::Encoded;
@@ -6,8 +6,7 @@ use crate::model::{self, Fields, MODEL};
 use anabranch_api::{ApiError, ResourceArn, StreamSelector, messages};
 use anabranch_types::{KmsKeyId, ShardId, StreamArn, StreamMode, StreamName};
 
-/// Reads a request and checks, in the service's order, types and constraints; then that it asks
-/// for nothing that is not served.
+/// Parses a request and checks its types, then its constraints, as AWS does. Then rejects unsupported features.
 pub(super) fn checked(operation: Operation, body: &Encoded) -> Result<Fields, ApiError> {
     let fields = model::read(MODEL.input(operation), body)?;
     model::check(&fields)?;
@@ -23,7 +22,7 @@ pub(super) fn stream(fields: &mut Fields) -> Result<StreamSelector, ApiError> {
     }
 }
 
-/// Takes `StreamName` and `StreamARN`; none when both are absent.
+/// Takes `StreamName` and `StreamARN`. Returns `None` if both are absent.
 pub(super) fn optional_stream(fields: &mut Fields) -> Result<Option<StreamSelector>, ApiError> {
     let name = fields.text("StreamName").map(|name| stream_name(&name));
     let arn = stream_arn(fields)?;
@@ -48,9 +47,9 @@ pub(super) fn resource(fields: &mut Fields) -> Result<ResourceArn, ApiError> {
     ResourceArn::parse(&arn).map_err(|_| messages::invalid_resource_arn())
 }
 
-/// A name that the constraint check has passed.
+/// Converts a name that has passed the constraint check.
 pub(super) fn stream_name(checked: &str) -> StreamName {
-    StreamName::new(checked).expect("the model's constraints on names are the domain's")
+    StreamName::new(checked).expect("the model's constraints on names match the type's")
 }
 
 /// Takes a count such as `Limit`, which the constraint check has found to be at least 1.
@@ -60,13 +59,13 @@ pub(super) fn count(fields: &mut Fields, name: &str) -> Option<usize> {
 
 /// Takes `RetentionPeriodHours`, which the model requires.
 pub(super) fn hours(fields: &mut Fields) -> i64 {
-    fields.integer("RetentionPeriodHours").expect("the constraint check refuses what lacks it")
+    fields.integer("RetentionPeriodHours").expect("the model requires it")
 }
 
 /// Takes `StreamModeDetails`.
 pub(super) fn stream_mode(fields: &mut Fields) -> Option<StreamMode> {
     let mode = fields.fields("StreamModeDetails")?.text("StreamMode").expect("the model requires it");
-    Some(StreamMode::parse(&mode).expect("the model's modes are the domain's"))
+    Some(StreamMode::parse(&mode).expect("the model's modes match the type's"))
 }
 
 /// Takes `WarmThroughputMiBps`.
@@ -87,7 +86,7 @@ pub(super) fn kms_key(fields: &mut Fields) -> Result<KmsKeyId, ApiError> {
         return Err(messages::encryption_type_not_kms());
     }
     let id = fields.text("KeyId").expect("the model requires it");
-    Ok(KmsKeyId::new(&id).expect("the model's constraints on key ids are the domain's"))
+    Ok(KmsKeyId::new(&id).expect("the model's constraints on key ids match the type's"))
 }
 
 /// The stream that a selector names.

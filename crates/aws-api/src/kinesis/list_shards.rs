@@ -14,11 +14,11 @@ use anabranch_types::AccountId;
 use bytes::Bytes;
 use serde::Serialize;
 
-/// Members that a page token stands for. Name and ARN of the stream may come with it, as with every call of a
-/// paginator or a producer; the service compares them.
+/// Members that a page token replaces. The stream's name and ARN may accompany a token, because paginators and
+/// producers always send them. The backend compares them with the token.
 const DECIDED_BY_TOKEN: [&str; 3] = ["StreamCreationTimestamp", "ExclusiveStartShardId", "ShardFilter"];
 
-/// A filter by time lacks the time. Source: a recorded answer of the service.
+/// The message for a time filter without a timestamp. Source: a recorded AWS response.
 const TIMESTAMP_MISSING: &str =
     "Timestamp must be provided when the ShardFilter Type is AT_TIMESTAMP or FROM_TIMESTAMP.";
 

@@ -1,5 +1,4 @@
-//! How answers are printed: absent members are left out, times are as their encoding has them,
-//! everything that has a text form is a text.
+//! Response encoding that several operations share.
 
 use crate::cbor;
 use crate::encoding::Encoding;
@@ -10,10 +9,9 @@ use serde::ser::{Error, Serialize, Serializer};
 use serde_json::value::RawValue;
 use std::fmt::Display;
 
-/// The bytes of an answer.
 pub(super) fn encode<T: Serialize>(encoding: Encoding, response: &T) -> Bytes {
     let bytes = match encoding {
-        Encoding::Json => serde_json::to_vec(response).expect("answers have text keys and printable members only"),
+        Encoding::Json => serde_json::to_vec(response).expect("a response always serializes"),
         Encoding::Cbor => {
             let mut bytes = Vec::new();
             cbor::append(response, &mut bytes);
@@ -23,8 +21,8 @@ pub(super) fn encode<T: Serialize>(encoding: Encoding, response: &T) -> Bytes {
     Bytes::from(bytes)
 }
 
-/// In JSON `1742000000.045`, seconds; in CBOR milliseconds, a whole number, because Java's SDKs read
-/// nothing else. Source: recorded answers; `SdkCborGenerator` of the AWS SDKs for Java.
+/// Serializes as seconds in JSON (`1742000000.045`) and as integer milliseconds in CBOR, the only form that the Java
+/// SDKs read. Source: recorded responses; `SdkCborGenerator` in the AWS SDKs for Java.
 pub(super) fn timestamp<S: Serializer>(timestamp: &Timestamp, serializer: S) -> Result<S::Ok, S::Error> {
     if serializer.is_human_readable() {
         RawValue::from_string(timestamp.to_string()).map_err(S::Error::custom)?.serialize(serializer)
@@ -33,12 +31,12 @@ pub(super) fn timestamp<S: Serializer>(timestamp: &Timestamp, serializer: S) -> 
     }
 }
 
-/// The value's text form.
+/// Serializes a value's `Display` form.
 pub(super) fn text<T: Display, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(value)
 }
 
-/// The value's text form, where there is one.
+/// As [`text`], for an optional value.
 pub(super) fn optional_text<T: Display, S: Serializer>(value: &Option<T>, serializer: S) -> Result<S::Ok, S::Error> {
     match value {
         Some(value) => serializer.collect_str(value),
@@ -46,7 +44,7 @@ pub(super) fn optional_text<T: Display, S: Serializer>(value: &Option<T>, serial
     }
 }
 
-/// As [`timestamp`], where there is one.
+/// As [`timestamp`], for an optional value.
 pub(super) fn optional_timestamp<S: Serializer>(value: &Option<Timestamp>, serializer: S) -> Result<S::Ok, S::Error> {
     match value {
         Some(value) => timestamp(value, serializer),
@@ -82,17 +80,17 @@ impl From<WarmThroughput> for WireWarmThroughput {
     }
 }
 
-/// What records are encrypted by: with a key, or not at all.
+/// The `EncryptionType` of a stream.
 pub(super) const fn encryption_type(key: Option<&KmsKeyId>) -> &'static str {
     if key.is_some() { "KMS" } else { "NONE" }
 }
 
-/// What is said of records: nothing of those that are not encrypted, as the service does.
+/// The `EncryptionType` of a record. AWS omits it for unencrypted records.
 pub(super) fn encryption_of(is_encrypted: bool) -> Option<&'static str> {
     is_encrypted.then_some("KMS")
 }
 
-/// How long records are kept, whole hours.
+/// A retention period in whole hours.
 pub(super) fn hours(retention: std::time::Duration) -> u64 {
     retention.as_secs() / 3_600
 }

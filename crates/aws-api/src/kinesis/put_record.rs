@@ -16,7 +16,7 @@ pub(super) async fn serve<S: Kinesis>(service: &S, context: &RequestContext, bod
         None => read_checked(context, &body)?,
     };
     let encoding = body.encoding;
-    // What is decoded lives on; a body of JSON need not wait for the disks.
+    // The data is decoded, so a JSON body can be freed before the write.
     drop(body);
     let stored = service.put_record(context, request).await?;
     Ok(encode(stored, encoding))
@@ -39,7 +39,7 @@ struct FastRequest<'a> {
     sequence_number_for_ordering: Option<Text<'a>>,
 }
 
-/// The request when it has no fault and no rare member.
+/// The fast path. Returns `None` for an invalid request or one with uncommon members.
 pub(super) fn read_fast(body: &Encoded) -> Option<PutRecord> {
     let request = object::<FastRequest<'_>>(body)?;
     let above = match request.sequence_number_for_ordering {
@@ -55,7 +55,7 @@ pub(super) fn read_fast(body: &Encoded) -> Option<PutRecord> {
     Some(PutRecord { stream, entry: decode_fast(vec![entry], &body.bytes)?.pop()?, above })
 }
 
-/// The request, checked member by member.
+/// The checked path, which follows the model.
 pub(super) fn read_checked(context: &RequestContext, body: &Encoded) -> Result<PutRecord, ApiError> {
     let mut fields = checked(Operation::PutRecord, body)?;
     let stream = stream(&mut fields)?;

@@ -19,7 +19,7 @@ pub(super) async fn serve<S: Kinesis>(service: &S, context: &RequestContext, bod
         None => read_checked(&body)?,
     };
     let encoding = body.encoding;
-    // What is decoded lives on; a body of JSON need not wait for the disks.
+    // The data is decoded, so a JSON body can be freed before the write.
     drop(body);
     let written = service.put_records(context, request).await?;
     Ok(encode(written, encoding))
@@ -36,7 +36,7 @@ struct FastRequest<'a> {
     records: FastEntries<'a>,
 }
 
-/// As many entries as a request may have, and no memory for more.
+/// A list of entries that fails at the count limit, before it allocates more.
 struct FastEntries<'a>(Vec<FastEntry<'a>>);
 
 impl<'de: 'a, 'a> Deserialize<'de> for FastEntries<'a> {
@@ -66,7 +66,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for FastEntries<'a> {
     }
 }
 
-/// The request when it has no fault and no rare member.
+/// The fast path. Returns `None` for an invalid request or one with uncommon members.
 pub(super) fn read_fast(body: &Encoded) -> Option<PutRecords> {
     let request = object::<FastRequest<'_>>(body)?;
     let stream = stream_fast(request.stream_name, request.stream_arn)?;
@@ -74,7 +74,7 @@ pub(super) fn read_fast(body: &Encoded) -> Option<PutRecords> {
     (!entries.is_empty()).then_some(PutRecords { stream, entries })
 }
 
-/// The request, checked member by member.
+/// The checked path, which follows the model.
 pub(super) fn read_checked(body: &Encoded) -> Result<PutRecords, ApiError> {
     let mut fields = checked(Operation::PutRecords, body)?;
     let stream = stream(&mut fields)?;
@@ -86,7 +86,7 @@ pub(super) fn read_checked(body: &Encoded) -> Result<PutRecords, ApiError> {
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Output {
-    /// First: Fluent Bit reads 4 KiB of an answer, and writes all again when it does not find this there.
+    /// Must be first. Fluent Bit reads only 4 KiB of a response, and resends all records if this is not in it.
     failed_record_count: usize,
     records: Vec<WireResult>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -114,7 +114,7 @@ impl From<PutResult> for WireResult {
             Err(error) if error.code == ErrorCode::ProvisionedThroughputExceeded => {
                 WireResult::Failed { error_code: error.code.name(), error_message: error.message }
             }
-            // The wire has two codes here; what went wrong inside is for our own log.
+            // The API has only two codes for a failed record. Internal details are not sent to the client.
             Err(_) => WireResult::Failed {
                 error_code: ErrorCode::InternalFailure.name(),
                 error_message: "Internal Service Failure".into(),

@@ -1,8 +1,8 @@
-//! Records in requests: the fast reader's parts, and the checked reader of one entry.
+//! Parses the records of PutRecord and PutRecords.
 //!
-//! The fast readers of PutRecord and PutRecords borrow from the body. Data of JSON they decode, all
-//! into one buffer; data of CBOR stays where it is. They know only requests without a fault and without rare members, and give up
-//! at anything else; the checked reader then finds the fault or accepts.
+//! The fast path borrows from the body. It decodes all JSON data into one buffer and leaves CBOR data in place. It
+//! handles only valid requests with the common members. Any other request falls back to the checked path, which
+//! reports the error or accepts it.
 
 use crate::cbor;
 use crate::encoding::{Encoded, Encoding};
@@ -17,11 +17,11 @@ use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 
-/// `T` read from a JSON object and from nothing else; serde by itself would read a list too.
+/// A `T` that must be an object. By default serde would also accept a list.
 pub(super) struct Object<T>(pub T);
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
-    // The compiler would keep it apart since two encodings use it, which costs JSON a twentieth.
+    // Two encodings use this, so the compiler would not inline it. That costs JSON 5 %.
     #[inline]
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Members<T>(PhantomData<T>);
@@ -41,7 +41,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
     }
 }
 
-/// All of `body` as an object that is a `T`; none when it is anything else.
+/// Parses all of `body` as an object of type `T`.
 pub(super) fn object<'b, T: Deserialize<'b>>(body: &'b Encoded) -> Option<T> {
     let Object(value) = match body.encoding {
         Encoding::Json => serde_json::from_slice(&body.bytes).ok()?,
@@ -54,15 +54,15 @@ pub(super) fn object<'b, T: Deserialize<'b>>(body: &'b Encoded) -> Option<T> {
 #[derive(Deserialize)]
 pub(super) struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
 
-/// Base64, borrowed as a [`Text`] is. Nobody looks whether it is text: what is none is no base64 either.
+/// Base64, borrowed like a [`Text`]. It skips UTF-8 validation, because invalid UTF-8 fails base64 decoding anyway.
 #[derive(Deserialize)]
 pub(super) struct Base64Text<'a>(#[serde(borrow)] pub Cow<'a, [u8]>);
 
 /// Data, borrowed from the body.
 pub(super) enum Data<'a> {
-    /// Of JSON.
+    /// From JSON.
     Base64(Base64Text<'a>),
-    /// Of CBOR, in one piece.
+    /// From a definite-length CBOR byte string.
     Plain(&'a [u8]),
 }
 
@@ -77,7 +77,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Data<'a> {
     }
 }
 
-/// An entry of PutRecords; duplicate and unknown members make the fast reader give up.
+/// An entry of PutRecords. Duplicate and unknown members cause a fallback to the checked path.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
 pub(super) struct FastEntry<'a> {
@@ -89,8 +89,7 @@ pub(super) struct FastEntry<'a> {
     pub explicit_hash_key: Option<Text<'a>>,
 }
 
-/// Turns the `entries` of `body` into the domain's, their data slices of one buffer or of the body;
-/// none when an entry has any fault.
+/// Converts `entries`. Their data become slices of one buffer or of `body`. Returns `None` if any entry is invalid.
 pub(super) fn decode_fast(entries: Vec<FastEntry<'_>>, body: &Bytes) -> Option<Vec<PutEntry>> {
     let capacity = entries.iter().map(|entry| match &entry.data {
         Data::Base64(text) => base64_simd::STANDARD.estimated_decoded_length(text.0.len()),
@@ -128,14 +127,14 @@ pub(super) fn decode_fast(entries: Vec<FastEntry<'_>>, body: &Bytes) -> Option<V
     Some(decoded)
 }
 
-/// The stream of a fast request; none when name or ARN has any fault or they differ.
+/// Returns `None` if the name or ARN is invalid, both are absent, or they differ.
 pub(super) fn stream_fast(name: Option<Text<'_>>, arn: Option<Text<'_>>) -> Option<StreamSelector> {
     let name = match name {
         Some(text) => Some(StreamName::new(&text.0).ok()?),
         None => None,
     };
     let arn = match arn {
-        // The model's length and characters, a little narrower.
+        // Slightly stricter than the model's length and pattern.
         Some(text) if text.0.len() > 2_048 || !text.0.bytes().all(|b| b.is_ascii_graphic()) => return None,
         Some(text) => Some(StreamArn::parse(&text.0).ok()?),
         None => None,
@@ -148,11 +147,11 @@ pub(super) fn stream_fast(name: Option<Text<'_>>, arn: Option<Text<'_>>) -> Opti
     usable.then_some(StreamSelector { name, arn })
 }
 
-/// Takes the record out of a request that passed the checks.
+/// Takes the record from a request that has passed the checks.
 pub(super) fn entry(fields: &mut Fields) -> Result<PutEntry, ApiError> {
     let data = fields.blob("Data").expect("the model requires it");
     let partition_key = fields.text("PartitionKey").expect("the recorded model requires it");
-    let partition_key = PartitionKey::new(partition_key).expect("the model's limits are the domain's");
+    let partition_key = PartitionKey::new(partition_key).expect("the model's limits match the type's");
     let hash_key = |text: String| HashKey::parse(&text).map_err(|_| messages::invalid_explicit_hash_key(&text));
     let explicit_hash_key = fields.text("ExplicitHashKey").map(hash_key).transpose()?;
     Ok(PutEntry { data, partition_key, explicit_hash_key })

@@ -1,4 +1,4 @@
-//! A shard as DescribeStream and ListShards print it, a child as GetRecords does.
+//! The wire forms of shards (DescribeStream, ListShards) and child shards (GetRecords).
 
 use super::output;
 use anabranch_api::{ChildShard, Shard};

@@ -1,4 +1,4 @@
-//! How the metrics of shards are read and printed.
+//! Parses and encodes shard-level metrics.
 
 use super::output;
 use crate::encoding::Encoding;
@@ -18,12 +18,12 @@ pub(super) fn read(fields: &mut Fields) -> ShardMetrics {
     names.iter().map(metrics).fold(ShardMetrics::NONE, |all, some| all | some)
 }
 
-/// A list of names; an empty one is printed as well.
+/// Serializes a list of names, even an empty one.
 pub(super) fn names<S: Serializer>(metrics: &ShardMetrics, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(metrics.iter().map(ShardMetric::as_str))
 }
 
-/// What a stream's description says of them: `{"ShardLevelMetrics":[]}`.
+/// The metrics in a stream description: `{"ShardLevelMetrics":[]}`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct EnhancedMetrics {
@@ -44,7 +44,7 @@ struct Change {
     stream_arn: StreamArn,
 }
 
-/// The answer to a change of them.
+/// The response of EnableEnhancedMonitoring and DisableEnhancedMonitoring.
 pub(super) fn encode_change(changed: EnhancedMonitoringOutput, encoding: Encoding) -> Bytes {
     let change = Change {
         stream_name: changed.arn.name.clone(),

@@ -1,4 +1,4 @@
-//! SubscribeToShard: the request, and how one event is printed.
+//! SubscribeToShard: the request, and the encoding of its events.
 
 use super::Operation;
 use super::consumer::consumer_arn;
@@ -32,7 +32,7 @@ fn read(context: &RequestContext, body: &Encoded) -> Result<SubscribeToShard, Ap
     Ok(SubscribeToShard { consumer, shard, start })
 }
 
-/// An event, to be printed into its message.
+/// Encodes an event as the payload of a message.
 pub(crate) struct EventEncoder {
     encoding: Encoding,
     event: SubscribeToShardEvent,
@@ -47,7 +47,7 @@ impl EventEncoder {
         self.encoding
     }
 
-    /// Bytes of the print; a little more than needed, but for children and keys that need escapes.
+    /// The expected payload size. It is slightly too large, unless there are child shards or keys that need escaping.
     pub(crate) fn bytes(&self) -> usize {
         match self.encoding {
             Encoding::Json => json::event_bytes(&self.event),
@@ -55,8 +55,8 @@ impl EventEncoder {
         }
     }
 
-    /// Appends the print. At the end of a shard the continuation is left out, although the model requires
-    /// it: the KCL tells the end by that. Source: FanOutRecordsPublisher of the KCL.
+    /// Appends the payload. At the end of a shard it omits the continuation, although the model requires it, because
+    /// KCL detects the end that way. Source: `FanOutRecordsPublisher` in KCL.
     pub(crate) fn encode(self, payload: &mut Vec<u8>) {
         match self.encoding {
             Encoding::Json => json::encode_event(self.event, payload),
@@ -70,7 +70,7 @@ struct Exception<'a> {
     message: &'a str,
 }
 
-/// Appends what an exception says.
+/// Appends the payload of an exception.
 pub(crate) fn encode_exception(encoding: Encoding, message: &str, payload: &mut Vec<u8>) {
     payload.extend_from_slice(&output::encode(encoding, &Exception { message }));
 }

@@ -1,5 +1,4 @@
-//! How tags are read and printed. Their lengths are the model's constraints; what characters they may
-//! have is for the service to say.
+//! Parses and encodes tags. The model checks their lengths, and the backend checks their characters.
 
 use super::output;
 use crate::model::Fields;
@@ -7,11 +6,11 @@ use anabranch_types::{TagKey, TagValue, Tags};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// Takes `Tags`, none when absent. The last one of a key counts.
+/// Takes `Tags`, which may be absent. The last value of a repeated key wins.
 pub(super) fn read(fields: &mut Fields) -> Tags {
-    let value = |text: &str| TagValue::new(text).expect("the model's constraints on values are the domain's");
+    let value = |text: &str| TagValue::new(text).expect("the model's constraints on values match the type's");
     let tags = fields.texts_by_key("Tags").unwrap_or_default();
-    tags.into_iter().map(|(text, said)| (key(&text), value(&said))).collect()
+    tags.into_iter().map(|(text, tag_value)| (key(&text), value(&tag_value))).collect()
 }
 
 /// Takes `TagKeys`, which the model requires.
@@ -20,9 +19,9 @@ pub(super) fn read_keys(fields: &mut Fields) -> BTreeSet<TagKey> {
     keys.iter().map(|text| key(text)).collect()
 }
 
-/// A key that the constraint check has passed.
+/// Converts a key that has passed the constraint check.
 pub(super) fn key(checked: &str) -> TagKey {
-    TagKey::new(checked).expect("the model's constraints on keys are the domain's")
+    TagKey::new(checked).expect("the model's constraints on keys match the type's")
 }
 
 /// One tag of a list.

@@ -1,4 +1,4 @@
-//! The wire, in both encodings, against a service that records what it is asked.
+//! Tests of both encodings against a backend that records its requests.
 
 mod account;
 mod any_input;

@@ -1,13 +1,12 @@
-//! What the API model has and this server does not serve: refused by name, never ignored. A member is
-//! served once its row is taken out of the table.
+//! Request members that this server does not support. They are rejected by name, never ignored.
 
 use crate::model::{Document, Fields};
 use anabranch_api::{ApiError, messages};
 
 struct Unsupported {
-    /// A member at the top of a request; it means the same in every operation that has it.
+    /// A top-level member. It means the same in every operation that has it.
     member: &'static str,
-    /// Whether this value of it asks for what is not served.
+    /// Whether a value requests the unsupported feature.
     rejected: fn(&Document) -> bool,
     text: &'static str,
 }
@@ -34,13 +33,13 @@ fn always(_: &Document) -> bool {
     true
 }
 
-/// Whether there are values of `member` that are refused because they ask for what is not served.
+/// Whether some values of `member` are rejected as unsupported.
 #[cfg(any(test, feature = "bad-inputs"))]
 pub(super) fn rejects(member: &str) -> bool {
     TABLE.iter().any(|row| row.member == member)
 }
 
-/// Looks for members that ask for what is not served.
+/// Rejects unsupported members.
 ///
 /// # Errors
 /// InvalidArgumentException that names the member.

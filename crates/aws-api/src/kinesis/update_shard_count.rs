@@ -1,4 +1,4 @@
-//! UpdateShardCount. The model has one scaling type, so that it need not be read.
+//! UpdateShardCount. The model has only one scaling type, so that member is not read.
 
 use super::Operation;
 use super::input::{checked, stream};

@@ -1,16 +1,16 @@
-//! Base64 in requests, with the texts of its errors as recorded from the service.
+//! Base64 in requests, with error messages recorded from AWS.
 
 use anabranch_http::shortened;
 
 /// Decodes standard base64 with padding.
 ///
 /// # Errors
-/// The text that the service answers.
+/// The message that AWS returns.
 pub(super) fn decode(text: &str) -> Result<Vec<u8>, String> {
     base64_simd::STANDARD.decode_to_vec(text.as_bytes()).map_err(|_| error_message(text))
 }
 
-/// Why `text` is no base64. The service looks at the length first, then at each character.
+/// AWS checks the length first, then each character.
 fn error_message(text: &str) -> String {
     let why = match (text.encode_utf16().count(), invalid_character(text)) {
         (length, _) if length % 4 != 0 => {
@@ -22,7 +22,7 @@ fn error_message(text: &str) -> String {
     format!("'{}' can not be converted to a Blob: {why}", shortened(text))
 }
 
-/// The first character that base64 does not know, or padding that something follows.
+/// The first character outside the base64 alphabet, or padding that is followed by data.
 fn invalid_character(text: &str) -> Option<char> {
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn each_fault_has_the_text_that_was_recorded() {
+    fn each_error_has_its_recorded_message() {
         let cases = [
             ("abc", "Base64 encoded length is expected a multiple of 4 bytes but found: 3"),
             ("YQ==\n", "Base64 encoded length is expected a multiple of 4 bytes but found: 5"),

@@ -1,5 +1,4 @@
-//! The constraint check: lengths, ranges, patterns and enumerations of the model, with the
-//! messages of the service.
+//! The constraint check: lengths, ranges, patterns and enumerations, with AWS's messages.
 
 use super::document::{Document, Fields};
 use super::format::quoted;
@@ -7,7 +6,7 @@ use super::shape::{Bounds, Kind, Presence, Shape};
 use anabranch_api::{ApiError, ErrorCode};
 use anabranch_http::shortened;
 
-/// Violations that one answer lists.
+/// The most violations that one error lists.
 const VIOLATIONS_MAX: usize = 10;
 
 /// Checks every member of a request.
@@ -20,10 +19,10 @@ pub(crate) fn check(fields: &Fields) -> Result<(), ApiError> {
     violations.into_result()
 }
 
-/// A required member is absent, for rules that the model does not have.
+/// Reports a missing member that the model does not mark as required.
 ///
 /// # Errors
-/// Always: ValidationException that names `path`.
+/// Always: a ValidationException that names `path`.
 pub(crate) fn absent<T>(path: &str) -> Result<T, ApiError> {
     let mut violations = Violations::default();
     violations.add("null", path, "Member must not be null");
@@ -100,7 +99,7 @@ impl Violations {
     }
 }
 
-/// The constraints of `shape` that `value` breaks, in the service's order and words.
+/// The constraints of `shape` that `value` violates, in AWS's order and wording.
 fn violated_constraints(shape: &Shape, value: &Document) -> Vec<String> {
     let mut violated = Vec::new();
     match (&shape.kind, value) {
@@ -135,7 +134,7 @@ fn violated_constraints(shape: &Shape, value: &Document) -> Vec<String> {
     violated
 }
 
-/// Whether an entry of a list or map breaks a constraint; structures are judged member by member.
+/// Whether a list or map entry violates a constraint. Structures are checked separately, member by member.
 fn violates(shape: &Shape, entry: &Document) -> bool {
     !matches!(shape.kind, Kind::Structure(_)) && !violated_constraints(shape, entry).is_empty()
 }
@@ -150,7 +149,7 @@ fn outside(bounds: &Bounds, what: &str, number: i64, violated: &mut Vec<String>)
     }
 }
 
-/// All constraints of an entry, the upper limit first, as the service lists them.
+/// Lists all constraints of an entry as AWS does, with the upper limit first.
 fn constraints(shape: &Shape) -> String {
     let (bounds, what) = match &shape.kind {
         Kind::Text { length, .. } | Kind::Blob(length) => (length, "length"),

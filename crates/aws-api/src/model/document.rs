@@ -1,34 +1,33 @@
-//! A request as the model types it: what the type check makes and everything after it reads.
+//! A request after the type check.
 
 use super::shape::Structure;
 use anabranch_types::Timestamp;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// One value of a request, of the kind that the model says.
+/// A value with the kind that the model specifies.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Document {
-    /// `null`; members that are null are absent, entries of lists and maps can be null.
+    /// `null`. Only list and map entries can be null, because a null member counts as absent.
     Null,
-    /// A text.
+    /// A string.
     Text(String),
     /// A number, floored and clamped to 32 bits.
     Integer(i64),
-    /// True or false.
+    /// A boolean.
     Boolean(bool),
     /// Decoded bytes.
     Blob(Bytes),
-    /// A moment.
+    /// A timestamp.
     Timestamp(Timestamp),
-    /// The first entries of a list and how many there were: `kept.len() <= length`, equal
-    /// unless the list is longer than the model allows.
+    /// A list. `kept` is shorter than `length` only if the list exceeds the model's limit.
     List {
         /// The first entries.
         kept: Vec<Document>,
         /// How many entries the request holds.
         length: usize,
     },
-    /// The first entries of a map and how many there were, as for lists.
+    /// A map, truncated in the same way as a list.
     Map {
         /// The first entries, in the request's order.
         kept: Vec<(String, Document)>,
@@ -39,8 +38,10 @@ pub(crate) enum Document {
     Structure(Fields),
 }
 
-/// The members of a structure that are present. Asking for a member that the model does not
-/// have, or for another kind than the model's, is a fault of ours and panics.
+/// The members that a structure has in a request.
+///
+/// The typed accessors remove the member. They panic if the model has no such member or gives it another kind, which
+/// is a bug in the caller.
 #[derive(Debug, Clone)]
 pub(crate) struct Fields {
     structure: &'static Structure,
@@ -54,12 +55,11 @@ impl PartialEq for Fields {
 }
 
 impl Fields {
-    /// No member is present.
     pub(super) fn empty(structure: &'static Structure) -> Self {
         Fields { structure, present: BTreeMap::new() }
     }
 
-    /// Sets a member; null makes it absent. The last one of a name counts.
+    /// Sets a member, replacing an earlier value. Null removes it.
     pub(super) fn set(&mut self, name: &'static str, value: Document) {
         match value {
             Document::Null => self.present.remove(name),
@@ -67,12 +67,12 @@ impl Fields {
         };
     }
 
-    /// What the model says about these members.
+    /// The model of this structure.
     pub(super) fn structure(&self) -> &'static Structure {
         self.structure
     }
 
-    /// The member, when the request has it and the model knows it.
+    /// Returns a member without removing it.
     pub(crate) fn get(&self, name: &str) -> Option<&Document> {
         self.present.get(name)
     }
@@ -82,7 +82,6 @@ impl Fields {
         self.present.remove(name)
     }
 
-    /// Takes a text out.
     pub(crate) fn text(&mut self, name: &str) -> Option<String> {
         match self.take(name)? {
             Document::Text(text) => Some(text),
@@ -90,7 +89,6 @@ impl Fields {
         }
     }
 
-    /// Takes a number out.
     pub(crate) fn integer(&mut self, name: &str) -> Option<i64> {
         match self.take(name)? {
             Document::Integer(number) => Some(number),
@@ -98,7 +96,6 @@ impl Fields {
         }
     }
 
-    /// Takes a truth out.
     pub(crate) fn boolean(&mut self, name: &str) -> Option<bool> {
         match self.take(name)? {
             Document::Boolean(value) => Some(value),
@@ -106,7 +103,6 @@ impl Fields {
         }
     }
 
-    /// Takes bytes out.
     pub(crate) fn blob(&mut self, name: &str) -> Option<Bytes> {
         match self.take(name)? {
             Document::Blob(bytes) => Some(bytes),
@@ -114,7 +110,6 @@ impl Fields {
         }
     }
 
-    /// Takes a moment out.
     pub(crate) fn timestamp(&mut self, name: &str) -> Option<Timestamp> {
         match self.take(name)? {
             Document::Timestamp(timestamp) => Some(timestamp),
@@ -122,8 +117,7 @@ impl Fields {
         }
     }
 
-    /// Takes a list of structures out. Call it after the constraint check: then no entry is
-    /// null and none was left out.
+    /// Call this only after the constraint check, which rules out null entries and truncated lists.
     pub(crate) fn structures(&mut self, name: &str) -> Option<Vec<Fields>> {
         let Document::List { kept, length } = self.take(name)? else { wrong_kind(name) };
         assert_eq!(kept.len(), length, "a list that is too long passed the constraint check");
@@ -134,7 +128,7 @@ impl Fields {
         Some(kept.into_iter().map(fields).collect())
     }
 
-    /// Takes a list of texts out. Call it after the constraint check, as for lists of structures.
+    /// Call this only after the constraint check.
     pub(crate) fn texts(&mut self, name: &str) -> Option<Vec<String>> {
         let Document::List { kept, length } = self.take(name)? else { wrong_kind(name) };
         assert_eq!(kept.len(), length, "a list that is too long passed the constraint check");
@@ -145,8 +139,7 @@ impl Fields {
         Some(kept.into_iter().map(text).collect())
     }
 
-    /// Takes a map of texts out, in the request's order. Call it after the constraint check, as for
-    /// lists of structures.
+    /// Returns the entries in request order. Call this only after the constraint check.
     pub(crate) fn texts_by_key(&mut self, name: &str) -> Option<Vec<(String, String)>> {
         let Document::Map { kept, length } = self.take(name)? else { wrong_kind(name) };
         assert_eq!(kept.len(), length, "a map that is too long passed the constraint check");
@@ -157,7 +150,6 @@ impl Fields {
         Some(kept.into_iter().map(text).collect())
     }
 
-    /// Takes a structure out.
     pub(crate) fn fields(&mut self, name: &str) -> Option<Fields> {
         match self.take(name)? {
             Document::Structure(fields) => Some(fields),
@@ -167,5 +159,5 @@ impl Fields {
 }
 
 fn wrong_kind(name: &str) -> ! {
-    panic!("the model gives {name} another kind than its reader expects")
+    panic!("the accessor does not match the model's kind of {name}")
 }

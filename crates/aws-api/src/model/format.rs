@@ -1,10 +1,10 @@
-//! How messages print the values that they refuse.
+//! Formats rejected values for error messages.
 
 use super::document::Document;
 use super::shape::{Kind, Shape};
 use anabranch_http::shortened;
 
-/// A value with the quotes that messages put around it; `null` has none.
+/// Formats a value in single quotes. `null` has none.
 pub(super) fn quoted(shape: &Shape, value: &Document) -> String {
     match value {
         Document::Null => "null".to_owned(),
@@ -12,7 +12,7 @@ pub(super) fn quoted(shape: &Shape, value: &Document) -> String {
     }
 }
 
-/// As Java prints the service's own value.
+/// Imitates Java's `toString`.
 fn plain(shape: &Shape, value: &Document) -> String {
     match (value, &shape.kind) {
         (Document::Null, _) => "null".to_owned(),
@@ -30,7 +30,7 @@ fn plain(shape: &Shape, value: &Document) -> String {
                 kept.iter().map(|(key, entry)| format!("{key}={}", plain(value, entry))).collect();
             format!("{{{}}}", entries.join(", "))
         }
-        // The service prints the class and an address here; the address means nothing to anyone.
+        // AWS also appends an object address, which is of no use to a client.
         (Document::Structure(_) | Document::List { .. } | Document::Map { .. }, _) => {
             format!("com.amazonaws.kinesis.v20131202.{}", shape.name)
         }

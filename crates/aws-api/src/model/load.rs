@@ -1,4 +1,4 @@
-//! Reads the published model, once, and keeps the input shapes of the operations built here.
+//! Loads the input shapes of the served operations from the published model.
 
 use super::pattern::Pattern;
 use super::recorded;
@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 /// botocore 1.44.5, `data/kinesis/2013-12-02/service-2.json` (Apache-2.0, see NOTICE).
 const SOURCE: &str = include_str!("../../model/kinesis-api.json");
 
-/// The model; read at its first use.
+/// The model, parsed on first use.
 pub(crate) static MODEL: LazyLock<Model> =
     LazyLock::new(|| Model::parse(SOURCE).expect("the model is part of the build and its tests read it"));
 
@@ -23,10 +23,10 @@ pub(crate) struct Model {
 }
 
 impl Model {
-    /// What a request of `operation` holds.
+    /// The input shape of `operation`.
     pub(crate) fn input(&self, operation: Operation) -> &Shape {
         let found = self.inputs.iter().find(|(candidate, _)| *candidate == operation);
-        &found.expect("parse refuses a model that lacks an operation").1
+        &found.expect("parse rejects a model that lacks an operation").1
     }
 
     /// Every operation with its input shape.
@@ -45,7 +45,7 @@ impl Model {
     }
 }
 
-/// The file lacks something or says something unknown.
+/// The model file is incomplete or uses an unknown construct.
 #[derive(Debug, thiserror::Error)]
 #[error("the model cannot be read: {0}")]
 struct InvalidModel(String);
@@ -86,11 +86,11 @@ struct PublishedShape<'a> {
     value: Option<Reference>,
 }
 
-/// The shape called `name`, with all that it refers to. Input shapes do not refer to
-/// themselves; a file in which one did would not survive the first test.
+/// Builds the shape `name` and all shapes that it refers to. The recursion ends, because no input shape refers to
+/// itself.
 fn build(file: &File<'_>, name: &str) -> Result<Shape, InvalidModel> {
     let unknown = |what: &str| InvalidModel(format!("{what} in shape {name}"));
-    let published = file.shapes.get(name).ok_or_else(|| unknown("nothing"))?;
+    let published = file.shapes.get(name).ok_or_else(|| unknown("no definition"))?;
     let bounds = Bounds { min: published.min, max: published.max };
     let refer = |reference: &Option<Reference>| match reference {
         Some(reference) => build(file, &reference.shape).map(Box::new),
@@ -129,7 +129,7 @@ fn structure(file: &File<'_>, name: &str, published: &PublishedShape<'_>) -> Res
     Ok(Structure { members })
 }
 
-/// `StreamName` → `streamName`: how messages spell a member.
+/// Converts `StreamName` to `streamName`, the form in error messages.
 fn lower_first(name: &str) -> String {
     let mut characters = name.chars();
     let first = characters.next().map(|first| first.to_ascii_lowercase());
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_model_that_lacks_an_operation_is_refused() {
+    fn a_model_that_lacks_an_operation_is_rejected() {
         assert!(Model::parse(r#"{"operations":{},"shapes":{}}"#).is_err());
         assert!(Model::parse("{").is_err());
     }

@@ -1,8 +1,8 @@
-//! The model's regular expressions, matched against the whole text as the service matches them.
+//! The model's regular expressions. As in AWS, they must match the whole text.
 
 use regex::Regex;
 
-/// An expression and how messages write it.
+/// A compiled expression and its source.
 #[derive(Debug)]
 pub(crate) struct Pattern {
     source: String,
@@ -10,21 +10,21 @@ pub(crate) struct Pattern {
 }
 
 impl Pattern {
-    /// Compiles an expression of the model. The service's `\d` and `\S` know ASCII only.
+    /// Compiles an expression. As in AWS, `\d` and `\S` are ASCII classes.
     ///
     /// # Errors
-    /// The expression's fault, when it cannot be compiled.
+    /// If the expression is invalid.
     pub(crate) fn new(source: &str) -> Result<Self, regex::Error> {
         let ascii = source.replace(r"\d", "[0-9]").replace(r"\S", r"[^ \t\n\x0B\f\r]");
         Ok(Pattern { source: source.to_owned(), regex: Regex::new(&format!(r"\A(?:{ascii})\z"))? })
     }
 
-    /// Whether the whole of `text` matches; in time linear to its length.
+    /// Whether all of `text` matches. Runs in linear time.
     pub(crate) fn matches(&self, text: &str) -> bool {
         self.regex.is_match(text)
     }
 
-    /// As messages write it.
+    /// The expression as it appears in error messages.
     pub(crate) fn source(&self) -> &str {
         &self.source
     }

@@ -1,7 +1,7 @@
-//! The type check: reads a body of either encoding into a [`Document`] of the model's kinds.
+//! The type check: parses a JSON or CBOR body into a [`Document`].
 //!
-//! The body is read as a stream that the model steers: a list that is too long or a member that
-//! nobody knows costs no memory, however large the body is (I10).
+//! The model drives a streaming parse. Excess list entries and unknown members therefore take no memory, however large
+//! the body is (I10).
 
 use super::blob;
 use super::document::{Document, Fields};
@@ -20,14 +20,14 @@ use std::fmt;
 /// Entries kept of a list or map for which the model has no maximum.
 const ENTRIES_KEPT_DEFAULT: usize = 1_000;
 
-/// The last moment that clients can name: the end of the year 9999, in milliseconds.
+/// The latest timestamp: the end of the year 9999.
 const TIMESTAMP_MILLIS_MAX: f64 = 253_402_300_799_999.0;
 
-/// Reads `body` as the structure `shape`. Members that the model does not know are ignored.
+/// Parses `body` as the structure `shape`, ignoring unknown members.
 ///
 /// # Errors
-/// SerializationException: with the service's text when a member is of another type, without
-/// a text when the body is not in its encoding.
+/// SerializationException. It has AWS's message if a member has the wrong type, and no message if the body is
+/// malformed.
 pub(crate) fn read(shape: &'static Shape, body: &Encoded) -> Result<Fields, ApiError> {
     let type_error = Cell::new(None);
     let reader = Reader { shape, encoding: body.encoding, type_error: &type_error };
@@ -38,14 +38,14 @@ pub(crate) fn read(shape: &'static Shape, body: &Encoded) -> Result<Fields, ApiE
             _ => unreachable!("inputs are structures"),
         },
         None => {
-            // A body that is unreadable further on is that first of all.
+            // A syntax error later in the body takes precedence over a type error.
             let text = type_error.take().filter(|_| is_well_formed(body));
             Err(ApiError::new(ErrorCode::Serialization, text.unwrap_or_default()))
         }
     }
 }
 
-/// Reads one value of `shape`; leaves the text of a type error in `refusal`.
+/// Parses one value of `shape`. Stores the message of a type error in `type_error`.
 #[derive(Clone, Copy)]
 struct Reader<'r> {
     shape: &'static Shape,
@@ -54,7 +54,7 @@ struct Reader<'r> {
 }
 
 impl Reader<'_> {
-    /// The value that all of `bytes` are; none when they are not in the encoding, or of another type.
+    /// Parses all of `bytes`. Returns `None` after a syntax or type error.
     fn read_all(self, bytes: &[u8]) -> Option<Document> {
         match self.encoding {
             Encoding::Json => {
@@ -72,14 +72,14 @@ impl Reader<'_> {
 
     fn fail<E: Error>(&self, text: String) -> E {
         self.type_error.set(Some(text));
-        E::custom("another type than the model's")
+        E::custom("the type differs from the model")
     }
 
     fn found<E: Error>(&self, found: Found<'_>) -> Result<Document, E> {
         Err(self.fail(type_error::text(&self.shape.kind, found)))
     }
 
-    /// A number of the encoding's unit since the Unix epoch; what lies before it is the epoch.
+    /// Converts seconds (JSON) or milliseconds (CBOR) since the Unix epoch, clamped to the valid range.
     fn timestamp(self, number: f64) -> Document {
         let millis = match self.encoding {
             Encoding::Json => (number * 1000.0).round(),
@@ -88,7 +88,7 @@ impl Reader<'_> {
         Document::Timestamp(Timestamp::from_millis(millis.clamp(0.0, TIMESTAMP_MILLIS_MAX) as u64))
     }
 
-    /// A number that fits 64 bits without a fraction.
+    /// Converts a number without a fraction.
     fn whole<E: Error>(self, number: i128) -> Result<Document, E> {
         match &self.shape.kind {
             Kind::Integer(_) => Ok(Document::Integer(number.clamp(i128::from(i32::MIN), i128::from(i32::MAX)) as i64)),
@@ -98,7 +98,7 @@ impl Reader<'_> {
     }
 }
 
-/// One more than fits shows that there are too many; the rest is read and dropped.
+/// One extra entry is enough to show that the limit is exceeded. The rest is parsed and dropped.
 fn entries_kept(length: &Bounds) -> usize {
     let max = length.max.and_then(|max| usize::try_from(max).ok());
     max.unwrap_or(ENTRIES_KEPT_DEFAULT).saturating_add(1)

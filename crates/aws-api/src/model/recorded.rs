@@ -1,8 +1,8 @@
-//! Where the recorded answers of the service differ from the published model.
+//! Where recorded AWS responses differ from the published model.
 //!
-//! Source: messages of Amazon Kinesis as recorded in public conformance tests: the order in
-//! which the members of a request are judged, which of them it wants although the model calls them
-//! optional, and how it spells values and patterns.
+//! The differences are the order in which members are checked, members that are required although the model calls them
+//! optional, and the spelling of values and patterns. Source: Kinesis error messages recorded in public conformance
+//! tests.
 
 use super::shape::{Member, Presence};
 
@@ -33,16 +33,16 @@ const VALUES: &[(&str, &[&str])] = &[
     ("StreamMode", &["ON_DEMAND", "PROVISIONED"]),
 ];
 
-/// Patterns of the model, and the same as messages spell them.
+/// Patterns as the model spells them and as error messages do.
 const PATTERNS: &[(&str, &str)] =
     &[(r"^(0|([1-9]\d{0,38}))$", r"0|([1-9]\d{0,38})"), (r"^(0|([1-9]\d{0,128}))$", r"0|([1-9]\d{0,128})")];
 
-/// The model lets the partition key be absent for streams that choose the shard themselves;
-/// streams here are never of that kind.
+/// The model makes the partition key optional for streams that choose the shard themselves. This server has no such
+/// streams.
 const PARTITION_KEY_SHAPES: &[&str] = &["PutRecordInput", "PutRecordsRequestEntry"];
 
-/// The operations that work on one stream; ListShards has its own text and GetRecords finds
-/// the stream in its iterator.
+/// The operations that require a stream. ListShards has its own message for that, and GetRecords takes the stream from
+/// its iterator.
 const STREAM_SHAPES: &[&str] = &[
     "AddTagsToStreamInput",
     "DecreaseStreamRetentionPeriodInput",
@@ -65,7 +65,7 @@ const STREAM_SHAPES: &[&str] = &[
     "UpdateStreamWarmThroughputInput",
 ];
 
-/// Whether `member` of `shape` may be absent, by what the model says and what was recorded.
+/// Combines the model's `required` with the recorded behaviour.
 pub(super) fn presence(shape: &str, member: &str, required: bool) -> Presence {
     match member {
         "PartitionKey" if PARTITION_KEY_SHAPES.contains(&shape) => Presence::Required,

@@ -1,14 +1,12 @@
-//! The shapes of requests: what the model says about each member.
+//! The shapes of requests, as the model defines them.
 
 use super::pattern::Pattern;
 
-/// Inclusive limits of a number or a length. Lengths of texts count characters, of blobs bytes,
-/// of lists and maps entries.
+/// Inclusive limits on a number or a length. A length counts the characters of a string, the bytes of a blob, or the
+/// entries of a list or map.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Bounds {
-    /// The least that fits.
     pub min: Option<i64>,
-    /// The most that fits.
     pub max: Option<i64>,
 }
 
@@ -27,29 +25,28 @@ impl Bounds {
 /// A named shape of the model.
 #[derive(Debug)]
 pub(crate) struct Shape {
-    /// The model's name of it, such as `PutRecordsRequestEntry`.
+    /// Its name in the model, such as `PutRecordsRequestEntry`.
     pub name: String,
-    /// What it holds.
     pub kind: Kind,
 }
 
-/// What a shape holds, and within which limits.
+/// The type of a shape, with its constraints.
 #[derive(Debug)]
 pub(crate) enum Kind {
-    /// A text.
+    /// A string.
     Text {
         /// Characters.
         length: Bounds,
-        /// The whole text matches.
+        /// The whole string must match this.
         pattern: Option<Pattern>,
-        /// When not empty, the text is one of these; in the order of messages.
+        /// If not empty, the allowed values, in the order in which messages list them.
         values: Vec<String>,
     },
-    /// A number of 32 bits.
+    /// A 32-bit integer.
     Integer(Bounds),
-    /// True or false.
+    /// A boolean.
     Boolean,
-    /// Bytes, base64 in JSON and as they are in CBOR.
+    /// Bytes: base64 in JSON, and a byte string in CBOR.
     Blob(Bounds),
     /// Since the Unix epoch: seconds with fractions in JSON, milliseconds in CBOR.
     Timestamp,
@@ -60,7 +57,7 @@ pub(crate) enum Kind {
         /// Entries.
         length: Bounds,
     },
-    /// Texts to values of one shape.
+    /// A map from strings to values of one shape.
     Map {
         /// The shape of each key, a text.
         key: Box<Shape>,
@@ -73,10 +70,10 @@ pub(crate) enum Kind {
     Structure(Structure),
 }
 
-/// Named members, in the order in which the service reports their violations.
+/// Named members, in the order in which AWS reports their violations.
 #[derive(Debug)]
 pub(crate) struct Structure {
-    /// The members; no two share a name.
+    /// The names are unique.
     pub members: Vec<Member>,
 }
 
@@ -90,23 +87,19 @@ impl Structure {
 /// One member of a structure.
 #[derive(Debug)]
 pub(crate) struct Member {
-    /// As JSON spells it: `StreamName`.
+    /// Its name in requests: `StreamName`.
     pub name: String,
-    /// As messages spell it: `streamName`.
+    /// Its name in error messages: `streamName`.
     pub path: String,
-    /// Whether it may be absent.
     pub presence: Presence,
-    /// What it holds.
     pub shape: Shape,
 }
 
 /// Whether a member may be absent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Presence {
-    /// It may.
     Optional,
-    /// It may not.
     Required,
-    /// It may when another member names the stream.
+    /// Required unless `StreamARN` or `StreamId` is present.
     RequiredUnlessArnOrId,
 }

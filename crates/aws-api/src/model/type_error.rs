@@ -1,18 +1,18 @@
-//! The texts of type errors, byte-exact as recorded from the service.
+//! The messages of type errors, exactly as recorded from AWS.
 
 use super::shape::Kind;
 use anabranch_http::shortened;
 
-/// What the request has where the model wants something else.
+/// The type that a request has in place of the expected one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Found<'a> {
-    /// A text.
+    /// A string.
     Text(&'a str),
     /// Bytes, which JSON does not have.
     Bytes,
     /// Any number.
     Number,
-    /// True or false.
+    /// A boolean.
     Boolean,
     /// A list.
     List,
@@ -20,7 +20,7 @@ pub(super) enum Found<'a> {
     Object,
 }
 
-/// How the service says that `found` does not fit `wanted`.
+/// AWS's message for `found` where the model specifies `wanted`.
 pub(super) fn text(wanted: &Kind, found: Found<'_>) -> String {
     let class = match (wanted, found) {
         (Kind::Boolean, Found::Text(text)) => {
@@ -38,7 +38,7 @@ pub(super) fn text(wanted: &Kind, found: Found<'_>) -> String {
         (_, Found::List) => return "Start of list found where not expected".to_owned(),
         (_, Found::Object) => return "Start of structure or map found where not expected.".to_owned(),
         (_, Found::Text(_)) => "java.lang.String",
-        // Not recorded: as the service prints a blob's class elsewhere.
+        // Not recorded. AWS uses this class name for blobs in other messages.
         (_, Found::Bytes) => "java.nio.HeapByteBuffer",
         (_, Found::Number) => "com.amazon.coral.value.json.numbers.TruncatingBigNumber",
         (_, Found::Boolean) => "java.lang.Boolean",
@@ -49,7 +49,7 @@ pub(super) fn text(wanted: &Kind, found: Found<'_>) -> String {
         Kind::Boolean => "an Boolean",
         Kind::Blob(_) => "a Blob",
         Kind::Timestamp => "milliseconds since epoch",
-        Kind::List { .. } | Kind::Map { .. } | Kind::Structure(_) => unreachable!("answered above"),
+        Kind::List { .. } | Kind::Map { .. } | Kind::Structure(_) => unreachable!("handled above"),
     };
     format!("class {class} can not be converted to {wanted}")
 }

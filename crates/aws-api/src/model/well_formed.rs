@@ -1,4 +1,4 @@
-//! Walks what nobody wants, so that it is read in full and keeps within the depth limit.
+//! Checks the syntax and nesting depth of values that are otherwise ignored.
 
 use crate::cbor;
 use crate::encoding::{Encoded, Encoding};
@@ -13,8 +13,7 @@ pub(crate) fn is_well_formed(body: &Encoded) -> bool {
     }
 }
 
-/// Any value, thrown away. Unlike serde's own `IgnoredAny`, texts must be Unicode and the
-/// reader's depth limit counts.
+/// Any value, discarded. Unlike with serde's `IgnoredAny`, strings must be valid Unicode and the depth limit applies.
 pub(super) struct WellFormed;
 
 impl<'de> Deserialize<'de> for WellFormed {

@@ -1,4 +1,4 @@
-//! SubscribeToShard's answer as clients read it, message by message.
+//! The messages of a SubscribeToShard response.
 
 use super::*;
 use crate::event_stream::{DecodedMessage, read as read_message};
@@ -74,7 +74,7 @@ fn messages(mut bytes: &[u8]) -> Vec<DecodedMessage> {
     messages
 }
 
-/// What a message says, and what it is.
+/// The type headers and the payload of a message.
 fn decode(message: &DecodedMessage) -> (String, Value) {
     let header = |name| message.header(name).unwrap_or("none");
     let encoding = Encoding::ALL.into_iter().find(|encoding| encoding.media_type() == header(":content-type"));
@@ -110,7 +110,7 @@ async fn events_follow_the_initial_response_in_the_requests_encoding() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_ends_a_subscription_is_its_last_message() {
+async fn an_error_is_the_last_message_of_a_subscription() {
     let cases = [
         (ErrorCode::ResourceInUse, "ResourceInUseException"),
         (ErrorCode::ResourceNotFound, "ResourceNotFoundException"),
@@ -131,7 +131,7 @@ async fn what_ends_a_subscription_is_its_last_message() {
 }
 
 #[tokio::test]
-async fn a_subscription_that_does_not_begin_is_an_error_as_any_other() {
+async fn a_rejected_subscription_gets_an_ordinary_error() {
     let (status, text) = read(server(options()).handle(subscribe(Encoding::Json)).await).await;
     assert_eq!((status, text.as_str()), (400, r#"{"__type":"ResourceInUseException","message":"taken"}"#));
 }
@@ -143,7 +143,7 @@ async fn both_protocols_carry_a_stream_to_its_end() {
     let server = server_with(options(), events());
     let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
     tokio::spawn(connection);
-    let response = sender.send_request(subscribe(Encoding::Json)).await.expect("an answer");
+    let response = sender.send_request(subscribe(Encoding::Json)).await.expect("a response");
     assert_eq!(response.headers()["transfer-encoding"], "chunked");
     let one = bytes_of(response).await;
 
@@ -154,17 +154,17 @@ async fn both_protocols_carry_a_stream_to_its_end() {
     let mut request = subscribe(Encoding::Json);
     request.headers_mut().remove("host");
     *request.uri_mut() = "http://broker/".parse().expect("a uri");
-    let two = bytes_of(sender.send_request(request).await.expect("an answer")).await;
+    let two = bytes_of(sender.send_request(request).await.expect("a response")).await;
     assert_eq!(messages(&one).len(), 5);
     assert_eq!(one, two);
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_works_at_one_event_for_minutes_gets_the_next_ones_too() {
+async fn a_client_that_pauses_for_minutes_still_gets_the_next_events() {
     let large = vec![7; 600 << 10];
     let server = server_with(options(), vec![Ok(event(&large)), Ok(event(&large)), Ok(last())]);
     let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
-    // A client that does not read: what it was sent fills the buffers on the way.
+    // The client stops reading, so the response fills the buffers.
     let (working, works) = tokio::sync::oneshot::channel::<()>();
     let response = tokio::spawn(async move { sender.send_request(subscribe(Encoding::Json)).await });
     tokio::spawn(async move {
@@ -176,13 +176,13 @@ async fn who_works_at_one_event_for_minutes_gets_the_next_ones_too() {
         tokio::time::sleep(Duration::from_secs(200)).await;
         let _ = connection.await;
     });
-    let response = response.await.expect("no panic").expect("an answer");
+    let response = response.await.expect("no panic").expect("a response");
     working.send(()).expect("it reads until now");
     assert_eq!(messages(&bytes_of(response).await).len(), 4);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_last_event_of_a_shard_stands_for_a_second_before_the_end() {
+async fn a_stream_ends_a_second_after_the_last_event_of_its_shard() {
     let server = server_with(options(), vec![Ok(last())]);
     let mut body = server.handle(subscribe(Encoding::Json)).await.into_body();
     for _ in 0..2 {
@@ -199,19 +199,19 @@ async fn a_stream_ends_cleanly_when_the_node_drains() {
     server.backend.is_endless.store(true, Ordering::Relaxed);
     let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
     tokio::spawn(connection);
-    let mut body = sender.send_request(subscribe(Encoding::Json)).await.expect("an answer").into_body();
+    let mut body = sender.send_request(subscribe(Encoding::Json)).await.expect("a response").into_body();
     for _ in 0..2 {
         body.frame().await.expect("a message").expect("whole");
     }
     let calls = server.api_tasks();
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(60)).await });
-    assert!(body.frame().await.is_none(), "it ends as one that has lasted its time");
+    assert!(body.frame().await.is_none(), "it ends like an expired subscription");
     assert_eq!(drained.await.expect("no panic"), Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_ends_no_subscription_before_its_client_may_subscribe_anew() {
-    let failed = server_with(options(), vec![Err(ApiError::new(ErrorCode::InternalFailure, "damaged"))]);
+async fn a_node_ends_no_subscription_before_its_client_may_subscribe_again() {
+    let failed = server_with(options(), vec![Err(ApiError::new(ErrorCode::InternalFailure, "corrupt"))]);
     let limited = HttpOptions { memory: MemoryBudget::new(1 << 20), ..options() };
     let without_memory = server_with(limited, vec![Ok(event(&vec![7; 2 << 20]))]);
     let drained = server_with(options(), vec![Ok(event(b"hello"))]);
@@ -226,7 +226,7 @@ async fn a_node_ends_no_subscription_before_its_client_may_subscribe_anew() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_is_charged_until_its_client_has_taken_it() {
+async fn a_message_is_charged_until_its_client_has_read_it() {
     let memory = MemoryBudget::new(1 << 20);
     let large = || Ok(event(&vec![7; 400 << 10]));
     let limited = HttpOptions { memory: memory.clone(), ..options() };
@@ -236,19 +236,19 @@ async fn a_message_is_charged_until_its_client_has_taken_it() {
     let first = body.frame().await.expect("an event").expect("whole").into_data().expect("data");
     assert_eq!(memory.free_bytes(), (1 << 20) - first.len());
     let others = memory.charge(memory.free_bytes()).expect("all that is free");
-    assert!(body.frame().await.is_none(), "no memory for the next one: the client subscribes anew");
+    assert!(body.frame().await.is_none(), "no memory for the next one: the client subscribes again");
     drop((first, others, body));
     assert_eq!(memory.free_bytes(), 1 << 20);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_takes_nothing_loses_its_connection_to_those_who_need_the_memory() {
+async fn a_client_that_does_not_read_is_evicted_when_others_need_the_memory() {
     let memory = MemoryBudget::new(2 << 20);
     let limited = HttpOptions { memory: memory.clone(), ..options() };
     let server = server_with(limited, (0..9).map(|_| Ok(event(&vec![7; 700 << 10]))).collect());
     let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
     let connection = tokio::spawn(connection);
-    let response = sender.send_request(subscribe(Encoding::Json)).await.expect("an answer");
+    let response = sender.send_request(subscribe(Encoding::Json)).await.expect("a response");
     tokio::time::sleep(SLOW_AFTER + Duration::from_secs(1)).await;
     assert!(memory.free_bytes() < 2 << 20, "an event waits for its client");
     assert!(memory.charge(2 << 20).is_err());

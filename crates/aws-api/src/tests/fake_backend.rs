@@ -1,4 +1,4 @@
-//! A service that remembers who asked and answers when it is let.
+//! A backend that records request contexts and plays back subscription events.
 
 use anabranch_api::*;
 use std::collections::VecDeque;
@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Default)]
 pub(super) struct FakeBackend {
     pub(super) contexts: Mutex<Vec<RequestContext>>,
-    /// What a subscription gives; then it ends, unless it is endless.
+    /// The events of a subscription. After them it ends, unless `is_endless` is set.
     pub(super) events: Mutex<VecDeque<Result<SubscribeToShardEvent, ApiError>>>,
     pub(super) is_endless: AtomicBool,
 }

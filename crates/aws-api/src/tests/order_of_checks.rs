@@ -1,4 +1,4 @@
-//! Which refusal wins, and what every answer carries.
+//! The precedence of errors, and the headers of every response.
 
 use super::*;
 use crate::kinesis::bad_inputs::as_json;
@@ -68,17 +68,17 @@ async fn plain_json_is_read_and_then_not_served() {
     assert_eq!(send_unsigned(&[PLAIN, TARGET], "{}").await, (404, output("UnknownOperationException")));
 }
 
-/// What an answer of CBOR says, as JSON.
+/// Returns the CBOR response as JSON.
 async fn send_cbor(request: Request<Full<Bytes>>) -> (u16, Value) {
     let response = server(options()).handle(request).await;
     assert_eq!(response.headers()["content-type"], Encoding::Cbor.media_type());
     let status = response.status().as_u16();
-    let bytes = response.into_body().collect().await.expect("the answer is whole").to_bytes();
+    let bytes = response.into_body().collect().await.expect("the body is complete").to_bytes();
     (status, as_json(&Encoded { encoding: Encoding::Cbor, bytes }).expect("CBOR"))
 }
 
 #[tokio::test]
-async fn a_request_of_cbor_is_answered_in_cbor() {
+async fn a_cbor_request_gets_a_cbor_response() {
     let (status, response) = send_cbor(signed_as(Encoding::Cbor, "ListStreams", &b"\xbf\xff"[..])).await;
     assert_eq!((status, &response["HasMoreStreams"]), (200, &json!(false)));
     let create = &b"\xa2\x6aStreamName\x61s\x6aShardCount\x01"[..];
@@ -86,7 +86,7 @@ async fn a_request_of_cbor_is_answered_in_cbor() {
 }
 
 #[tokio::test]
-async fn every_refusal_of_a_request_of_cbor_is_in_cbor_and_in_the_same_order() {
+async fn cbor_requests_get_cbor_errors_in_the_same_order() {
     let map = &b"\xa0"[..];
     let serialization = json!({"__type": "SerializationException"});
     for body in ["\u{7f}", "{}", "\u{1}", "  "] {
@@ -127,7 +127,7 @@ async fn an_unknown_target_comes_before_a_missing_signature() {
 }
 
 #[tokio::test]
-async fn a_missing_signature_is_told_although_there_is_no_memory_for_the_body() {
+async fn a_missing_signature_is_reported_even_without_memory_for_the_body() {
     let (status, text, _) = send(unsigned(&[JSON, TARGET], vec![b'{'; 9 << 20])).await;
     assert_eq!((status, text), (400, MISSING.to_owned()));
 }
@@ -155,7 +155,7 @@ async fn a_good_call_reaches_the_service_with_its_identity() {
 }
 
 #[tokio::test]
-async fn an_operation_without_output_answers_zero_bytes_of_json() {
+async fn an_operation_without_output_returns_zero_bytes_of_json() {
     let response = server(options()).handle(signed("CreateStream", r#"{"StreamName":"s","ShardCount":1}"#)).await;
     assert_eq!(
         (&response.headers()["content-length"], &response.headers()["content-type"]),
@@ -165,7 +165,7 @@ async fn an_operation_without_output_answers_zero_bytes_of_json() {
 }
 
 #[tokio::test]
-async fn every_answer_carries_ids_date_and_length() {
+async fn every_response_carries_ids_date_and_length() {
     let requests =
         [signed("ListStreams", "{}"), unsigned(&[JSON], "{}"), unsigned(&[], ""), unsigned(&[("origin", "o")], "x")];
     for request in requests {
@@ -177,13 +177,13 @@ async fn every_answer_carries_ids_date_and_length() {
         assert_eq!(header("date"), "Sun, 30 Aug 2015 12:36:00 GMT");
         let length = header("content-length");
         assert!(response.headers().contains_key("content-type"));
-        let body = response.into_body().collect().await.expect("the answer is whole").to_bytes();
+        let body = response.into_body().collect().await.expect("the body is complete").to_bytes();
         assert_eq!(length, body.len().to_string());
     }
 }
 
 #[tokio::test]
-async fn a_door_whose_service_is_starting_answers_pages_and_refuses_calls() {
+async fn a_starting_node_serves_endpoints_and_rejects_calls() {
     let endpoints = EndpointRoutes::new(|_| {
         let ready =
             EndpointResponse { status: http::StatusCode::OK, content_type: "text/plain", body: "ready\n".into() };
@@ -202,17 +202,17 @@ async fn a_door_whose_service_is_starting_answers_pages_and_refuses_calls() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_service_that_never_answers_is_answered_for() {
+async fn a_backend_that_never_returns_times_out() {
     let body = r#"{"StreamName":"s","PartitionKey":"k","Data":"YQ=="}"#;
     let (status, text, _) = send(signed("PutRecord", body)).await;
     assert_eq!(status, 500);
     assert!(text.contains("InternalFailure"), "{text}");
     let (status, text, _) = send(signed("DescribeStream", r#"{"StreamName":"s"}"#)).await;
-    assert_eq!((status, text.contains("ServiceUnavailable")), (503, true), "a read may be made again: {text}");
+    assert_eq!((status, text.contains("ServiceUnavailable")), (503, true), "a read may be retried: {text}");
 }
 
 #[tokio::test]
-async fn a_large_head_is_refused_before_anything_is_looked_at() {
+async fn a_large_head_is_rejected_before_other_checks() {
     let large = "a".repeat(20 << 10);
     let response = server(options()).handle(unsigned(&[JSON, TARGET, ("x-large", &large)], "{}")).await;
     assert_eq!(response.status(), 431);

@@ -1,5 +1,5 @@
-//! The batches that are not answered whole: a batch's bytes stay in memory until then, because its
-//! records are slices of one message.
+//! Tracks the batches with pending records. A batch stays in memory until all its records have results, because they
+//! are slices of one message.
 
 use std::collections::BTreeMap;
 
@@ -13,16 +13,16 @@ pub(super) struct Batches {
 /// A batch in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Batch {
-    /// Records without an answer.
+    /// The number of records without a result.
     pub pending: usize,
     /// Data and key bytes, as credits count them.
     pub bytes: u64,
-    /// Bytes of its message.
+    /// The wire size of its message.
     pub message_bytes: usize,
 }
 
 impl Batches {
-    /// Takes a batch in; false when its number is not above the last one's.
+    /// Opens a batch. Returns false unless its number is above the previous one.
     pub fn begin(&mut self, number: u64, batch: Batch) -> bool {
         if self.last.is_some_and(|last| number <= last) {
             return false;
@@ -32,12 +32,12 @@ impl Batches {
         true
     }
 
-    /// A record of a batch was answered: gives the batch when it was the last.
+    /// Counts one record's result. Returns the batch if that completes it.
     ///
     /// # Panics
-    /// When the batch is not open: a record would have been answered twice.
+    /// If the batch is not open, which would mean that a record got two results.
     pub fn complete_record(&mut self, number: u64) -> Option<Batch> {
-        let batch = self.open.get_mut(&number).expect("a batch is open until each of its records is answered once");
+        let batch = self.open.get_mut(&number).expect("a batch is open until each of its records has a result");
         batch.pending -= 1;
         if batch.pending > 0 {
             return None;
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_is_over_with_its_last_record_and_numbers_only_grow() {
+    fn a_batch_completes_with_its_last_record_and_numbers_must_grow() {
         let mut batches = Batches::default();
         let batch = Batch { pending: 2, bytes: 10, message_bytes: 20 };
         assert!(batches.begin(5, batch) && batches.begin(7, Batch { pending: 1, ..batch }));

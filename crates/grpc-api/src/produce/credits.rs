@@ -1,10 +1,10 @@
-//! What a client may send ahead: it bounds the memory of one produce stream (D16).
+//! Credits limit what a client may send ahead, and so bound the memory of a Produce stream (D16).
 //!
-//! Both sides add up alike: what was granted, less what was sent.
+//! Client and server compute the same balance: granted minus sent.
 
 use anabranch_proto::v1::ProduceCredits;
 
-/// The credits of one stream. `free + spent + owed` is what was given in the beginning.
+/// The credits of one stream. `free + spent + owed` always equals the limit.
 #[derive(Debug)]
 pub(super) struct Credits {
     records: Account,
@@ -14,13 +14,13 @@ pub(super) struct Credits {
 #[derive(Debug)]
 struct Account {
     limit: u64,
-    /// Granted and not spent. Below zero after a batch above the limit.
+    /// Granted and not spent. Negative after a batch that exceeds the limit.
     free: i128,
-    /// Come back and not granted again yet.
+    /// Refunded and not granted again yet.
     owed: u64,
 }
 
-/// The client sent more than it may.
+/// The client has exceeded its credits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a batch of {records} records and {bytes} bytes, with credits for {free_records} and {free_bytes}")]
 pub(super) struct InsufficientCredits {
@@ -31,14 +31,13 @@ pub(super) struct InsufficientCredits {
 }
 
 impl Credits {
-    /// All is owed: the first grant gives it.
+    /// Starts with all credits owed, so that the first grant hands them out.
     pub fn new(records: u64, bytes: u64) -> Self {
         let account = |limit| Account { limit, free: 0, owed: limit };
         Credits { records: account(records), bytes: account(bytes) }
     }
 
-    /// Takes what a batch costs. A batch of more bytes than there can ever be credits for passes
-    /// while no bytes are outstanding.
+    /// Spends the credits for a batch. A batch above the byte limit is allowed if no bytes are outstanding.
     pub fn spend(&mut self, records: u64, bytes: u64) -> Result<(), InsufficientCredits> {
         let fits = |account: &Account, cost: u64| i128::from(cost) <= account.free;
         let alone = self.bytes.free == i128::from(self.bytes.limit);
@@ -51,7 +50,7 @@ impl Credits {
         Ok(())
     }
 
-    /// Records and bytes that are not in memory any more.
+    /// Refunds records and bytes that have been freed.
     pub fn refund(&mut self, records: u64, bytes: u64) {
         self.records.owed += records;
         self.bytes.owed += bytes;
@@ -62,7 +61,7 @@ impl Credits {
         self.records.owed > 0 || self.bytes.owed > 0
     }
 
-    /// Grants all that came back; none when nothing did.
+    /// Grants all refunded credits, if there are any.
     pub fn grant(&mut self) -> Option<ProduceCredits> {
         if !self.owes() {
             return None;
@@ -115,7 +114,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_outstanding_never_exceeds_the_limit_or_one_batch(
+        fn outstanding_credits_never_exceed_the_limit_or_one_batch(
             batches in proptest::collection::vec((1u64..20, 0u64..300, any::<bool>()), 1..100)
         ) {
             let mut credits = granted(50, 200);

@@ -1,20 +1,18 @@
-//! What is written next, so that no record overtakes an earlier one of its key.
+//! Schedules writes so that no record overtakes an earlier one with the same partition key.
 //!
-//! Pure: the caller passes `now`, writes what it is handed and brings the outcome back.
+//! The sequencer is pure. The caller passes `now`, performs each call and reports its outcome.
 //!
-//! Records wait in queues, one per partition key. Keys are spread over lanes by their place in the
-//! hash key space, as many lanes as the stream has shards. A lane is in one call to the service at
-//! the most; what comes meanwhile goes with its next. Lanes that may go at the same time go in one
-//! call, which costs the nodes far less than one for each; but a lane whose last call took long goes
-//! alone until one does not, so that a shard which is slow holds up its lane and no other. A key has
-//! records in one call at the most, and all of them route to one hash key: a shard takes the records
-//! of one call in order, and when its budget is used up it stays so to the end of the call
-//! (`PutRecords` of the service trait), so a call never writes a later record of a key after it
-//! refused an earlier one.
+//! Each key has a queue. The hash key space is divided into lanes, one per shard. A lane is in at most one backend
+//! call at a time, and records that arrive meanwhile go in its next call. Lanes that are ready together share a call,
+//! which is much cheaper than one call each. A lane whose last call was slow goes alone until a call is fast again, so
+//! a slow shard delays only its own lane.
 //!
-//! A refusal that passes by itself is met by trying again, until the record's time is over. Any
-//! other failure blocks the key: its later records fail as well, until the client acknowledges the
-//! failure.
+//! A key is in at most one call, and all its records in that call have the same hash key. A shard accepts the records
+//! of a call in order and throttles only a suffix of them (see `PutRecords` in the service trait). A call therefore
+//! never writes a key's later record after rejecting an earlier one.
+//!
+//! A transient error is retried until the record's deadline. Any other failure blocks the key: its later records fail
+//! too, until the client acknowledges the failure.
 
 use crate::errors::CallError;
 use anabranch_api::{ApiError, ErrorCode, PutEntry, PutRecordOutput, PutResult};
@@ -23,24 +21,23 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-/// Data and key bytes of one call, unless its first record is larger. Large calls cost the disks
-/// less; larger ones would make records wait for each other.
+/// The data and key bytes of one call, unless its first record is larger. Large calls use the disks efficiently, but
+/// even larger ones would add latency.
 const CALL_BYTES_MAX: u64 = 4 << 20;
-/// Records of one call: what has so many bytes when they are of the usual size.
+/// The records of one call. At a typical 1 KiB each, this matches the byte limit.
 const CALL_RECORDS_MAX: usize = 4_000;
-/// A call that takes so long was held up: several times what one takes on a busy node, less than a
-/// new leader takes.
+/// A call this long counts as slow. It is several times the latency of a busy node, and less than a leader election.
 const SLOW_AFTER: Duration = Duration::from_millis(500);
-/// Pause before trying again what was refused without a hint.
+/// The pause before a retry, if the error has no hint.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Stands for a partition key, which may be long: that of a failed record is kept until the client acknowledges
-/// the failure. Two keys that happened to have the same would be kept in one order.
+/// The hash of a partition key. A failed record's key is kept until the client acknowledges the failure, and keys can
+/// be long. Keys that collide are ordered, and blocked, together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct OrderKey(u64);
 
 impl OrderKey {
-    /// That of a partition key as the client wrote it.
+    /// Hashes a partition key, which need not be valid.
     pub fn of(partition_key: &str) -> Self {
         let mut hasher = DefaultHasher::new();
         partition_key.hash(&mut hasher);
@@ -48,27 +45,25 @@ impl OrderKey {
     }
 }
 
-/// A record on its way.
+/// A record without a result yet.
 #[derive(Debug, Clone)]
 pub(super) struct QueuedRecord {
-    /// The client's number.
+    /// The client's number for the record.
     pub number: u64,
-    /// Its batch.
+    /// The number of its batch.
     pub batch: u64,
-    /// What it is kept in order by.
     pub key: OrderKey,
-    /// The record, with the hash key that it routes by, or why it can never be written.
+    /// The record with its hash key, or the reason that it can never be written.
     pub entry: Result<PutEntry, CallError>,
-    /// Time since node start when trying ends.
+    /// When retries stop, on the monotonic clock.
     pub deadline: Duration,
-    /// Why it was refused last.
+    /// The error of the last attempt.
     last_error: Option<ApiError>,
 }
 
 impl QueuedRecord {
-    /// A record that was not tried yet.
     pub fn new(number: u64, batch: u64, key: OrderKey, entry: Result<PutEntry, CallError>, deadline: Duration) -> Self {
-        // Hashed here, so that the service need not do it again.
+        // Hash here, so that the backend need not hash again.
         let entry = entry.map(|entry| {
             let hash_key = entry.explicit_hash_key.unwrap_or_else(|| entry.partition_key.hash_key());
             PutEntry { explicit_hash_key: Some(hash_key), ..entry }
@@ -76,12 +71,12 @@ impl QueuedRecord {
         QueuedRecord { number, batch, key, entry, deadline, last_error: None }
     }
 
-    /// Says that it can never be written.
+    /// Marks the record as unwritable.
     pub fn reject(&mut self, error: CallError) {
         self.entry = Err(error);
     }
 
-    /// Where it routes; none for a record that cannot be written.
+    /// `None` for an unwritable record.
     fn hash_key(&self) -> Option<HashKey> {
         self.entry.as_ref().ok().and_then(|entry| entry.explicit_hash_key)
     }
@@ -91,76 +86,73 @@ impl QueuedRecord {
     }
 }
 
-/// Records that go to the service together.
+/// The records of one backend call.
 #[derive(Debug)]
 pub(super) struct Call {
-    /// In the order in which they are to be written.
+    /// In write order.
     pub records: Vec<QueuedRecord>,
     lanes: Vec<usize>,
     begun: Duration,
 }
 
-/// What became of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct RecordResult {
-    /// The client's number.
+    /// The client's number for the record.
     pub number: u64,
-    /// Its batch.
+    /// The number of its batch.
     pub batch: u64,
-    /// Its fate.
     pub outcome: Outcome,
 }
 
-/// What became of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// It is durable.
+    /// The record is durable.
     Stored(PutRecordOutput),
-    /// It was not written, or nobody knows; its key is blocked until that is acknowledged.
+    /// It was not written, or the outcome is unknown. Its key is blocked until the client acknowledges this.
     Failed(CallError),
-    /// It was not written because this record of its key failed.
+    /// It was not written, because the given earlier record with the same key failed.
     Blocked(u64),
 }
 
-/// The client acknowledged what is no failure, or not any more.
+/// The client acknowledged a record that has no open failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("record {0} has not failed, or was acknowledged before")]
+#[error("record {0} has not failed, or is already acknowledged")]
 pub(super) struct NoSuchFailure(pub u64);
 
 /// The records of one stream.
 pub(super) struct Sequencer {
-    /// Keys that have records or failures here.
+    /// The keys with pending records or open failures.
     keys: HashMap<OrderKey, Key>,
     lanes: Vec<Lane>,
-    /// Failures to be acknowledged, and their keys.
+    /// The key of each unacknowledged failure, by record number.
     failures: HashMap<u64, OrderKey>,
     finished: VecDeque<RecordResult>,
-    /// Records without an answer.
+    /// The number of records without a result.
     pending: usize,
 }
 
-/// The records of a key. While something blocks it, none wait and none are in flight.
+/// The state of a key. A blocked key has no waiting or in-flight records.
 struct Key {
     lane: usize,
     waiting: VecDeque<QueuedRecord>,
     in_flight: bool,
-    /// Failures that were not acknowledged.
+    /// Its unacknowledged failures.
     blocked_by: BTreeSet<u64>,
 }
 
 #[derive(Default)]
 struct Lane {
-    /// Keys with records that may go; each once, and not while it is in flight.
+    /// The keys with sendable records. Each appears once, and never while it is in flight.
     ready: VecDeque<OrderKey>,
     in_flight: bool,
-    /// Its last call was held up, perhaps by a shard of this lane.
+    /// Its last call was slow, possibly because of this lane's shard.
     is_slow: bool,
     /// No call before this time.
     paused_until: Duration,
 }
 
 impl Sequencer {
-    /// A sequencer with so many lanes, at least one.
+    /// Creates a sequencer with at least one lane.
     pub fn new(lanes: usize) -> Self {
         Sequencer {
             keys: HashMap::new(),
@@ -171,7 +163,7 @@ impl Sequencer {
         }
     }
 
-    /// Takes a record in, after all earlier ones.
+    /// Enqueues a record after all earlier ones.
     pub fn push(&mut self, record: QueuedRecord) {
         self.pending += 1;
         let lane = self.lane_of(record.hash_key().unwrap_or(HashKey::MIN));
@@ -188,10 +180,10 @@ impl Sequencer {
         }
     }
 
-    /// Lets the records of a key go on that come after this call.
+    /// Acknowledges a failure. Once a key has none left, its new records are written again.
     ///
     /// # Errors
-    /// [`NoSuchFailure`]; nothing is changed.
+    /// [`NoSuchFailure`]. Nothing changes.
     pub fn acknowledge(&mut self, number: u64) -> Result<(), NoSuchFailure> {
         let name = self.failures.remove(&number).ok_or(NoSuchFailure(number))?;
         let key = self.keys.get_mut(&name).expect("a key stays while a failure blocks it");
@@ -200,12 +192,12 @@ impl Sequencer {
         Ok(())
     }
 
-    /// How many failures are to be acknowledged.
+    /// The number of unacknowledged failures.
     pub fn failures(&self) -> usize {
         self.failures.len()
     }
 
-    /// The next call, if any lane may make one.
+    /// Returns the next call, if any lane is ready.
     pub fn take(&mut self, now: Duration) -> Option<Call> {
         let mut call = Call { records: Vec::new(), lanes: Vec::new(), begun: now };
         let mut bytes = 0;
@@ -228,12 +220,12 @@ impl Sequencer {
         (!call.records.is_empty()).then_some(call)
     }
 
-    /// Adds what may go of a lane, as far as there is room.
+    /// Adds a lane's sendable records until the call is full.
     fn fill(&mut self, lane: usize, records: &mut Vec<QueuedRecord>, bytes: &mut u64, now: Duration) {
         while let Some(name) = self.lanes[lane].ready.pop_front() {
             let key = self.keys.get_mut(&name).expect("a key that is ready has records");
             if key.waiting.front().is_some_and(|first| first.deadline <= now) {
-                let late = key.waiting.pop_front().expect("seen above");
+                let late = key.waiting.pop_front().expect("the queue is not empty");
                 let error = late.last_error.clone().unwrap_or_else(timed_out);
                 self.fail(late, error.into());
                 self.advance(name);
@@ -257,14 +249,14 @@ impl Sequencer {
         }
     }
 
-    /// Brings the outcome of a call back: one result per record, or one error for all.
+    /// Applies the outcome of a call: one result per record, or one error for all.
     pub fn settle(&mut self, call: Call, outcome: Result<Vec<PutResult>, ApiError>, now: Duration) {
         for lane in call.lanes {
             self.lanes[lane].in_flight = false;
             self.lanes[lane].is_slow = now >= call.begun + SLOW_AFTER;
         }
         let results = outcome.unwrap_or_else(|error| vec![Err(error); call.records.len()]);
-        assert_eq!(results.len(), call.records.len(), "the service answers each record");
+        assert_eq!(results.len(), call.records.len(), "the backend returns one result per record");
         let mut outcomes = call.records.into_iter().zip(results).peekable();
         while let Some((first, result)) = outcomes.next() {
             let name = first.key;
@@ -276,7 +268,7 @@ impl Sequencer {
         }
     }
 
-    /// The same for the records of one key in a call.
+    /// Applies the results of one key's records in a call.
     fn settle_key(&mut self, name: OrderKey, run: Vec<(QueuedRecord, PutResult)>, now: Duration) {
         let lane = self.keys.get(&name).expect("a key stays while it is in flight").lane;
         let mut again = VecDeque::new();
@@ -291,7 +283,7 @@ impl Sequencer {
                         record.last_error = Some(error);
                         again.push_back(record);
                     }
-                    // Refused for sure, and behind a failure.
+                    // Certainly not written, and behind a failure. `advance` reports it as blocked.
                     None if failed.is_some() && pause(&error).is_some() => again.push_back(record),
                     None => {
                         failed.get_or_insert(record.number);
@@ -308,11 +300,11 @@ impl Sequencer {
         self.advance(name);
     }
 
-    /// Brings a key that is not in flight to where it belongs: what is blocked is answered, what
-    /// can never be written fails, what can be is ready, and a key with nothing left is forgotten.
+    /// Advances a key that is not in flight. Blocked and unwritable records get their results, a key with a writable
+    /// record becomes ready, and an empty key is removed.
     fn advance(&mut self, name: OrderKey) {
         loop {
-            let key = self.keys.get_mut(&name).expect("callers have it");
+            let key = self.keys.get_mut(&name).expect("only an existing key is advanced");
             if key.in_flight {
                 return;
             }
@@ -332,7 +324,7 @@ impl Sequencer {
                     return;
                 }
                 Some(Some(error)) => {
-                    let record = key.waiting.pop_front().expect("seen above");
+                    let record = key.waiting.pop_front().expect("the queue is not empty");
                     self.fail(record, error);
                 }
             }
@@ -351,35 +343,35 @@ impl Sequencer {
         self.finished.push_back(RecordResult { number, batch, outcome });
     }
 
-    /// The next answer for the client.
+    /// Takes the next result for the client.
     pub fn next_result(&mut self) -> Option<RecordResult> {
         self.finished.pop_front()
     }
 
-    /// Whether there are answers for the client.
+    /// Whether any results wait for the client.
     pub fn has_results(&self) -> bool {
         !self.finished.is_empty()
     }
 
-    /// Whether each record has its answer.
+    /// Whether every record has a result.
     pub fn is_idle(&self) -> bool {
         self.pending == 0
     }
 
-    /// When a lane that pauses may go on; none when no lane waits for that.
+    /// The earliest time at which a lane with ready keys may send.
     pub fn wakes_at(&self) -> Option<Duration> {
         let waiting = self.lanes.iter().filter(|lane| !lane.in_flight && !lane.ready.is_empty());
         waiting.map(|lane| lane.paused_until).min()
     }
 
-    /// Lanes tile the hash key space as the shards of a fresh stream do.
+    /// Lanes divide the hash key space as the shards of a new stream do.
     fn lane_of(&self, hash_key: HashKey) -> usize {
         let high = hash_key.0 >> 64;
         ((high * self.lanes.len() as u128) >> 64) as usize
     }
 }
 
-/// How long to wait before trying again what was refused for now; none for any other failure.
+/// The pause before retrying a transient error. `None` for any other error.
 fn pause(error: &ApiError) -> Option<Duration> {
     match error.code {
         ErrorCode::KmsThrottling | ErrorCode::ProvisionedThroughputExceeded | ErrorCode::ServiceUnavailable => {
@@ -412,5 +404,5 @@ fn pause(error: &ApiError) -> Option<Duration> {
 }
 
 fn timed_out() -> ApiError {
-    ApiError::new(ErrorCode::ServiceUnavailable, "The record's time was over before it could be tried.")
+    ApiError::new(ErrorCode::ServiceUnavailable, "The record timed out before its first attempt.")
 }

@@ -1,4 +1,4 @@
-//! One produce stream: takes its client's messages, makes the calls, gives the answers.
+//! Drives one Produce stream: reads the client's messages, calls the backend and sends the results.
 
 use super::batches::{Batch, Batches};
 use super::credits::Credits;
@@ -24,23 +24,21 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::{Code, Status, Streaming};
 
-/// Records of one batch.
+/// The most records in one batch.
 const BATCH_RECORDS_MAX: usize = 5_000;
-/// Answers in one message.
+/// The most results in one response.
 const RESULTS_MAX: usize = 1_000;
-/// Lanes of one stream; a stream of more shards has several in each.
+/// The most lanes. With more shards, several share a lane.
 const LANES_MAX: u32 = 64;
-/// What is kept of a failure until it is acknowledged.
+/// The memory that an unacknowledged failure takes.
 const FAILURE_BYTES: usize = 256;
-/// The service gets this much longer than its deadline before it is given up.
+/// How long to wait for the backend past its deadline.
 const DEADLINE_GRACE: Duration = Duration::from_secs(5);
 
-/// Serves a produce stream to its end. Dropping the future breaks its calls off, their outcome
-/// unknown.
+/// Serves a Produce stream to its end. Dropping the future cancels its calls and leaves their outcome unknown.
 ///
 /// # Errors
-/// The status that ends the stream: the client broke a rule of it, the stream is gone, the node
-/// drains, or the client's time is over.
+/// The final status after a protocol violation, the deletion of the data stream, a drain or the client's deadline.
 pub(crate) async fn run<S: Kinesis>(
     call: Call<S>,
     mut inbound: Streaming<ProduceRequest>,
@@ -50,7 +48,7 @@ pub(crate) async fn run<S: Kinesis>(
     let opening = tokio::time::timeout(call.shared.options.timeouts.request, open(&call, &mut inbound));
     let Some(opened) = while_open(&call, &responses, opening).await? else { return Ok(()) };
     let Ok(opened) = opened else {
-        return Err(Status::deadline_exceeded("The message that opens the stream did not come."));
+        return Err(Status::deadline_exceeded("The open message did not arrive in time."));
     };
     let (stream, summary, record_timeout) = opened?;
     let limits = &call.shared.options.limits;
@@ -72,7 +70,7 @@ pub(crate) async fn run<S: Kinesis>(
     })
 }
 
-/// The stream that the first message names, if it is there.
+/// Reads the open message and looks up the data stream that it names.
 async fn open<S: Kinesis>(
     call: &Call<S>,
     inbound: &mut Streaming<ProduceRequest>,
@@ -91,7 +89,7 @@ async fn open<S: Kinesis>(
         let context = call.context_until(call.request_id, call.env.clock.monotonic() + call.request_timeout());
         let described = loop {
             match call.service.describe_stream_summary(&context, input.clone()).await {
-                // Many streams are opened at once after a node has gone: they wait for their turn.
+                // Many clients reconnect at once after a node fails, so wait out the rate limit.
                 Err(ApiError { code: ErrorCode::LimitExceeded, retry_after: Some(wait), .. })
                     if call.env.clock.monotonic() + wait < context.deadline =>
                 {
@@ -111,11 +109,11 @@ fn record_timeout_in<S>(call: &Call<S>, input: Option<prost_types::Duration>) ->
     let span = Duration::try_from(input).ok().filter(|span| *span <= timeouts.produce_record_max);
     span.ok_or_else(|| {
         let longest = timeouts.produce_record_max.as_secs();
-        CallError::field("open.record_timeout", &format!("must be a span of at most {longest} s"))
+        CallError::field("open.record_timeout", &format!("must be a duration of at most {longest} s"))
     })
 }
 
-/// Why a stream ends before its client ends it.
+/// Why the server ends a stream.
 enum End {
     Status(Status),
     Error(CallError),
@@ -140,14 +138,14 @@ struct Session<S> {
     /// The last record's number.
     last_record: Option<u64>,
     in_flight: FuturesUnordered<BoxFuture<'static, Settled>>,
-    /// Whether the client may still say something.
+    /// Whether the client's messages are still processed.
     is_reading: bool,
-    /// For the failures that it has yet to acknowledge.
+    /// The charge for unacknowledged failures.
     failures: Charge,
 }
 
 impl<S: Kinesis> Session<S> {
-    /// Until the client is gone; or nothing more is read, and each record has its answer.
+    /// Runs until the client is gone, or until reading has stopped and every record has its result.
     async fn serve(
         &mut self,
         inbound: &mut Streaming<ProduceRequest>,
@@ -156,13 +154,13 @@ impl<S: Kinesis> Session<S> {
         let (clock, stopping) = (Arc::clone(&self.call.env.clock), self.call.env.tasks.stopping());
         let drain = self.call.shared.options.timeouts.produce_drain;
         let close = |status: fn() -> Status| Some((clock.monotonic() + drain, status));
-        // Once nothing more is read on the node's account: by when all is answered, and the status after that.
+        // Set when the server stops reading: the deadline for pending results, and the final status.
         let mut closing: Option<(Duration, fn() -> Status)> = None;
-        // Since the client takes no answers, while there are some: what it sent waits for it, and nothing else tells so.
+        // Set while results wait for a client that does not read. It makes the request's bytes evictable.
         let mut client_wait = None;
         loop {
             self.start_calls();
-            // Who is heard no more gets no credits.
+            // No credits are granted after reading has stopped.
             let has_output = self.sequencer.has_results() || (self.is_reading && self.credits.owes());
             if self.sequencer.is_idle() && !self.sequencer.has_results() && !self.is_reading {
                 return closing.map_or(Ok(()), |(_, status)| Err(End::Status(status())));
@@ -179,7 +177,7 @@ impl<S: Kinesis> Session<S> {
                 message = inbound.message(), if self.is_reading => match message {
                     Ok(Some(message)) => self.take(message)?,
                     Ok(None) => self.is_reading = false,
-                    // There is no memory for the next message: those before it are answered first.
+                    // There is no memory for the next message. Finish the earlier ones first.
                     Err(status) if status.code() == Code::Unavailable => {
                         self.stop_reading();
                         closing = close(no_memory);
@@ -194,7 +192,7 @@ impl<S: Kinesis> Session<S> {
                     Ok(permit) => {
                         client_wait = None;
                         permit.send(self.next_response());
-                        // Who has ended its side acknowledges nothing: nothing is kept for it.
+                        // After reading has stopped, no failure can be acknowledged, so none is charged.
                         if self.is_reading && self.failures.grow_to(self.failure_bytes()).is_err() {
                             self.stop_reading();
                             closing = close(no_memory);
@@ -206,7 +204,7 @@ impl<S: Kinesis> Session<S> {
                 () = self.call.env.sleep(wakes_at - now.min(wakes_at)), if wakes_at < Duration::MAX => {
                     if clock.monotonic() >= ends_at {
                         return Err(End::Status(closing.map_or_else(
-                            || Status::deadline_exceeded("The time that the client granted the stream is over."),
+                            || Status::deadline_exceeded("The stream has reached the client's deadline."),
                             |(_, status)| status(),
                         )));
                     }
@@ -219,14 +217,13 @@ impl<S: Kinesis> Session<S> {
         }
     }
 
-    /// Hears no more of the client. What it has sent does not give way to others while it is answered: who is cut off
-    /// before that sends all of it again.
+    /// Stops processing the client's messages. The accepted records are no longer evictable, because a client that
+    /// loses their results would resend all of them.
     fn stop_reading(&mut self) {
         self.is_reading = false;
         self.call.bytes.complete();
     }
 
-    /// Takes one message in.
     fn take(&mut self, message: ProduceRequest) -> Result<(), End> {
         let message_bytes = self.call.bytes.take_message_bytes();
         match message.step {
@@ -237,8 +234,8 @@ impl<S: Kinesis> Session<S> {
                 self.credits.refund(1, 0);
                 self.failures.shrink_to(self.failure_bytes());
             }
-            Some(Step::Open(_)) => return Err(CallError::field("open", "must be the first message only").into()),
-            None => return Err(CallError::field("step", "must be given").into()),
+            Some(Step::Open(_)) => return Err(CallError::field("open", "must appear only as the first message").into()),
+            None => return Err(CallError::field("step", "must be set").into()),
         }
         self.call.bytes.release(message_bytes);
         Ok(())
@@ -274,7 +271,7 @@ impl<S: Kinesis> Session<S> {
         Ok(())
     }
 
-    /// What a record of the stream may have now.
+    /// The data stream's current record size limit.
     fn record_bytes_max(&self) -> u64 {
         self.call.service.record_bytes_max(&self.call.context(), &self.stream).unwrap_or(u64::MAX)
     }
@@ -302,12 +299,12 @@ impl<S: Kinesis> Session<S> {
         }
     }
 
-    /// A stream that is gone ends this one: no record can be written any more.
+    /// Ends the session if the data stream no longer exists.
     fn settle(&mut self, mut call: SequencedCall, outcome: Result<Vec<PutResult>, ApiError>) -> Result<(), End> {
         let outcome = match outcome {
             Err(error) if error.code == ErrorCode::ResourceNotFound => return Err(End::Error(error.into())),
             Err(error) if error.code == ErrorCode::Validation && self.reject_too_large(&mut call) => {
-                Err(messages::not_yet("the stream takes smaller records now").with_retry_after(Duration::ZERO))
+                Err(messages::not_yet("the stream's record size limit was lowered").with_retry_after(Duration::ZERO))
             }
             outcome => outcome,
         };
@@ -315,8 +312,8 @@ impl<S: Kinesis> Session<S> {
         Ok(())
     }
 
-    /// Finds the records of a call that became too large on their way, as their stream's limit was lowered: they
-    /// have failed all of it. The others can go again.
+    /// Marks the records that exceed a size limit that was lowered after they were accepted. They failed the whole
+    /// call, and the other records can be retried. Returns whether it found any.
     fn reject_too_large(&self, call: &mut SequencedCall) -> bool {
         let (bytes_max, mut found) = (self.record_bytes_max(), false);
         for record in &mut call.records {
@@ -329,17 +326,17 @@ impl<S: Kinesis> Session<S> {
         found
     }
 
-    /// What is kept of failures now.
+    /// The memory that the unacknowledged failures take.
     fn failure_bytes(&self) -> usize {
         self.sequencer.failures() * FAILURE_BYTES
     }
 
-    /// The next message: answers, and the credits that came back with them.
+    /// Builds the next response: results, and the credits that they refund.
     fn next_response(&mut self) -> ProduceResponse {
         let mut message = ProduceResponse::default();
         for _ in 0..RESULTS_MAX {
             let Some(RecordResult { number, batch, outcome }) = self.sequencer.next_result() else { break };
-            // Kept for the acknowledgement: so many failures can be open, and no more.
+            // A failed record keeps its credit until it is acknowledged. That bounds the open failures.
             let refunds_record = !matches!(outcome, Outcome::Failed(_));
             match outcome {
                 Outcome::Stored(stored) => message.stored.push(ProduceStored {
@@ -365,7 +362,7 @@ impl<S: Kinesis> Session<S> {
     }
 }
 
-/// One record too large would fail the whole call that it is in.
+/// One oversized record would fail its whole call.
 fn check_size(entry: &anabranch_api::PutEntry, bytes_max: u64) -> Result<(), CallError> {
     let bytes = (entry.data.len() + entry.partition_key.as_str().len()) as u64;
     if bytes > bytes_max {
@@ -374,7 +371,7 @@ fn check_size(entry: &anabranch_api::PutEntry, bytes_max: u64) -> Result<(), Cal
     Ok(())
 }
 
-/// A code that AWS does not have: there a caller orders its own calls.
+/// AWS has no such code, because its callers order their own writes.
 fn blocked(number: u64, by: u64) -> ProduceFailed {
     let error = anabranch_proto::v1::Error {
         code: "BlockedByEarlierFailure".to_owned(),

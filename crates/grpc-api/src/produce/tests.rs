@@ -1,4 +1,4 @@
-//! The order of keys, whatever the service and the client do.
+//! Per-key order under any behaviour of the backend and the client.
 
 use super::sequencer::*;
 use crate::errors::CallError;
@@ -54,7 +54,7 @@ fn outcomes(sequencer: &mut Sequencer) -> Vec<(u64, Outcome)> {
 }
 
 #[test]
-fn what_comes_during_a_call_is_the_next_call_of_its_lane() {
+fn records_that_arrive_during_a_call_form_the_next_call_of_their_lane() {
     let mut sequencer = Sequencer::new(1);
     sequencer.push(record(1, "a"));
     let first = sequencer.take(START).expect("a call");
@@ -73,7 +73,7 @@ fn all_stored(sequencer: &mut Sequencer, call: Call, now: Duration) {
 }
 
 #[test]
-fn lanes_that_may_go_at_the_same_time_go_in_one_call() {
+fn lanes_that_are_ready_together_share_a_call() {
     let mut sequencer = Sequencer::new(2);
     sequencer.push(routed(1, "a", Some(0)));
     let first = sequencer.take(START).expect("a call");
@@ -86,7 +86,7 @@ fn lanes_that_may_go_at_the_same_time_go_in_one_call() {
 }
 
 #[test]
-fn a_lane_whose_last_call_was_held_up_goes_alone_until_one_is_not() {
+fn a_slow_lane_goes_alone_until_a_call_is_fast_again() {
     let (mut sequencer, late) = (Sequencer::new(3), Duration::from_millis(500));
     let push_three = |sequencer: &mut Sequencer, from: u64| {
         for (nth, route) in [0, u128::MAX / 2, u128::MAX].into_iter().enumerate() {
@@ -145,7 +145,7 @@ fn a_call_has_at_most_4_000_records() {
 }
 
 #[test]
-fn a_throttled_record_is_tried_again_in_its_place_after_the_hint() {
+fn a_throttled_record_is_retried_in_order_after_the_hint() {
     let mut sequencer = Sequencer::new(1);
     (1..=3).for_each(|number| sequencer.push(record(number, "a")));
     let call = sequencer.take(START).expect("a call");
@@ -159,7 +159,7 @@ fn a_throttled_record_is_tried_again_in_its_place_after_the_hint() {
 }
 
 #[test]
-fn a_call_that_no_node_took_is_tried_again_whole() {
+fn an_unavailable_call_is_retried_whole() {
     let mut sequencer = Sequencer::new(1);
     (1..=2).for_each(|number| sequencer.push(record(number, "a")));
     let call = sequencer.take(START).expect("a call");
@@ -170,7 +170,7 @@ fn a_call_that_no_node_took_is_tried_again_whole() {
 }
 
 #[test]
-fn a_record_whose_time_is_over_fails_with_its_last_refusal() {
+fn a_record_that_times_out_fails_with_its_last_error() {
     let mut sequencer = Sequencer::new(1);
     (1..=2).for_each(|number| sequencer.push(record(number, "a")));
     let call = sequencer.take(START).expect("a call");
@@ -217,7 +217,7 @@ fn a_failure_blocks_its_key_until_it_is_acknowledged() {
 }
 
 #[test]
-fn a_record_that_can_never_be_written_fails_in_its_place() {
+fn an_unwritable_record_fails_in_order() {
     let mut sequencer = Sequencer::new(1);
     sequencer.push(record(1, "a"));
     sequencer.push(malformed(2, "a"));
@@ -231,7 +231,7 @@ fn a_record_that_can_never_be_written_fails_in_its_place() {
     assert!(sequencer.is_idle());
 }
 
-/// What a client and a service may do.
+/// An action of the client or the backend.
 #[derive(Debug, Clone)]
 enum Step {
     Push {
@@ -240,14 +240,14 @@ enum Step {
         odd: bool,
     },
     Take,
-    /// Settles a call: of each key, so many records are stored, the rest is refused or broken.
+    /// Settles a call. Each key has this many records stored, and the rest are throttled or fail.
     Settle {
         which: usize,
         stored: usize,
         last_error: bool,
     },
-    /// Refuses a call as a whole.
-    Refuse {
+    /// Rejects a whole call.
+    Reject {
         which: usize,
         again: bool,
     },
@@ -264,20 +264,20 @@ fn step() -> impl Strategy<Value = Step> {
         4 => Just(Step::Take),
         3 => (0usize..4, 0usize..6, any::<bool>())
             .prop_map(|(which, stored, last_error)| Step::Settle { which, stored, last_error }),
-        1 => (0usize..4, any::<bool>()).prop_map(|(which, again)| Step::Refuse { which, again }),
+        1 => (0usize..4, any::<bool>()).prop_map(|(which, again)| Step::Reject { which, again }),
         1 => Just(Step::Acknowledge),
         2 => (1u64..20_000).prop_map(|millis| Step::Wait { millis }),
     ]
 }
 
-/// Everything that can be said about the order of keys, checked as it happens.
+/// Checks the ordering invariants at every step.
 #[derive(Default)]
 struct Model {
     pushed: BTreeMap<u64, String>,
-    complete_record: BTreeSet<u64>,
-    /// By key, the numbers that were stored.
+    finished: BTreeSet<u64>,
+    /// The stored record numbers of each key.
     stored: BTreeMap<String, Vec<u64>>,
-    /// By key, failures that were not acknowledged.
+    /// The unacknowledged failures of each key.
     failures: BTreeMap<String, BTreeSet<u64>>,
     in_flight: Vec<Call>,
 }
@@ -285,7 +285,7 @@ struct Model {
 impl Model {
     fn receive(&mut self, sequencer: &mut Sequencer) {
         for (number, outcome) in outcomes(sequencer) {
-            assert!(self.complete_record.insert(number), "{number} is answered twice");
+            assert!(self.finished.insert(number), "{number} has two results");
             let key = self.pushed[&number].clone();
             match outcome {
                 Outcome::Stored(_) => {
@@ -328,7 +328,7 @@ impl Model {
 
 proptest! {
     #[test]
-    fn no_record_overtakes_its_key_and_each_is_answered_once(
+    fn no_record_overtakes_its_key_and_each_gets_one_result(
         lanes in 1usize..4, steps in proptest::collection::vec(step(), 1..200)
     ) {
         let (mut sequencer, mut model) = (Sequencer::new(lanes), Model::default());
@@ -349,7 +349,7 @@ proptest! {
                     let error = if last_error { throttled(100) } else { broken() };
                     model.settle(&mut sequencer, which, stored, &error, now);
                 }
-                Step::Refuse { which, again } => {
+                Step::Reject { which, again } => {
                     let error = if again { throttled(5_000) } else { broken() };
                     model.settle(&mut sequencer, which, 0, &error, now);
                 }
@@ -364,7 +364,7 @@ proptest! {
             }
             model.receive(&mut sequencer);
         }
-        // A service that takes everything brings all to its end.
+        // A backend that accepts everything completes all remaining records.
         for _ in 0..1_000 {
             model.settle(&mut sequencer, 0, usize::MAX, &broken(), now);
             model.take(&mut sequencer, now);
@@ -372,6 +372,6 @@ proptest! {
             now = now.max(sequencer.wakes_at().unwrap_or(now));
         }
         prop_assert!(sequencer.is_idle());
-        prop_assert_eq!(model.complete_record.len(), model.pushed.len());
+        prop_assert_eq!(model.finished.len(), model.pushed.len());
     }
 }

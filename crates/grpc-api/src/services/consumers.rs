@@ -101,7 +101,7 @@ impl<S: Kinesis> Consumers for Call<S> {
         &self,
         request: Request<SubscribeToShardRequest>,
     ) -> Result<Response<Self::SubscribeToShardStream>, Status> {
-        // First: who takes the consumer's place at the shard ends the subscription that has it.
+        // Acquire the permit first, because subscribing ends the consumer's running subscription.
         let permit = streaming::admit(self)?;
         let subscription = subscribe::begin(self, request.into_inner()).await.map_err(|error| error.to_status())?;
         self.bytes.release_all();

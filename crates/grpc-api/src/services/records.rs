@@ -21,7 +21,7 @@ use tonic::{Request, Response, Status, Streaming};
 impl<S: Kinesis> Call<S> {
     async fn put_one(&self, request: PutRecordRequest) -> Result<PutRecordResponse, CallError> {
         let stream = wire::stream_in(request.stream)?;
-        let entry = request.entry.ok_or_else(|| CallError::field("entry", "must be given"))?;
+        let entry = request.entry.ok_or_else(|| CallError::field("entry", "must be set"))?;
         let entry = wire::entry_in(Some(entry)).map_err(|error| error.within("entry"))?;
         let invalid_field = |_| CallError::field("sequence_number_for_ordering", "must be a sequence number");
         let above = request.sequence_number_for_ordering;

@@ -1,4 +1,4 @@
-//! The methods of `anabranch.v1.Streams` that change what is settled for a stream.
+//! The methods of `anabranch.v1.Streams` that change a stream's settings.
 
 use crate::call::Call;
 use crate::errors::CallError;
@@ -54,7 +54,7 @@ impl<S: Kinesis> Call<S> {
         request: UpdateStreamModeRequest,
     ) -> Result<UpdateStreamModeResponse, CallError> {
         let stream = wire::stream_in(request.stream)?;
-        let mode = wire::mode_in(request.mode)?.ok_or_else(|| CallError::field("mode", "must be given"))?;
+        let mode = wire::mode_in(request.mode)?.ok_or_else(|| CallError::field("mode", "must be set"))?;
         let input = UpdateStreamMode { stream, mode, warm_throughput_mibps: request.warm_throughput_mibps };
         self.service.update_stream_mode(&self.context(), input).await?;
         Ok(UpdateStreamModeResponse {})

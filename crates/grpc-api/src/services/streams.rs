@@ -1,4 +1,4 @@
-//! `anabranch.v1.Streams`. What changes the settings of a stream is in `stream_settings.rs`.
+//! `anabranch.v1.Streams`. The methods that change settings are in `stream_settings.rs`.
 
 use crate::call::{Call, into_response};
 use crate::errors::CallError;
@@ -32,7 +32,7 @@ impl<S: Kinesis> Call<S> {
         let shard_count = match (NonZeroU32::new(request.shard_count), mode) {
             (Some(count), _) => count,
             (None, StreamMode::Provisioned) => return Err(CallError::field("shard_count", "must be at least 1")),
-            // It means nothing.
+            // An on-demand stream ignores the count.
             (None, StreamMode::OnDemand) => NonZeroU32::MIN,
         };
         let max_record_kib = request.max_record_bytes.map(wire::record_kib_in).transpose()?;
@@ -113,7 +113,7 @@ impl<S: Kinesis> Call<S> {
             Some(token) => {
                 let decided = [("stream", request.stream.is_some()), ("filter", request.filter.is_some())];
                 if let Some((field, _)) = decided.into_iter().find(|(_, given)| *given) {
-                    return Err(CallError::field(field, "must not come with next_token, which decides it"));
+                    return Err(CallError::field(field, "must not be set together with next_token"));
                 }
                 ShardPage::Next { token, stream_name: None, stream_arn: None }
             }

@@ -5,7 +5,7 @@ use crate::errors::CallError;
 use anabranch_api::BillingCommitment;
 use anabranch_proto::v1::{Commitment, CommitmentStatus};
 
-/// Reads the field `commitment`: whether there is to be one.
+/// Reads the field `commitment`. Returns whether it is enabled.
 pub(crate) fn commitment_in(status: CommitmentStatus) -> Result<bool, CallError> {
     match status {
         CommitmentStatus::Enabled => Ok(true),

@@ -6,11 +6,10 @@ use anabranch_api::{ChildShard, IteratorStart, PutEntry, PutRecordOutput, Record
 use anabranch_proto::v1 as proto;
 use anabranch_types::{HashKey, PartitionKey, SequenceNumber, limits};
 
-/// Reads a record to write. Whether the stream takes one of its size is for the service to say;
-/// none takes more than 10 MiB.
+/// Reads a record to write. It rejects more than 10 MiB, and the backend checks the stream's own limit.
 pub(crate) fn entry_in(entry: Option<proto::PutEntry>) -> Result<PutEntry, CallError> {
     let proto::PutEntry { partition_key, explicit_hash_key, data } =
-        entry.ok_or_else(|| CallError::field("entry", "must be given"))?;
+        entry.ok_or_else(|| CallError::field("entry", "must be set"))?;
     let explicit_hash_key = match explicit_hash_key {
         Some(text) => {
             let invalid_field = |_| CallError::about("explicit_hash_key", messages::invalid_explicit_hash_key(&text));
@@ -46,7 +45,7 @@ pub(crate) fn position_in(position: Option<proto::StartingPosition>) -> Result<I
             IteratorStart::AfterSequenceNumber(number(&text, "position.after_sequence_number")?)
         }
         Some(Start::AtTimestamp(at)) => IteratorStart::AtTimestamp(time_in(&at, "position.at_timestamp")?),
-        None => return Err(CallError::field("position", "must say where to begin")),
+        None => return Err(CallError::field("position", "must specify a starting position")),
     })
 }
 
@@ -54,7 +53,7 @@ pub(crate) fn record_out(record: Record) -> proto::Record {
     proto::Record {
         sequence_number: record.sequence_number.to_string(),
         arrival: time_out(record.arrival),
-        // Keys were UTF-8 when they came; a damaged one would have been refused by its checksum.
+        // Keys were UTF-8 when they were written, and checksums catch corruption.
         partition_key: String::from_utf8_lossy(&record.partition_key).into_owned(),
         data: record.data,
     }

@@ -1,4 +1,4 @@
-//! Resources and their tags. What characters tags may have is for the service to say.
+//! Resources and their tags. The backend checks the characters of tags.
 
 use super::{name_in, own_arn};
 use crate::errors::CallError;
@@ -8,9 +8,9 @@ use anabranch_types::{TagKey, TagValue, Tags};
 use proto::resource_ref::By;
 use std::collections::BTreeSet;
 
-/// Tags that one request writes at the most. Source: AWS API model, shape TagMap.
+/// The most tags in one request. Source: AWS API model, shape TagMap.
 const TAGS_MAX: usize = 200;
-/// Keys of tags that one request names at the most. Source: AWS API model, shape TagKeyList.
+/// The most tag keys in one request. Source: AWS API model, shape TagKeyList.
 const TAG_KEYS_MAX: usize = 50;
 const KEY_RULE: &str = "must have 1 to 128 characters";
 
@@ -30,7 +30,7 @@ pub(crate) fn resource_in(
     }
 }
 
-/// Reads the field `tags`. The last one of a key counts.
+/// Reads the field `tags`. The last value of a repeated key wins.
 pub(crate) fn tags_in(tags: Vec<proto::Tag>) -> Result<Tags, CallError> {
     if tags.len() > TAGS_MAX {
         return Err(CallError::field("tags", "must have at most 200 tags"));

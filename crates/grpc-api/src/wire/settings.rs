@@ -1,4 +1,4 @@
-//! What is settled for a stream: its mode, the size of its records, its retention, its key, its metrics.
+//! Stream settings: mode, record size, retention, encryption key and metrics.
 
 use crate::errors::CallError;
 use anabranch_api::WarmThroughput;
@@ -7,7 +7,7 @@ use anabranch_types::{KmsKeyId, ShardMetric, ShardMetrics, StreamMode, limits};
 
 const HOUR_SECONDS: i64 = 3_600;
 
-/// Reads the field `mode`; none when it is not said.
+/// Reads the field `mode`. Returns `None` if it is unspecified.
 pub(crate) fn mode_in(mode: i32) -> Result<Option<StreamMode>, CallError> {
     match proto::StreamMode::try_from(mode) {
         Ok(proto::StreamMode::Unspecified) => Ok(None),
@@ -25,7 +25,7 @@ pub(crate) fn mode_out(mode: StreamMode) -> i32 {
     mode.into()
 }
 
-/// Reads the field `max_record_bytes`, which the house has in KiB.
+/// Reads the field `max_record_bytes` and converts it to KiB.
 pub(crate) fn record_kib_in(bytes: u64) -> Result<u32, CallError> {
     let fits =
         bytes.is_multiple_of(1_024) && (limits::RECORD_BYTES_DEFAULT..=limits::RECORD_BYTES_MAX).contains(&bytes);
@@ -34,7 +34,7 @@ pub(crate) fn record_kib_in(bytes: u64) -> Result<u32, CallError> {
     kib.ok_or_else(|| CallError::field("max_record_bytes", rule))
 }
 
-/// Reads the field `retention`. Which ones a stream may have is for the service to say.
+/// Reads the field `retention`. The backend checks its range.
 pub(crate) fn hours_in(retention: Option<prost_types::Duration>) -> Result<i64, CallError> {
     let whole = retention.filter(|span| span.nanos == 0 && span.seconds % HOUR_SECONDS == 0);
     let hours = whole.map(|span| span.seconds / HOUR_SECONDS);
@@ -56,7 +56,7 @@ pub(crate) fn metrics_in(metrics: &[i32]) -> Result<ShardMetrics, CallError> {
         let known = ShardMetric::ALL.into_iter().filter(|known| metric_out(*known) == *metric);
         let meant = if *metric == i32::from(proto::ShardMetric::All) { ShardMetrics::ALL } else { known.collect() };
         if meant.is_empty() {
-            return Err(CallError::field(format!("metrics[{at}]"), "must be a metric that there is"));
+            return Err(CallError::field(format!("metrics[{at}]"), "must be a known metric"));
         }
         named = named | meant;
     }
@@ -104,12 +104,12 @@ mod tests {
     fn sizes_and_retentions_are_whole_and_within_bounds() {
         assert_eq!((record_kib_in(1 << 20), record_kib_in(10 << 20)), (Ok(1_024), Ok(10_240)));
         for bytes in [0, (1 << 20) - 1_024, (1 << 20) + 1, (10 << 20) + 1_024, u64::MAX] {
-            assert_eq!(record_kib_in(bytes).expect_err("refused").field, "max_record_bytes");
+            assert_eq!(record_kib_in(bytes).expect_err("rejected").field, "max_record_bytes");
         }
         let span = |seconds, nanos| Some(prost_types::Duration { seconds, nanos });
         assert_eq!((hours_in(span(86_400, 0)), hours_in(span(-3_600, 0))), (Ok(24), Ok(-1)));
         for retention in [None, span(86_401, 0), span(86_400, 1)] {
-            assert_eq!(hours_in(retention).expect_err("refused").field, "retention");
+            assert_eq!(hours_in(retention).expect_err("rejected").field, "retention");
         }
     }
 }

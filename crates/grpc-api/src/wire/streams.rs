@@ -37,7 +37,7 @@ pub(crate) fn summary_out(summary: StreamSummary) -> proto::StreamSummary {
     }
 }
 
-/// Reads the field `filter`; absent it is what AWS takes for absent: everything that is kept.
+/// Reads the field `filter`. As in AWS, the default selects all retained shards.
 pub(crate) fn filter_in(filter: Option<proto::ShardFilter>) -> Result<ShardFilter, CallError> {
     use proto::shard_filter::Filter;
     let Some(filter) = filter else { return Ok(ShardFilter::FromTrimHorizon) };
@@ -53,6 +53,6 @@ pub(crate) fn filter_in(filter: Option<proto::ShardFilter>) -> Result<ShardFilte
         Some(Filter::AtLatest(_)) => ShardFilter::AtLatest,
         Some(Filter::AtTimestamp(at)) => ShardFilter::AtTimestamp(time_in(&at, "filter.at_timestamp")?),
         Some(Filter::FromTimestamp(from)) => ShardFilter::FromTimestamp(time_in(&from, "filter.from_timestamp")?),
-        None => return Err(CallError::field("filter.filter", "must be given")),
+        None => return Err(CallError::field("filter.filter", "must be set")),
     })
 }

@@ -1,4 +1,4 @@
-//! Consumers and their subscriptions: asked for, sent on, ended.
+//! Consumers and their subscriptions.
 
 use crate::fake::{ARN, CONSUMER, CREATED, Events, child, number, record};
 use crate::harness::{Harness, account, details, orders};
@@ -20,7 +20,7 @@ fn in_stream(stream: Option<StreamRef>, name: &str) -> Option<ConsumerRef> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn consumers_are_registered_described_listed_and_forgotten() {
+async fn consumers_are_registered_described_listed_and_deregistered() {
     let harness = Harness::open();
     let mut client = harness.consumers().await;
     let arn = || Some(StreamRef { by: Some(stream_ref::By::Arn(ARN.to_owned())) });
@@ -80,16 +80,16 @@ fn event(nth: u64) -> SubscribeToShardEvent {
 }
 
 async fn subscribe(harness: &Harness, events: Events) -> Streaming<SubscribeToShardResponse> {
-    *harness.fake.events.lock().expect("nobody panicked") = events;
+    *harness.fake.events.lock().expect("the lock is not poisoned") = events;
     harness.consumers().await.subscribe_to_shard(from_latest()).await.expect("subscribed").into_inner()
 }
 
 async fn next(events: &mut Streaming<SubscribeToShardResponse>) -> SubscribeToShardResponse {
-    events.message().await.expect("it goes on").expect("it goes on")
+    events.message().await.expect("the stream continues").expect("the stream continues")
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscription_sends_each_event_and_ends_well_with_the_last() {
+async fn a_subscription_sends_each_event_and_ends_cleanly_after_the_last() {
     let harness = Harness::open();
     let end = SubscribeToShardEvent { continuation: None, child_shards: vec![child()], ..event(1) };
     let mut events = subscribe(&harness, [Ok(Some(event(0))), Ok(Some(end)), Ok(None)].into()).await;
@@ -121,11 +121,11 @@ async fn a_subscription_that_finds_no_free_stream_does_not_take_over_the_running
     let _running = subscribe(&harness, [Ok(Some(event(0)))].into()).await;
     let rejected = harness.consumers().await.subscribe_to_shard(from_latest()).await;
     assert_eq!(rejected.expect_err("one too many").code(), Code::ResourceExhausted);
-    assert_eq!(harness.fake.count("SubscribeToShard"), 1, "the service is not asked for the consumer's place");
+    assert_eq!(harness.fake.count("SubscribeToShard"), 1, "the backend is not asked to subscribe");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_goes_away_takes_its_subscription_along() {
+async fn a_disconnect_ends_the_subscription() {
     let harness = Harness::open();
     let tasks = harness.server.api_tasks();
     let mut events = subscribe(&harness, [Ok(Some(event(0)))].into()).await;
@@ -144,11 +144,11 @@ async fn a_subscription_ends_at_the_drain() {
     let calls = harness.server.api_tasks();
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(20)).await });
     assert_eq!(events.message().await.expect_err("the node drains").code(), Code::Unavailable);
-    drained.await.expect("no panic").expect("nobody holds it up");
+    drained.await.expect("no panic").expect("nothing delays the drain");
 }
 
 #[tokio::test(start_paused = true)]
-async fn consumers_that_are_none_are_refused_by_the_field_that_names_them() {
+async fn an_invalid_consumer_is_rejected_with_its_field() {
     let harness = Harness::open();
     let mut client = harness.consumers().await;
     let mut rejected = Vec::new();
@@ -173,5 +173,5 @@ async fn consumers_that_are_none_are_refused_by_the_field_that_names_them() {
         "position",
     ];
     assert_eq!(fields, expected);
-    assert_eq!(harness.fake.seen(), Vec::<String>::new(), "the service is not bothered");
+    assert_eq!(harness.fake.seen(), Vec::<String>::new(), "the backend is not called");
 }

@@ -1,5 +1,4 @@
-//! Bad input gets a typed error that names the field and the rule (I10); a node that cannot serve
-//! says so.
+//! Invalid input gets a typed error that names the field and the rule (I10). An unavailable node reports its state.
 
 use crate::harness::{Harness, account, details, entry, orders};
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
@@ -29,7 +28,7 @@ async fn fields_of_streams_that_break_a_rule_are_named() {
     rejected.push(client.describe_stream(shard).await.expect_err("no shard id"));
     let token = Some("t".to_owned());
     let both = ListShardsRequest { stream: orders(), next_token: token, ..ListShardsRequest::default() };
-    rejected.push(client.list_shards(both).await.expect_err("a stream beside a token"));
+    rejected.push(client.list_shards(both).await.expect_err("a stream with a token"));
     let filter = Some(ShardFilter { filter: None });
     let empty = ListShardsRequest { stream: orders(), filter, ..ListShardsRequest::default() };
     rejected.push(client.list_shards(empty).await.expect_err("a filter of nothing"));
@@ -43,12 +42,12 @@ async fn fields_of_streams_that_break_a_rule_are_named() {
         ("stream", "stream must name a stream, by name or by arn"),
         ("limit", "limit must be from 1 to 10,000"),
         ("exclusive_start_shard_id", "exclusive_start_shard_id must be a shard id"),
-        ("stream", "stream must not come with next_token, which decides it"),
-        ("filter.filter", "filter.filter must be given"),
+        ("stream", "stream must not be set together with next_token"),
+        ("filter.filter", "filter.filter must be set"),
     ];
     assert_eq!(results_of, expected.map(|(field, text)| (field.to_owned(), text.to_owned())));
     assert!(rejected.iter().all(|status| status.code() == Code::InvalidArgument));
-    assert_eq!(harness.fake.seen(), Vec::<String>::new(), "the service is not bothered");
+    assert_eq!(harness.fake.seen(), Vec::<String>::new(), "the backend is not called");
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,19 +99,19 @@ async fn an_error_of_the_service_keeps_its_name() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_call_ends_when_its_client_said_so_and_the_service_knows() {
+async fn the_clients_deadline_ends_a_call_and_reaches_the_backend() {
     let harness = Harness::open();
     let mut request = Request::new(DescribeStreamRequest { stream: orders(), ..DescribeStreamRequest::default() });
     request.set_timeout(Duration::from_secs(2));
     let begun = harness.env.clock.monotonic();
     let status = harness.streams().await.describe_stream(request).await.expect_err("it takes three seconds");
     assert_eq!(status.code(), Code::DeadlineExceeded);
-    let deadline = harness.fake.contexts.lock().expect("nobody panicked")[0].deadline;
+    let deadline = harness.fake.contexts.lock().expect("the lock is not poisoned")[0].deadline;
     assert_eq!(deadline - begun, Duration::from_secs(2));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_beyond_the_limit_is_refused() {
+async fn an_oversized_message_is_rejected() {
     let limits = GrpcLimits { message_bytes_max: 1_000, ..GrpcLimits::default() };
     let harness = Harness::with(GrpcOptions { limits, ..options() });
     let request = PutRecordsRequest { stream: orders(), entries: vec![entry("k", &"x".repeat(2_000))] };
@@ -121,17 +120,17 @@ async fn a_message_beyond_the_limit_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_is_starting_says_so() {
+async fn a_starting_node_is_unavailable() {
     let harness = Harness::closed(options());
     let mut client = harness.streams().await;
-    let status = client.list_streams(ListStreamsRequest::default()).await.expect_err("nobody there yet");
+    let status = client.list_streams(ListStreamsRequest::default()).await.expect_err("the node is starting");
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "The node is starting; retry."));
     harness.backend.set(harness.fake.clone());
     client.list_streams(ListStreamsRequest::default()).await.expect("the same connection is served");
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_open_call_is_answered_while_the_node_drains() {
+async fn an_open_call_completes_while_the_node_drains() {
     let harness = Harness::open();
     let mut client = harness.streams().await;
     let call = tokio::spawn(async move {
@@ -141,7 +140,7 @@ async fn an_open_call_is_answered_while_the_node_drains() {
         tokio::task::yield_now().await;
     }
     harness.server.api_tasks().shutdown(Duration::from_secs(20)).await.expect("the call ends in time");
-    call.await.expect("the client lives").expect("its call was answered");
+    call.await.expect("the client lives").expect("its call completed");
 }
 
 #[tokio::test(start_paused = true)]

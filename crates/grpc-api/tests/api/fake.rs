@@ -1,4 +1,4 @@
-//! A service that writes requests down and answers as its test says.
+//! A backend that records requests and responds as its test specifies.
 
 use anabranch_api::*;
 use anabranch_runtime::Env;
@@ -18,20 +18,20 @@ pub const ARN: &str = "arn:aws:kinesis:eu-west-1:000000000042:stream/orders";
 pub const CONSUMER: &str = "arn:aws:kinesis:eu-west-1:000000000042:stream/orders/consumer/billing:1440900000";
 pub const CREATED: Timestamp = Timestamp::from_millis(1_440_900_000_045);
 
-type Answer<Q, A> = dyn Fn(Q) -> BoxFuture<'static, Result<A, ApiError>> + Send + Sync;
+type Handler<Q, A> = dyn Fn(Q) -> BoxFuture<'static, Result<A, ApiError>> + Send + Sync;
 
-/// What a subscription gives, in order; then it waits.
+/// The events of a subscription. After them it waits.
 pub type Events = VecDeque<Result<Option<SubscribeToShardEvent>, ApiError>>;
 
-/// Answers of the operations that streams are made of; the others are fixed.
+/// Tests script the operations behind the streaming methods. The others return fixed results.
 pub struct Fake {
     seen: Mutex<Vec<String>>,
     pub contexts: Mutex<Vec<RequestContext>>,
-    put_records: Mutex<Arc<Answer<PutRecords, PutRecordsOutput>>>,
-    get_records: Mutex<Arc<Answer<GetRecords, GetRecordsOutput>>>,
-    /// Of the next subscription.
+    put_records: Mutex<Arc<Handler<PutRecords, PutRecordsOutput>>>,
+    get_records: Mutex<Arc<Handler<GetRecords, GetRecordsOutput>>>,
+    /// The events of the next subscription.
     pub events: Mutex<Events>,
-    /// What a record of any stream may have.
+    /// The record size limit of every stream.
     pub record_bytes_max: Arc<AtomicU64>,
     pub env: Env,
 }
@@ -101,25 +101,25 @@ impl Fake {
         }
     }
 
-    /// Every request as its debug print, in order.
+    /// The `Debug` output of every request, in order.
     pub fn seen(&self) -> Vec<String> {
-        self.seen.lock().expect("no test panics while it holds this").clone()
+        self.seen.lock().expect("the lock is not poisoned").clone()
     }
 
-    /// Answers PutRecords from now on.
+    /// Sets the handler of PutRecords.
     pub fn on_put(
         &self,
         response: impl Fn(PutRecords) -> BoxFuture<'static, Result<PutRecordsOutput, ApiError>> + Send + Sync + 'static,
     ) {
-        *self.put_records.lock().expect("no test panics while it holds this") = Arc::new(response);
+        *self.put_records.lock().expect("the lock is not poisoned") = Arc::new(response);
     }
 
-    /// Answers GetRecords from now on.
+    /// Sets the handler of GetRecords.
     pub fn on_get(
         &self,
         response: impl Fn(GetRecords) -> BoxFuture<'static, Result<GetRecordsOutput, ApiError>> + Send + Sync + 'static,
     ) {
-        *self.get_records.lock().expect("no test panics while it holds this") = Arc::new(response);
+        *self.get_records.lock().expect("the lock is not poisoned") = Arc::new(response);
     }
 
     /// How many requests of an operation there were.
@@ -128,8 +128,8 @@ impl Fake {
     }
 
     fn note(&self, context: &RequestContext, request: &impl Debug) {
-        self.contexts.lock().expect("no test panics while it holds this").push(context.clone());
-        self.seen.lock().expect("no test panics while it holds this").push(format!("{request:?}"));
+        self.contexts.lock().expect("the lock is not poisoned").push(context.clone());
+        self.seen.lock().expect("the lock is not poisoned").push(format!("{request:?}"));
     }
 }
 
@@ -156,7 +156,7 @@ const WARM: WarmThroughput = WarmThroughput { target_mibps: 100, current_mibps: 
 
 const COMMITMENT: BillingCommitment = BillingCommitment::Ending { started: CREATED, earliest_end: CREATED };
 
-/// Operations that write their request down and always answer the same.
+/// Defines operations that record their request and return a fixed result.
 macro_rules! noted {
     ($($operation:ident($request:ty) -> $response:ty { $value:expr })*) => {$(
         async fn $operation(&self, context: &RequestContext, request: $request) -> Result<$response, ApiError> {
@@ -214,7 +214,7 @@ impl PartialKinesis for Fake {
         request: SubscribeToShard,
     ) -> Result<Events, ApiError> {
         self.note(context, &request);
-        Ok(std::mem::take(&mut *self.events.lock().expect("no test panics while it holds this")))
+        Ok(std::mem::take(&mut *self.events.lock().expect("the lock is not poisoned")))
     }
 
     async fn next_event(&self, events: &mut Events) -> Result<Option<SubscribeToShardEvent>, ApiError> {
@@ -243,7 +243,7 @@ impl PartialKinesis for Fake {
         request: DescribeStream,
     ) -> Result<StreamDescription, ApiError> {
         self.note(context, &request);
-        // A call that its test waits for, or gives up.
+        // A slow call, for tests of deadlines and draining.
         self.env.sleep(Duration::from_secs(3)).await;
         Ok(StreamDescription {
             arn: arn(),
@@ -335,7 +335,7 @@ impl PartialKinesis for Fake {
 
     async fn put_records(&self, context: &RequestContext, request: PutRecords) -> Result<PutRecordsOutput, ApiError> {
         self.note(context, &request);
-        let response = Arc::clone(&self.put_records.lock().expect("no test panics while it holds this"));
+        let response = Arc::clone(&self.put_records.lock().expect("the lock is not poisoned"));
         response(request).await
     }
 
@@ -354,7 +354,7 @@ impl PartialKinesis for Fake {
 
     async fn get_records(&self, context: &RequestContext, request: GetRecords) -> Result<GetRecordsOutput, ApiError> {
         self.note(context, &request);
-        let response = Arc::clone(&self.get_records.lock().expect("no test panics while it holds this"));
+        let response = Arc::clone(&self.get_records.lock().expect("the lock is not poisoned"));
         response(request).await
     }
 }

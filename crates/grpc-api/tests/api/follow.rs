@@ -1,4 +1,4 @@
-//! Follow streams: woken, flow-controlled, ended.
+//! Follow: wake-ups, flow control and endings.
 
 use crate::fake::{Fake, child, number, record};
 use crate::harness::{Harness, details, orders};
@@ -20,7 +20,7 @@ struct Shard {
 }
 
 impl Shard {
-    /// A service before an empty shard.
+    /// Connects the backend to an empty shard.
     fn of(fake: &Fake) -> Shard {
         let shard = Shard { state: watch::channel((Vec::new(), false)).0, reads: Arc::default() };
         let served = shard.clone();
@@ -32,18 +32,18 @@ impl Shard {
     }
 
     async fn read(&self, request: GetRecords) -> Result<GetRecordsOutput, ApiError> {
-        self.reads.lock().expect("nobody panicked").push(request.clone());
+        self.reads.lock().expect("the lock is not poisoned").push(request.clone());
         let from = request.iterator.0.parse().unwrap_or(0);
         let mut changes = self.state.subscribe();
         let more = changes.wait_for(|(records, closed)| records.len() > from || *closed);
-        // As the leader of a shard waits.
+        // Wait as a shard's leader does.
         let _waited = tokio::time::timeout(request.wait_max, more).await;
         let (all, closed) = self.state.borrow().clone();
         let mut records: Vec<Record> = Vec::new();
         let mut bytes = 0;
         for record in &all[from.min(all.len())..] {
             bytes += record.data.len() as u64;
-            if bytes > request.bytes_max.expect("a follower says how much") && !records.is_empty() {
+            if bytes > request.bytes_max.expect("Follow sets a byte limit") && !records.is_empty() {
                 break;
             }
             records.push(record.clone());
@@ -67,7 +67,7 @@ impl Shard {
     }
 
     fn reads(&self) -> usize {
-        self.reads.lock().expect("nobody panicked").len()
+        self.reads.lock().expect("the lock is not poisoned").len()
     }
 }
 
@@ -85,11 +85,11 @@ async fn follow(harness: &Harness) -> Streaming<FollowResponse> {
 }
 
 async fn next(follower: &mut Streaming<FollowResponse>) -> FollowResponse {
-    follower.message().await.expect("it goes on").expect("it goes on")
+    follower.message().await.expect("the stream continues").expect("the stream continues")
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_is_woken_by_what_is_written_and_polls_nothing() {
+async fn a_follower_is_woken_by_writes_and_does_not_poll() {
     let harness = Harness::open();
     let shard = Shard::of(&harness.fake);
     let mut follower = follow(&harness).await;
@@ -109,12 +109,13 @@ async fn a_follower_is_woken_by_what_is_written_and_polls_nothing() {
     shard.write("two");
     assert_eq!(texts(&next(&mut follower).await), ["two"]);
     assert_eq!(harness.env.clock.monotonic(), begun, "at once");
-    let waits: Vec<_> = shard.reads.lock().expect("nobody panicked").iter().map(|read| read.wait_max).collect();
+    let waits: Vec<_> =
+        shard.reads.lock().expect("the lock is not poisoned").iter().map(|read| read.wait_max).collect();
     assert_eq!((waits[0], waits[1]), (Duration::ZERO, Duration::from_secs(15)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_end_of_a_closed_shard_comes_with_its_children_and_ends_the_call_well() {
+async fn a_closed_shard_ends_the_call_cleanly_with_its_children() {
     let harness = Harness::open();
     let shard = Shard::of(&harness.fake);
     let mut follower = follow(&harness).await;
@@ -143,7 +144,7 @@ async fn a_follower_that_does_not_read_stalls_only_itself() {
     while received < 100 {
         received += next(&mut lively).await.records.len();
     }
-    let reads = shard.reads.lock().expect("nobody panicked").clone();
+    let reads = shard.reads.lock().expect("the lock is not poisoned").clone();
     let furthest_twice = reads.iter().filter(|read| read.iterator.0 == "50").count();
     assert!(furthest_twice <= 1, "the slow one is far behind");
     let mut behind = 0;
@@ -153,7 +154,7 @@ async fn a_follower_that_does_not_read_stalls_only_itself() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_throttled_read_is_tried_again_after_the_hint() {
+async fn a_throttled_read_is_retried_after_the_hint() {
     let harness = Harness::open();
     let (calls, shard) = (Arc::new(Mutex::new(0)), Shard::of(&harness.fake));
     let (counted, served) = (Arc::clone(&calls), shard.clone());
@@ -161,7 +162,7 @@ async fn a_throttled_read_is_tried_again_after_the_hint() {
         let (calls, shard) = (Arc::clone(&counted), served.clone());
         async move {
             let nth = {
-                let mut calls = calls.lock().expect("nobody panicked");
+                let mut calls = calls.lock().expect("the lock is not poisoned");
                 *calls += 1;
                 *calls
             };
@@ -180,7 +181,7 @@ async fn a_throttled_read_is_tried_again_after_the_hint() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_iterator_that_expired_is_found_again_behind_the_last_record() {
+async fn an_expired_iterator_is_renewed_after_the_last_record() {
     let harness = Harness::open();
     let shard = Shard::of(&harness.fake);
     shard.write("one");
@@ -188,7 +189,7 @@ async fn an_iterator_that_expired_is_found_again_behind_the_last_record() {
     harness.fake.on_get(move |request| {
         let (expires, shard) = (Arc::clone(&expires), served.clone());
         async move {
-            if request.iterator.0 == "1" && std::mem::take(&mut *expires.lock().expect("nobody panicked")) {
+            if request.iterator.0 == "1" && std::mem::take(&mut *expires.lock().expect("the lock is not poisoned")) {
                 return Err(ApiError::new(ErrorCode::ExpiredIterator, "too old"));
             }
             shard.read(request).await
@@ -201,7 +202,7 @@ async fn an_iterator_that_expired_is_found_again_behind_the_last_record() {
         tokio::task::yield_now().await;
     }
     let input = harness.fake.seen().into_iter().rfind(|request| request.starts_with("GetShardIterator"));
-    assert!(input.expect("asked").contains("AfterSequenceNumber(SequenceNumber"));
+    assert!(input.expect("sent").contains("AfterSequenceNumber(SequenceNumber"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -213,7 +214,7 @@ async fn a_failure_of_the_service_ends_the_call_with_its_name() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_place_that_is_none_is_refused_in_the_head_of_the_answer() {
+async fn an_invalid_position_is_rejected_in_the_response_head() {
     let harness = Harness::open();
     let mut client = harness.records().await;
     let nowhere = FollowRequest { position: None, ..from_latest() };
@@ -225,7 +226,7 @@ async fn a_place_that_is_none_is_refused_in_the_head_of_the_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_goes_away_takes_its_read_along() {
+async fn a_disconnect_cancels_the_read() {
     let harness = Harness::open();
     Shard::of(&harness.fake);
     let tasks = harness.server.api_tasks();
@@ -238,7 +239,7 @@ async fn a_client_that_goes_away_takes_its_read_along() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follow_stream_ends_at_the_drain_and_when_its_client_said() {
+async fn a_follow_stream_ends_at_the_drain_and_at_its_deadline() {
     let harness = Harness::open();
     Shard::of(&harness.fake);
     let mut request = Request::new(from_latest());
@@ -246,7 +247,7 @@ async fn a_follow_stream_ends_at_the_drain_and_when_its_client_said() {
     let begun = harness.env.clock.monotonic();
     let mut timed = harness.records().await.follow(request).await.expect("followed").into_inner();
     next(&mut timed).await;
-    let status = timed.message().await.expect_err("its time is over");
+    let status = timed.message().await.expect_err("the deadline has passed");
     assert_eq!(
         (status.code(), harness.env.clock.monotonic() - begun),
         (Code::DeadlineExceeded, Duration::from_secs(40))
@@ -258,5 +259,5 @@ async fn a_follow_stream_ends_at_the_drain_and_when_its_client_said() {
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(20)).await });
     let status = follower.message().await.expect_err("the node drains");
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "The node is draining; open the stream again."));
-    drained.await.expect("no panic").expect("nobody holds it up");
+    drained.await.expect("no panic").expect("nothing delays the drain");
 }

@@ -1,4 +1,4 @@
-//! A port with both doors, and clients of it.
+//! A test server and its clients.
 
 use crate::fake::Fake;
 use crate::net::Link;
@@ -17,7 +17,7 @@ use prost::Message;
 use std::sync::Arc;
 use tonic::Status;
 
-/// Far above what tests send.
+/// Far more than any test sends.
 const WINDOW: u32 = 4 << 20;
 
 pub struct Harness {
@@ -25,7 +25,7 @@ pub struct Harness {
     pub backend: Backend<Fake>,
     pub server: Arc<HttpServer>,
     pub env: Env,
-    /// What the port's requests and answers are charged to.
+    /// The server's memory budget.
     pub memory: MemoryBudget,
 }
 
@@ -34,7 +34,7 @@ pub fn account() -> AccountId {
 }
 
 impl Harness {
-    /// A port that takes any credentials.
+    /// A server that accepts any credentials.
     pub fn open() -> Harness {
         Harness::with(GrpcOptions::new(account(), Verification::FormOnly))
     }
@@ -45,7 +45,7 @@ impl Harness {
         harness
     }
 
-    /// A port whose service is still starting.
+    /// A server whose backend is still starting.
     pub fn closed(options: GrpcOptions) -> Harness {
         let env = Env::simulated(NOW, 1);
         let aws = HttpOptions::new(options.account, options.verification.clone());
@@ -100,8 +100,7 @@ pub fn entry(key: &str, data: &str) -> proto::PutEntry {
     proto::PutEntry { partition_key: key.to_owned(), explicit_hash_key: None, data: data.to_owned().into() }
 }
 
-/// The typed details of a status. The messages are read by hand: a google.rpc.Status has its
-/// details in field 3, an Any its value in field 2.
+/// Decodes the typed details of a status. A google.rpc.Status has its details in field 3.
 pub fn details(status: &Status) -> proto::Error {
     #[derive(Clone, PartialEq, Message)]
     struct RpcStatus {

@@ -44,22 +44,25 @@ async fn a_node_is_healthy_once_it_has_a_service() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_watches_health_is_told_of_the_drain_and_does_not_hold_it_up() {
+async fn a_health_watch_reports_the_drain_and_does_not_delay_it() {
     let harness = Harness::open();
     let mut client = HealthClient::new(harness.link().await);
     let mut watched = client.watch(of("")).await.expect("watched").into_inner();
-    assert_eq!(watched.message().await.expect("told").map(|results_of| results_of.status), Some(SERVING));
+    assert_eq!(watched.message().await.expect("a message").map(|results_of| results_of.status), Some(SERVING));
     let unknown = client.watch(of("x")).await.expect("watched").into_inner().message().await;
-    assert_eq!(unknown.expect("told").map(|results_of| results_of.status), Some(ServingStatus::ServiceUnknown as i32));
+    assert_eq!(
+        unknown.expect("a message").map(|results_of| results_of.status),
+        Some(ServingStatus::ServiceUnknown as i32)
+    );
     let draining = harness.server.api_tasks();
     let drained = tokio::spawn(async move { draining.shutdown(Duration::from_secs(1)).await });
-    assert_eq!(watched.message().await.expect("told").map(|results_of| results_of.status), Some(NOT_SERVING));
+    assert_eq!(watched.message().await.expect("a message").map(|results_of| results_of.status), Some(NOT_SERVING));
     assert_eq!(watched.message().await.expect_err("over").code(), Code::Unavailable);
-    drained.await.expect("no panic").expect("nobody holds it up");
+    drained.await.expect("no panic").expect("nothing delays the drain");
 }
 
 #[tokio::test(start_paused = true)]
-async fn as_many_as_may_be_watch_health_and_everybody_may_ask() {
+async fn health_watches_are_limited_and_checks_are_not() {
     let limits = GrpcLimits { public_streams_max: 1, ..GrpcLimits::default() };
     let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
     let mut client = HealthClient::new(harness.link().await);
@@ -69,7 +72,7 @@ async fn as_many_as_may_be_watch_health_and_everybody_may_ask() {
     let reflected = ServerReflectionClient::new(harness.link().await).server_reflection_info(silent).await;
     assert_eq!(reflected.expect_err("one too many").code(), Code::ResourceExhausted);
     let _others = harness.memory.charge(harness.memory.free_bytes()).expect("all of it");
-    client.check(of("")).await.expect("answered without a place and without memory");
+    client.check(of("")).await.expect("Check needs neither a permit nor memory");
     drop(watched);
     while client.watch(of("")).await.is_err() {
         tokio::task::yield_now().await;
@@ -77,22 +80,22 @@ async fn as_many_as_may_be_watch_health_and_everybody_may_ask() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_question_about_health_that_does_not_come_is_waited_for_no_longer_than_others() {
+async fn a_stalled_health_request_times_out_like_any_other() {
     let harness = Harness::open();
     let mut client = Grpc::new(harness.link().await);
     client.ready().await.expect("a connection");
     let codec = ProstCodec::<HealthCheckRequest, HealthCheckResponse>::default();
     let path = PathAndQuery::from_static("/grpc.health.v1.Health/Check");
     let responded = client.streaming(Request::new(stream::pending()), path, codec).await;
-    assert_eq!(responded.expect_err("nothing was asked").code(), Code::DeadlineExceeded);
+    assert_eq!(responded.expect_err("no request arrived").code(), Code::DeadlineExceeded);
 }
 
-/// Asks one thing of reflection.
+/// Sends one reflection request.
 async fn query(harness: &Harness, request: MessageRequest) -> ServerReflectionResponse {
     let mut client = ServerReflectionClient::new(harness.link().await);
     let request = ServerReflectionRequest { host: String::new(), message_request: Some(request) };
-    let mut results = client.server_reflection_info(stream::iter([request])).await.expect("asked").into_inner();
-    results.message().await.expect("answered").expect("an answer")
+    let mut results = client.server_reflection_info(stream::iter([request])).await.expect("sent").into_inner();
+    results.message().await.expect("a response").expect("a response")
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,8 +128,8 @@ async fn an_open_reflection_call_does_not_hold_up_the_drain() {
     let harness = Harness::open();
     let mut client = ServerReflectionClient::new(harness.link().await);
     let silent = stream::pending::<ServerReflectionRequest>();
-    let mut results = client.server_reflection_info(silent).await.expect("asked").into_inner();
-    harness.server.api_tasks().shutdown(Duration::from_secs(1)).await.expect("nobody holds it up");
+    let mut results = client.server_reflection_info(silent).await.expect("sent").into_inner();
+    harness.server.api_tasks().shutdown(Duration::from_secs(1)).await.expect("nothing delays the drain");
     assert!(results.message().await.is_ok_and(|response| response.is_none()));
 }
 
@@ -138,11 +141,11 @@ async fn a_reflection_call_whose_memory_others_need_ends_without_its_connection(
     let question = ServerReflectionRequest { host: String::new(), message_request };
     let questions = stream::iter([question]).chain(stream::pending());
     let results = ServerReflectionClient::new(link.clone()).server_reflection_info(questions).await;
-    let mut results = results.expect("asked").into_inner();
-    results.message().await.expect("answered").expect("an answer");
+    let mut results = results.expect("sent").into_inner();
+    results.message().await.expect("a response").expect("a response");
     tokio::time::advance(SLOW_AFTER).await;
     let large = http::Request::post("/").body(Full::new(Bytes::from(vec![b'{'; 9 << 20]))).expect("well formed");
-    assert_eq!(harness.server.handle(large).await.status(), 400, "nobody signed it");
-    assert!(results.message().await.expect("its connection goes on").is_none());
-    HealthClient::new(link).check(of("")).await.expect("its connection goes on");
+    assert_eq!(harness.server.handle(large).await.status(), 400, "it is not signed");
+    assert!(results.message().await.expect("its connection stays open").is_none());
+    HealthClient::new(link).check(of("")).await.expect("its connection stays open");
 }

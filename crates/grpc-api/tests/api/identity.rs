@@ -1,4 +1,4 @@
-//! Who may call: a signature, a client certificate, or on a node for everyone, anybody.
+//! Authentication by signature or client certificate, and anonymous calls.
 
 use crate::fake::Fake;
 use crate::harness::{Harness, account, details};
@@ -48,13 +48,13 @@ fn signed(authorization: &str) -> [(&'static str, &str); 3] {
 async fn a_signed_call_is_served_as_its_signer() {
     let harness = Harness::with(strict());
     list(harness.link().await, &signed(&authorization(LIST, SECRET, "broker"))).await.expect("served");
-    let context = harness.fake.contexts.lock().expect("nobody panicked")[0].clone();
+    let context = harness.fake.contexts.lock().expect("the lock is not poisoned")[0].clone();
     assert_eq!((&*context.principal.access_key, context.region.as_str()), (ACCESS_KEY, "eu-west-1"));
     assert_eq!(context.account, account());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_call_without_a_good_signature_is_refused() {
+async fn a_call_without_a_valid_signature_is_rejected() {
     let harness = Harness::with(strict());
     let other_secret = authorization(LIST, "secret", "broker");
     let other_path = authorization("/anabranch.v1.Streams/DeleteStream", SECRET, "broker");
@@ -80,13 +80,13 @@ async fn a_call_without_a_good_signature_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_for_everyone_takes_calls_without_a_signature_and_refuses_a_broken_one() {
+async fn without_verification_unsigned_calls_are_accepted_and_malformed_signatures_rejected() {
     let harness = Harness::open();
-    list(harness.link().await, &[]).await.expect("anybody is let in");
+    list(harness.link().await, &[]).await.expect("anonymous calls are accepted");
     let any = authorization(LIST, "whatever", "anywhere");
     list(harness.link().await, &signed(&any)).await.expect("any credentials pass");
     let principals: Vec<_> = {
-        let contexts = harness.fake.contexts.lock().expect("nobody panicked");
+        let contexts = harness.fake.contexts.lock().expect("the lock is not poisoned");
         contexts.iter().map(|context| context.principal.access_key.to_string()).collect()
     };
     assert_eq!(principals, ["anonymous", ACCESS_KEY]);
@@ -94,7 +94,7 @@ async fn a_node_for_everyone_takes_calls_without_a_signature_and_refuses_a_broke
     assert_eq!(status.code(), Code::Unauthenticated);
 }
 
-/// Connections that a test makes.
+/// Accepts the connections that a test sends to it.
 struct Pipes(mpsc::Receiver<DuplexStream>);
 
 impl Listener for Pipes {
@@ -175,7 +175,7 @@ async fn a_client_certificate_of_the_configured_authority_is_a_credential() {
         Link::over(encrypted, 1 << 20).await
     };
     list(connect(Some(certificate(&ours, "orders.example"))).await, &[]).await.expect("served");
-    let principal = fake.contexts.lock().expect("nobody panicked")[0].principal.access_key.clone();
+    let principal = fake.contexts.lock().expect("the lock is not poisoned")[0].principal.access_key.clone();
     assert_eq!(&*principal, "orders.example");
 
     let without = connect(None).await;

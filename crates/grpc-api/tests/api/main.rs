@@ -1,6 +1,5 @@
-//! The gRPC door on the port of the AWS door, over in-memory connections, before a service that
-//! tests lead by the hand.
-#![allow(clippy::disallowed_methods, reason = "clients are tasks of their test, and its time is paused")]
+//! Tests of the gRPC API behind a real HTTP server, over in-memory connections and with a scripted backend.
+#![allow(clippy::disallowed_methods, reason = "clients run as tasks of their test, and time is paused")]
 
 mod consumers;
 mod errors;

@@ -1,4 +1,4 @@
-//! The node's memory for requests and answers: what is answered when it is short, and what clients may keep of it.
+//! Behaviour when the memory budget is exhausted, and the memory that clients can hold.
 
 use crate::fake::stored;
 use crate::harness::{Harness, entry, orders};
@@ -14,19 +14,19 @@ use tonic::Request;
 use tonic::client::Grpc;
 use tonic_prost::ProstCodec;
 
-/// Of the memory that is free when a put comes to the service, others take all.
+/// Takes all free memory as soon as a put reaches the backend.
 fn exhaust_memory_during_puts(harness: &Harness) {
     let (memory, of_others) = (harness.memory.clone(), Mutex::new(Vec::new()));
     harness.fake.on_put(move |request| {
         let rest = memory.charge(memory.free_bytes()).expect("it is free");
-        of_others.lock().expect("nobody panicked").push(rest);
+        of_others.lock().expect("the lock is not poisoned").push(rest);
         let results = request.entries.iter().map(|_| Ok(stored(1, 0))).collect();
         async move { Ok(PutRecordsOutput { results }) }.boxed()
     });
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_put_that_was_written_is_answered_however_little_memory_is_left() {
+async fn a_written_put_gets_its_response_without_free_memory() {
     let harness = Harness::open();
     exhaust_memory_during_puts(&harness);
     let request = PutRecordsRequest { stream: orders(), entries: vec![entry("k", ""); 100] };
@@ -35,7 +35,7 @@ async fn a_put_that_was_written_is_answered_however_little_memory_is_left() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_produce_stream_answers_what_was_written_however_little_memory_is_left() {
+async fn a_produce_stream_reports_written_records_without_free_memory() {
     let harness = Harness::open();
     exhaust_memory_during_puts(&harness);
     let record = |number| ProduceRecord { number, entry: Some(entry("k", "")) };
@@ -48,17 +48,17 @@ async fn a_produce_stream_answers_what_was_written_however_little_memory_is_left
     });
     let produce_request = stream::iter([open]).chain(once_granted).map(|step| ProduceRequest { step: Some(step) });
     let mut results = harness.records().await.produce(produce_request).await.expect("open").into_inner();
-    results.message().await.expect("it goes on").expect("credits");
+    results.message().await.expect("the stream continues").expect("credits");
     grant.send(()).expect("the client waits for them");
     let mut results_of = 0;
-    while let Some(message) = results.message().await.expect("it ends well") {
+    while let Some(message) = results.message().await.expect("it ends without an error") {
         results_of += message.stored.len();
     }
     assert_eq!(results_of, 100);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_without_room_gives_back_what_its_request_was_charged_when_its_client_does_not_take_it() {
+async fn an_unread_put_response_that_holds_its_requests_charge_is_evicted() {
     let harness = Harness::open();
     exhaust_memory_during_puts(&harness);
     let mut client = Grpc::new(harness.link_with_window(0).await);
@@ -66,7 +66,7 @@ async fn an_answer_without_room_gives_back_what_its_request_was_charged_when_its
     let request = PutRecordsRequest { stream: orders(), entries: vec![entry("k", ""); 100] };
     let path = PathAndQuery::from_static("/anabranch.v1.Records/PutRecords");
     let codec = ProstCodec::<PutRecordsRequest, PutRecordsResponse>::default();
-    // As if it were a stream: the head of the answer is enough.
+    // Call it as a stream, to receive only the response head.
     let _answer = client.server_streaming(Request::new(request), path, codec).await.expect("the head");
     let _of_others = harness.memory.charge(harness.memory.free_bytes()).expect("it is free");
     tokio::time::advance(SLOW_AFTER).await;
@@ -74,7 +74,7 @@ async fn an_answer_without_room_gives_back_what_its_request_was_charged_when_its
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_that_its_client_does_not_take_keeps_nothing_of_its_request() {
+async fn an_unread_response_does_not_hold_its_requests_memory() {
     let harness = Harness::open();
     let free = harness.memory.free_bytes();
     let mut client = Grpc::new(harness.link_with_window(0).await);
@@ -83,7 +83,7 @@ async fn an_answer_that_its_client_does_not_take_keeps_nothing_of_its_request() 
     let request = PutRecordRequest { stream: orders(), entry: large, sequence_number_for_ordering: None };
     let path = PathAndQuery::from_static("/anabranch.v1.Records/PutRecord");
     let codec = ProstCodec::<PutRecordRequest, PutRecordResponse>::default();
-    // As if it were a stream: the head of the answer is enough.
+    // Call it as a stream, to receive only the response head.
     let _answer = client.server_streaming(Request::new(request), path, codec).await.expect("the head");
     assert_eq!(harness.memory.free_bytes(), free);
 }

@@ -1,4 +1,4 @@
-//! A connection of HTTP/2 as tonic's clients use it.
+//! An HTTP/2 connection for tonic's clients.
 
 use futures::future::BoxFuture;
 use http::{HeaderName, HeaderValue, Request, Response};
@@ -14,12 +14,12 @@ use tonic::codegen::Service;
 #[derive(Clone)]
 pub struct Link {
     sender: SendRequest<Body>,
-    /// Put on every call.
+    /// Added to every call.
     pub headers: Vec<(HeaderName, HeaderValue)>,
 }
 
 impl Link {
-    /// Shakes hands over `io`. A stream is `window` bytes ahead of its reader at the most.
+    /// Performs the handshake over `io`, with a stream window of `window` bytes.
     pub async fn over(io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, window: u32) -> Link {
         let mut builder = Builder::new(TokioExecutor::new());
         builder.initial_stream_window_size(window).initial_connection_window_size(16 << 20);

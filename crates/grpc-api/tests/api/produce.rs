@@ -28,9 +28,9 @@ use tonic_prost::ProstCodec;
 
 /// A client's side of a stream.
 struct Producer {
-    says: mpsc::Sender<ProduceRequest>,
-    hears: Streaming<ProduceResponse>,
-    /// Granted so far, less what was sent: records, bytes.
+    sender: mpsc::Sender<ProduceRequest>,
+    receiver: Streaming<ProduceResponse>,
+    /// The credit balance: records and bytes.
     credits: (i64, i64),
     received: VecDeque<ProduceResponse>,
 }
@@ -54,14 +54,14 @@ fn acknowledge(number: u64) -> ProduceRequest {
 
 impl Producer {
     async fn begin(link: Link, first: ProduceRequest) -> Producer {
-        let (says, produce_request) = mpsc::channel(100);
-        says.send(first).await.expect("room");
+        let (sender, produce_request) = mpsc::channel(100);
+        sender.send(first).await.expect("the channel has capacity");
         let messages = stream::unfold(produce_request, |mut request_of| async {
             request_of.recv().await.map(|message| (message, request_of))
         });
         let mut client = RecordsClient::new(link).max_decoding_message_size(64 << 20);
-        let hears = client.produce(messages).await.expect("the head of the answer").into_inner();
-        Producer { says, hears, credits: (0, 0), received: VecDeque::new() }
+        let receiver = client.produce(messages).await.expect("the response head").into_inner();
+        Producer { sender, receiver, credits: (0, 0), received: VecDeque::new() }
     }
 
     /// Opened, with its first credits.
@@ -73,11 +73,11 @@ impl Producer {
     }
 
     async fn send(&self, message: ProduceRequest) {
-        self.says.send(message).await.expect("the stream is open");
+        self.sender.send(message).await.expect("the stream is open");
     }
 
     async fn receive(&mut self) -> Result<ProduceResponse, Status> {
-        let message = self.hears.message().await?.expect("not over");
+        let message = self.receiver.message().await?.expect("not over");
         if let Some(credits) = &message.credits {
             self.credits.0 += credits.records as i64;
             self.credits.1 += credits.bytes as i64;
@@ -85,11 +85,11 @@ impl Producer {
         Ok(message)
     }
 
-    /// Answers until there are `count`: number and what became of it.
+    /// Reads `count` results as (record number, outcome).
     async fn results(&mut self, count: usize) -> Vec<(u64, String)> {
         let mut results = Vec::new();
         while results.len() < count {
-            let message = self.receive().await.expect("an answer");
+            let message = self.receive().await.expect("a response");
             results.extend(message.stored.iter().map(|stored| (stored.number, "stored".to_owned())));
             results.extend(message.failed.iter().map(|failed| {
                 let code = failed.error.as_ref().expect("an error").code.clone();
@@ -103,7 +103,7 @@ impl Producer {
     /// The status that ends the stream.
     async fn end(mut self) -> Status {
         loop {
-            match self.hears.message().await {
+            match self.receiver.message().await {
                 Ok(Some(_)) => {}
                 Ok(None) => return Status::ok(""),
                 Err(status) => return status,
@@ -116,10 +116,10 @@ fn results_of(results: &[(u64, &str)]) -> Vec<(u64, String)> {
     results.iter().map(|(number, outcome)| (*number, (*outcome).to_owned())).collect()
 }
 
-/// What the service was asked to write, in order, as `key` and `data`.
+/// The `key` and `data` of the records that the backend received, in order.
 type Written = Arc<Mutex<Vec<String>>>;
 
-/// A service that takes everything but what `fate` refuses, and remembers the keys it took.
+/// Makes the backend accept and record every record that `outcome` does not reject.
 fn remember(fake: &Fake, outcome: impl Fn(&str, usize) -> PutResult + Send + Sync + 'static) -> Written {
     let written = Written::default();
     let log = Arc::clone(&written);
@@ -127,7 +127,7 @@ fn remember(fake: &Fake, outcome: impl Fn(&str, usize) -> PutResult + Send + Syn
     fake.on_put(move |request: PutRecords| {
         let (log, outcome) = (Arc::clone(&log), Arc::clone(&outcome));
         async move {
-            let mut log = log.lock().expect("nobody panicked");
+            let mut log = log.lock().expect("the lock is not poisoned");
             let result = |(nth, entry): (usize, &anabranch_api::PutEntry)| {
                 let result = outcome(entry.partition_key.as_str(), nth);
                 if result.is_ok() {
@@ -147,7 +147,7 @@ fn throttled(millis: u64) -> ApiError {
     error.with_retry_after(Duration::from_millis(millis))
 }
 
-/// A message of a client that is newer than this build.
+/// A message from a client with a newer schema.
 #[derive(Clone, PartialEq, Message)]
 struct Newer {
     #[prost(message, optional, tag = "1")]
@@ -159,7 +159,7 @@ struct Newer {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_came_of_fields_that_nobody_knows_is_given_back_too() {
+async fn the_memory_of_unknown_fields_is_released() {
     let harness = Harness::open();
     let free = harness.memory.free_bytes();
     let record = ProduceRecord { number: 1, entry: Some(entry("key", "data")) };
@@ -175,13 +175,14 @@ async fn what_came_of_fields_that_nobody_knows_is_given_back_too() {
     let mut client = Grpc::new(harness.link().await);
     client.ready().await.expect("a connection");
     let path = PathAndQuery::from_static("/anabranch.v1.Records/Produce");
-    let mut hears = client.streaming(Request::new(produce_request), path, codec).await.expect("the head").into_inner();
-    while hears.message().await.expect("no end").expect("an answer").finished_batches.is_empty() {}
+    let mut receiver =
+        client.streaming(Request::new(produce_request), path, codec).await.expect("the head").into_inner();
+    while receiver.message().await.expect("no end").expect("a response").finished_batches.is_empty() {}
     assert_eq!(harness.memory.free_bytes(), free);
 }
 
 #[tokio::test(start_paused = true)]
-async fn records_are_answered_with_shard_and_number_and_a_batch_when_it_is_whole() {
+async fn results_report_shard_sequence_number_and_finished_batches() {
     let harness = Harness::open();
     let mut producer = Producer::open(harness.link().await).await;
     assert_eq!(producer.credits, (10_000, 4 << 20));
@@ -189,22 +190,22 @@ async fn records_are_answered_with_shard_and_number_and_a_batch_when_it_is_whole
     let mut results = producer.results(3).await;
     results.sort();
     assert_eq!(results, results_of(&[(10, "stored"), (11, "stored"), (12, "stored")]));
-    let last = producer.received.back().expect("heard");
+    let last = producer.received.back().expect("received");
     assert_eq!((&last.finished_batches[..], &*last.stored[0].shard_id), (&[1][..], "shardId-000000000001"));
     assert!(last.stored[0].sequence_number.len() > 50);
     assert_eq!(producer.credits, (10_003, (4 << 20) + 15));
-    let Producer { says, mut hears, .. } = producer;
-    drop(says);
-    assert!(hears.message().await.expect("it ends well").is_none());
+    let Producer { sender, mut receiver, .. } = producer;
+    drop(sender);
+    assert!(receiver.message().await.expect("it ends without an error").is_none());
 }
 
 #[tokio::test(start_paused = true)]
 async fn records_of_a_key_keep_their_order_through_throttling() {
     let harness = Harness::open();
     let calls = Mutex::new(0);
-    // Each second call is refused from its second record on, as a shard's budget does.
+    // Every second call is throttled from its second record on, as by a shard's rate limit.
     let written = remember(&harness.fake, move |_, nth| {
-        let mut calls = calls.lock().expect("nobody panicked");
+        let mut calls = calls.lock().expect("the lock is not poisoned");
         *calls += usize::from(nth == 0);
         if nth > 0 && *calls % 2 == 1 { Err(throttled(200)) } else { Ok(stored(1, 0)) }
     });
@@ -214,9 +215,9 @@ async fn records_of_a_key_keep_their_order_through_throttling() {
     }
     let results = producer.results(40).await;
     let numbers: Vec<u64> = results.iter().map(|(number, _)| *number).collect();
-    assert_eq!(numbers, (1..=40).collect::<Vec<_>>(), "one key is answered in its order");
+    assert_eq!(numbers, (1..=40).collect::<Vec<_>>(), "a key's results are in order");
     assert!(results.iter().all(|(_, outcome)| outcome == "stored"));
-    assert_eq!(written.lock().expect("nobody panicked").len(), 40);
+    assert_eq!(written.lock().expect("the lock is not poisoned").len(), 40);
 }
 
 #[tokio::test(start_paused = true)]
@@ -225,14 +226,14 @@ async fn a_failure_blocks_its_key_and_no_other_until_it_is_acknowledged() {
     let fails = Arc::new(Mutex::new(true));
     let failing = Arc::clone(&fails);
     remember(&harness.fake, move |key, _| {
-        let fails = key == "a" && *failing.lock().expect("nobody panicked");
+        let fails = key == "a" && *failing.lock().expect("the lock is not poisoned");
         if fails { Err(ApiError::new(ErrorCode::InternalFailure, "broken")) } else { Ok(stored(1, 0)) }
     });
     let mut producer = Producer::open(harness.link().await).await;
     producer.send(batch(1, &[(1, "a")])).await;
     assert_eq!(producer.results(1).await, results_of(&[(1, "InternalFailure")]));
     assert_eq!(producer.credits.0, 10_000, "the record of the failure is kept");
-    *fails.lock().expect("nobody panicked") = false;
+    *fails.lock().expect("the lock is not poisoned") = false;
     producer.send(batch(2, &[(2, "a"), (3, "b"), (4, "a")])).await;
     let mut results = producer.results(3).await;
     results.sort();
@@ -268,7 +269,7 @@ async fn failures_are_charged_until_they_are_acknowledged() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_stream_does_not_give_way_for_a_failure_that_it_keeps() {
+async fn an_idle_stream_is_not_evicted_for_an_open_failure() {
     let harness = Harness::open();
     let mut producer = Producer::open(harness.link().await).await;
     producer.send(odd_batch(1, 1..2)).await;
@@ -278,7 +279,7 @@ async fn an_idle_stream_does_not_give_way_for_a_failure_that_it_keeps() {
     assert_eq!(harness.memory.usage().reclaimed, 0);
 }
 
-/// Each put is answered once the gate has a permit for it.
+/// Each put waits for a permit from the gate.
 fn gated_puts(harness: &Harness) -> Arc<Semaphore> {
     let gate = Arc::new(Semaphore::new(0));
     let waiting = Arc::clone(&gate);
@@ -293,7 +294,7 @@ fn gated_puts(harness: &Harness) -> Arc<Semaphore> {
     gate
 }
 
-/// A stream whose first record is on its way to the disks until the gate opens.
+/// Opens a stream whose first record stays in flight until the gate opens.
 async fn with_a_record_in_flight(harness: &Harness) -> (Arc<Semaphore>, Producer) {
     let gate = gated_puts(harness);
     let producer = Producer::open(harness.link().await).await;
@@ -305,7 +306,7 @@ async fn with_a_record_in_flight(harness: &Harness) -> (Arc<Semaphore>, Producer
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_without_memory_for_another_failure_answers_what_it_took_and_ends() {
+async fn a_stream_without_memory_for_another_failure_finishes_its_records_and_ends() {
     let harness = Harness::open();
     let gate = gated_puts(&harness);
     let mut producer = Producer::open(harness.link().await).await;
@@ -323,11 +324,11 @@ async fn a_stream_without_memory_for_another_failure_answers_what_it_took_and_en
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_without_memory_for_its_next_batch_answers_what_it_took_and_ends() {
+async fn a_stream_without_memory_for_its_next_batch_finishes_its_records_and_ends() {
     let harness = Harness::open();
     let (gate, mut producer) = with_a_record_in_flight(&harness).await;
-    // What it took is on its way to the disks, however long: neither its own next batch nor others that need memory
-    // cut it off.
+    // The accepted record stays in flight. Neither the stream's next batch nor other clients' need for memory evicts
+    // it.
     tokio::time::advance(SLOW_AFTER).await;
     let _of_others = harness.memory.charge(harness.memory.free_bytes()).expect("it is free");
     producer.send(sized_batch(2, &[(2, "a", 10_000)])).await;
@@ -359,20 +360,20 @@ async fn streams_that_end_without_memory_hold_up_no_other_call_on_their_connecti
         producers.push(producer);
     }
     let _of_others = harness.memory.charge(harness.memory.free_bytes()).expect("it is free");
-    // Each says more than its stream takes unread, and all together more than their connection does.
+    // Each stream sends more than its own window, and together they exceed the connection's window.
     for producer in &producers {
         producer.send(sized_batch(2, &[(2, "a", 1 << 20)])).await;
         producer.send(sized_batch(3, &[(3, "a", 1 << 20)])).await;
     }
-    // Paused time goes on once nobody has anything to do.
+    // Paused time advances only when all tasks are idle.
     harness.env.sleep(SLOW_AFTER).await;
     let begun = harness.env.clock.monotonic();
-    HealthClient::new(link).check(HealthCheckRequest::default()).await.expect("it is answered");
+    HealthClient::new(link).check(HealthCheckRequest::default()).await.expect("a response");
     assert_eq!(harness.env.clock.monotonic(), begun, "at once");
 }
 
 #[tokio::test(start_paused = true)]
-async fn throttling_beyond_a_records_time_is_its_failure() {
+async fn a_record_that_is_throttled_past_its_timeout_fails() {
     let harness = Harness::open();
     remember(&harness.fake, |_, _| Err(throttled(300)));
     let timeout = Some(prost_types::Duration { seconds: 2, nanos: 0 });
@@ -423,7 +424,7 @@ fn sized_batch(batch: u64, records: &[(u64, &str, usize)]) -> ProduceRequest {
 }
 
 #[tokio::test(start_paused = true)]
-async fn records_may_be_as_large_as_their_stream_takes_by_now() {
+async fn records_are_checked_against_the_current_size_limit() {
     let harness = Harness::open();
     let mut producer = Producer::open(harness.link().await).await;
     harness.fake.record_bytes_max.store(2 << 20, Ordering::Relaxed);
@@ -434,7 +435,7 @@ async fn records_may_be_as_large_as_their_stream_takes_by_now() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_that_became_too_large_on_its_way_fails_alone() {
+async fn a_pending_record_above_a_lowered_size_limit_fails_alone() {
     let harness = Harness::open();
     let limit = Arc::clone(&harness.fake.record_bytes_max);
     harness.fake.on_put(move |request: PutRecords| {
@@ -453,7 +454,7 @@ async fn a_record_that_became_too_large_on_its_way_fails_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_breaks_the_protocol_is_told_how() {
+async fn a_protocol_violation_is_named() {
     let harness = Harness::open();
     let good = batch(5, &[(5, "a")]);
     let absent = Some(StreamRef { by: Some(stream_ref::By::Name("absent".to_owned())) });
@@ -482,7 +483,7 @@ async fn a_client_that_breaks_the_protocol_is_told_how() {
         let producer = Producer::begin(harness.link().await, messages.next().expect("one")).await;
         for message in messages {
             // The stream may be over before the last one.
-            let _ended = producer.says.send(message).await;
+            let _ended = producer.sender.send(message).await;
         }
         let status = producer.end().await;
         assert_eq!((status.code(), details(&status).field.as_str()), (code, field), "{status:?}");
@@ -490,7 +491,7 @@ async fn a_client_that_breaks_the_protocol_is_told_how() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn credits_bound_what_a_client_may_have_unanswered() {
+async fn credits_bound_the_pending_records() {
     let limits = GrpcLimits { produce_records: 10, produce_bytes: 1_000, ..GrpcLimits::default() };
     let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
     let gate = gated_puts(&harness);
@@ -511,7 +512,7 @@ async fn credits_bound_what_a_client_may_have_unanswered() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_never_hears_stalls_only_itself() {
+async fn a_client_that_never_reads_stalls_only_itself() {
     let harness = Harness::open();
     let link = harness.link_with_window(100).await;
     let deaf = Producer::begin(link.clone(), opening()).await;
@@ -527,7 +528,7 @@ async fn a_client_that_never_hears_stalls_only_itself() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_never_hears_gives_way_whether_or_not_it_has_said_all() {
+async fn a_client_that_never_reads_is_evicted_even_after_a_half_close() {
     for has_half_closed in [true, false] {
         let harness = Harness::open();
         let gate = gated_puts(&harness);
@@ -539,20 +540,20 @@ async fn a_client_that_never_hears_gives_way_whether_or_not_it_has_said_all() {
                 tokio::task::yield_now().await;
             }
         }
-        let Producer { says, hears: _hears, .. } = producer;
-        let _says = (!has_half_closed).then_some(says);
-        // Paused time goes on once nobody has anything to do: the end of what is said has come by then. That a record
-        // is written meanwhile does not mean that the client hears of it.
+        let Producer { sender, receiver: _receiver, .. } = producer;
+        let _sender = (!has_half_closed).then_some(sender);
+        // Paused time advances only when all tasks are idle, so the end of the request has arrived by then. A record
+        // may be written meanwhile without the client reading its result.
         harness.env.sleep(SLOW_AFTER / 2).await;
         gate.add_permits(1);
         harness.env.sleep(SLOW_AFTER / 2).await;
         assert!(harness.memory.charge(harness.memory.free_bytes() + 1).is_err());
-        assert_eq!(harness.memory.usage().reclaimed, 1, "has said all: {has_half_closed}");
+        assert_eq!(harness.memory.usage().reclaimed, 1, "has half-closed: {has_half_closed}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_goes_away_takes_its_stream_along() {
+async fn a_disconnect_ends_the_stream() {
     let harness = Harness::open();
     let tasks = harness.server.api_tasks();
     harness.fake.on_put(|_| std::future::pending().boxed());
@@ -568,22 +569,22 @@ async fn a_client_that_goes_away_takes_its_stream_along() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_ends_when_the_client_said_it_would() {
+async fn a_stream_ends_at_its_deadline() {
     let harness = Harness::open();
     let mut request = Request::new(stream::once(async { opening() }).chain_pending());
     request.set_timeout(Duration::from_secs(7));
     let begun = harness.env.clock.monotonic();
     let mut client = harness.records().await;
-    let mut hears = client.produce(request).await.expect("open").into_inner();
-    hears.message().await.expect("credits");
-    let status = hears.message().await.expect_err("time is over");
+    let mut receiver = client.produce(request).await.expect("open").into_inner();
+    receiver.message().await.expect("credits");
+    let status = receiver.message().await.expect_err("the deadline has passed");
     assert_eq!(
         (status.code(), harness.env.clock.monotonic() - begun),
         (Code::DeadlineExceeded, Duration::from_secs(7))
     );
 }
 
-/// A client that says no more and does not end.
+/// A request stream that stays open after its last message.
 trait ChainPending: futures::Stream + Sized {
     fn chain_pending(self) -> stream::Chain<Self, stream::Pending<Self::Item>> {
         futures::StreamExt::chain(self, stream::pending())
@@ -593,7 +594,7 @@ trait ChainPending: futures::Stream + Sized {
 impl<T: futures::Stream> ChainPending for T {}
 
 #[tokio::test(start_paused = true)]
-async fn a_draining_node_answers_what_it_took_and_asks_for_another_stream() {
+async fn a_draining_node_finishes_pending_records_and_requests_a_new_stream() {
     let harness = Harness::open();
     let (gate, mut producer) = with_a_record_in_flight(&harness).await;
     let calls = harness.server.api_tasks();
@@ -605,19 +606,19 @@ async fn a_draining_node_answers_what_it_took_and_asks_for_another_stream() {
     assert_eq!(producer.results(1).await, results_of(&[(1, "stored")]));
     let status = producer.end().await;
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "The node is draining; open the stream again."));
-    drained.await.expect("no panic").expect("nobody holds it up");
+    drained.await.expect("no panic").expect("nothing delays the drain");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_draining_node_does_not_wait_for_the_message_that_opens_a_stream() {
     let harness = Harness::open();
     let mut client = harness.records().await;
-    let mut hears = client.produce(stream::pending::<ProduceRequest>()).await.expect("its head").into_inner();
+    let mut receiver = client.produce(stream::pending::<ProduceRequest>()).await.expect("its head").into_inner();
     let calls = harness.server.api_tasks();
     let drained = tokio::spawn(async move { calls.shutdown(Duration::from_secs(1)).await });
-    let status = hears.message().await.expect_err("it never opened");
+    let status = receiver.message().await.expect_err("it never opened");
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "The node is draining; open the stream again."));
-    drained.await.expect("no panic").expect("nobody holds it up");
+    drained.await.expect("no panic").expect("nothing delays the drain");
 }
 
 #[tokio::test(start_paused = true)]
@@ -633,7 +634,7 @@ async fn a_stream_that_is_deleted_ends_the_produce_stream() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn there_are_as_many_streams_as_may_be() {
+async fn the_number_of_streams_is_limited() {
     let limits = GrpcLimits { long_streams_max: 1, ..GrpcLimits::default() };
     let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
     let link = harness.link().await;

@@ -1,4 +1,4 @@
-//! Tags and policies: what the service is asked, and what the client is told.
+//! Tags and policies: the backend calls and the responses.
 
 use crate::fake::{ARN, CONSUMER};
 use crate::harness::{Harness, details};
@@ -27,7 +27,7 @@ async fn streams_are_tagged_by_name_and_by_arn() {
     client.tag_resource(request).await.expect("tagged");
     let request = UntagResourceRequest { resource: of_arn(ARN), tag_keys: vec!["team".to_owned()] };
     client.untag_resource(request).await.expect("untagged");
-    // Without credentials the region is that of the door, and so it is in the ARN.
+    // An anonymous caller gets the default region in its ARNs.
     let request = ListTagsForResourceRequest { resource: named("orders") };
     let tags = client.list_tags_for_resource(request).await.expect("listed").into_inner().tags;
     assert_eq!(tags, [tag("stage", ""), tag("team", "billing")]);
@@ -77,11 +77,11 @@ async fn resources_and_tags_that_break_a_rule_are_named() {
         (named("orders"), vec![tag("a", ""); 201]),
         (named("orders"), vec![tag("a", ""), tag("b", &"x".repeat(257))]),
     ] {
-        rejected.push(client.tag_resource(TagResourceRequest { resource, tags }).await.expect_err("refused"));
+        rejected.push(client.tag_resource(TagResourceRequest { resource, tags }).await.expect_err("rejected"));
     }
     for tag_keys in [Vec::new(), vec!["a".to_owned(); 51], vec!["a".to_owned(), String::new()]] {
         let request = UntagResourceRequest { resource: named("orders"), tag_keys };
-        rejected.push(client.untag_resource(request).await.expect_err("refused"));
+        rejected.push(client.untag_resource(request).await.expect_err("rejected"));
     }
     assert!(rejected.iter().all(|status| status.code() == Code::InvalidArgument), "{rejected:?}");
     let fields: Vec<_> = rejected.iter().map(|status| details(status).field).collect();
@@ -97,5 +97,5 @@ async fn resources_and_tags_that_break_a_rule_are_named() {
         "tag_keys[1]",
     ];
     assert_eq!(fields, expected);
-    assert_eq!(harness.fake.seen(), Vec::<String>::new(), "the service is not bothered");
+    assert_eq!(harness.fake.seen(), Vec::<String>::new(), "the backend is not called");
 }

@@ -1,4 +1,4 @@
-//! What is settled for streams and for the account: what the service is asked, and what the client is told.
+//! Stream and account settings: the backend calls and the responses.
 
 use crate::fake::CREATED;
 use crate::harness::{Harness, details, orders};
@@ -11,7 +11,7 @@ fn hours(hours: i64) -> Option<prost_types::Duration> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_is_made_with_all_that_can_be_settled_and_described_with_it() {
+async fn a_stream_is_created_and_described_with_all_its_settings() {
     let harness = Harness::open();
     let mut client = harness.streams().await;
     let tag = |value: &str| Tag { key: "team".to_owned(), value: value.to_owned() };
@@ -47,7 +47,7 @@ async fn a_stream_is_made_with_all_that_can_be_settled_and_described_with_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_settled_for_a_stream_is_changed() {
+async fn the_settings_of_a_stream_are_changed() {
     let harness = Harness::open();
     let mut client = harness.streams().await;
     let request = IncreaseStreamRetentionPeriodRequest { stream: orders(), retention: hours(48) };
@@ -115,7 +115,8 @@ async fn settings_that_break_a_rule_are_named() {
         rejected.push(client.enable_enhanced_monitoring(request).await.expect_err("no metric"));
     }
     let request = UpdateAccountSettingsRequest { commitment: CommitmentStatus::Ending.into() };
-    rejected.push(harness.account().await.update_account_settings(request).await.expect_err("not a wish"));
+    rejected
+        .push(harness.account().await.update_account_settings(request).await.expect_err("not a requestable status"));
     let fields: Vec<_> = rejected.iter().map(|status| details(status).field).collect();
     let expected = [
         "mode",
@@ -129,7 +130,7 @@ async fn settings_that_break_a_rule_are_named() {
         "commitment",
     ];
     assert_eq!(fields, expected);
-    assert_eq!(harness.fake.seen(), Vec::<String>::new(), "the service is not bothered");
+    assert_eq!(harness.fake.seen(), Vec::<String>::new(), "the backend is not called");
 }
 
 #[tokio::test(start_paused = true)]
@@ -149,7 +150,7 @@ async fn the_account_has_limits_and_settings() {
     assert_eq!((commitment.status(), commitment.started), (CommitmentStatus::Disabled, None));
     assert_eq!(commitment.ended.expect("a time").seconds, i64::try_from(CREATED.as_secs()).expect("in range"));
     let request = UpdateAccountSettingsRequest { commitment: CommitmentStatus::Disabled.into() };
-    let commitment = client.update_account_settings(request).await.expect("settled").into_inner().commitment;
+    let commitment = client.update_account_settings(request).await.expect("updated").into_inner().commitment;
     let commitment = commitment.expect("a commitment");
     assert_eq!((commitment.status(), commitment.ended), (CommitmentStatus::Ending, None));
     assert!(commitment.started.is_some() && commitment.earliest_end.is_some());

@@ -1,11 +1,11 @@
-//! Every call that is no stream: what the service is asked, and what the client is told.
+//! Unary calls: the backend calls and the responses.
 
 use crate::fake::{ARN, number};
 use crate::harness::{Harness, entry, orders};
 use anabranch_proto::v1::*;
 
 #[tokio::test(start_paused = true)]
-async fn streams_are_made_listed_described_and_deleted() {
+async fn streams_are_created_listed_described_and_deleted() {
     let harness = Harness::open();
     let mut client = harness.streams().await;
     let request = CreateStreamRequest { name: "orders".to_owned(), shard_count: 3, ..CreateStreamRequest::default() };
@@ -135,7 +135,7 @@ async fn records_are_put_and_read() {
     let stored = client.put_record(one).await.expect("stored").into_inner();
     assert_eq!((stored.shard_id.as_str(), stored.sequence_number), ("shardId-000000000001", number(1, 0).to_string()));
     let many = PutRecordsRequest { stream: orders(), entries: vec![entry("a", "1"), entry("b", "")] };
-    let fates = client.put_records(many).await.expect("answered").into_inner();
+    let fates = client.put_records(many).await.expect("a response").into_inner();
     assert_eq!((fates.results.len(), fates.failed_count), (2, 0));
 
     let start = starting_position::Start::AfterSequenceNumber(number(1, 5).to_string());
@@ -160,11 +160,11 @@ async fn records_are_put_and_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_answer_carries_the_request_id_that_the_service_saw() {
+async fn every_response_carries_the_request_id_that_the_backend_saw() {
     let harness = Harness::open();
     let response = harness.streams().await.list_streams(ListStreamsRequest::default()).await.expect("listed");
     let results_of =
         response.metadata().get("x-amzn-requestid").expect("an id").to_str().expect("ASCII").replace('-', "");
-    let contexts = harness.fake.contexts.lock().expect("nobody panicked");
+    let contexts = harness.fake.contexts.lock().expect("the lock is not poisoned");
     assert_eq!(results_of, contexts[0].request_id.to_string());
 }

@@ -1,6 +1,7 @@
-//! What a connection is doing, so that one which only occupies a place can be closed.
+//! Tracks a connection's activity, to detect idle connections and slow request heads.
 //!
-//! hyper's own head timeout also ends connections that wait for their next request, hence this.
+//! hyper's own head timeout cannot be used, because it also closes connections that are waiting for their next
+//! request.
 
 use crate::protocol::ProtocolBody;
 use bytes::Bytes;
@@ -13,8 +14,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// What one write holds at most when it only keeps an HTTP/2 connection up: a few frames of 17
-/// bytes (ping) or 13 (window). Source: RFC 9113, section 6.
+/// An HTTP/2 write up to this size holds only control frames: a few pings (17 bytes) or window updates (13 bytes).
+/// Source: RFC 9113, section 6.
 const CONTROL_BYTES_MAX: usize = 100;
 
 /// A connection's activity. Clones share it.
@@ -25,41 +26,40 @@ pub(super) struct Activity {
 
 #[derive(Debug)]
 struct State {
-    /// Requests whose answer is not made yet.
+    /// Requests without a complete response.
     open_requests: usize,
-    /// When the first bytes came that belong to no request yet. HTTP/2 sends such bytes (pings,
-    /// windows) at any time: there it only counts before the first request.
+    /// When the first bytes of an incomplete head arrived. HTTP/2 receives control frames at any time, so there this
+    /// is tracked only before the first request.
     head_since: Option<Instant>,
-    /// Whether a first request came, and over HTTP/2.
+    /// Whether the connection uses HTTP/2. `None` before the first request.
     multiplexed: Option<bool>,
-    /// When a request last began or ended or bytes were last written.
+    /// The last time that a request began or ended, or bytes were written.
     active_at: Instant,
 }
 
-/// What to do about a connection.
+/// The result of checking a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Status {
-    /// Nothing is wrong; look again then.
+    /// It is healthy.
     CheckAgainAt(Instant),
-    /// It has been idle for long enough: finish it gracefully.
+    /// It has reached the idle timeout. Shut it down gracefully.
     Idle,
-    /// The head of a request does not come: drop it.
+    /// A request head has timed out. Drop the connection.
     HeadOverdue,
 }
 
-/// A request that is being served; ends on drop.
+/// Counts as an open request until it is dropped.
 #[derive(Debug)]
 pub(super) struct OpenRequest(Activity);
 
 impl Activity {
-    /// A connection that starts now.
     pub(super) fn new() -> Self {
         let now = Instant::now();
         let state = State { open_requests: 0, head_since: Some(now), multiplexed: None, active_at: now };
         Activity { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// A request's head is complete.
+    /// Records that a request head is complete.
     pub(super) fn begin_request(&self, multiplexed: bool) -> OpenRequest {
         let mut state = self.state.lock();
         state.open_requests += 1;
@@ -69,7 +69,6 @@ impl Activity {
         OpenRequest(self.clone())
     }
 
-    /// Judges the connection at `now`.
     pub(super) fn status(&self, now: Instant, head_read: Duration, idle: Duration) -> Status {
         let state = self.state.lock();
         if state.open_requests > 0 {
@@ -90,8 +89,7 @@ impl Activity {
         }
     }
 
-    /// Over HTTP/2, pings and their like do not count: they would keep an unused connection
-    /// for ever.
+    /// HTTP/2 control frames do not count as activity. They would keep an unused connection open forever.
     fn bytes_written(&self, bytes: usize) {
         let mut state = self.state.lock();
         if state.multiplexed != Some(true) || bytes > CONTROL_BYTES_MAX {
@@ -108,7 +106,7 @@ impl Drop for OpenRequest {
     }
 }
 
-/// A stream of bytes that reports to a [`Activity`].
+/// A byte stream that reports its reads and writes to an [`Activity`].
 pub(super) struct TrackedIo<T> {
     pub(super) io: T,
     pub(super) activity: Activity,
@@ -199,7 +197,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_that_never_asks_is_overdue() {
+    async fn a_connection_without_a_request_is_overdue() {
         let activity = Activity::new();
         assert_eq!(after(&activity, 9).await, Status::CheckAgainAt(Instant::now() + Duration::from_secs(1)));
         activity.bytes_read();
@@ -228,7 +226,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_that_is_still_being_sent_keeps_its_connection() {
+    async fn a_response_that_is_still_being_sent_keeps_its_connection() {
         for multiplexed in [false, true] {
             let activity = Activity::new();
             drop(activity.begin_request(multiplexed));
@@ -240,7 +238,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn pings_are_no_heads_and_do_not_keep_an_unused_connection() {
+    async fn pings_count_neither_as_heads_nor_as_activity() {
         let activity = Activity::new();
         drop(activity.begin_request(true));
         for _ in 0..8 {

@@ -1,6 +1,4 @@
-//! Where a request carries its signature (header or query) and which parts it has.
-//!
-//! Form only: nothing here judges dates, scopes or signatures.
+//! Parses a signature from the `Authorization` header or the query. Checks only its form.
 
 use super::errors;
 use super::query::Query;
@@ -12,13 +10,13 @@ use http::request::Parts;
 use std::borrow::Cow;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-/// How long a presigned request may be valid at most, in seconds. Source: AWS SigV4, query string.
+/// The longest validity of a presigned request. Source: AWS SigV4, query string.
 const EXPIRES_SECONDS_MAX: u64 = 604_800;
 
 /// Where the signature was found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Location {
-    /// In the `Authorization` header, dated by the named header.
+    /// In the `Authorization` header.
     Header {
         /// `x-amz-date` or `date`.
         date_header: &'static str,
@@ -30,7 +28,7 @@ pub(super) enum Location {
     },
 }
 
-/// A signature with all of its parts, none of them judged yet.
+/// A complete but unverified signature.
 #[derive(Debug)]
 pub(super) struct Authorization {
     pub(super) location: Location,
@@ -42,11 +40,11 @@ pub(super) struct Authorization {
 }
 
 impl Authorization {
-    /// Finds the signature of a request.
+    /// Parses the signature of a request.
     ///
     /// # Errors
-    /// MissingAuthenticationToken when there is none, InvalidSignature when there are two,
-    /// IncompleteSignature when parts are missing or cannot be read.
+    /// MissingAuthenticationToken if there is none, InvalidSignature if there are two, and IncompleteSignature if a
+    /// part is missing or malformed.
     pub(super) fn read(parts: &Parts, query: &Query) -> Result<Self, ApiError> {
         let presigned = query.has("X-Amz-Algorithm");
         match (header(parts, AUTHORIZATION.as_str())?, presigned) {
@@ -59,7 +57,7 @@ impl Authorization {
         }
     }
 
-    /// The texts are those of the recorded front end, byte for byte.
+    /// The error messages are recorded from AWS.
     fn read_header(parts: &Parts, text: &str) -> Result<Self, ApiError> {
         let (algorithm, rest) = text.trim().split_once(' ').unwrap_or((text.trim(), ""));
         let find = |name| header_field(rest, name).map(str::to_owned);
@@ -152,7 +150,7 @@ fn read_date(text: &str) -> Result<Timestamp, ApiError> {
     })
 }
 
-/// The one header called `name`. Two would let a proxy and this door read different ones.
+/// Rejects a repeated header, because a proxy and this server might read different values.
 fn header(parts: &Parts, name: &str) -> Result<Option<String>, ApiError> {
     let mut values = parts.headers.get_all(name).iter();
     let first = values.next().map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
@@ -162,7 +160,7 @@ fn header(parts: &Parts, name: &str) -> Result<Option<String>, ApiError> {
     }
 }
 
-/// The one non-empty query parameter called `name`.
+/// Rejects a repeated parameter, and treats an empty one as absent.
 fn parameter(query: &Query, name: &str) -> Result<Option<String>, ApiError> {
     let mut values = query.all(name);
     let first = values.next().map(|value| String::from_utf8_lossy(value).into_owned());

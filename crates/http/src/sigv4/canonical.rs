@@ -11,10 +11,9 @@ use super::query::{Query, encode};
 use http::header::HOST;
 use http::request::Parts;
 
-/// Builds the canonical request. `signed_headers` is the list as the client gave it.
+/// Builds the canonical request. `signed_headers` is the client's list.
 ///
-/// None when the list is not what the specification asks for (lower case, ascending, each once,
-/// each present): no good signature can be made over it.
+/// Returns `None` unless the listed names are lower-case, sorted, unique and present in the request.
 pub(super) fn canonical_request(
     parts: &Parts,
     query: &Query,
@@ -46,8 +45,7 @@ pub(super) fn canonical_request(
     Some(text)
 }
 
-/// The path with empty and dot segments resolved, each segment encoded once more than it was
-/// on the wire, as all services but S3 ask for.
+/// Resolves empty and dot segments and encodes each segment a second time, as all services except S3 require.
 fn canonical_path(path: &str) -> Vec<u8> {
     let mut segments: Vec<&str> = Vec::new();
     for segment in path.split('/') {
@@ -66,9 +64,10 @@ fn canonical_path(path: &str) -> Vec<u8> {
     canonical
 }
 
-/// Appends all values of a header, trimmed, runs of blanks made one, joined by commas. The host is
-/// one thing by two names: `:authority` over HTTP/2 and `host` before, and a proxy makes one of the
-/// other. Source: RFC 9113, 8.3.1.
+/// Appends the values of a header, trimmed, with runs of blanks collapsed, and joined by commas.
+///
+/// `:authority` (HTTP/2) and `host` (HTTP/1.1) are interchangeable, because a proxy converts one to the other. Source:
+/// RFC 9113, 8.3.1.
 fn push_values(text: &mut Vec<u8>, parts: &Parts, name: &str) -> Option<()> {
     let (name, authority) = match name {
         ":authority" => ("host", parts.uri.authority()),
@@ -141,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_that_are_unsorted_repeated_upper_case_or_name_absent_headers_have_no_form() {
+    fn an_invalid_list_of_signed_headers_has_no_canonical_form() {
         let parts = parts("/", &[("host", "h"), ("x-amz-date", "d")]);
         for bad in ["x-amz-date;host", "host;host", "Host", "host;gone", "", "host;", ";host"] {
             assert_eq!(canonical(&parts, bad), None, "{bad}");
@@ -149,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn the_authority_stands_in_for_an_absent_host_header_only() {
+    fn the_authority_replaces_the_host_header_only_if_that_is_absent() {
         let over_h2 = parts("http://broker:4567/", &[]);
         assert!(canonical(&over_h2, "host").expect("authority is the host").contains("host:broker:4567\n"));
         assert_eq!(canonical(&over_h2, "date"), None);
@@ -158,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn the_authority_by_its_own_name_is_the_host_that_a_proxy_has_made_of_it() {
+    fn a_signed_authority_matches_the_host_header_after_a_proxy() {
         let both = parts("http://broker:4567/", &[("host", "other")]);
         let over_http1 = parts("/", &[("host", "broker:4567")]);
         for request in [both, over_http1] {

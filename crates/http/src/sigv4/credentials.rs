@@ -1,14 +1,14 @@
-//! Whose signatures are accepted.
+//! The credentials that signatures are checked against.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// A secret access key. Never printed.
+/// A secret access key. Its `Debug` output hides the value.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SecretKey(Arc<str>);
 
 impl SecretKey {
-    /// The key as its owner configured it.
+    /// Wraps a configured secret.
     pub fn new(text: impl Into<Arc<str>>) -> Self {
         SecretKey(text.into())
     }
@@ -24,25 +24,24 @@ impl fmt::Debug for SecretKey {
     }
 }
 
-/// The known access keys. Asked once per request, so it answers from memory.
+/// The known access keys. It is queried for every request, so it must not block.
 pub trait Credentials: Send + Sync {
-    /// The secret that belongs to `access_key`; none when nobody has that key.
+    /// Returns the secret of `access_key`, or `None` for an unknown key.
     fn secret(&self, access_key: &str) -> Option<SecretKey>;
 
-    /// Whether who signs with `access_key` may make the calls of operators: who has no policies may, as
-    /// everybody may where there are none.
+    /// Whether `access_key` may call admin routes. A key may if no policy restricts it.
     fn is_operator(&self, _access_key: &str) -> bool {
         true
     }
 }
 
-/// How far signatures are checked.
+/// How strictly signatures are checked.
 #[derive(Clone)]
 pub enum Verification {
-    /// Form, date and scope are checked, any credentials pass. For `dev`: whoever reaches the
-    /// port may do everything.
+    /// Checks form, date and scope, but accepts any credentials. Used by `dev`: any client that reaches the port has
+    /// full access.
     FormOnly,
-    /// Everything is checked, with these credentials.
+    /// Verifies signatures against these credentials.
     Full(Arc<dyn Credentials>),
 }
 

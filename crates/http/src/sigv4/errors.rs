@@ -1,11 +1,11 @@
-//! The texts with which a signature is refused, as AWS writes them where that is known.
+//! Signature errors, with AWS's messages where they are known.
 
 use crate::text::shortened;
 use anabranch_api::{ApiError, ErrorCode};
 use std::borrow::Cow;
 
-/// The signature does not fit the request. Says the same for every cause, so that nothing can
-/// be learnt by trying. Source: AWS Signature Version 4, troubleshooting.
+/// The signature does not match. Every cause gets the same message, so that probing reveals nothing. Source: AWS
+/// Signature Version 4, troubleshooting.
 pub(super) fn mismatch() -> ApiError {
     invalid(
         "The request signature we calculated does not match the signature you provided. Check your AWS Secret Access \
@@ -18,12 +18,12 @@ pub(super) fn invalid(message: impl Into<Cow<'static, str>>) -> ApiError {
     with_bounded_message(ErrorCode::InvalidSignature, message.into())
 }
 
-/// A part of the signature is missing or cannot be read.
+/// A part of the signature is missing or malformed.
 pub(super) fn incomplete(message: impl Into<Cow<'static, str>>) -> ApiError {
     with_bounded_message(ErrorCode::IncompleteSignature, message.into())
 }
 
-/// An error that repeats what the request says, which may be as long as its head: as much as other messages do.
+/// A formatted message can repeat client text as long as the whole head, so it is shortened.
 fn with_bounded_message(code: ErrorCode, message: Cow<'static, str>) -> ApiError {
     match message {
         Cow::Borrowed(text) => ApiError::new(code, text),
@@ -36,7 +36,7 @@ pub(super) fn missing() -> ApiError {
     ApiError::new(ErrorCode::MissingAuthenticationToken, "Missing Authentication Token")
 }
 
-/// Nobody has this access key or session token.
+/// The access key or session token is unknown.
 pub(super) fn unrecognized() -> ApiError {
     ApiError::new(ErrorCode::UnrecognizedClient, "The security token included in the request is invalid.")
 }

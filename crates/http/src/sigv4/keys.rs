@@ -1,7 +1,7 @@
-//! Signing keys, derived once per access key, day and region.
+//! A cache of signing keys by access key, region and service.
 //!
-//! A derived key needs four chained HMACs. It is kept only after a signature made with it was
-//! good, so nobody without a secret can fill the cache.
+//! Deriving a key takes four HMACs. A key is cached only after it has verified a signature, so a client without a
+//! secret cannot fill the cache.
 
 use super::credentials::SecretKey;
 use super::scope::Scope;
@@ -10,8 +10,7 @@ use aws_lc_rs::hmac::{HMAC_SHA256, Key, sign};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 
-/// Keys kept at most. Beyond it all are dropped and derived again: a door that sees so many
-/// access keys within one day pays four HMACs a request for a moment.
+/// The cache is cleared when it reaches this size. Each key is then derived again on its next use.
 const KEYS_MAX: usize = 4096;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -23,12 +22,12 @@ struct CacheKey {
 
 struct CachedKey {
     day: String,
-    /// What the key was derived from: a changed secret must not find the old key.
+    /// The secret that `key` is derived from. A rotated secret must not match the old key.
     secret: SecretKey,
     key: Key,
 }
 
-/// The cache. One entry per access key and region, that of the newest day.
+/// Holds one day's key per entry.
 #[derive(Default)]
 pub(super) struct SigningKeys {
     cache: Mutex<HashMap<CacheKey, CachedKey>>,
@@ -47,7 +46,7 @@ impl SigningKeys {
         }
     }
 
-    /// Keeps `key`, with which a signature was good.
+    /// Caches a key that has verified a signature.
     pub(super) fn insert(&self, secret: &SecretKey, scope: &Scope, key: Key) {
         let mut cache = self.cache.lock();
         let name = cache_key(scope);
@@ -87,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kept_key_is_the_derived_key() {
+    fn a_cached_key_is_the_derived_key() {
         let (keys, secret, scope) = (SigningKeys::default(), SecretKey::new("s"), scope("A", "20130524"));
         let derived = keys.get(&secret, &scope);
         keys.insert(&secret, &scope, derived.clone());
@@ -96,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_secret_and_another_day_derive_anew() {
+    fn a_changed_secret_or_day_derives_a_new_key() {
         let (keys, scope) = (SigningKeys::default(), scope("A", "20130524"));
         let old = keys.get(&SecretKey::new("old"), &scope);
         keys.insert(&SecretKey::new("old"), &scope, old.clone());

@@ -1,15 +1,14 @@
-//! A query string as pairs of decoded bytes, and its canonical form.
+//! A query string as decoded pairs, and its canonical form.
 //!
-//! `+` is a plus sign here, not a space: signers write a space as `%20`.
+//! `+` is a plus sign here, not a space. Signers encode a space as `%20`.
 
-/// The pairs in the order of the request. A `%` that two hex digits do not follow stands for
-/// itself, so that every query has exactly one reading.
+/// The pairs in request order. A `%` without two hex digits after it is literal, so every query parses.
 pub(super) struct Query {
     pairs: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
 impl Query {
-    /// Reads what follows the `?`.
+    /// Parses the text after the `?`.
     pub(super) fn read(text: &str) -> Self {
         let pieces = text.split('&').filter(|piece| !piece.is_empty());
         let pairs = pieces.map(|piece| {

@@ -1,4 +1,4 @@
-//! The credential scope: whose key, and the day, region and service it was derived for.
+//! The credential scope: the access key, and the day, region and service of the signing key.
 
 use super::errors;
 use anabranch_api::ApiError;
@@ -17,12 +17,11 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    /// Reads `credential` and compares it with the request's date in basic form. `region`, where
-    /// given, is the only one accepted.
+    /// Parses `credential` and checks it against the request's `date` (in basic form), `service` and, if given,
+    /// `region`.
     ///
     /// # Errors
-    /// IncompleteSignature when it has not five parts; else InvalidSignature that names every
-    /// part that is wrong.
+    /// IncompleteSignature unless it has five parts. Otherwise InvalidSignature, naming every wrong part.
     pub(super) fn read(
         credential: &str,
         date: &str,
@@ -62,7 +61,7 @@ impl Scope {
         }
     }
 
-    /// The scope as the string to sign contains it: everything but the key.
+    /// The scope without the access key, as it appears in the string to sign.
     pub(super) fn text(&self) -> String {
         format!("{}/{}/{}/{TERMINATOR}", self.day, self.region, self.service)
     }
@@ -97,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configured_region_refuses_all_others() {
+    fn a_configured_region_rejects_all_others() {
         let only = Region::parse("eu-west-1").expect("a region");
         let rejected = Scope::read("AKID/20130524/us-east-1/kinesis/aws4_request", DATE, Some(&only), "kinesis");
         assert_eq!(rejected.expect_err("another region").message, "Credential should be scoped to a valid region.");

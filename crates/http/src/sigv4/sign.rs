@@ -1,4 +1,4 @@
-//! The client's half, for this program's own calls: signs one request.
+//! Signs the admin requests of this program's own command line.
 
 use super::canonical::canonical_request;
 use super::credentials::SecretKey;
@@ -13,10 +13,10 @@ use aws_lc_rs::hmac;
 use http::header::{CONTENT_TYPE, HOST};
 use http::{HeaderValue, Request};
 
-/// What is signed, in the order of the specification.
+/// Sorted, as the specification requires.
 const SIGNED_HEADERS: &str = "content-type;host;x-amz-date";
 
-/// An access key, its secret and the region to sign for.
+/// Signs requests with one access key for one region.
 #[derive(Debug, Clone)]
 pub struct RequestSigner {
     access_key: String,
@@ -27,17 +27,17 @@ pub struct RequestSigner {
 /// A `POST` without a query, to be signed.
 #[derive(Debug, Clone, Copy)]
 pub struct Post<'a> {
-    /// The `Host` header: whom it goes to.
+    /// The `Host` header.
     pub host: &'a str,
-    /// Where there.
+    /// The request path.
     pub path: &'a str,
     /// The media type of `body`.
     pub content_type: &'a str,
-    /// All of it.
+    /// The whole body.
     pub body: &'a [u8],
 }
 
-/// The values of the two headers that make a request a signed one.
+/// The header values that sign a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SignedHeaders {
     /// `x-amz-date`.
@@ -52,7 +52,7 @@ impl RequestSigner {
         RequestSigner { access_key: access_key.to_owned(), secret, region }
     }
 
-    /// Signs `post` as of `now`; none when a part of it is no text of HTTP.
+    /// Signs `post` at `now`. Returns `None` if its path or a header value is not valid HTTP.
     pub fn sign(&self, post: &Post<'_>, now: Timestamp) -> Option<SignedHeaders> {
         let date = format_basic(now);
         let request = Request::post(post.path)
@@ -80,12 +80,14 @@ mod tests {
     use crate::testing::{ACCESS_KEY, ClientSigner, SECRET};
 
     #[test]
-    fn a_signature_is_what_another_reading_of_the_specification_makes() {
+    fn a_signature_matches_that_of_the_independent_signer() {
         let region = Region::parse("us-east-1").expect("a region");
         let signer = RequestSigner::new(ACCESS_KEY, SecretKey::new(SECRET), region);
         let (content_type, body) = ("application/json", b"{}");
         let now = Timestamp::from_millis(1_440_938_160_000);
-        let signed = signer.sign(&Post { host: "broker", path: "/", content_type, body }, now).expect("texts");
+        let signed = signer
+            .sign(&Post { host: "broker", path: "/", content_type, body }, now)
+            .expect("the request is valid HTTP");
         let other = ClientSigner::default();
         let headers = [("content-type", content_type), ("host", "broker"), ("x-amz-date", other.date)];
         assert_eq!((signed.date.as_str(), signed.authorization), (other.date, other.authorization(&headers, body)));
@@ -93,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_of_http_is_not_signed() {
+    fn an_invalid_header_value_is_not_signed() {
         let region = Region::parse("us-east-1").expect("a region");
         let signer = RequestSigner::new("key", SecretKey::new("secret"), region);
         let post = Post { host: "a\nb", path: "/", content_type: "application/json", body: b"" };

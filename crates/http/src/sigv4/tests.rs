@@ -1,4 +1,4 @@
-//! Published examples of AWS, a signer of our own, and the requests an attacker would send.
+//! Tests with AWS's published examples, an independent signer and forged requests.
 
 use super::*;
 use crate::testing::{ACCESS_KEY, ClientSigner, OneKey, sha256_hex};
@@ -54,7 +54,7 @@ fn signed_request(signer: &ClientSigner<'_>, more: &[(&str, &str)]) -> Parts {
     request("/", &all)
 }
 
-/// A call whose body is not signed, over `path`, with `headers` signed and `more` not.
+/// A call of `path` with an unsigned body. `headers` are signed and `more` are not.
 fn signed_call(path: &str, headers: &[(&str, &str)], more: &[(&str, &str)]) -> Parts {
     let signer = ClientSigner::default();
     let lines: String = headers.iter().map(|(name, value)| format!("{name}:{value}\n")).collect();
@@ -68,7 +68,7 @@ const CALL: [(&str, &str); 3] =
     [("host", "localhost:4567"), ("x-amz-content-sha256", "UNSIGNED-PAYLOAD"), ("x-amz-date", NOW)];
 
 #[test]
-fn a_call_is_known_by_its_head_alone_when_it_says_so() {
+fn a_call_that_declares_an_unsigned_payload_is_verified_by_its_head() {
     let content_type = ("content-type", "application/grpc");
     let call = signed_call("/anabranch.v1.Records/Produce", &CALL, &[content_type]);
     assert_eq!(
@@ -82,7 +82,8 @@ fn a_call_is_known_by_its_head_alone_when_it_says_so() {
         ErrorCode::InvalidSignature
     );
     let silent = signed_call("/a/B", &[CALL[0], CALL[2]], &[]);
-    let message = full().verify_unsigned_payload(&silent, at(NOW)).expect_err("says nothing of the body").message;
+    let message =
+        full().verify_unsigned_payload(&silent, at(NOW)).expect_err("the payload hash is not declared").message;
     assert_eq!(message, "The value of 'x-amz-content-sha256' must be UNSIGNED-PAYLOAD.");
 }
 
@@ -93,11 +94,11 @@ fn a_request_whose_body_must_be_signed_cannot_leave_it_out() {
 }
 
 fn rejected(parts: &Parts, now: &str) -> (ErrorCode, String) {
-    let error = full().verify(parts, &hash(BODY), at(now)).expect_err("the request must be refused");
+    let error = full().verify(parts, &hash(BODY), at(now)).expect_err("the request must be rejected");
     (error.code, error.message.into_owned())
 }
 
-/// Name, method, path and query, headers beyond host and date, body, signature.
+/// Name, method, path and query, headers other than host and date, body, signature.
 type Published =
     (&'static str, &'static str, &'static str, &'static [(&'static str, &'static str)], &'static str, &'static str);
 
@@ -244,7 +245,7 @@ fn the_content_type_need_not_be_signed() {
 }
 
 #[test]
-fn a_session_token_belongs_to_nobody_here() {
+fn a_session_token_is_unrecognized() {
     let headers = [SIGNED[0], SIGNED[1], SIGNED[2], ("x-amz-security-token", "t"), SIGNED[3]];
     let authorization = ClientSigner::default().authorization(&headers, BODY);
     let parts = request("/", &[&headers[..], &[("authorization", &authorization)]].concat());
@@ -298,7 +299,7 @@ fn missing_parts_of_the_header_are_listed_in_the_recorded_order() {
 }
 
 #[test]
-fn a_refusal_repeats_no_more_of_a_long_head_than_other_messages_do() {
+fn an_error_message_truncates_a_long_header() {
     const CHARACTERS_MAX: usize = 4_096 + "...".len();
     let mut parts = request("/", &SIGNED);
     let no_text = http::HeaderValue::from_bytes(&[0xff; 15 << 10]).expect("any byte but control characters");
@@ -322,7 +323,7 @@ fn missing_parts_of_the_query_are_listed_in_the_recorded_order() {
 }
 
 #[test]
-fn no_signature_two_signatures_and_doubled_parts_are_told_apart() {
+fn missing_and_repeated_signatures_and_parts_get_distinct_errors() {
     assert_eq!(
         rejected(&request("/?X-Amz-Credential=a", &[]), NOW),
         (ErrorCode::MissingAuthenticationToken, "Missing Authentication Token".to_owned())
@@ -340,7 +341,7 @@ fn no_signature_two_signatures_and_doubled_parts_are_told_apart() {
 }
 
 #[test]
-fn other_algorithms_services_days_and_unreadable_dates_are_refused() {
+fn wrong_algorithms_services_days_and_malformed_dates_are_rejected() {
     let good = ClientSigner::default().authorization(&SIGNED, BODY);
     let with = |authorization: String| {
         rejected(&request("/", &[&SIGNED[..], &[("authorization", &authorization)]].concat()), NOW)
@@ -352,7 +353,7 @@ fn other_algorithms_services_days_and_unreadable_dates_are_refused() {
     assert_eq!(rejected(&parts, NOW).0, ErrorCode::IncompleteSignature);
 }
 
-/// A presigned request whose query is signed by hand; `expires` is `&X-Amz-Expires=…` or nothing.
+/// A presigned request. `expires` is `&X-Amz-Expires=…` or empty.
 fn presigned(expires: &str) -> Parts {
     let signer = ClientSigner::default();
     let credential = format!("{ACCESS_KEY}/{}", signer.scope()).replace('/', "%2F");
@@ -381,14 +382,14 @@ fn a_presigned_request_is_good_until_it_expires() {
 }
 
 #[test]
-fn a_presigned_request_whose_target_is_unsigned_is_refused() {
+fn a_presigned_request_whose_target_is_unsigned_is_rejected() {
     let mut parts = presigned("");
     parts.headers.insert("x-amz-target", http::HeaderValue::from_static("Kinesis_20131202.DeleteStream"));
     assert_eq!(rejected(&parts, NOW).1, "'x-amz-target' must be a 'SignedHeader' in the AWS Authorization.");
 }
 
 #[test]
-fn form_only_takes_any_secret_but_still_asks_for_form_date_and_scope() {
+fn form_only_accepts_any_secret_but_checks_form_date_and_scope() {
     let verifier = Verifier::new(Verification::FormOnly, None);
     let signer = ClientSigner { secret: "whatever", ..ClientSigner::default() };
     let parts = signed_request(&signer, &[]);
@@ -422,7 +423,7 @@ proptest! {
     }
 
     #[test]
-    fn encoding_once_or_reading_and_encoding_again_is_the_same(text in "[ -~]{0,40}") {
+    fn an_encoded_query_is_already_canonical(text in "[ -~]{0,40}") {
         let encoded = String::from_utf8(query::encode(text.as_bytes())).expect("encoded text is ASCII");
         let query = Query::read(&format!("k={encoded}"));
         prop_assert_eq!(query.canonical(""), format!("k={encoded}").into_bytes());

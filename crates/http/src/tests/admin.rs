@@ -1,11 +1,11 @@
-//! Who may make a call that the node answers itself.
+//! Access to admin routes.
 
 use super::*;
 use crate::connection::ConnectionState;
 
 const PATH: &str = "/admin/v1/echo";
 
-/// A server with one call, which answers its body.
+/// A server with one admin route, which echoes its body.
 fn echoing(verification: Verification) -> Arc<HttpServer> {
     let calls = AdminRoutes::new(|path| {
         let echo = |body: Bytes| {
@@ -23,26 +23,25 @@ fn post(headers: &[(&str, &str)], body: &'static str) -> Request<Full<Bytes>> {
     request
 }
 
-/// Status and text of the answer to a request from this machine, or from another one.
+/// The status and body of the response to a local or remote client.
 async fn response_to(server: &HttpServer, request: Request<Full<Bytes>>, from_this_machine: bool) -> (u16, String) {
     let address = from_this_machine.then_some(std::net::Ipv4Addr::LOCALHOST.into());
     let origin = anabranch_api::Origin { address, is_tls: false };
     read(server.handle_on(request, &ConnectionState { origin, ..Default::default() }).await).await
 }
 
-/// Signed with this secret.
 fn signed_post(secret: &str, body: &'static str) -> Request<Full<Bytes>> {
     let region = anabranch_types::Region::parse("us-east-1").expect("a region");
     let signer = RequestSigner::new(ACCESS_KEY, SecretKey::new(secret), region);
     let content_type = "application/json";
     let post_of = Post { host: "broker", path: PATH, content_type, body: body.as_bytes() };
-    let signed = signer.sign(&post_of, NOW).expect("texts");
+    let signed = signer.sign(&post_of, NOW).expect("the request is valid HTTP");
     let (date, authorization) = (signed.date.as_str(), signed.authorization.as_str());
     post(&[("content-type", content_type), ("x-amz-date", date), ("authorization", authorization)], body)
 }
 
 #[tokio::test]
-async fn where_signatures_are_verified_only_who_signs_is_answered() {
+async fn an_admin_request_needs_a_valid_signature() {
     let server = echoing(Verification::Full(Arc::new(OneKey)));
     assert_eq!(response_to(&server, signed_post(SECRET, "{}"), false).await, (200, "{}".to_owned()));
     for (request, code) in
@@ -54,7 +53,7 @@ async fn where_signatures_are_verified_only_who_signs_is_answered() {
 }
 
 #[tokio::test]
-async fn credentials_with_policies_are_no_operators() {
+async fn credentials_with_policies_are_denied() {
     struct Restricted;
     impl Credentials for Restricted {
         fn secret(&self, access_key: &str) -> Option<SecretKey> {
@@ -71,7 +70,7 @@ async fn credentials_with_policies_are_no_operators() {
 }
 
 #[tokio::test]
-async fn where_signatures_are_not_verified_only_this_machine_is_answered() {
+async fn without_verification_only_local_clients_are_served() {
     let server = echoing(Verification::FormOnly);
     assert_eq!(response_to(&server, post(&[], "{}"), true).await, (200, "{}".to_owned()));
     for request in [post(&[], "{}"), signed_post(SECRET, "{}")] {
@@ -81,14 +80,14 @@ async fn where_signatures_are_not_verified_only_this_machine_is_answered() {
 }
 
 #[tokio::test]
-async fn a_page_of_a_browser_is_refused() {
+async fn a_browser_is_rejected() {
     let server = echoing(Verification::FormOnly);
     let (status, text) = response_to(&server, post(&[("origin", "https://a.example")], "{}"), true).await;
     assert!(status == 403 && text.contains("browsers"), "{status} {text}");
 }
 
 #[tokio::test]
-async fn a_body_that_cannot_be_a_few_ids_is_refused() {
+async fn an_oversized_body_is_rejected() {
     let server = echoing(Verification::FormOnly);
     let long: &'static str = Box::leak("a".repeat((64 << 10) + 1).into_boxed_str());
     assert_eq!(response_to(&server, post(&[], long), true).await.0, 413);

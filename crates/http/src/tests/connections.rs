@@ -1,4 +1,4 @@
-//! Clients that are slow, silent, many or odd, and a node that stops.
+//! Slow, silent and malformed clients, the connection limit, and draining.
 
 use super::transports::signed_with_authority;
 use super::*;
@@ -16,7 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-/// A whole request as bytes.
+/// The HTTP/1.1 head of `request`, with `more` as extra header lines.
 fn head_of(request: &Request<Full<Bytes>>, length: usize, more: &str) -> String {
     let headers: String = request
         .headers()
@@ -34,7 +34,7 @@ async fn read_until(io: &mut DuplexStream, end: &str) -> String {
     String::from_utf8_lossy(&text).into_owned()
 }
 
-/// Waits until the server closes, and says after how many seconds it did.
+/// Returns the seconds until the server closes the connection.
 async fn closed_after(io: &mut DuplexStream) -> u64 {
     let started = Instant::now();
     let mut rest = Vec::new();
@@ -78,7 +78,7 @@ async fn a_connection_is_kept_for_its_next_request_and_then_closed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_body_that_stalls_is_refused_and_its_connection_closed() {
+async fn a_stalled_body_is_rejected_and_its_connection_closed() {
     let mut io = connect(&server(options()));
     io.write_all(format!("{}{{", head_of(&signed("ListStreams", "{}"), 2, "")).as_bytes()).await.expect("written");
     let response = read_until(&mut io, "}").await;
@@ -87,7 +87,7 @@ async fn a_body_that_stalls_is_refused_and_its_connection_closed() {
     assert_eq!(closed_after(&mut io).await, 0);
 }
 
-/// The same request, of whose body one byte comes.
+/// Replaces the body with one that stalls after one byte.
 fn unfinished(request: Request<Full<Bytes>>) -> Request<impl Body<Data = Bytes> + Unpin> {
     let rest: Pending<Result<Frame<Bytes>, Infallible>> = stream::pending();
     let byte = Ok(Frame::data(Bytes::from_static(b"{")));
@@ -95,7 +95,7 @@ fn unfinished(request: Request<Full<Bytes>>) -> Request<impl Body<Data = Bytes> 
 }
 
 #[tokio::test]
-async fn who_is_not_known_takes_no_memory_from_those_who_are() {
+async fn an_unauthenticated_body_does_not_use_the_main_budget() {
     let given = options();
     let memory = given.memory.clone();
     let (server, free) = (server(given), memory.free_bytes());
@@ -108,7 +108,7 @@ async fn who_is_not_known_takes_no_memory_from_those_who_are() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn strangers_whose_bodies_do_not_come_are_refused_at_once_when_their_heads_take_too_much() {
+async fn stalled_unauthenticated_requests_are_rejected_once_their_heads_fill_the_budget() {
     const REQUESTS: usize = 500;
     let server = server(options());
     let mut requests = Vec::new();
@@ -125,7 +125,7 @@ async fn strangers_whose_bodies_do_not_come_are_refused_at_once_when_their_heads
 }
 
 #[tokio::test]
-async fn a_client_that_asks_first_is_told_to_continue() {
+async fn expect_100_continue_is_honoured() {
     let mut io = connect(&server(options()));
     let head = head_of(&signed("ListStreams", "{}"), 2, "expect: 100-continue\r\n");
     io.write_all(head.as_bytes()).await.expect("written");
@@ -135,7 +135,7 @@ async fn a_client_that_asks_first_is_told_to_continue() {
 }
 
 #[tokio::test]
-async fn a_client_that_asks_first_for_too_much_is_refused_before_it_sends() {
+async fn an_oversized_body_is_rejected_before_100_continue() {
     let mut io = connect(&server(options()));
     let head = head_of(&signed("ListStreams", "{}"), 20 << 20, "expect: 100-continue\r\n");
     io.write_all(head.as_bytes()).await.expect("written");
@@ -144,14 +144,14 @@ async fn a_client_that_asks_first_for_too_much_is_refused_before_it_sends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_was_told_to_continue_hears_why_it_is_refused_however_much_it_sends() {
+async fn a_client_gets_its_error_after_100_continue_however_much_it_sends() {
     const BODY_BYTES: usize = 9 << 20;
     let mut io = connect(&server(options()));
     let head = head_of(&signed("PutRecords", "{}"), BODY_BYTES, "expect: 100-continue\r\n");
     let late = head.replace("20150830T123600Z", "20150830T113600Z");
     io.write_all(late.as_bytes()).await.expect("written");
     assert_eq!(read_until(&mut io, "\r\n\r\n").await, "HTTP/1.1 100 Continue\r\n\r\n");
-    io.write_all(&vec![b' '; BODY_BYTES]).await.expect("all of it is taken");
+    io.write_all(&vec![b' '; BODY_BYTES]).await.expect("the server reads all of it");
     let response = read_until(&mut io, "}").await;
     assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("Signature expired"), "{response}");
 }
@@ -165,7 +165,7 @@ async fn a_chunked_body_is_read_like_any_other() {
 }
 
 #[tokio::test]
-async fn what_is_not_http_and_folded_headers_end_the_connection() {
+async fn malformed_http_and_folded_headers_end_the_connection() {
     let folded = head_of(&signed("ListStreams", "{}"), 2, "x-folded: a\r\n b\r\n");
     let both = head_of(&signed("ListStreams", "{}"), 2, "content-length: 3\r\n");
     for odd in ["\u{16}\u{3}\u{1}\r\n\r\n", "GET\r\n\r\n", "POST / HTTP/9.9\r\n\r\n", &folded, &both] {
@@ -179,7 +179,7 @@ async fn what_is_not_http_and_folded_headers_end_the_connection() {
 }
 
 #[tokio::test]
-async fn an_endless_head_is_refused() {
+async fn an_endless_head_is_rejected() {
     let mut io = connect(&server(options()));
     io.write_all(b"POST / HTTP/1.1\r\nx: ").await.expect("written");
     io.write_all(&vec![b'a'; 100 << 10]).await.expect("written");
@@ -187,10 +187,10 @@ async fn an_endless_head_is_refused() {
     assert!(response.starts_with("HTTP/1.1 431 "), "{response}");
 }
 
-/// Two of them are more than all pages may occupy.
+/// Two responses of this size exceed the public budget.
 const LARGE_BYTES: usize = 5 << 20;
 
-/// A server with a page of [`LARGE_BYTES`] at every path.
+/// A server that returns [`LARGE_BYTES`] at every path.
 fn server_with_large_endpoints() -> Arc<HttpServer> {
     let endpoints = EndpointRoutes::new(|_| {
         let body = Bytes::from(vec![b'.'; LARGE_BYTES]);
@@ -200,14 +200,14 @@ fn server_with_large_endpoints() -> Arc<HttpServer> {
     server(HttpOptions { endpoints, ..options() })
 }
 
-/// Asks for a page and reads the head of the answer.
+/// Sends a `GET` and returns the response head.
 async fn get_endpoint(io: &mut DuplexStream) -> String {
     io.write_all(b"GET / HTTP/1.1\r\nhost: broker\r\n\r\n").await.expect("written");
     read_until(io, "\r\n\r\n").await
 }
 
 #[tokio::test]
-async fn a_page_is_shown_while_refused_bodies_take_all_that_they_may() {
+async fn an_endpoint_is_served_while_unauthenticated_bodies_fill_their_budget() {
     let server = server_with_large_endpoints();
     let unauthenticated = &server.unauthenticated_reader.memory;
     let _bodies = unauthenticated.charge(unauthenticated.free_bytes()).expect("all of it");
@@ -216,7 +216,7 @@ async fn a_page_is_shown_while_refused_bodies_take_all_that_they_may() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_page_that_is_not_read_gives_way_to_the_next_one() {
+async fn an_unread_endpoint_response_is_evicted_for_the_next_one() {
     let server = server_with_large_endpoints();
     let (mut idle, mut reading) = (connect(&server), connect(&server));
     get_endpoint(&mut idle).await;
@@ -229,7 +229,7 @@ async fn a_page_that_is_not_read_gives_way_to_the_next_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_connection_on_which_somebody_was_let_in_does_not_end_for_a_page() {
+async fn an_authenticated_connection_is_not_evicted_for_an_endpoint_response() {
     let server = server_with_large_endpoints();
     let mut authenticated = connect(&server);
     call(&mut authenticated, "ListStreams", "{}").await;
@@ -241,7 +241,7 @@ async fn a_connection_on_which_somebody_was_let_in_does_not_end_for_a_page() {
     authenticated.read_exact(&mut vec![0; LARGE_BYTES]).await.expect("all of it");
 }
 
-/// A client of HTTP/2 that takes heads of answers and nothing else.
+/// An HTTP/2 client with a zero window. It receives response heads but no bodies.
 async fn connect_for_heads(server: &Arc<HttpServer>) -> http2::SendRequest<Full<Bytes>> {
     let mut client = http2::Builder::new(TokioExecutor::new());
     client.initial_stream_window_size(0_u32);
@@ -250,14 +250,13 @@ async fn connect_for_heads(server: &Arc<HttpServer>) -> http2::SendRequest<Full<
     sender
 }
 
-/// A call of HTTP/2 that nobody signed.
 fn unsigned_http2() -> Request<Full<Bytes>> {
     let mut request = unsigned(&[], "{}");
     *request.uri_mut() = "http://broker/".parse().expect("a uri");
     request
 }
 
-/// The answer to what is `asked` is not taken: its connection ends when others need the memory.
+/// Leaves the response to `request` unread, and checks that other clients can reclaim its memory.
 async fn assert_unread_response_is_evicted(server: &Arc<HttpServer>, request: Request<Full<Bytes>>) {
     let mut sender = connect_for_heads(server).await;
     let _unread = sender.send_request(request).await.expect("its head needs no window");
@@ -267,13 +266,12 @@ async fn assert_unread_response_is_evicted(server: &Arc<HttpServer>, request: Re
     assert_eq!(needed.grow_to_reclaiming(free + 1).await, Ok(()), "its connection has ended");
 }
 
-/// What a probe asks by HTTP/2.
 fn health_probe() -> Request<Full<Bytes>> {
     Request::get("http://broker/health/ready").body(Full::new(Bytes::new())).expect("well formed")
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_small_page_that_is_not_taken_gives_way_to_others() {
+async fn a_small_unread_endpoint_response_is_evicted() {
     assert_unread_response_is_evicted(
         &server(HttpOptions { endpoints: ready_endpoint(), ..options() }),
         health_probe(),
@@ -282,7 +280,7 @@ async fn a_small_page_that_is_not_taken_gives_way_to_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_probe_is_answered_however_much_strangers_keep() {
+async fn a_health_probe_succeeds_when_the_public_budget_is_exhausted() {
     let server = server(HttpOptions { endpoints: ready_endpoint(), ..options() });
     let _kept = server.public_memory.charge(server.public_memory.free_bytes()).expect("all of it");
     let mut sender = connect_for_heads(&server).await;
@@ -291,23 +289,23 @@ async fn a_probe_is_answered_however_much_strangers_keep() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_that_is_not_taken_ends_no_connection_on_which_somebody_was_let_in_since() {
+async fn an_unread_error_does_not_evict_a_connection_that_has_since_authenticated() {
     let server = server(options());
     let mut sender = connect_for_heads(&server).await;
     let _unread = sender.send_request(unsigned_http2()).await.expect("its head needs no window");
-    sender.send_request(signed_with_authority()).await.expect("somebody is let in");
+    sender.send_request(signed_with_authority()).await.expect("the call is authenticated");
     let free = server.public_memory.free_bytes();
     tokio::time::advance(SLOW_AFTER).await;
     assert_eq!(server.public_memory.open().grow_to_reclaiming(free + 1).await, Err(BudgetExhausted));
-    sender.send_request(signed_with_authority()).await.expect("the connection goes on");
+    sender.send_request(signed_with_authority()).await.expect("the connection stays open");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_that_is_not_taken_gives_way_to_others() {
+async fn an_unread_error_is_evicted() {
     assert_unread_response_is_evicted(&server(options()), unsigned_http2()).await;
 }
 
-/// Connections that a test hands over.
+/// Accepts the connections that a test sends to it.
 struct ChannelListener(mpsc::Receiver<DuplexStream>);
 
 impl Listener for ChannelListener {
@@ -318,7 +316,7 @@ impl Listener for ChannelListener {
     }
 }
 
-/// A listening server and a way to reach it.
+/// Returns a listening server, its service, and the channel for new connections.
 fn listening(options: HttpOptions) -> (Arc<HttpServer>, FakeService, mpsc::Sender<DuplexStream>) {
     let service = FakeService::named("kinesis");
     let server = Arc::new(HttpServer::new(service.clone(), options, Env::simulated(NOW, 1)));
@@ -359,7 +357,7 @@ async fn connections_beyond_the_limit_are_closed_until_one_is_free() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_oldest_connection_on_which_nobody_was_let_in_makes_room_for_a_new_one() {
+async fn a_new_connection_evicts_the_oldest_unauthenticated_one() {
     let limits = HttpLimits { connections_max: 2, ..HttpLimits::default() };
     let (_server, _, sender) = listening(HttpOptions { limits, ..options() });
     let mut authenticated = dial(&sender).await;
@@ -371,11 +369,11 @@ async fn the_oldest_connection_on_which_nobody_was_let_in_makes_room_for_a_new_o
         call(io, "ListStreams", "{}").await;
         assert!(read_until(io, "}").await.starts_with("HTTP/1.1 200 "));
     }
-    assert_eq!(closed_after(&mut dial(&sender).await).await, 0, "both have somebody on them");
+    assert_eq!(closed_after(&mut dial(&sender).await).await, 0, "both connections are authenticated");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stopping_door_answers_open_requests_and_takes_no_more() {
+async fn a_stopping_server_completes_open_requests_and_accepts_no_more() {
     let (server, service, sender) = listening(options());
     let (mut busy, mut idle) = (dial(&sender).await, dial(&sender).await);
     call(&mut idle, "ListStreams", "{}").await;
@@ -393,7 +391,7 @@ async fn a_stopping_door_answers_open_requests_and_takes_no_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_draining_door_answers_pages_to_who_connects_until_it_ends() {
+async fn a_draining_server_serves_endpoints_until_it_stops() {
     let (server, service, sender) = listening(HttpOptions { endpoints: ready_endpoint(), ..options() });
     let (mut busy, mut idle) = (dial(&sender).await, dial(&sender).await);
     call(&mut idle, "ListStreams", "{}").await;

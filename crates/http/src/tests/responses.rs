@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn two_answers_of_one_door_have_different_ids() {
+async fn two_responses_have_different_ids() {
     let server = server(options());
     let first = server.handle(signed("ListStreams", "{}")).await;
     let second = server.handle(signed("ListStreams", "{}")).await;
@@ -12,7 +12,7 @@ async fn two_answers_of_one_door_have_different_ids() {
 }
 
 #[tokio::test]
-async fn a_browser_may_ask_and_then_read() {
+async fn a_browser_passes_the_preflight_and_may_read_the_response() {
     let mut preflight = unsigned(
         &[
             ("origin", "https://page"),
@@ -40,7 +40,7 @@ async fn a_browser_may_ask_and_then_read() {
 }
 
 #[tokio::test]
-async fn where_any_credentials_pass_only_pages_of_this_machine_and_allowed_ones_may_call() {
+async fn without_verification_only_local_and_allowed_origins_may_call() {
     let allowed_origins = vec!["https://app.example".to_owned()];
     let server = server(HttpOptions { verification: Verification::FormOnly, allowed_origins, ..options() });
     let authenticated = [
@@ -66,7 +66,7 @@ async fn where_any_credentials_pass_only_pages_of_this_machine_and_allowed_ones_
 }
 
 #[tokio::test]
-async fn local_pages_need_no_signature_and_other_paths_stay_closed() {
+async fn endpoints_need_no_signature_and_other_paths_are_forbidden() {
     let server = server(HttpOptions { endpoints: ready_endpoint(), ..options() });
     let get = |path: &str| Request::builder().uri(path).body(Full::new(Bytes::new())).expect("well formed");
     assert_eq!(read(server.handle(get("/health/ready")).await).await, (200, "ready\n".to_owned()));

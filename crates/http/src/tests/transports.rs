@@ -18,7 +18,7 @@ async fn over_http1<T: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
 ) -> (u16, String) {
     let (mut sender, connection) = http1::handshake(TokioIo::new(io)).await.expect("handshake");
     tokio::spawn(connection);
-    read(sender.send_request(request).await.expect("an answer")).await
+    read(sender.send_request(request).await.expect("a response")).await
 }
 
 async fn over_http2<T: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
@@ -27,10 +27,10 @@ async fn over_http2<T: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
 ) -> (u16, String) {
     let (mut sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(io)).await.expect("handshake");
     tokio::spawn(connection);
-    read(sender.send_request(request).await.expect("an answer")).await
+    read(sender.send_request(request).await.expect("a response")).await
 }
 
-/// The same call as clients of HTTP/2 make it: the host is the authority of the URI.
+/// A signed call as HTTP/2 clients send it, with the host in the URI's authority.
 pub(super) fn signed_with_authority() -> Request<Full<Bytes>> {
     let mut request = signed("ListStreams", "{}");
     request.headers_mut().remove("host");
@@ -52,7 +52,7 @@ async fn http2_with_prior_knowledge_is_served_and_its_authority_is_the_signed_ho
 
 #[tokio::test]
 async fn http2_is_served_when_its_authority_is_signed_by_its_own_name() {
-    // As the AWS SDK for JavaScript v3 does, whatever it calls.
+    // The AWS SDK for JavaScript v3 signs every call this way.
     let signer = ClientSigner::default();
     let headers = [
         (":authority", "broker"),
@@ -73,7 +73,7 @@ async fn many_requests_share_one_http2_connection() {
     tokio::spawn(connection);
     let calls = (0..500).map(|_| {
         let mut sender = sender.clone();
-        async move { sender.send_request(signed_with_authority()).await.expect("an answer").status() }
+        async move { sender.send_request(signed_with_authority()).await.expect("a response").status() }
     });
     let statuses = futures::future::join_all(calls).await;
     assert!(statuses.iter().all(|status| *status == SERVED), "{statuses:?}");
@@ -97,7 +97,7 @@ async fn a_client_of_http2_may_send_64_kib_in_one_frame() {
 /// A TLS connection to `server` that offers `alpn`, trusting the self-signed certificate alone.
 async fn connect_tls(server: &Arc<HttpServer>, alpn: &[&str]) -> TlsStream<DuplexStream> {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let identity = TlsIdentity::self_signed(directory.path(), &["localhost".to_owned()]).expect("made");
+    let identity = TlsIdentity::self_signed(directory.path(), &["localhost".to_owned()]).expect("generated");
     let file = directory.path().join(TlsIdentity::SELF_SIGNED_CERTIFICATE);
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(file).expect("a certificate")).expect("a root");
@@ -134,7 +134,7 @@ async fn tls_serves_what_the_client_chose() {
 }
 
 #[tokio::test]
-async fn a_body_of_20_mib_is_refused_on_both_protocols_without_being_kept() {
+async fn a_body_of_20_mib_is_rejected_on_both_protocols_without_being_buffered() {
     let server = server(HttpOptions { memory: MemoryBudget::new(1 << 20), ..options() });
     let large = || unsigned(&[("content-type", "application/x-amz-json-1.1")], vec![b' '; 20 << 20]);
     let (status, text) = over_http1(connect(&server), large()).await;
@@ -146,7 +146,7 @@ async fn a_body_of_20_mib_is_refused_on_both_protocols_without_being_kept() {
 }
 
 #[tokio::test]
-async fn bodies_beyond_the_budget_are_refused_with_a_retryable_error() {
+async fn bodies_beyond_the_budget_get_a_retryable_error() {
     let server = server(HttpOptions { memory: MemoryBudget::new(200 << 10), ..options() });
     let (status, text) = over_http1(connect(&server), signed("ListStreams", vec![b' '; 200 << 10])).await;
     assert_eq!(status, 503);

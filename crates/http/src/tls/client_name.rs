@@ -1,6 +1,4 @@
-//! The name of a client from the certificate that it has proved to own.
-//!
-//! Judges nothing: rustls has verified the certificate against the configured authority before.
+//! Extracts a client's name from its certificate, which rustls has already verified.
 
 use rustls::pki_types::CertificateDer;
 use std::sync::Arc;
@@ -13,8 +11,7 @@ const IDENTIFIER: u8 = 0x06;
 /// String types of a name, as DER tags: UTF8String, PrintableString, IA5String.
 const STRINGS: [u8; 3] = [0x0c, 0x13, 0x16];
 
-/// The first of: a URI or a DNS name of the alternative names, the common name of the subject.
-/// None when the certificate has none of them.
+/// Returns the first URI or else the first DNS name among the alternative names, or else the subject's common name.
 pub(crate) fn client_name(certificate: &CertificateDer<'_>) -> Option<Arc<str>> {
     let parsed = EndEntityCert::try_from(certificate).ok()?;
     if let Some(uri) = parsed.valid_uri_names().next() {
@@ -26,8 +23,10 @@ pub(crate) fn client_name(certificate: &CertificateDer<'_>) -> Option<Arc<str>> 
     common_name(parsed.subject()).map(Arc::from)
 }
 
-/// The first common name of a subject: sets of attributes, each an identifier and a value. Source: RFC 5280,
-/// 4.1.2.4. Only the identifier of an attribute counts: whoever asks for a certificate may choose what is in values.
+/// Returns the first common name of a subject, which consists of sets of (identifier, value) attributes. Source: RFC
+/// 5280, 4.1.2.4.
+///
+/// The structure is parsed instead of searched, because the requester of a certificate chooses the values.
 fn common_name(subject: &[u8]) -> Option<&str> {
     let mut attributes = elements(subject).flat_map(|(_, set)| elements(set));
     let (tag, text) = attributes.find_map(|(_, attribute)| {
@@ -41,7 +40,7 @@ fn common_name(subject: &[u8]) -> Option<&str> {
     std::str::from_utf8(text).ok()
 }
 
-/// The tags and contents of the DER values in `der`, up to the first that is cut short.
+/// The tags and contents of the DER values in `der`, up to the first truncated one.
 fn elements(mut der: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     std::iter::from_fn(move || {
         let (tag, length, rest) = match der {
@@ -74,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_uri_wins_over_a_dns_name_and_that_over_the_common_name() {
+    fn the_precedence_is_uri_then_dns_name_then_common_name() {
         let uri = || SanType::URI("spiffe://home/orders".try_into().expect("ASCII"));
         let dns = || SanType::DnsName("orders.example".try_into().expect("ASCII"));
         assert_eq!(name_of(vec![dns(), uri()], Some("orders")).as_deref(), Some("spiffe://home/orders"));
@@ -84,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_common_name_within_another_attribute_names_nobody() {
+    fn a_common_name_embedded_in_another_attribute_is_ignored() {
         let mut params = CertificateParams::default();
         params.distinguished_name = rcgen::DistinguishedName::new();
         params.distinguished_name.push(DnType::OrganizationName, "\u{6}\u{3}U\u{4}\u{3}\u{c}\u{5}admin");
@@ -102,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_subject_names_nobody() {
+    fn a_malformed_subject_has_no_name() {
         for value in [&[][..], &[0x0c], &[0x0c, 5, b'a'], &[0x0c, 0], &[0x30, 1, b'a'], &[0x0c, 1, 0xff], &[0x0c, 0x80]]
         {
             let attribute = [&[IDENTIFIER, 3], &COMMON_NAME[..], value].concat();

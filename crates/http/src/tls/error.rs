@@ -1,33 +1,33 @@
-//! Why there is no usable certificate.
+//! TLS configuration errors.
 
 use std::path::PathBuf;
 
-/// The door cannot serve TLS.
+/// The server cannot use its TLS configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A PEM file cannot be read or holds nothing of the kind.
+    /// A PEM file is unreadable or lacks the expected item.
     #[error("cannot read {}: {cause}", path.display())]
     UnreadablePem {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The cause.
         cause: rustls::pki_types::pem::Error,
     },
-    /// Certificate and key do not fit, or cannot be used.
+    /// The certificate or key is invalid, or they do not match.
     #[error("certificate or key cannot be used: {0}")]
     InvalidCertificate(#[from] rustls::Error),
-    /// Nobody can vouch for clients.
-    #[error("the authority of client certificates cannot be used: {0}")]
+    /// The CA file for client certificates is unusable.
+    #[error("the CA for client certificates cannot be used: {0}")]
     InvalidClientAuthority(#[from] rustls::server::VerifierBuilderError),
-    /// A self-signed certificate cannot be made, for instance for a malformed name.
-    #[error("cannot make a certificate: {0}")]
+    /// A self-signed certificate cannot be generated, for example because a name is malformed.
+    #[error("cannot generate a self-signed certificate: {0}")]
     Generation(#[from] rcgen::Error),
     /// A file of the self-signed certificate cannot be written.
     #[error("cannot write {}: {cause}", path.display())]
     Unwritable {
         /// The file or directory.
         path: PathBuf,
-        /// What the operating system says.
+        /// The cause.
         cause: std::io::Error,
     },
 }

@@ -1,4 +1,4 @@
-//! Makes a self-signed certificate on first start and leaves it alone ever after.
+//! Generates a self-signed certificate on first start and keeps it afterwards.
 
 use super::{TlsError, TlsIdentity};
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair};
@@ -11,8 +11,8 @@ const KEY: &str = "self-signed.key";
 const KEY_MODE: u32 = 0o600;
 const CERTIFICATE_MODE: u32 = 0o644;
 
-/// The paths of certificate and key in `directory`, made when either is missing. The
-/// certificate is renamed into place last: while it is missing, the key has signed nothing.
+/// Returns the paths of the certificate and key, and generates both if either is missing. The certificate is written
+/// last, so a key without a certificate has never been used.
 pub(super) fn ensure(directory: &Path, names: &[String]) -> Result<(PathBuf, PathBuf), TlsError> {
     let (certificate, key) = (directory.join(TlsIdentity::SELF_SIGNED_CERTIFICATE), directory.join(KEY));
     if !(certificate.exists() && key.exists()) {
@@ -21,14 +21,16 @@ pub(super) fn ensure(directory: &Path, names: &[String]) -> Result<(PathBuf, Pat
         write(&key, |path| replace(path, KEY_MODE, &key_pem))?;
         write(&certificate, |path| replace(path, CERTIFICATE_MODE, &certificate_pem))?;
         write(directory, |path| File::open(path)?.sync_all())?;
-        tracing::info!(certificate = %certificate.display(), "self-signed certificate made");
+        tracing::info!(certificate = %certificate.display(), "generated a self-signed certificate");
     }
     Ok((certificate, key))
 }
 
-/// A server's certificate that is its own trust anchor. It has no keyUsage: where there is one, OpenSSL before 1.1.1h
-/// and LibreSSL take a certificate for self-signed only with keyCertSign, which a newer OpenSSL that is strict refuses
-/// outside of authorities. An authority's certificate is none of a server to webpki.
+/// Generates a server certificate that is its own trust anchor.
+///
+/// It has no keyUsage. With a keyUsage, LibreSSL and OpenSSL before 1.1.1h treat it as self-signed only if it includes
+/// keyCertSign. Newer OpenSSL in strict mode allows keyCertSign only for a CA, and webpki rejects a CA certificate as
+/// a server's.
 fn generate(names: &[String]) -> Result<(String, String), TlsError> {
     let key = KeyPair::generate()?;
     let mut parameters = CertificateParams::new(names)?;
@@ -41,8 +43,8 @@ fn write(path: &Path, action: impl FnOnce(&Path) -> io::Result<()>) -> Result<()
     action(path).map_err(|cause| TlsError::Unwritable { path: path.to_owned(), cause })
 }
 
-/// Writes beside `path` and renames, so that no crash leaves half a file. The mode is set when
-/// the file is created: there is no moment in which others can read it.
+/// Writes a temporary file and renames it, so that a crash leaves no partial file. The mode is set at creation, so
+/// other users can never read a key.
 fn replace(path: &Path, mode: u32, text: &str) -> io::Result<()> {
     let temporary = path.with_extension("new");
     match fs::remove_file(&temporary) {

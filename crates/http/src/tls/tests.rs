@@ -1,4 +1,4 @@
-//! Certificates on disk: made once, kept private, replaced in place.
+//! Certificate files: generation, permissions and replacement.
 
 use super::*;
 use std::os::unix::fs::PermissionsExt;
@@ -17,9 +17,9 @@ fn read(directory: &TempDir, name: &str) -> Vec<u8> {
 }
 
 #[test]
-fn the_first_start_makes_a_certificate_and_the_second_keeps_it() {
+fn the_first_start_generates_a_certificate_and_the_second_keeps_it() {
     let directory = directory();
-    TlsIdentity::self_signed(directory.path(), &names()).expect("made");
+    TlsIdentity::self_signed(directory.path(), &names()).expect("generated");
     let first = read(&directory, TlsIdentity::SELF_SIGNED_CERTIFICATE);
     TlsIdentity::self_signed(directory.path(), &names()).expect("kept");
     assert_eq!(read(&directory, TlsIdentity::SELF_SIGNED_CERTIFICATE), first);
@@ -28,7 +28,7 @@ fn the_first_start_makes_a_certificate_and_the_second_keeps_it() {
 #[test]
 fn the_certificate_does_not_limit_the_usage_of_its_key() {
     let directory = directory();
-    TlsIdentity::self_signed(directory.path(), &names()).expect("made");
+    TlsIdentity::self_signed(directory.path(), &names()).expect("generated");
     let certificates = read_certificates(&directory.path().join(TlsIdentity::SELF_SIGNED_CERTIFICATE)).expect("read");
     // The object identifiers of keyUsage, 2.5.29.15, and subjectAltName, 2.5.29.17, as DER. Source: RFC 5280, 4.2.1.
     let has = |identifier: &[u8]| certificates[0].windows(identifier.len()).any(|part| part == identifier);
@@ -38,25 +38,25 @@ fn the_certificate_does_not_limit_the_usage_of_its_key() {
 #[test]
 fn only_the_owner_can_read_the_key() {
     let directory = directory();
-    TlsIdentity::self_signed(&directory.path().join("tls"), &names()).expect("made, with its directory");
+    TlsIdentity::self_signed(&directory.path().join("tls"), &names()).expect("generated, with its directory");
     let key = std::fs::metadata(directory.path().join("tls/self-signed.key")).expect("the key is there");
     assert_eq!(key.permissions().mode() & 0o777, 0o600);
 }
 
 #[test]
-fn a_start_that_broke_off_between_key_and_certificate_makes_both_anew() {
+fn a_key_without_a_certificate_is_replaced() {
     let directory = directory();
-    TlsIdentity::self_signed(directory.path(), &names()).expect("made");
+    TlsIdentity::self_signed(directory.path(), &names()).expect("generated");
     let key = read(&directory, "self-signed.key");
     std::fs::remove_file(directory.path().join(TlsIdentity::SELF_SIGNED_CERTIFICATE)).expect("removed");
-    TlsIdentity::self_signed(directory.path(), &names()).expect("made anew");
+    TlsIdentity::self_signed(directory.path(), &names()).expect("generated again");
     assert_ne!(read(&directory, "self-signed.key"), key);
 }
 
 #[test]
-fn who_has_a_certificate_proves_it_at_each_connection() {
+fn client_certificates_disable_session_resumption() {
     let directory = directory();
-    TlsIdentity::self_signed(directory.path(), &names()).expect("made");
+    TlsIdentity::self_signed(directory.path(), &names()).expect("generated");
     let certificate = directory.path().join(TlsIdentity::SELF_SIGNED_CERTIFICATE);
     let key = directory.path().join("self-signed.key");
     let identity = TlsIdentity::with_client_authority(&certificate, &key, &certificate).expect("usable");
@@ -64,15 +64,15 @@ fn who_has_a_certificate_proves_it_at_each_connection() {
 }
 
 #[test]
-fn a_missing_or_empty_or_foreign_file_is_named() {
+fn missing_wrong_and_mismatched_files_get_distinct_errors() {
     let (ours, other) = (directory(), directory());
     for directory in [&ours, &other] {
-        TlsIdentity::self_signed(directory.path(), &names()).expect("made");
+        TlsIdentity::self_signed(directory.path(), &names()).expect("generated");
     }
     let certificate = ours.path().join(TlsIdentity::SELF_SIGNED_CERTIFICATE);
     let gone = TlsIdentity::from_files(&certificate, &ours.path().join("gone")).expect_err("no key");
     assert!(gone.to_string().contains("gone"), "{gone}");
-    let swapped = TlsIdentity::from_files(&certificate, &certificate).expect_err("a certificate is no key");
+    let swapped = TlsIdentity::from_files(&certificate, &certificate).expect_err("a certificate is not a key");
     assert!(matches!(swapped, TlsError::UnreadablePem { .. }), "{swapped}");
     let foreign = TlsIdentity::from_files(&certificate, &other.path().join("self-signed.key"));
     assert!(matches!(foreign, Err(TlsError::InvalidCertificate(_))), "{foreign:?}");
@@ -81,7 +81,7 @@ fn a_missing_or_empty_or_foreign_file_is_named() {
 #[test]
 fn a_failed_replacement_keeps_the_old_certificate() {
     let directory = directory();
-    let identity = TlsIdentity::self_signed(directory.path(), &names()).expect("made");
+    let identity = TlsIdentity::self_signed(directory.path(), &names()).expect("generated");
     let before = identity.config();
     assert!(identity.replace(Path::new("/gone.crt"), Path::new("/gone.key")).is_err());
     assert!(Arc::ptr_eq(&before, &identity.config()));

@@ -1,18 +1,17 @@
-//! What the service says of bad values: put together from the rules that were recorded, and apart from
-//! the code that is tested with it.
+//! The expected error messages. They follow the recorded rules and share no code with the checks under test.
 
 use crate::model::{Bounds, Kind, Shape};
 use serde_json::Value;
 
-/// Characters of a value that a message repeats; the service repeats all of them.
+/// The most characters of a value that a message repeats. AWS repeats all of them.
 const REPEATED_MAX: usize = 4_096;
 
-/// A required member, or an entry, is not there.
+/// The message for a missing member or a null entry.
 pub(super) fn absent(path: &str) -> String {
     violations("null", path, &["Member must not be null".to_owned()])
 }
 
-/// `value` alone breaks `constraints`; as [`formatted`].
+/// The message for one [`formatted`] value that violates `constraints`.
 pub(super) fn violations(value: &str, path: &str, constraints: &[String]) -> String {
     let plural = if constraints.len() == 1 { "" } else { "s" };
     let items: Vec<String> = constraints
@@ -49,13 +48,13 @@ fn unquoted(shape: &Shape, value: &Value) -> String {
     }
 }
 
-/// Bytes of data that is base64.
+/// The decoded length of base64 data.
 fn bytes_of(data: &Value) -> usize {
     let text = data.as_str().expect("data is a text in JSON");
     base64_simd::STANDARD.decode_to_vec(text).expect("data of the right type is base64").len()
 }
 
-/// What a value of the right type breaks: the set, the pattern, then the limits. Entries are not looked at.
+/// The constraints that a value violates: enumeration, pattern, then limits. Entries are not checked.
 pub(super) fn violated(shape: &Shape, value: &Value) -> Vec<String> {
     match (&shape.kind, value) {
         (Kind::Text { length, pattern, values }, Value::String(text)) => {
@@ -78,7 +77,7 @@ fn beyond(bounds: &Bounds, what: &str, number: i64) -> Vec<String> {
     below.into_iter().chain(above).collect()
 }
 
-/// All that an entry must satisfy, as it is told of the list or map that has it: the upper limit first.
+/// All constraints of an entry, with the upper limit first.
 pub(super) fn entry_constraints(entry: &Shape) -> String {
     let Kind::Text { length, pattern, values } = &entry.kind else { panic!("entries without members are texts") };
     let limits = [length.max.map(|max| at_most("length", max)), length.min.map(|min| at_least("length", min))];
@@ -103,7 +102,7 @@ fn one_of(values: &[String]) -> String {
     format!("Member must satisfy enum value set: [{}]", values.join(", "))
 }
 
-/// `value` is of another type than `wanted`.
+/// The message for a `value` that is not of the kind `wanted`.
 pub(super) fn wrong_type(wanted: &Kind, value: &Value) -> String {
     let found = match (wanted, value) {
         (_, Value::Array(_)) => return "Start of list found where not expected".to_owned(),
@@ -130,7 +129,7 @@ pub(super) fn wrong_type(wanted: &Kind, value: &Value) -> String {
     format!("class {found} can not be converted to {wanted}")
 }
 
-/// `text` is no base64, and `why`.
+/// The message for invalid base64.
 pub(super) fn no_base64(text: &str, why: &str) -> String {
     format!("'{text}' can not be converted to a Blob: {why}")
 }

@@ -1,4 +1,4 @@
-//! Requests whose members fit the model one by one, but not together, or ask for what is not served.
+//! Requests whose members are valid individually, but conflict or are unsupported.
 
 use super::{BadInput, CONSUMER, Fault, STREAM, good_input, in_every_encoding};
 use crate::kinesis::Operation::{self, *};
@@ -7,7 +7,7 @@ use crate::model::{Kind, MODEL};
 use anabranch_api::ErrorCode;
 use serde_json::{Value, json};
 
-/// What is changed in a good request, and the whole message of its refusal.
+/// A change to a valid request, and the complete expected message.
 type Row = (Operation, Value, String);
 
 const NO_CONSUMER: &str = "ConsumerARN is not the ARN of a consumer.";
@@ -21,7 +21,7 @@ const BEYOND: &str = "340282366920938463463374607431768211456";
 /// A sequence number of the earliest layout, but of the year 2477.
 const CREATED_TOO_LATE: &str = "26227199374822427428162556223570313216";
 
-/// Requests whose members contradict each other, as a caller of `account` is refused.
+/// Requests with conflicting members, and the errors that a caller in `account` gets.
 pub(super) fn rejected_by_rule(account: &str) -> Vec<BadInput> {
     let rows = [of_streams(), of_lists(), of_positions(account), of_records(account)].concat();
     let rejected = |(operation, patch, message): Row| {
@@ -64,7 +64,7 @@ fn of_streams() -> Vec<Row> {
 }
 
 fn of_lists() -> Vec<Row> {
-    let filter = |said: Value| json!({ "ShardFilter": said });
+    let filter = |members: Value| json!({ "ShardFilter": members });
     vec![
         row(
             ListStreamConsumers,
@@ -137,7 +137,7 @@ fn of_records(account: &str) -> Vec<Row> {
     ]
 }
 
-/// Members that are not served, in every operation that refuses them.
+/// Each unsupported member, in every operation that has it.
 pub(super) fn rejected_as_unsupported() -> Vec<BadInput> {
     let members = [
         (

@@ -1,5 +1,4 @@
-//! The same request or answer in the other encoding: JSON to CBOR by the model, and back by what
-//! CBOR says of itself.
+//! Converts between the encodings. JSON to CBOR uses the model. CBOR to JSON uses only CBOR's own types.
 
 use crate::cbor;
 use crate::encoding::{Encoded, Encoding};
@@ -12,8 +11,8 @@ use cbor4ii::core::utils::SliceReader;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
-/// A request of `operation` that is `request` in JSON. In CBOR its data are bytes and its times
-/// milliseconds; data that is no base64 stays a text.
+/// Encodes the JSON `request`. In CBOR, blobs become byte strings and timestamps milliseconds. Invalid base64 stays a
+/// text string.
 pub fn encoded(operation: Operation, request: &Value, encoding: Encoding) -> Encoded {
     let bytes = match encoding {
         Encoding::Json => request.to_string().into_bytes(),
@@ -26,8 +25,7 @@ pub fn encoded(operation: Operation, request: &Value, encoding: Encoding) -> Enc
     Encoded { encoding, bytes: Bytes::from(bytes) }
 }
 
-/// The JSON of an answer or an error in either encoding; null for no body, none for one that is
-/// not in its encoding.
+/// Converts a response or error to JSON. Returns null for an empty body, and `None` for a malformed one.
 pub fn as_json(response: &Encoded) -> Option<Value> {
     match response.encoding {
         _ if response.bytes.is_empty() => Some(Value::Null),
@@ -36,7 +34,7 @@ pub fn as_json(response: &Encoded) -> Option<Value> {
     }
 }
 
-/// A value and what the model says about it, where it says something.
+/// A value and its shape, if the model has one for it.
 struct Typed<'a> {
     shape: Option<&'a Shape>,
     value: &'a Value,
@@ -82,7 +80,7 @@ impl Serialize for Typed<'_> {
     }
 }
 
-/// Bytes are base64 again, and what has tag 1 is milliseconds of a time.
+/// Byte strings become base64, and milliseconds with tag 1 become seconds.
 fn json_of(item: Item) -> Option<Value> {
     Some(match item {
         Item::Null => Value::Null,

@@ -1,4 +1,4 @@
-//! The CBOR of a GetRecords answer and of an event of SubscribeToShard, written into one buffer of its final size.
+//! Encodes GetRecords responses and SubscribeToShard events as CBOR, into one preallocated buffer.
 
 use crate::cbor;
 use crate::kinesis::output;
@@ -13,7 +13,7 @@ use std::cell::Cell;
 /// time.
 const RECORD_FRAME_BYTES: usize = 160;
 
-/// The answer's own member names and a number.
+/// The top-level member names and a number.
 const ANSWER_FRAME_BYTES: usize = 128;
 
 #[derive(Serialize)]
@@ -55,7 +55,7 @@ struct WireRecord {
     encryption_type: Option<&'static str>,
 }
 
-/// Each is let go of once it is printed: the answer is as large as all of them.
+/// Each record is dropped once it is encoded, because the response is as large as all of them.
 fn one_by_one<S: Serializer>(records: &Cell<Vec<Record>>, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(records.take().into_iter().map(WireRecord::from))
 }
@@ -80,7 +80,7 @@ impl From<Record> for WireRecord {
     }
 }
 
-/// Bytes of the printed answer; a little more than needed, but for children.
+/// The expected response size. It is slightly too large, unless there are child shards.
 fn response_bytes(slice: &GetRecordsOutput) -> usize {
     let iterator = slice.next.as_ref().map_or(0, |iterator| iterator.0.len());
     ANSWER_FRAME_BYTES + iterator + records_bytes(&slice.records)
@@ -91,7 +91,7 @@ fn records_bytes(records: &[Record]) -> usize {
     records.iter().map(record).sum()
 }
 
-/// Bytes of the printed event, as those of an answer.
+/// The expected event size.
 pub(in crate::kinesis) fn event_bytes(event: &SubscribeToShardEvent) -> usize {
     ANSWER_FRAME_BYTES + records_bytes(&event.records)
 }

@@ -1,5 +1,6 @@
-//! The JSON of a GetRecords answer and of an event of SubscribeToShard, written by hand into one buffer of its final size: it can
-//! hold 10 MiB of data, which is encoded straight into place.
+//! Encodes GetRecords responses and SubscribeToShard events as JSON, into one preallocated buffer.
+//!
+//! This does not use serde, so that up to 10 MiB of data is base64-encoded in place.
 
 use crate::kinesis::shard::WireChild;
 use anabranch_api::{ChildShard, GetRecordsOutput, Record, SubscribeToShardEvent};
@@ -10,14 +11,13 @@ use std::io::Write;
 /// a time of up to 24 characters.
 const RECORD_FRAME_BYTES: usize = 160;
 
-/// What is said of an encrypted record.
+/// The extra member of an encrypted record.
 const ENCRYPTED: &[u8] = b",\"EncryptionType\":\"KMS\"";
 
-/// The answer's own member names and a number.
+/// The top-level member names and a number.
 const ANSWER_FRAME_BYTES: usize = 128;
 
-/// Bytes of the printed answer at the least; exact but for the slack of the frames, keys that
-/// need escapes, and children.
+/// The expected response size. It is slightly too large, unless there are child shards or keys that need escaping.
 fn response_bytes(slice: &GetRecordsOutput) -> usize {
     let iterator = slice.next.as_ref().map_or(0, |iterator| iterator.0.len());
     ANSWER_FRAME_BYTES + iterator + records_bytes(&slice.records)
@@ -32,7 +32,7 @@ fn records_bytes(records: &[Record]) -> usize {
     records.iter().map(record).sum()
 }
 
-/// Bytes of the printed event, as those of an answer.
+/// The expected event size.
 pub(in crate::kinesis) fn event_bytes(event: &SubscribeToShardEvent) -> usize {
     ANSWER_FRAME_BYTES + records_bytes(&event.records)
 }
@@ -60,7 +60,7 @@ pub(super) fn encode(slice: GetRecordsOutput) -> Vec<u8> {
 /// The opening brace and the records.
 fn encode_records(records: Vec<Record>, response: &mut Vec<u8>) {
     response.extend_from_slice(b"{\"Records\":[");
-    // Each is let go of once it is printed: the answer is as large as all of them.
+    // Each record is dropped once it is encoded, because the response is as large as all of them.
     for (index, record) in records.into_iter().enumerate() {
         if index > 0 {
             response.push(b',');
@@ -70,7 +70,7 @@ fn encode_records(records: Vec<Record>, response: &mut Vec<u8>) {
     response.push(b']');
 }
 
-/// What follows the place to read on, and the closing brace.
+/// The members after the iterator or continuation, and the closing brace.
 fn encode_end(millis_behind_latest: u64, child_shards: Vec<ChildShard>, response: &mut Vec<u8>) {
     append(format_args!(",\"MillisBehindLatest\":{millis_behind_latest}"), response);
     if !child_shards.is_empty() {
@@ -81,7 +81,7 @@ fn encode_end(millis_behind_latest: u64, child_shards: Vec<ChildShard>, response
     response.push(b'}');
 }
 
-/// EncryptionType is left out of records that are not encrypted, as the service does.
+/// AWS omits EncryptionType for unencrypted records.
 fn encode_record(record: &Record, response: &mut Vec<u8>) {
     append(
         format_args!(
@@ -100,11 +100,11 @@ fn encode_record(record: &Record, response: &mut Vec<u8>) {
 }
 
 fn append(text: std::fmt::Arguments<'_>, response: &mut Vec<u8>) {
-    response.write_fmt(text).expect("a vector takes every write");
+    response.write_fmt(text).expect("writing to a Vec cannot fail");
 }
 
 fn append_json<T: Serialize + ?Sized>(value: &T, response: &mut Vec<u8>) {
-    serde_json::to_writer(response, value).expect("a vector takes every write and the value has text keys only");
+    serde_json::to_writer(response, value).expect("the value has only string keys");
 }
 
 #[cfg(test)]
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_of_plain_keys_is_written_without_growing_its_buffer() {
+    fn a_response_with_plain_keys_does_not_grow_its_buffer() {
         let slice = GetRecordsOutput {
             records: vec![record(&[7; 100_000], b"key"), record(b"", &[b'k'; 256])],
             next: Some(ShardIterator("A".repeat(512))),
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_with_quotes_controls_or_broken_unicode_print_as_json() {
+    fn keys_with_quotes_controls_or_invalid_unicode_give_valid_json() {
         let slice = GetRecordsOutput {
             records: vec![record(b"a", b"\"\\\n\x01"), record(b"a", b"\xff")],
             next: None,

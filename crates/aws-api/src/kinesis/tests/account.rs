@@ -5,7 +5,7 @@ use crate::kinesis::Operation::*;
 use serde_json::json;
 
 #[tokio::test]
-async fn an_account_asks_for_its_commitment_to_begin_or_to_end() {
+async fn a_commitment_is_enabled_or_disabled() {
     for (status, is_committed) in [("ENABLED", true), ("DISABLED", false)] {
         let body = json!({"MinimumThroughputBillingCommitment": {"Status": status}});
         let expected = format!("UpdateAccountSettings {{ is_committed: {is_committed} }}");
@@ -14,7 +14,7 @@ async fn an_account_asks_for_its_commitment_to_begin_or_to_end() {
 }
 
 #[tokio::test]
-async fn a_commitment_prints_its_times_and_none_has_none() {
+async fn only_an_existing_commitment_has_times() {
     let none = r#"{"MinimumThroughputBillingCommitment":{"Status":"DISABLED"}}"#;
     assert_eq!(response(DescribeAccountSettings, json!({})).await, none);
     let started = r#"{"MinimumThroughputBillingCommitment":{"Status":"ENABLED","StartedAt":1742000000.045,"EarliestAllowedEndAt":1742000000.045}}"#;

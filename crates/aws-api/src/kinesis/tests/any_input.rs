@@ -1,4 +1,4 @@
-//! Whatever a client sends is answered or refused by name; nothing panics (I10).
+//! Every input gets a response or a named error, and nothing panics (I10).
 
 use super::recorder::{Recorder, serve, serve_encoded};
 use crate::encoding::{Encoded, Encoding};
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use serde_json::Value;
 
-/// What the door itself may answer; anything else comes from the service.
+/// The errors of the frontend. All others come from the backend.
 const FRONTEND_ERRORS: [ErrorCode; 4] =
     [ErrorCode::Serialization, ErrorCode::Validation, ErrorCode::InvalidArgument, ErrorCode::ResourceNotFound];
 
@@ -59,7 +59,7 @@ const NAMES: [&str; 42] = [
     "Status",
 ];
 
-/// Texts that mean something somewhere.
+/// Strings that are meaningful for some member.
 const TEXTS: [&str; 18] = [
     "",
     "orders",
@@ -128,7 +128,7 @@ fn check_result(outcome: Result<(), ApiError>, service: &Recorder) -> Result<(),
 
 proptest! {
     #[test]
-    fn a_request_of_any_members_is_answered_or_refused(
+    fn a_request_with_arbitrary_members_is_served_or_rejected(
         operation in prop::sample::select(Operation::ALL),
         patch in prop::collection::btree_map(prop::sample::select(&NAMES[..]), value(), 0..5),
     ) {
@@ -139,7 +139,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_answered_or_refused(
+    fn arbitrary_bytes_are_served_or_rejected(
         operation in prop::sample::select(Operation::ALL),
         body in prop::collection::vec(any::<u8>(), 0..80),
     ) {
@@ -148,7 +148,7 @@ proptest! {
     }
 
     #[test]
-    fn a_map_of_any_bytes_is_answered_or_refused(
+    fn a_map_of_arbitrary_bytes_is_served_or_rejected(
         operation in prop::sample::select(Operation::ALL),
         name in prop::sample::select(&NAMES[..]),
         value in prop::collection::vec(any::<u8>(), 0..80),
@@ -158,7 +158,7 @@ proptest! {
     }
 
     #[test]
-    fn a_request_with_one_byte_changed_is_answered_or_refused(
+    fn a_request_with_one_byte_changed_is_served_or_rejected(
         operation in prop::sample::select(Operation::ALL),
         at in any::<prop::sample::Index>(),
         byte in any::<u8>(),

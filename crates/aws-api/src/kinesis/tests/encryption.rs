@@ -6,7 +6,7 @@ use anabranch_api::messages;
 use serde_json::json;
 
 #[tokio::test]
-async fn encryption_begins_and_ends_by_a_key() {
+async fn starting_and_stopping_encryption_pass_the_key() {
     for (operation, name) in
         [(StartStreamEncryption, "StartStreamEncryption"), (StopStreamEncryption, "StopStreamEncryption")]
     {

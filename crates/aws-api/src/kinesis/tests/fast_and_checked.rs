@@ -1,4 +1,4 @@
-//! The fast readers of puts agree with the checked ones, and take what clients send.
+//! The fast path of puts agrees with the checked path, and handles what real clients send.
 
 use super::recorder::context;
 use crate::encoding::{Encoded, Encoding};
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 type Outcome = (Option<String>, Result<String, ApiError>);
 
-/// What the fast and the checked reader of `operation` make of `body`.
+/// The results of the fast and the checked path for `body`.
 fn read(operation: Operation, body: &Encoded) -> Outcome {
     match operation {
         Operation::PutRecord => {
@@ -35,7 +35,7 @@ fn cbor(operation: Operation, body: &str) -> Option<Encoded> {
     Some(encoded(operation, &request, Encoding::Cbor))
 }
 
-/// What one fast reader takes the checked one and those of the other encoding read alike.
+/// Asserts that both paths and both encodings agree on a body that a fast path accepts.
 fn agree_on(operation: Operation, body: &str) -> Result<(), TestCaseError> {
     let (fast, checked) = read(operation, &json(body.to_owned()));
     if let Some(fast) = &fast {
@@ -126,7 +126,7 @@ fn rare_members() -> Vec<(&'static str, BoxedStrategy<String>)> {
 
 proptest! {
     #[test]
-    fn what_the_fast_reader_takes_as_put_records_the_checked_one_reads_alike(
+    fn both_paths_agree_on_put_records(
         body in {
             let records = prop::collection::vec(object(record_members()), 0..4)
                 .prop_map(|entries| format!("[{}]", entries.join(",")));
@@ -137,7 +137,7 @@ proptest! {
     }
 
     #[test]
-    fn what_the_fast_reader_takes_as_put_record_the_checked_one_reads_alike(
+    fn both_paths_agree_on_put_record(
         body in object([stream_members(), record_members(), vec![
             ("SequenceNumberForOrdering", prop_oneof![3 => Just("null".to_owned()), 1 => text("[0-9]{1,3}")].boxed()),
         ]].concat())
@@ -146,7 +146,7 @@ proptest! {
     }
 
     #[test]
-    fn rare_and_unknown_members_do_not_part_the_readers(
+    fn both_paths_agree_on_rare_and_unknown_members(
         body in object([stream_members(), record_members(), rare_members()].concat())
     ) {
         agree_on_put_record(&body)?;
@@ -154,14 +154,14 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_refused_or_taken_alike(body in "\\PC{0,60}") {
+    fn both_paths_agree_on_arbitrary_bytes(body in "\\PC{0,60}") {
         agree_on_put_record(&body)?;
         agree_on_put_records(&body)?;
     }
 }
 
 #[test]
-fn what_clients_send_takes_the_fast_way() {
+fn requests_of_real_clients_take_the_fast_path() {
     let arn = "arn:aws:kinesis:eu-west-1:000000000042:stream/orders";
     let record = r#"{"Data":"aGVsbG8=","PartitionKey":"k"}"#;
     let routed = r#"{"Data":"aGVs\/G8=","PartitionKey":"k\u00e9","ExplicitHashKey":"0"}"#;
@@ -184,7 +184,7 @@ fn what_clients_send_takes_the_fast_way() {
 }
 
 #[test]
-fn lists_in_the_place_of_objects_do_not_take_the_fast_way() {
+fn lists_instead_of_objects_do_not_take_the_fast_path() {
     for body in [
         r#"["orders",null,[{"Data":"","PartitionKey":"k"}]]"#,
         r#"{"StreamName":"orders","Records":[["YQ==","k",null]]}"#,
@@ -199,7 +199,7 @@ fn lists_in_the_place_of_objects_do_not_take_the_fast_way() {
 }
 
 #[test]
-fn more_entries_than_fit_do_not_take_the_fast_way() {
+fn too_many_entries_do_not_take_the_fast_path() {
     let record = r#"{"Data":"","PartitionKey":"k"}"#;
     let body = format!(r#"{{"StreamName":"orders","Records":[{}{record}]}}"#, format!("{record},").repeat(500));
     assert!(put_records::read_fast(&json(body.clone())).is_none());

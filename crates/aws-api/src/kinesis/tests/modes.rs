@@ -19,7 +19,7 @@ async fn a_mode_is_passed_for_the_stream_of_an_arn() {
 }
 
 #[tokio::test]
-async fn warm_throughput_prints_what_is_wanted_and_what_there_is() {
+async fn warm_throughput_returns_the_target_and_current_values() {
     let body = json!({"StreamName": "orders", "WarmThroughputMiBps": 0});
     let received = received(UpdateStreamWarmThroughput, body.clone()).await;
     assert!(received.ends_with("arn: None }, warm_throughput_mibps: 0 }"), "{received}");

@@ -26,7 +26,7 @@ async fn metrics_pass_once_each_and_all_stands_for_every_one() {
 }
 
 #[tokio::test]
-async fn a_change_prints_the_metrics_before_and_after() {
+async fn a_change_returns_the_metrics_before_and_after() {
     let body = json!({"StreamName": "orders", "ShardLevelMetrics": ["ALL"]});
     let expected = format!(
         r#"{{"StreamName":"orders","CurrentShardLevelMetrics":[],"DesiredShardLevelMetrics":["IncomingBytes","IteratorAgeMilliseconds"],"StreamARN":"{ARN}"}}"#

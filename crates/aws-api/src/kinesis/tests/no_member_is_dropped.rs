@@ -1,4 +1,4 @@
-//! A member that the model knows changes what the service is asked, or is refused by name.
+//! Every member of the model either changes the backend's request or is rejected by name.
 
 use super::recorder::{ARN, CONSUMER, Recorder, sequence_number, serve};
 use crate::kinesis::Operation::{self, *};
@@ -6,14 +6,14 @@ use crate::kinesis::bad_inputs::good_input;
 use crate::model::{Kind, MODEL, Shape};
 use serde_json::{Value, json};
 
-/// Members that mean nothing; docs/reference/compatibility.md lists them.
+/// Members without an effect. docs/reference/compatibility.md lists them.
 const IGNORED_MEMBERS: [(Operation, &str); 2] = [
-    // The service looks at it only beside AT_TIMESTAMP.
+    // AWS uses it only with AT_TIMESTAMP.
     (GetShardIterator, "Timestamp"),
     (SubscribeToShard, "Timestamp"),
 ];
 
-/// What `member` is given: a value that asks for something.
+/// A value of `member` that should have an effect.
 fn value_of(member: &str) -> Value {
     match member {
         "StreamName" => json!("orders"),
@@ -36,7 +36,7 @@ fn value_of(member: &str) -> Value {
         "StreamModeDetails" => json!({"StreamMode": "ON_DEMAND"}),
         "RecordDistributionStrategy" => json!("AUTO"),
         "Tags" => json!({"a": "b"}),
-        new => panic!("say what {new} asks for"),
+        new => panic!("add a value for {new}"),
     }
 }
 
@@ -75,7 +75,7 @@ async fn received(operation: Operation, body: &Value) -> Result<String, String> 
 }
 
 #[tokio::test]
-async fn every_member_changes_what_is_asked_or_is_refused_by_name() {
+async fn every_member_changes_the_backend_call_or_is_rejected_by_name() {
     let others = [
         (CreateStream, json!({"StreamName": "orders"})),
         (ListShards, json!({"NextToken": "t"})),
@@ -91,7 +91,7 @@ async fn every_member_changes_what_is_asked_or_is_refused_by_name() {
             match received(operation, &body).await {
                 Ok(with) if IGNORED_MEMBERS.contains(&(operation, &member)) => assert_eq!(with, without, "{body}"),
                 Ok(with) => assert_ne!(with, without, "{operation:?} drops {member} of {body}"),
-                // The service calls StreamModeDetails by what they hold.
+                // The backend names StreamModeDetails after its content.
                 Err(message) => {
                     assert!(message.contains(member.trim_end_matches("Details")), "{operation:?} {body}: {message}");
                 }

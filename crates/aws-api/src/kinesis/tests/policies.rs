@@ -18,9 +18,9 @@ async fn a_policy_passes_as_it_is_written_for_a_stream_or_a_consumer() {
 }
 
 #[tokio::test]
-async fn a_policy_is_printed_as_a_text() {
-    let printed = r#"{"Policy":"{\"Version\":\"2012-10-17\"}"}"#;
-    assert_eq!(response(GetResourcePolicy, json!({"ResourceARN": ARN})).await, printed);
+async fn a_policy_is_returned_as_a_string() {
+    let expected = r#"{"Policy":"{\"Version\":\"2012-10-17\"}"}"#;
+    assert_eq!(response(GetResourcePolicy, json!({"ResourceARN": ARN})).await, expected);
     assert_eq!(response(PutResourcePolicy, json!({"ResourceARN": ARN, "Policy": "{}"})).await, "");
     assert_eq!(response(DeleteResourcePolicy, json!({"ResourceARN": ARN})).await, "");
 }

@@ -1,4 +1,4 @@
-//! A service that writes requests down and gives fixed answers.
+//! A backend that records requests and returns fixed results.
 
 use crate::encoding::{Encoded, Encoding};
 use crate::kinesis::bad_inputs::{as_json, encoded};
@@ -14,7 +14,7 @@ use std::fmt::Debug;
 use std::sync::Mutex;
 use std::time::Duration;
 
-/// Every request as its debug print, in order.
+/// The `Debug` output of every request, in order.
 #[derive(Default)]
 pub struct Recorder {
     seen: Mutex<Vec<String>>,
@@ -53,8 +53,8 @@ impl Recorder {
     }
 }
 
-/// Serves the JSON `body` and gives the answer's text. The same request in CBOR must ask the same of
-/// another service, and get the same answer or refusal.
+/// Serves the JSON `body` and returns the response text. Asserts that the same request in CBOR gives the same backend
+/// call and result.
 pub async fn serve(service: &Recorder, operation: Operation, body: &[u8]) -> Result<String, ApiError> {
     let json = Encoded { encoding: Encoding::Json, bytes: Bytes::copy_from_slice(body) };
     let response = serve_encoded(service, operation, json).await;
@@ -68,19 +68,18 @@ pub async fn serve(service: &Recorder, operation: Operation, body: &[u8]) -> Res
     response.map(|response| String::from_utf8(response.bytes.to_vec()).expect("JSON is text"))
 }
 
-/// What the service is asked by the good request `body`.
+/// The backend call for the valid request `body`.
 pub async fn received(operation: Operation, body: Value) -> String {
     let service = Recorder::default();
     serve(&service, operation, body.to_string().as_bytes()).await.expect("a good request");
     service.seen().concat()
 }
 
-/// The answer to the good request `body`.
+/// The response to the valid request `body`.
 pub async fn response(operation: Operation, body: Value) -> String {
     serve(&Recorder::default(), operation, body.to_string().as_bytes()).await.expect("a good request")
 }
 
-/// Serves `body` and gives the answer.
 pub async fn serve_encoded(service: &Recorder, operation: Operation, body: Encoded) -> Result<Encoded, ApiError> {
     let encoding = body.encoding;
     let bytes = match dispatch(service, &context(), operation, body).await? {
@@ -97,7 +96,7 @@ fn assert_same(json: &Result<Encoded, ApiError>, cbor: &Result<Encoded, ApiError
             assert_eq!((json.encoding, cbor.encoding), (Encoding::Json, Encoding::Cbor));
             assert_eq!(as_json(json).expect("JSON"), as_json(cbor).expect("CBOR"), "{request}");
         }
-        // What is wrong with a text that should be data is a matter of base64, which CBOR does not have.
+        // Base64 errors have no equivalent in CBOR.
         (Err(json), Err(cbor)) if json.message.contains("can not be converted to a Blob") => {
             assert_eq!(json.code, cbor.code, "{request}");
         }

@@ -1,4 +1,4 @@
-//! Every bad request is refused by the code it deserves, and the service never sees it.
+//! Every invalid request gets its expected error and never reaches the backend.
 
 use super::recorder::{Recorder, serve, serve_encoded};
 use crate::kinesis::Operation::{self, *};
@@ -10,7 +10,7 @@ fn beginning(body: &[u8]) -> String {
 }
 
 #[tokio::test]
-async fn every_bad_input_is_refused_in_the_words_of_the_service_and_none_reaches_it() {
+async fn every_bad_input_gets_the_aws_message_and_never_reaches_the_backend() {
     let service = Recorder::default();
     let inputs = bad_inputs("000000000042");
     assert!(inputs.len() > 1_000, "only {} inputs", inputs.len());
@@ -25,7 +25,7 @@ async fn every_bad_input_is_refused_in_the_words_of_the_service_and_none_reaches
 }
 
 #[tokio::test]
-async fn every_good_input_is_taken() {
+async fn every_good_input_is_accepted() {
     for operation in Operation::ALL {
         let service = Recorder::default();
         let response = serve(&service, *operation, good_input(*operation).to_string().as_bytes()).await;
@@ -123,14 +123,14 @@ async fn a_page_that_starts_after_no_shard_is_not_found() {
 }
 
 #[tokio::test]
-async fn a_shard_that_cannot_be_is_refused_before_the_rest_of_its_request() {
+async fn a_malformed_shard_id_is_reported_before_other_errors() {
     let body = r#"{"StreamName":"s","ShardId":"ABKLFD8","ShardIteratorType":"AT_SEQUENCE_NUMBER"}"#;
     let text = "Could not find shard ABKLFD8 in stream s under account 000000000042.";
     assert_eq!(rejection(GetShardIterator, body).await, ApiError::new(ErrorCode::ResourceNotFound, text));
 }
 
 #[tokio::test]
-async fn who_asks_for_a_provisioned_stream_has_to_say_how_many_shards() {
+async fn a_provisioned_stream_requires_a_shard_count() {
     let body = r#"{"StreamName":"s","StreamModeDetails":{"StreamMode":"PROVISIONED"}}"#;
     let text = "1 validation error detected: Value null at 'shardCount' failed to satisfy constraint: Member must not \
                 be null";

@@ -1,4 +1,4 @@
-//! What the service is asked, with every member given.
+//! The backend calls for requests with all members set.
 
 use super::recorder::{Recorder, context, sequence_number, serve};
 use crate::encoding::{Encoded, Encoding};

@@ -1,4 +1,4 @@
-//! Every operation's answer, byte for byte.
+//! Every operation's response, byte for byte.
 
 use super::recorder::{Recorder, sequence_number, serve};
 use crate::kinesis::Operation;
@@ -17,7 +17,7 @@ const STREAM: &str = r#""StreamName":"orders","StreamARN":"arn:aws:kinesis:eu-we
 const RANGE: &str = r#"{"StartingHashKey":"0","EndingHashKey":"340282366920938463463374607431768211455"}"#;
 
 #[tokio::test]
-async fn operations_without_output_answer_nothing() {
+async fn operations_without_output_return_an_empty_body() {
     assert_eq!(response_to_good_input(Operation::CreateStream).await, "");
     assert_eq!(response_to_good_input(Operation::DeleteStream).await, "");
     assert_eq!(response_to_good_input(Operation::SplitShard).await, "");
@@ -25,7 +25,7 @@ async fn operations_without_output_answer_nothing() {
 }
 
 #[tokio::test]
-async fn update_shard_count_prints_the_counts_before_and_after() {
+async fn update_shard_count_returns_the_counts_before_and_after() {
     let expected = r#"{"StreamName":"orders","CurrentShardCount":3,"TargetShardCount":2,"StreamARN":"arn:aws:kinesis:eu-west-1:000000000042:stream/orders"}"#;
     assert_eq!(response_to_good_input(Operation::UpdateShardCount).await, expected);
     assert_eq!(response_to_good_input(Operation::IncreaseStreamRetentionPeriod).await, "");
@@ -35,7 +35,7 @@ async fn update_shard_count_prints_the_counts_before_and_after() {
 }
 
 #[tokio::test]
-async fn describe_stream_prints_the_stream_and_its_page_of_shards() {
+async fn describe_stream_returns_the_stream_and_its_page_of_shards() {
     let starting = SequenceNumber::starting(super::recorder::epoch(0));
     let expected = format!(
         r#"{{"StreamDescription":{{{STREAM},"StreamStatus":"ACTIVE","StreamModeDetails":{{"StreamMode":"PROVISIONED"}},"Shards":[{{"ShardId":"shardId-000000000000","HashKeyRange":{RANGE},"SequenceNumberRange":{{"StartingSequenceNumber":"{starting}"}}}}],"HasMoreShards":false,"RetentionPeriodHours":24,"StreamCreationTimestamp":1742000000.045,"EnhancedMonitoring":[{{"ShardLevelMetrics":[]}}],"EncryptionType":"NONE"}}}}"#
@@ -44,7 +44,7 @@ async fn describe_stream_prints_the_stream_and_its_page_of_shards() {
 }
 
 #[tokio::test]
-async fn describe_stream_summary_never_prints_a_stream_id() {
+async fn describe_stream_summary_never_returns_a_stream_id() {
     let expected = format!(
         r#"{{"StreamDescriptionSummary":{{{STREAM},"StreamStatus":"UPDATING","StreamModeDetails":{{"StreamMode":"ON_DEMAND"}},"RetentionPeriodHours":24,"StreamCreationTimestamp":1742000000.045,"EnhancedMonitoring":[{{"ShardLevelMetrics":["IncomingBytes","IteratorAgeMilliseconds"]}}],"EncryptionType":"KMS","KeyId":"alias/orders","OpenShardCount":3,"ConsumerCount":2,"WarmThroughput":{{"TargetMiBps":20,"CurrentMiBps":10}},"MaxRecordSizeInKiB":1024,"ChannelCount":0,"QueueCount":0,"RecordDistributionStrategy":"USER_PARTITION_KEY"}}}}"#
     );
@@ -52,7 +52,7 @@ async fn describe_stream_summary_never_prints_a_stream_id() {
 }
 
 #[tokio::test]
-async fn list_streams_prints_names_summaries_and_whether_more_follow() {
+async fn list_streams_returns_names_summaries_and_whether_more_follow() {
     let summary = format!(
         r#"{{{STREAM},"StreamStatus":"ACTIVE","StreamModeDetails":{{"StreamMode":"PROVISIONED"}},"StreamCreationTimestamp":1742000000.045}}"#
     );
@@ -65,7 +65,7 @@ async fn list_streams_prints_names_summaries_and_whether_more_follow() {
 }
 
 #[tokio::test]
-async fn list_shards_prints_both_parents_and_the_end_of_a_closed_shard() {
+async fn list_shards_returns_both_parents_and_the_end_of_a_closed_shard() {
     let starting = SequenceNumber::starting(super::recorder::epoch(2));
     let response = response_to_good_input(Operation::ListShards).await;
     let begin = format!(
@@ -76,7 +76,7 @@ async fn list_shards_prints_both_parents_and_the_end_of_a_closed_shard() {
 }
 
 #[tokio::test]
-async fn puts_print_where_the_records_stand_and_why_the_others_failed() {
+async fn puts_return_the_position_or_error_of_each_record() {
     let number = sequence_number(1);
     assert_eq!(
         response_to_good_input(Operation::PutRecord).await,
@@ -89,12 +89,12 @@ async fn puts_print_where_the_records_stand_and_why_the_others_failed() {
 }
 
 #[tokio::test]
-async fn get_shard_iterator_prints_the_iterator() {
+async fn get_shard_iterator_returns_the_iterator() {
     assert_eq!(response_to_good_input(Operation::GetShardIterator).await, r#"{"ShardIterator":"AAAA=="}"#);
 }
 
 #[tokio::test]
-async fn get_records_prints_the_next_iterator_or_the_children() {
+async fn get_records_returns_the_next_iterator_or_the_children() {
     let number = sequence_number(1);
     let record = |data: &str| {
         format!(
@@ -114,7 +114,7 @@ async fn get_records_prints_the_next_iterator_or_the_children() {
 }
 
 #[tokio::test]
-async fn consumers_print_their_arn_and_status() {
+async fn consumers_return_their_arn_and_status() {
     let members = format!(
         r#""ConsumerName":"audit","ConsumerARN":"{}","ConsumerStatus":"ACTIVE","ConsumerCreationTimestamp":1742000000.045"#,
         super::recorder::CONSUMER

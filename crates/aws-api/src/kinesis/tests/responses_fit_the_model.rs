@@ -1,4 +1,4 @@
-//! Every answer holds what the published output shape promises, and nothing else.
+//! Every response matches its published output shape.
 
 use super::recorder::{Recorder, serve};
 use crate::kinesis::Operation;
@@ -36,7 +36,7 @@ fn fits(model: &Value, name: &str, value: &Value, path: &str) {
 }
 
 #[tokio::test]
-async fn every_answer_fits_the_published_output_shape() {
+async fn every_response_fits_the_published_output_shape() {
     let model: Value = serde_json::from_str(include_str!("../../../model/kinesis-api.json")).expect("json");
     for operation in Operation::ALL {
         let mut request = good_input(*operation);

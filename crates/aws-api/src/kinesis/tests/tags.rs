@@ -1,4 +1,4 @@
-//! Tags and limits on the wire: what the service is asked, and what it answers.
+//! Tags and limits on the wire.
 
 use super::recorder::{ARN, Recorder, serve};
 use crate::kinesis::Operation::{self, *};
@@ -76,7 +76,7 @@ async fn lists_pass_their_page_or_their_resource() {
 }
 
 #[tokio::test]
-async fn changes_of_tags_answer_nothing() {
+async fn tag_changes_return_an_empty_body() {
     for (operation, body) in [
         (AddTagsToStream, json!({"StreamName": "orders", "Tags": {"a": "b"}})),
         (RemoveTagsFromStream, json!({"StreamARN": ARN, "TagKeys": ["a"]})),
@@ -88,7 +88,7 @@ async fn changes_of_tags_answer_nothing() {
 }
 
 #[tokio::test]
-async fn lists_print_keys_with_values_and_whether_more_follow() {
+async fn lists_return_keys_with_values_and_whether_more_follow() {
     let tags = r#"[{"Key":"empty","Value":""},{"Key":"team","Value":"\"é\""}]"#;
     let of_stream = |more| Ok(format!(r#"{{"Tags":{tags},"HasMoreTags":{more}}}"#));
     assert_eq!(response(ListTagsForStream, json!({"StreamName": "orders"})).await, of_stream(false));
@@ -97,14 +97,14 @@ async fn lists_print_keys_with_values_and_whether_more_follow() {
 }
 
 #[tokio::test]
-async fn describe_limits_prints_what_there_is_and_what_there_may_be() {
-    let printed =
+async fn describe_limits_returns_usage_and_limits() {
+    let expected =
         r#"{"ShardLimit":20000,"OpenShardCount":3,"OnDemandStreamCount":0,"OnDemandStreamCountLimit":50}"#.to_owned();
-    assert_eq!(response(DescribeLimits, json!({})).await, Ok(printed));
+    assert_eq!(response(DescribeLimits, json!({})).await, Ok(expected));
 }
 
 #[tokio::test]
-async fn tags_are_wanted_before_the_stream() {
+async fn missing_tags_are_reported_before_a_missing_stream() {
     for (operation, first) in [(AddTagsToStream, "tags"), (RemoveTagsFromStream, "tagKeys")] {
         let text = format!(
             "2 validation errors detected: Value null at '{first}' failed to satisfy constraint: Member must not be \

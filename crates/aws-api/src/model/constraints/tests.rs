@@ -1,4 +1,4 @@
-//! Messages of constraint violations, as recorded.
+//! The recorded messages of constraint violations.
 
 use super::*;
 use crate::encoding::{Encoded, Encoding};
@@ -128,7 +128,7 @@ fn a_list_that_is_too_long_names_its_entries_by_class() {
 }
 
 #[test]
-fn maps_are_judged_by_their_keys_and_values() {
+fn the_keys_and_values_of_maps_are_checked() {
     let long = "v".repeat(257);
     assert_eq!(
         violations(CreateStream, &format!(r#"{{"StreamName":"s","Tags":{{"":"{long}"}}}}"#)),

@@ -1,4 +1,4 @@
-//! Types and their texts, as recorded.
+//! The recorded messages of type errors.
 
 mod in_cbor;
 
@@ -11,7 +11,7 @@ fn json(body: impl AsRef<[u8]>) -> Encoded {
 }
 
 fn type_error(operation: Operation, body: &str) -> String {
-    let error = read(MODEL.input(operation), &json(body)).expect_err("another type than the model's");
+    let error = read(MODEL.input(operation), &json(body)).expect_err("the type differs from the model");
     assert_eq!(error.code, ErrorCode::Serialization);
     error.message.into_owned()
 }
@@ -19,7 +19,7 @@ fn type_error(operation: Operation, body: &str) -> String {
 const NUMBER: &str = "class com.amazon.coral.value.json.numbers.TruncatingBigNumber can not be converted to ";
 
 #[test]
-fn each_wrong_type_has_the_text_that_was_recorded() {
+fn each_wrong_type_has_its_recorded_message() {
     use Operation::{CreateStream, DeleteStream, GetShardIterator, PutRecord, PutRecords};
     let list = "Start of list found where not expected".to_owned();
     let object = "Start of structure or map found where not expected.".to_owned();
@@ -59,7 +59,7 @@ fn each_wrong_type_has_the_text_that_was_recorded() {
 }
 
 #[test]
-fn a_body_that_is_no_json_is_refused_without_a_text_even_after_a_type_error() {
+fn malformed_json_gets_no_message_even_after_a_type_error() {
     for body in ["", "{", r#"{"StreamName":1"#, r#"{"StreamName":1} x"#, r#"{"StreamName":1,"a":nope}"#] {
         assert_eq!(type_error(Operation::CreateStream, body), "", "{body}");
     }

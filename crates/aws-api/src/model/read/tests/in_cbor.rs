@@ -1,4 +1,4 @@
-//! What JSON does not have, or has otherwise.
+//! Where CBOR differs from JSON.
 
 use super::NUMBER;
 use crate::encoding::{Encoded, Encoding};
@@ -13,7 +13,7 @@ fn read_bytes(operation: Operation, bytes: &[u8]) -> Result<Fields, ApiError> {
     read(MODEL.input(operation), &body)
 }
 
-/// What `member` is whose CBOR is `value`, in a map of that one member.
+/// Parses a map whose only member is `member`, with the CBOR `value`.
 fn member(operation: Operation, member: &str, value: &[u8]) -> Result<Option<Document>, ApiError> {
     let body = [&[0xa1, 0x78, member.len() as u8], member.as_bytes(), value].concat();
     Ok(read_bytes(operation, &body)?.get(member).cloned())
@@ -25,7 +25,7 @@ fn type_error(operation: Operation, name: &str, value: &[u8]) -> String {
     error.message.into_owned()
 }
 
-/// As Jackson, and so the SDKs for Java, writes it: maps and lists without a length.
+/// Jackson, and thus the Java SDKs, write maps and lists with an indefinite length.
 #[test]
 fn maps_and_lists_with_and_without_a_length_are_read_alike() {
     let open = b"\xbf\x6aStreamName\x66orders\x67Records\x9f\xbf\x64Data\x43abc\x6cPartitionKey\x61k\xff\xff\xff";
@@ -126,7 +126,7 @@ fn members_that_the_model_does_not_know_may_be_of_any_kind() {
 }
 
 #[test]
-fn a_body_that_is_unreadable_further_on_is_refused_without_a_text() {
+fn a_body_that_is_unreadable_later_is_rejected_without_a_message() {
     for rest in [&b""[..], b"\x65Limit", b"\x65Limit\xff", b"\x65Limit\x01\x00", b"\x01\x02"] {
         let body = [b"\xa2\x6aStreamName\x01", rest].concat();
         let error = read_bytes(CreateStream, &body).expect_err("unreadable");
