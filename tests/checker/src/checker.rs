@@ -1,8 +1,10 @@
 //! Dispatches a history's events to the individual checks.
 
 use crate::catalog::Catalog;
+use crate::counter::Counter;
 use crate::digest;
 use crate::event::{Event, FORMAT, Limit};
+use crate::leases::{Leases, Position};
 use crate::limits::{self, Limited};
 use crate::progress::Progress;
 use crate::puts::{Outcome, Puts, Sent};
@@ -63,6 +65,8 @@ pub struct Checker {
     reads: Reads,
     progress: Progress,
     catalog: Catalog,
+    leases: Leases,
+    counter: Counter,
     /// The limits on records and on bytes.
     limits: Option<(Limit, Limit)>,
     shards: BTreeMap<u32, Shard>,
@@ -121,6 +125,22 @@ impl Checker {
             Event::Limits { records, bytes } => self.limits = Some((records, bytes)),
             Event::Call { op, stream, operation } => self.catalog.begin(line, op, stream, operation, findings),
             Event::Answered { op, verdict } => self.catalog.end(line, op, verdict, findings),
+            Event::Granted { shard, epoch, parents, after } => {
+                self.leases.grant(
+                    line,
+                    (shard, epoch),
+                    &parents,
+                    after.map_or(Position::Start, Position::After),
+                    findings,
+                );
+            }
+            Event::Checkpoint { op, shard, epoch, after, finishes } => {
+                let position = if finishes { Position::End } else { after.map_or(Position::Start, Position::After) };
+                self.leases.begin_checkpoint(op, (shard, epoch), position);
+            }
+            Event::Checkpointed { op } => self.leases.accept_checkpoint(line, op, findings),
+            Event::Count { op, operation } => self.counter.begin(line, op, operation),
+            Event::Counted { op, value, wrote } => self.counter.end(line, op, value, wrote, findings),
             Event::Probe { client } => self.progress.begin(client),
             Event::Clock { now_ms, majority_is_well } => self.progress.tick(line, now_ms, majority_is_well, findings),
             Event::Final => self.reads.is_final = true,
@@ -147,6 +167,8 @@ impl Checker {
                 shard.lost(*number, self.lines, &mut self.findings);
             }
         }
+        self.leases.finish(self.lines, &mut self.findings);
+        std::mem::take(&mut self.counter).finish(self.lines, &mut self.findings);
         let burst_percent = self.limits.map(|(records, bytes)| self.check_limits(records, bytes));
         Report {
             findings: self.findings,

@@ -114,6 +114,51 @@ pub enum Event {
         /// Its outcome.
         verdict: CallOutcome,
     },
+    /// A worker of the consumer group received a lease.
+    Granted {
+        /// The shard number.
+        shard: u32,
+        /// The lease's epoch.
+        epoch: u64,
+        /// The shard's parents.
+        parents: Vec<u32>,
+        /// The checkpoint that the lease starts after.
+        after: Option<Sequence>,
+    },
+    /// A worker sends a checkpoint.
+    Checkpoint {
+        /// A unique number for the call.
+        op: u64,
+        /// The shard number.
+        shard: u32,
+        /// The lease's epoch.
+        epoch: u64,
+        /// The last processed record.
+        after: Option<Sequence>,
+        /// The shard is processed to its end.
+        finishes: bool,
+    },
+    /// A checkpoint was acknowledged. Other outcomes need no event.
+    Checkpointed {
+        /// The call's number.
+        op: u64,
+    },
+    /// A call on the counter item starts.
+    Count {
+        /// A unique number for the call.
+        op: u64,
+        /// The operation.
+        operation: CounterOperation,
+    },
+    /// A call on the counter item returned. An unknown outcome needs no event.
+    Counted {
+        /// The call's number.
+        op: u64,
+        /// The counter after the call.
+        value: u64,
+        /// Whether the call incremented it.
+        wrote: bool,
+    },
     /// A client starts to try one node after another until one of its puts is acknowledged.
     Probe {
         /// The client.
@@ -159,6 +204,18 @@ pub enum Operation {
     Split,
     /// DeleteStream.
     Delete,
+}
+
+/// An operation on a table item that holds a counter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CounterOperation {
+    /// Reads it.
+    Read,
+    /// Adds 1.
+    Add,
+    /// Adds 1 if it has this value.
+    AddIf(u64),
 }
 
 /// The outcome of a catalog call.

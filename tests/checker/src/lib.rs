@@ -4,13 +4,15 @@
 //! A history is a file of JSON lines. Start reading at [`Event`] for its format, and at [`Checker`], which reads it in
 //! one pass and keeps a few hundred bytes per record.
 //!
-//! It does not check leases or read limits. No history lasts as long as a retention period, so a record that expires
+//! It does not check read limits. No history lasts as long as a retention period, so a record that expires
 //! early (I11) is reported as lost (I1).
 
 mod catalog;
 mod checker;
+mod counter;
 mod digest;
 mod event;
+mod leases;
 mod limits;
 mod progress;
 mod puts;
@@ -22,7 +24,7 @@ mod violation;
 
 pub use catalog::OPEN_CALLS_MAX;
 pub use checker::{Checker, HistoryError, Report};
-pub use event::{CallOutcome, Event, FORMAT, Limit, OpenShard, Operation, Record};
+pub use event::{CallOutcome, CounterOperation, Event, FORMAT, Limit, OpenShard, Operation, Record};
 pub use progress::WAIT_MS_MAX;
 pub use sequence::{InvalidSequence, Sequence};
 pub use violation::{FINDINGS_MAX, Findings, Invariant, Violation};

@@ -17,13 +17,15 @@ pub enum Invariant {
     I5,
     /// The open shards partition the hash key space.
     I6,
+    /// Epochs fence, checkpoints never move back, and parents finish before their children start.
+    I7,
     /// A shard accepts no more than its rate limits plus its burst.
     I8,
     /// Replicas agree.
     I9,
     /// A put is applied at most once, and never if it was rejected.
     I12,
-    /// Catalog calls take effect in a total order, each between its start and its response.
+    /// Catalog calls, and calls on one table item, take effect in a total order, each between its start and its response.
     Linearizable,
     /// Every shard accepts records while only a minority of nodes is faulty.
     Progress,

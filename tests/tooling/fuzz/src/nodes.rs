@@ -103,7 +103,7 @@ fn text(input: &mut Input<'_>) -> String {
 
 fn error(input: &mut Input<'_>) -> NodeError {
     let group = GroupId(input.u32());
-    match input.byte() % 5 {
+    match input.byte() % 6 {
         0 => NodeError::NotLeader { group, leader: (input.byte() & 1 != 0).then(|| NodeId(input.u64())) },
         1 => NodeError::Unknown { reason: text(input) },
         2 => NodeError::Unavailable { reason: text(input) },

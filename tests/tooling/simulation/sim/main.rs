@@ -12,6 +12,7 @@ mod args;
 mod client;
 mod client_port;
 mod cluster;
+mod counter;
 mod crashes;
 mod directory;
 mod disk;
@@ -33,6 +34,7 @@ mod run;
 mod settings;
 mod subscriber;
 mod trace;
+mod workers;
 
 use anyhow::{Context, anyhow};
 use args::{OneRun, Task};

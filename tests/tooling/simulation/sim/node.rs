@@ -13,7 +13,7 @@ use anabranch_cluster::{
     reconcile_members,
 };
 use anabranch_consensus::{Group, GroupOptions, InFlight, SnapshotOptions, Snapshots};
-use anabranch_gateway::{Gateway, GatewayOptions};
+use anabranch_gateway::{AllowAll, AuthorizedGateway, Gateway, GatewayOptions};
 use anabranch_kms::KeyFile;
 use anabranch_metadata::{CatalogMachine, FirstNode, Joining, Metadata, announce};
 use anabranch_runtime::planted::{Bug, is_planted};
@@ -80,6 +80,8 @@ pub struct Serving {
     pub env: Env,
     pub node: NodeId,
     pub gateway: Gateway,
+    /// A second gateway, since only an authorized one serves tables and consumer groups.
+    pub coordination: AuthorizedGateway,
     pub metadata: Metadata,
     /// Routes to the catalog's leader.
     pub catalog: MetadataRouter,
@@ -194,9 +196,20 @@ impl SimulatedNode {
         hosting.start_all().await?;
         work.tasks.spawn("hosting", OnFailure::ShutDown, hosting.follow());
         metadata.start_controllers(&service).await;
-        let gateway = Gateway::new(view, router, catalog, work.clone(), gateway_options(env));
+        let gateway =
+            || Gateway::new(view.clone(), router.clone(), Arc::clone(&catalog), work.clone(), gateway_options(env));
+        let (gateway, coordination) = (gateway(), AuthorizedGateway::new(gateway(), Arc::new(AllowAll)));
         let (env, node, catalog) = (env.clone(), identity.node, router_of_catalog);
-        let serving = Serving { env, node, gateway, metadata, catalog, storage, reshard_requests: Mutex::default() };
+        let serving = Serving {
+            env,
+            node,
+            gateway,
+            coordination,
+            metadata,
+            catalog,
+            storage,
+            reshard_requests: Mutex::default(),
+        };
         let serving = Arc::new(serving);
         *self.serving.lock() = Some(Arc::clone(&serving));
         let listener = TcpListener::bind(("0.0.0.0", CLIENT_PORT)).await?;

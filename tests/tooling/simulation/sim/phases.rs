@@ -2,7 +2,7 @@
 
 use crate::client::{REQUEST_DEADLINE, RESPONSE_TIMEOUT, World};
 use crate::operator::DesiredStates;
-use crate::reader::ReadMode;
+use crate::reader::{Follower, ReadMode};
 use anabranch_catalog::StreamMap;
 use anabranch_checker::Event;
 use anabranch_cluster::{StateHash, StorageNode};
@@ -15,6 +15,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 const READERS: usize = 2;
+/// The number of workers in the consumer group, and of clients of the counter item.
+const COORDINATION_CLIENTS: usize = 3;
 /// The first client number for the final writes to every shard.
 const FIRST_OF_LAST_PRODUCERS: usize = 1_000;
 /// The first client number for the final scans.
@@ -54,6 +56,9 @@ pub async fn play(
 ) {
     reach(&mut phase, Phase::Safety).await;
     world.create_stream().await;
+    if world.plan.coordinates {
+        world.create_table().await;
+    }
     progress.lock().serves = true;
     // It ends with the run.
     drop(tokio::task::spawn_local(world.clone().operate(desired_states)));
@@ -61,6 +66,10 @@ pub async fn play(
     let mut clients = JoinSet::new();
     for producer in 0..world.plan.producers {
         clients.spawn_local(world.clone().produce(producer, Arc::clone(&stop)));
+    }
+    for number in (0..COORDINATION_CLIENTS).filter(|_| world.plan.coordinates) {
+        clients.spawn_local(world.clone().work(number, Arc::clone(&stop)));
+        clients.spawn_local(world.clone().count(number, Arc::clone(&stop)));
     }
     let mut followers = JoinSet::new();
     for reader in 0..READERS {
@@ -99,10 +108,19 @@ pub async fn play(
         world.settled_stream().await
     };
     world.write_to_every_shard(&map).await;
-    let shards = world.record_shards(&map);
+    if world.plan.coordinates {
+        world.finish_work(&map).await;
+        world.read_final_count().await;
+    }
+    check_final_contents(&world, &map, followers, subscribes).await;
+    progress.lock().is_done = true;
+}
+
+/// Reads every shard to its tip, and compares the replicas.
+async fn check_final_contents(world: &World, map: &StreamMap, followers: Vec<Follower>, subscribes: Option<ReadMode>) {
+    let shards = world.record_shards(map);
     // Long-running readers must find every shard, and their iterators and continuations must still work.
-    let arrivals =
-        futures::future::join_all(followers.into_iter().map(|follower| world.catch_up(follower, &map))).await;
+    let arrivals = futures::future::join_all(followers.into_iter().map(|follower| world.catch_up(follower, map))).await;
     for known in arrivals {
         assert!(known.iter().eq(&shards), "a reader found the shards {known:?} instead of {shards:?}");
     }
@@ -114,7 +132,6 @@ pub async fn play(
     });
     futures::future::join_all(scans).await;
     world.wait_for_equal_replicas().await;
-    progress.lock().is_done = true;
 }
 
 async fn reach(phase: &mut watch::Receiver<Phase>, wanted: Phase) {

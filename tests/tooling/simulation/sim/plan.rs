@@ -50,6 +50,8 @@ pub struct Plan {
     pub changes_settings: bool,
     /// Whether a registered consumer is subscribed to the shards.
     pub subscribes: bool,
+    /// Whether workers of a consumer group and clients of a table item run.
+    pub coordinates: bool,
     /// The number of producers.
     pub producers: usize,
     /// Partition keys per producer.
@@ -104,6 +106,7 @@ impl Plan {
             reshards_within: Duration::from_millis(500 + seed / 2 % 16 * 250),
             changes_settings: seed.is_multiple_of(3),
             subscribes: seed % 5 < 2,
+            coordinates: matches!(seed % 4, 0 | 3),
             producers: rng.random_range(1..=4),
             keys: rng.random_range(1..=4),
             records_max: rng.random_range(1..=10),

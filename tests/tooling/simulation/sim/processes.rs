@@ -17,8 +17,8 @@ use std::thread;
 const SEEDS: RangeInclusive<u64> = 1..=100;
 /// Seeds that once found a bug.
 const REGRESSIONS: &str = include_str!("../seeds.txt");
-/// The seed of the determinism check. It has reshards, setting changes and subscriptions.
-const DETERMINISM_SEED: u64 = 30;
+/// The seed of the determinism check. It has reshards, setting changes, subscriptions and a consumer group.
+const DETERMINISM_SEED: u64 = 60;
 /// The seed of the runs in which a role crashes at each step of a reshard.
 const SEED_OF_CRASHES: &str = "1";
 /// A planted bug must be found within this many seeds.
@@ -26,7 +26,7 @@ const PLANTED_SEEDS_MAX: u64 = 200;
 /// This bug re-adds a removed replica, so it shows only with `--moves`.
 const FOUND_WHERE_NODES_MOVE: Bug = Bug::AddsByOldView;
 /// For each bug, a seed that is known to find it. It is tried first.
-const LIKELY_SEEDS: [u64; Bug::ALL.len()] = [1, 1, 1, 1, 1, 57, 1, 9, 1, 1, 1, 17, 5, 2, 2, 1, 1];
+const LIKELY_SEEDS: [u64; Bug::ALL.len()] = [1, 1, 1, 1, 1, 57, 1, 9, 1, 1, 1, 17, 5, 2, 2, 3, 4];
 /// Progress is printed after this many runs.
 const PROGRESS_RUNS: usize = 20;
 /// The trace of a complete run has more lines than this.
@@ -70,7 +70,7 @@ fn regression_seeds_pass() -> anyhow::Result<()> {
 fn runs_are_deterministic() -> anyhow::Result<()> {
     let plan = Plan::draw(DETERMINISM_SEED);
     ensure!(
-        plan.reshards && plan.changes_settings && plan.subscribes,
+        plan.reshards && plan.changes_settings && plan.subscribes && plan.coordinates,
         "seed {DETERMINISM_SEED} lacks reshards, setting changes or subscriptions"
     );
     let seed = DETERMINISM_SEED.to_string();

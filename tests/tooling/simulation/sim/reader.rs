@@ -179,20 +179,25 @@ impl Position {
     /// Advances past the returned records and converts them for the checker.
     pub fn advance(&mut self, returned: &[anabranch_api::Record]) -> Vec<Record> {
         self.last = returned.last().map(|record| record.sequence_number).or(self.last);
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let seen = returned.iter().map(|record| Record {
-            sequence: sequence(record.sequence_number),
-            // A record without an operation number matches no put.
-            op: text(&record.data).split('-').next().and_then(|op| op.parse().ok()).unwrap_or(u64::MAX),
-            key: text(&record.partition_key),
-            digest: digest(&record.data),
-            arrival_ms: record.arrival.as_millis(),
-        });
-        seen.collect()
+        for_checker(returned)
     }
 
     /// Records the end of the shard and its children.
     pub fn end(&mut self, children: &[ChildShard]) {
         self.children = Some(children.iter().map(|child| child.id).collect());
     }
+}
+
+/// Converts records to the checker's form.
+pub fn for_checker(records: &[anabranch_api::Record]) -> Vec<Record> {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let seen = records.iter().map(|record| Record {
+        sequence: sequence(record.sequence_number),
+        // A record without an operation number matches no put.
+        op: text(&record.data).split('-').next().and_then(|op| op.parse().ok()).unwrap_or(u64::MAX),
+        key: text(&record.partition_key),
+        digest: digest(&record.data),
+        arrival_ms: record.arrival.as_millis(),
+    });
+    seen.collect()
 }
