@@ -6,6 +6,7 @@
 //! Start with the table of operations in `operations.rs`.
 
 mod account;
+mod cloudwatch;
 mod consumer_groups;
 mod consumers;
 mod context;
@@ -24,6 +25,7 @@ mod tables;
 mod tags;
 
 pub use account::*;
+pub use cloudwatch::*;
 pub use consumer_groups::*;
 pub use consumers::*;
 pub use context::{AuthMethod, Origin, Principal, RequestContext};

@@ -2,4 +2,5 @@
 
 pub(crate) mod clocks;
 pub(crate) mod loads;
+pub(crate) mod metrics;
 pub(crate) mod reports;

@@ -19,6 +19,7 @@ mod wire;
 mod writable;
 
 pub use collect::loads::{Loads, collect_loads, shards_with_loads};
+pub use collect::metrics::collect_metrics;
 pub use collect::reports::{collect_reports, leaders_of};
 pub use error::NodeError;
 pub use lineage::lineage;

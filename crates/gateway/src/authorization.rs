@@ -4,6 +4,7 @@
 //! that apply.
 
 mod authorized_gateway;
+mod cloudwatch;
 mod coordination;
 mod identity;
 mod policy_cache;

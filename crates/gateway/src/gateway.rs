@@ -13,6 +13,7 @@ use anabranch_api::{ApiError, ErrorCode, Operation, RequestContext, messages};
 use anabranch_catalog::{Command, CommandKind, ScalingRules, TokenKeys};
 use anabranch_cluster::{ClusterView, MetadataNode, Router, ViewWatch};
 use anabranch_kms::{Kms, NoKeys};
+use anabranch_metric_store::{MetricStore, Minute};
 use anabranch_runtime::{Env, MemoryBudget};
 use anabranch_types::{AccountId, MapVersion, StreamName, Timestamp, limits};
 use futures::future::{Either, select};
@@ -59,6 +60,8 @@ pub struct GatewayOptions {
     /// The budget for records that are being encrypted. It must be separate, because puts wait for it while they hold
     /// request memory. The largest call must fit.
     pub encryption_memory: MemoryBudget,
+    /// The node's CloudWatch metrics. Its storage role must have the same store, because reads go through that role.
+    pub metrics: Arc<MetricStore>,
 }
 
 impl Default for GatewayOptions {
@@ -81,6 +84,7 @@ impl Default for GatewayOptions {
             kms: Arc::new(NoKeys),
             memory: MemoryBudget::unbounded(),
             encryption_memory: MemoryBudget::unbounded(),
+            metrics: Arc::default(),
         }
     }
 }
@@ -144,6 +148,12 @@ impl Gateway {
     pub fn lag_metrics(&self) -> impl Fn() -> String + Send + Sync + use<> {
         let metrics = Arc::clone(&self.lag_metrics);
         move || metrics.lock().clone()
+    }
+
+    /// Returns a function that renders this node's client and stream metrics as Prometheus text.
+    pub fn cloudwatch_metrics(&self) -> impl Fn() -> String + Send + Sync + use<> {
+        let (store, env) = (Arc::clone(&self.options.metrics), self.env.clone());
+        move || store.render(Minute::of(env.now()))
     }
 
     pub(crate) fn now(&self) -> Timestamp {

@@ -34,6 +34,7 @@ use anabranch_cluster::{ViewWatch, Writable};
 use anabranch_gateway::{Gateway, GatewayOptions};
 use anabranch_kms::Kms;
 use anabranch_metadata::{FirstNode, Metadata};
+use anabranch_metric_store::MetricStore;
 use anabranch_runtime::{Env, Stragglers};
 use anabranch_storage::{Storage, StorageOptions};
 use anabranch_walog::Walog;
@@ -135,8 +136,9 @@ impl Node {
         }
         directory.mark_bootstrapped()?;
 
-        let storage =
-            Storage::new(work.clone(), storage_options(config, &stores, memory), stores.group_options().clone());
+        let options = storage_options(config, &stores, memory);
+        let metrics = Arc::clone(&options.metrics);
+        let storage = Storage::new(work.clone(), options, stores.group_options().clone());
         let storage = &*self.storage.insert(Arc::new(storage));
         let roles = Roles::start(identity, net, metadata, storage, &view, &work);
         membership_watch::watch(net, &roles.metadata, health, &work);
@@ -149,12 +151,8 @@ impl Node {
         let reporter = Reporter::new(directory, bound, metadata, storage, health, &env);
         frontends.set_operations(roles.operations(metadata, &work));
         let kms = keys::open(config, directory, &view.load(), &work);
-        frontends.serve_calls(
-            gateway(config, view, &roles, (memory, kms), &work),
-            Arc::clone(storage),
-            reporter,
-            &work,
-        );
+        let gateway = gateway(config, view, &roles, (memory, kms, metrics), &work);
+        frontends.serve_calls(gateway, Arc::clone(storage), reporter, &work);
         membership_watch::check_secret_at_start(net, &roles.metadata, health).await;
         health.enter(Phase::Serving);
         Ok(bound)
@@ -248,7 +246,7 @@ fn gateway(
     config: &NodeConfig,
     view: ViewWatch,
     roles: &Roles,
-    (memory, kms): (&MemoryShares, Arc<dyn Kms>),
+    (memory, kms, metrics): (&MemoryShares, Arc<dyn Kms>, Arc<MetricStore>),
     env: &Env,
 ) -> Gateway {
     let metadata = Arc::new(roles.metadata.clone());
@@ -262,6 +260,7 @@ fn gateway(
         limits_call_rates: config.call_limits == CallLimits::Aws,
         calls_per_second: config.calls_per_second.clone(),
         kms,
+        metrics,
         memory: memory.requests.clone(),
         encryption_memory: memory.encryption.clone(),
         ..GatewayOptions::default()

@@ -1,6 +1,7 @@
 //! Options of the storage role.
 
 use anabranch_limiter::ShardLimits;
+use anabranch_metric_store::MetricStore;
 use anabranch_runtime::MemoryBudget;
 use anabranch_shard::Policy;
 use std::sync::Arc;
@@ -32,6 +33,8 @@ pub struct StorageOptions {
     pub scans: Arc<Semaphore>,
     /// Separate permits for reads at the tip, so that they do not queue behind lagging readers.
     pub tip_scans: Arc<Semaphore>,
+    /// The node's CloudWatch metrics. Its gateway writes them, and all gateways read them through this role.
+    pub metrics: Arc<MetricStore>,
 }
 
 impl Default for StorageOptions {
@@ -46,6 +49,7 @@ impl Default for StorageOptions {
             memory: MemoryBudget::unbounded(),
             scans: Arc::new(Semaphore::new(SCANS_MAX)),
             tip_scans: Arc::new(Semaphore::new(SCANS_MAX)),
+            metrics: Arc::default(),
         }
     }
 }

@@ -13,6 +13,7 @@ use anabranch_cluster::{
     Router, ShardKey, StateHash, StorageNode, StreamLoad, WallTimes,
 };
 use anabranch_consensus::GroupOptions;
+use anabranch_metric_store::{Minute, decode, encode};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{Counter, GroupId, NodeId, ReplicaId, ShardId, StreamUid};
 use bytes::Bytes;
@@ -171,6 +172,16 @@ impl StorageNode for Storage {
 
     fn query(&self, group: GroupId, query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
         Box::pin(async move { coordination::query(&*self.host_of(group)?, &query).await })
+    }
+
+    fn query_metrics(&self, query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        let (store, now) = (Arc::clone(&self.options.metrics), Minute::of(self.env.now()));
+        Box::pin(async move {
+            let query = decode(&query).map_err(|error| NodeError::Unavailable { reason: error.to_string() })?;
+            // A listing scans every series.
+            let reply = anabranch_runtime::blocking(move || encode(&store.query(&query, now)).into());
+            reply.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
+        })
     }
 
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>> {

@@ -284,4 +284,9 @@ pub trait StorageNode: Send + Sync + 'static {
         let unsupported = NodeError::Unavailable { reason: "this node does not report its time".to_owned() };
         Box::pin(std::future::ready(Err(unsupported)))
     }
+
+    /// Evaluates an encoded query of `anabranch-metric-store` on this node's metrics. It involves no group.
+    fn query_metrics(&self, _query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        Box::pin(std::future::ready(Err(NodeError::Unavailable { reason: "this node keeps no metrics".to_owned() })))
+    }
 }

@@ -63,7 +63,7 @@ impl AuthorizedGateway {
         self.evaluate(context, action, &self.identify(context)?, &path.map_or(Found::Account, Found::Other), None)
     }
 
-    fn identify(&self, context: &RequestContext) -> Result<Identity, ApiError> {
+    pub(super) fn identify(&self, context: &RequestContext) -> Result<Identity, ApiError> {
         self.identities.identify(&context.principal).ok_or_else(messages::unrecognized_client)
     }
 

@@ -3,6 +3,7 @@
 use super::lookup::{self, Found};
 use super::subscription::{Subscription, SubscriptionTarget};
 use crate::gateway::Gateway;
+use crate::monitoring::record_subscribe;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
 use crate::{convert, resolve};
 use anabranch_api::{ApiError, ConsumerSelector, RequestContext, SubscribeToShard, messages};
@@ -27,7 +28,9 @@ pub(crate) async fn subscribe_to_shard(
     let target = SubscriptionTarget { arn, consumer: consumer.id, stream: map.stream.uid, shard };
     let mut subscription = Subscription::new(gateway, context, target, (request.start, next));
     let deadline = gateway.deadline(context, gateway.options.read_timeout);
-    match subscription.begin(gateway, deadline).await {
+    let outcome = subscription.begin(gateway, deadline).await;
+    record_subscribe(gateway, &request.consumer, &outcome);
+    match outcome {
         // A throttled subscription is established. It only has to wait off the consumer's earlier reads.
         Ok(()) | Err(NodeError::Throttled { .. }) => Ok(subscription),
         Err(NodeError::NoSuchShard { .. }) => Err(messages::shard_absent(shard.id, &map.stream.name, context.account)),

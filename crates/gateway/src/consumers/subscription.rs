@@ -6,6 +6,7 @@
 
 use crate::encryption;
 use crate::gateway::Gateway;
+use crate::monitoring::record_event;
 use crate::records::get_records::children;
 use crate::resolve::node_failed;
 use anabranch_api::{ApiError, ErrorCode, IteratorStart, Record, RequestContext, SubscribeToShardEvent, messages};
@@ -108,10 +109,12 @@ impl Subscription {
             match self.step(gateway).await {
                 Ok(None) => {}
                 Ok(Some(event)) => {
+                    record_event(gateway, &self.target.arn, Some(&event));
                     self.last_event_at = gateway.env.clock.monotonic();
                     return Ok(Some(event));
                 }
                 Err(error) => {
+                    record_event(gateway, &self.target.arn, None);
                     self.is_over = true;
                     return Err(error);
                 }

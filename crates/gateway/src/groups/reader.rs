@@ -3,6 +3,7 @@
 use super::session::{Message, RETRY_PAUSE, Shared};
 use crate::encryption;
 use crate::gateway::Gateway;
+use crate::monitoring::record_read;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
 use crate::resolve::node_failed;
 use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, RequestContext};
@@ -98,7 +99,12 @@ impl Reader {
         let call = gateway.router.call_long_poll(shard.group, deadline, READ_WAIT, |node, attempt| async move {
             node.read(ReadRequest { attempt, ..read }).await
         });
-        let mut reply = match call.await {
+        let reply = call.await;
+        // Throttling only paces a group. Its workers never see that as an error.
+        if !matches!(reply, Err(NodeError::Throttled { .. })) {
+            record_read(gateway, &map, shard.id, &reply, None);
+        }
+        let mut reply = match reply {
             Ok(reply) => reply,
             Err(error @ NodeError::Corrupt { .. }) => return Err(node_failed(&error)),
             Err(error) => {

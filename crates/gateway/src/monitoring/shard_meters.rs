@@ -4,7 +4,6 @@
 //! and its metric is enabled. Each node counts its own clients' traffic, so a shard's total is the sum over all nodes.
 
 use anabranch_catalog::{ShardMap, StreamMap};
-use anabranch_cluster::{NodeError, PutReply, PutRequest, ReadReply, RecordOut, RecordResult};
 use anabranch_types::{ShardId, ShardMetric, ShardMetrics, StreamUid};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -69,51 +68,22 @@ fn minute(now: Duration) -> u64 {
 }
 
 impl ShardMeters {
-    /// Counts the results of a put.
-    pub fn put(&self, map: &StreamMap, request: &PutRequest, reply: &PutReply) {
-        if map.shard_metrics().is_empty() {
-            return;
-        }
-        for (item, record_results) in request.items.iter().zip(&reply.results) {
-            let (mut bytes, mut records, mut throttled) = (0, 0, 0);
-            for (record, result) in item.records.iter().zip(record_results) {
-                match result {
-                    RecordResult::Stored { .. } => {
-                        bytes += record.counted_bytes();
-                        records += 1;
-                    }
-                    RecordResult::Throttled { .. } => throttled += 1,
-                    RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld => {}
-                }
-            }
-            self.count(map, item.shard.shard, |counts| {
-                counts.add(ShardMetric::IncomingBytes, bytes);
-                counts.add(ShardMetric::IncomingRecords, records);
-                counts.add(ShardMetric::WriteProvisionedThroughputExceeded, throttled);
-            });
-        }
-    }
-
-    /// Counts a successful or throttled read. `now` is monotonic time.
-    pub fn read(&self, map: &StreamMap, shard: ShardId, reply: &Result<ReadReply, NodeError>, now: Duration) {
-        if map.shard_metrics().is_empty() {
-            return;
-        }
-        let throttled = matches!(reply, Err(NodeError::Throttled { .. }));
-        self.count(map, shard, |counts| {
-            counts.add(ShardMetric::ReadProvisionedThroughputExceeded, throttled.into());
-            let Ok(reply) = reply else { return };
-            let bytes = reply.records.iter().map(RecordOut::counted_bytes);
-            counts.add(ShardMetric::OutgoingBytes, bytes.sum());
-            counts.add(ShardMetric::OutgoingRecords, reply.records.len() as u64);
-            counts.observe_age(reply.millis_behind_latest, now);
-        });
-    }
-
-    fn count(&self, map: &StreamMap, shard: ShardId, count: impl FnOnce(&mut Counts)) {
+    /// Counts samples of enabled metrics. `now` is monotonic time.
+    pub fn count(
+        &self,
+        map: &StreamMap,
+        shard: ShardId,
+        samples: impl Iterator<Item = (ShardMetric, u64)>,
+        now: Duration,
+    ) {
         let mut streams = self.0.lock();
         let counts = streams.entry(map.stream.uid).or_default().entry(shard).or_default();
-        count(counts);
+        for (metric, value) in samples {
+            match metric {
+                ShardMetric::IteratorAgeMilliseconds => counts.observe_age(value, now),
+                _ => counts.add(metric, value),
+            }
+        }
         counts.keep(map.shard_metrics());
     }
 

@@ -3,6 +3,7 @@
 use super::parking;
 use crate::encryption;
 use crate::gateway::{Gateway, token_keys};
+use crate::monitoring::record_read;
 use crate::resolve;
 use crate::tokens::cipher::{KeyExpired, TokenError};
 use crate::tokens::iterator::Position;
@@ -51,7 +52,8 @@ pub(crate) async fn read(
         attempt: Attempt::First,
     };
     let timeout = gateway.options.read_timeout;
-    let waits_until = gateway.env.clock.monotonic().saturating_add(request.wait_max);
+    let started = gateway.env.clock.monotonic();
+    let waits_until = started.saturating_add(request.wait_max);
     let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
     let reply = gateway.router.call_long_poll(shard.group, deadline, request.wait_max, |node, attempt| {
         // A retry waits only for the remaining time, and leaves `timeout` for the response.
@@ -62,7 +64,7 @@ pub(crate) async fn read(
         async move { node.read(read).await }
     });
     let reply = reply.await;
-    gateway.meters.read(&map, position.shard, &reply, gateway.env.clock.monotonic());
+    record_read(gateway, &map, position.shard, &reply, request.wait_max.is_zero().then_some(started));
     let mut reply = reply.map_err(|error| match error {
         NodeError::NoSuchShard { .. } => absent(),
         NodeError::Throttled { bucket, retry_after } => {

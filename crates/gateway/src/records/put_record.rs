@@ -3,8 +3,9 @@
 use super::arrival::has_arrived;
 use super::put_records::{entry_bytes, put};
 use crate::gateway::Gateway;
+use crate::monitoring::PutMeter;
 use crate::resolve;
-use anabranch_api::{ApiError, PutRecord, PutRecordOutput, RequestContext, messages};
+use anabranch_api::{ApiError, Operation, PutRecord, PutRecordOutput, RequestContext, messages};
 
 pub(crate) async fn put_record(
     gateway: &Gateway,
@@ -23,6 +24,8 @@ pub(crate) async fn put_record(
     {
         return Err(messages::invalid_minimum_sequence_number(&above.to_string(), &map.stream.name, context.account));
     }
-    let mut results = put(gateway, context, &map, vec![request.entry]).await?;
-    results.pop().expect("one result per entry")
+    let mut meter = PutMeter::start(gateway, 1);
+    let results = put(gateway, context, &map, vec![request.entry], &mut meter).await;
+    meter.finish(gateway, &map, Operation::PutRecord);
+    results?.pop().expect("one result per entry")
 }

@@ -5,9 +5,10 @@ use super::parking;
 use super::route::{self, Part};
 use crate::encryption;
 use crate::gateway::Gateway;
+use crate::monitoring::PutMeter;
 use crate::resolve;
 use anabranch_api::{
-    ApiError, ErrorCode, PutEntry, PutRecordOutput, PutRecords, PutRecordsOutput, PutResult, RequestContext,
+    ApiError, ErrorCode, Operation, PutEntry, PutRecordOutput, PutRecords, PutRecordsOutput, PutResult, RequestContext,
     StreamSelector, messages,
 };
 use anabranch_catalog::StreamMap;
@@ -24,7 +25,10 @@ pub(crate) async fn put_records(
 ) -> Result<PutRecordsOutput, ApiError> {
     let map = resolve::served_stream(gateway, context, &request.stream).await?;
     check_sizes(&map, &request.entries)?;
-    Ok(PutRecordsOutput { results: put(gateway, context, &map, request.entries).await? })
+    let mut meter = PutMeter::start(gateway, request.entries.len());
+    let results = put(gateway, context, &map, request.entries, &mut meter).await;
+    meter.finish(gateway, &map, Operation::PutRecords);
+    Ok(PutRecordsOutput { results: results? })
 }
 
 /// Writes `entries` independently and returns their results in order. Records whose shard is split or merged meanwhile
@@ -39,6 +43,7 @@ pub(crate) async fn put(
     context: &RequestContext,
     map: &Arc<StreamMap>,
     entries: Vec<PutEntry>,
+    meter: &mut PutMeter,
 ) -> Result<Vec<PutResult>, ApiError> {
     let mut results: Vec<Option<PutResult>> = vec![None; entries.len()];
     let deadline = gateway.deadline(context, gateway.options.put_timeout);
@@ -58,7 +63,7 @@ pub(crate) async fn put(
         for (part, sent) in parts.iter().zip(sent) {
             let reply = sent.reply.as_ref();
             if let Ok(reply) = reply {
-                gateway.meters.put(&map, &part.request, reply);
+                meter.count(gateway, &map, &part.request, reply);
             }
             collect(context.account, &map, part, reply, &mut results);
             let (closed, left) = reply.map(|reply| part.closed(reply)).unwrap_or_default();

@@ -13,6 +13,7 @@ use crate::health::Health;
 use crate::listeners::{self, Bound};
 use crate::open_files;
 use anabranch_aws_api::KinesisService;
+use anabranch_cloudwatch_api::{CloudWatchService, StsService};
 use anabranch_gateway::{AuthorizedGateway, Gateway, Identities};
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
 use anabranch_http::{Backend, HttpOptions, HttpServer, TlsIdentity, Verification};
@@ -99,6 +100,8 @@ impl Frontends {
         let kinesis = Backend::starting();
         let grpc = GrpcApi::new(kinesis.clone(), grpc_options, env.clone());
         let server = HttpServer::new(KinesisService::new(kinesis.clone()), http_options, env.clone());
+        let server = server.with_service(CloudWatchService::new(kinesis.clone()));
+        let server = server.with_service(StsService::new(kinesis.clone()));
         let server = Arc::new(server.with_protocol(grpc));
         env.tasks.spawn("aws", OnFailure::ShutDown, Arc::clone(&server).serve(listener, None));
         if let Some((callers, file)) = watched_users {
@@ -137,7 +140,8 @@ impl Frontends {
     pub(super) fn serve_calls(&self, gateway: Gateway, storage: Arc<Storage>, reporter: Reporter, env: &Env) {
         self.endpoints.set_status(Arc::new(move || reporter.status().to_json()));
         let (shard_metrics, lag_metrics) = (gateway.shard_metrics(), gateway.lag_metrics());
-        self.endpoints.add_metrics(Arc::new(move || shard_metrics() + &lag_metrics()));
+        let cloudwatch_metrics = gateway.cloudwatch_metrics();
+        self.endpoints.add_metrics(Arc::new(move || shard_metrics() + &lag_metrics() + &cloudwatch_metrics()));
         let gateway = Arc::new(AuthorizedGateway::new(gateway, Arc::clone(&self.identities)));
         self.kinesis.set(Arc::clone(&gateway));
         let stopping = env.tasks.stopping();

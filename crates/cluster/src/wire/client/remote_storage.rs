@@ -16,7 +16,7 @@ use anabranch_catalog::Ending;
 use anabranch_proto::peer::v1::read_reply::Outcome;
 use anabranch_proto::peer::v1::storage_calls_client::StorageCallsClient;
 use anabranch_proto::peer::v1::{
-    CoordinationRequest, CreateShardsRequest, DropStreamRequest, Empty, LoadsRequest, LocateRequest,
+    CoordinationRequest, CreateShardsRequest, DropStreamRequest, Empty, LoadsRequest, LocateRequest, MetricsRequest,
     PutRequest as PutMessage, ReadReply as ReadReplyMessage, ReadRequest as ReadMessage, SealRequest,
     SetRetentionRequest, StateHashRequest, TransferLeaderRequest,
 };
@@ -246,5 +246,10 @@ impl StorageNode for RemoteStorage {
             self.call(GroupId::METADATA, Empty {}, call, codec::wall_times_reply_in).await
         }
         .boxed()
+    }
+
+    fn query_metrics(&self, query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        let call = |mut client: Client, request| async move { client.query_metrics(request).await };
+        self.call(GroupId::METADATA, MetricsRequest { query }, call, codec::propose_reply_in).boxed()
     }
 }

@@ -103,4 +103,11 @@ impl StorageCalls for LocalStorage {
     async fn wall_times(&self, _: Request<proto::Empty>) -> Result<Response<proto::WallTimesReply>, Status> {
         Ok(Response::new(codec::wall_times_reply_out(self.0.get()?.wall_times().await)))
     }
+
+    async fn query_metrics(
+        &self,
+        request: Request<proto::MetricsRequest>,
+    ) -> Result<Response<proto::ProposeReply>, Status> {
+        Ok(Response::new(codec::propose_reply_out(self.0.get()?.query_metrics(request.into_inner().query).await)))
+    }
 }

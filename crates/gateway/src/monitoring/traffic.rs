@@ -1,0 +1,148 @@
+//! Turns each call into samples of the `AWS/Kinesis` metrics. Shard-level samples also go to the shard meters.
+
+use crate::gateway::Gateway;
+use anabranch_api::{Operation, SubscribeToShardEvent};
+use anabranch_catalog::StreamMap;
+use anabranch_cluster::{NodeError, PutReply, PutRequest, ReadReply, RecordOut, RecordResult};
+use anabranch_metric_store::{KinesisMetric as Metric, Minute, Scope};
+use anabranch_types::{ConsumerArn, ShardId, ShardMetric};
+use std::time::Duration;
+
+/// The counts of one PutRecord or PutRecords call.
+pub(crate) struct PutMeter {
+    /// Monotonic time.
+    started: Duration,
+    total: u64,
+    bytes: u64,
+    stored: u64,
+    throttled: u64,
+}
+
+impl PutMeter {
+    pub fn start(gateway: &Gateway, records: usize) -> Self {
+        PutMeter { started: gateway.env.clock.monotonic(), total: records as u64, bytes: 0, stored: 0, throttled: 0 }
+    }
+
+    /// Counts one group's share of the call.
+    pub fn count(&mut self, gateway: &Gateway, map: &StreamMap, request: &PutRequest, reply: &PutReply) {
+        for (item, results) in request.items.iter().zip(&reply.results) {
+            let (mut bytes, mut stored, mut throttled) = (0, 0, 0);
+            for (record, result) in item.records.iter().zip(results) {
+                match result {
+                    RecordResult::Stored { .. } => {
+                        bytes += record.counted_bytes();
+                        stored += 1;
+                    }
+                    RecordResult::Throttled { .. } => throttled += 1,
+                    RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld => {}
+                }
+            }
+            let samples = [
+                (ShardMetric::IncomingBytes, bytes),
+                (ShardMetric::IncomingRecords, stored),
+                (ShardMetric::WriteProvisionedThroughputExceeded, throttled),
+            ];
+            record_shard(gateway, map, item.shard.shard, &samples);
+            (self.bytes, self.stored, self.throttled) =
+                (self.bytes + bytes, self.stored + stored, self.throttled + throttled);
+        }
+    }
+
+    /// Records the call at the stream level.
+    pub fn finish(self, gateway: &Gateway, map: &StreamMap, operation: Operation) {
+        let [total, bytes, stored, throttled] =
+            [self.total, self.bytes, self.stored, self.throttled].map(|count| count as f64);
+        let (latency, success) = (millis_since(gateway, self.started), stored.min(1.0));
+        let own: &[_] = if operation == Operation::PutRecord {
+            &[(Metric::PutRecordBytes, bytes), (Metric::PutRecordLatency, latency), (Metric::PutRecordSuccess, success)]
+        } else {
+            &[
+                (Metric::PutRecordsBytes, bytes),
+                (Metric::PutRecordsLatency, latency),
+                (Metric::PutRecordsSuccess, success),
+                (Metric::PutRecordsTotal, total),
+                (Metric::PutRecordsSuccessful, stored),
+                (Metric::PutRecordsThrottled, throttled),
+                (Metric::PutRecordsFailed, total - stored - throttled),
+            ]
+        };
+        let shared =
+            [(Metric::IncomingBytes, bytes), (Metric::IncomingRecords, stored), (Metric::WriteThrottled, throttled)];
+        let samples = shared.into_iter().chain(own.iter().copied());
+        gateway.options.metrics.record(&map.stream.name, Scope::Stream, samples, Minute::of(gateway.now()));
+    }
+}
+
+/// Records a read of GetRecords or of a consumer group. `started` is monotonic time, and `None` for a long poll, whose
+/// duration is not a latency.
+pub(crate) fn record_read(
+    gateway: &Gateway,
+    map: &StreamMap,
+    shard: ShardId,
+    reply: &Result<ReadReply, NodeError>,
+    started: Option<Duration>,
+) {
+    let throttled = matches!(reply, Err(NodeError::Throttled { .. }));
+    record_shard(gateway, map, shard, &[(ShardMetric::ReadProvisionedThroughputExceeded, throttled.into())]);
+    let delivered = reply.as_ref().ok().map(|reply| {
+        let bytes = reply.records.iter().map(RecordOut::counted_bytes).sum();
+        let (records, age) = (reply.records.len() as u64, reply.millis_behind_latest);
+        let samples = [
+            (ShardMetric::OutgoingBytes, bytes),
+            (ShardMetric::OutgoingRecords, records),
+            (ShardMetric::IteratorAgeMilliseconds, age),
+        ];
+        record_shard(gateway, map, shard, &samples);
+        [(Metric::GetRecordsBytes, bytes), (Metric::GetRecordsRecords, records), (Metric::GetRecordsIteratorAge, age)]
+    });
+    let samples = [(Metric::ReadThrottled, throttled.into()), (Metric::GetRecordsSuccess, reply.is_ok().into())];
+    let samples =
+        samples.into_iter().chain(delivered.into_iter().flatten()).map(|(metric, value)| (metric, value as f64));
+    let latency = started.map(|started| (Metric::GetRecordsLatency, millis_since(gateway, started)));
+    gateway.options.metrics.record(&map.stream.name, Scope::Stream, samples.chain(latency), Minute::of(gateway.now()));
+}
+
+/// Records the outcome of SubscribeToShard.
+pub(crate) fn record_subscribe(gateway: &Gateway, consumer: &ConsumerArn, outcome: &Result<(), NodeError>) {
+    let success = matches!(outcome, Ok(()) | Err(NodeError::Throttled { .. }));
+    let exceeded = matches!(outcome, Err(NodeError::SubscriptionInUse { .. }));
+    record_consumer(
+        gateway,
+        consumer,
+        &[(Metric::SubscribeSuccess, success.into()), (Metric::SubscribeRateExceeded, exceeded.into())],
+    );
+}
+
+/// Records the next event of a subscription, or the error that ends it.
+pub(crate) fn record_event(gateway: &Gateway, consumer: &ConsumerArn, event: Option<&SubscribeToShardEvent>) {
+    let Some(event) = event else { return record_consumer(gateway, consumer, &[(Metric::EventSuccess, 0)]) };
+    let bytes = event.records.iter().map(|record| (record.data.len() + record.partition_key.len()) as u64);
+    let samples = [
+        (Metric::EventSuccess, 1),
+        (Metric::EventBytes, bytes.sum()),
+        (Metric::EventRecords, event.records.len() as u64),
+        (Metric::EventMillisBehindLatest, event.millis_behind_latest),
+    ];
+    record_consumer(gateway, consumer, &samples);
+}
+
+fn record_consumer(gateway: &Gateway, consumer: &ConsumerArn, samples: &[(Metric, u64)]) {
+    let samples = samples.iter().map(|&(metric, value)| (metric, value as f64));
+    let scope = Scope::Consumer(consumer.name.clone());
+    gateway.options.metrics.record(&consumer.stream.name, scope, samples, Minute::of(gateway.now()));
+}
+
+/// Records the samples whose metrics are enabled.
+fn record_shard(gateway: &Gateway, map: &StreamMap, shard: ShardId, samples: &[(ShardMetric, u64)]) {
+    let enabled = samples.iter().copied().filter(|(metric, _)| map.shard_metrics().contains(*metric));
+    if enabled.clone().next().is_none() {
+        return;
+    }
+    gateway.meters.count(map, shard, enabled.clone(), gateway.env.clock.monotonic());
+    let samples = enabled.map(|(metric, value)| (metric.into(), value as f64));
+    gateway.options.metrics.record(&map.stream.name, Scope::Shard(shard), samples, Minute::of(gateway.now()));
+}
+
+fn millis_since(gateway: &Gateway, started: Duration) -> f64 {
+    gateway.env.clock.monotonic().saturating_sub(started).as_secs_f64() * 1e3
+}

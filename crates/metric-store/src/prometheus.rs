@@ -1,0 +1,85 @@
+//! Renders the store as Prometheus text. Metric names are fixed, and client text appears only in label values.
+
+use crate::kinesis::Scope;
+use crate::limits::{EXPORT_BYTES_MAX, SERIES_MAX};
+use crate::metric::{Metric, Minute, Unit};
+use crate::store::{MetricStore, current};
+use crate::table::Summary;
+
+const CLIENT: [&str; 2] = ["anabranch_client_metric", "anabranch_client_metric_max"];
+const STREAM: [&str; 2] = ["anabranch_stream_metric", "anabranch_stream_metric_max"];
+const SERIES: &str = "anabranch_cloudwatch_series";
+const OMITTED: &str = "anabranch_cloudwatch_omitted_series";
+const DROPPED: &str = "anabranch_cloudwatch_dropped_samples_total";
+
+impl MetricStore {
+    /// Renders the client and stream metrics, and the size of each table.
+    pub fn render(&self, now: Minute) -> String {
+        let mut text = String::new();
+        let clients = current(&self.clients, now).summaries(now);
+        let clients = clients.into_iter().map(|(metric, unit, summary)| (client_labels(&metric, unit), summary));
+        let clients_omitted = push_series(&mut text, CLIENT, "Samples that clients sent with PutMetricData.", clients);
+        let streams = current(&self.streams, now).summaries(now);
+        let streams = streams.into_iter().map(|(source, metric, summary)| {
+            // These names contain nothing that a label would have to escape.
+            let consumer = if let Scope::Consumer(name) = &source.scope { name.as_str() } else { "" };
+            (format!(r#"stream="{}",consumer="{consumer}",metric="{}""#, source.stream, metric.name()), summary)
+        });
+        let streams_omitted = push_series(&mut text, STREAM, "Samples of a stream's AWS/Kinesis metrics.", streams);
+
+        let [streams, shards] = [&self.streams, &self.shards].map(|table| {
+            let table = current(table, now);
+            (table.free(), table.dropped)
+        });
+        let clients = current(&self.clients, now);
+        let tables = [(clients.free(), clients.dropped), streams, shards];
+        let mut push = |name: &str, kind: &str, help: &str, values: &[u64]| {
+            text += &header(name, kind, help);
+            for (table, value) in ["clients", "streams", "shards"].iter().zip(values) {
+                text += &format!("{name}{{table=\"{table}\"}} {value}\n");
+            }
+        };
+        push(SERIES, "gauge", "Series in memory.", &tables.map(|(free, _)| (SERIES_MAX - free) as u64));
+        push(DROPPED, "counter", "Samples that a full table did not store.", &tables.map(|(_, dropped)| dropped));
+        push(OMITTED, "gauge", "Series left out of this response for its size.", &[clients_omitted, streams_omitted]);
+        text
+    }
+}
+
+fn header(name: &str, kind: &str, help: &str) -> String {
+    format!("# HELP {name} {help}\n# TYPE {name} {kind}\n")
+}
+
+/// Appends a summary and a gauge of recent maxima. Returns the number of series that did not fit.
+fn push_series(
+    text: &mut String,
+    [name, max_name]: [&str; 2],
+    help: &str,
+    mut series: impl Iterator<Item = (String, Summary)>,
+) -> u64 {
+    let (mut totals, mut maxima) = (String::new(), String::new());
+    while totals.len() + maxima.len() < EXPORT_BYTES_MAX
+        && let Some((labels, Summary { count, sum, maximum })) = series.next()
+    {
+        totals += &format!("{name}_sum{{{labels}}} {sum}\n{name}_count{{{labels}}} {count}\n");
+        maxima.extend(maximum.map(|maximum| format!("{max_name}{{{labels}}} {maximum}\n")));
+    }
+    if !totals.is_empty() {
+        text.extend([header(name, "summary", help), totals]);
+    }
+    if !maxima.is_empty() {
+        text.extend([header(max_name, "gauge", "The largest sample of the last one to two minutes."), maxima]);
+    }
+    series.count() as u64
+}
+
+/// The separators of `dimensions` are percent-encoded within names and values, so that no two series share their labels.
+fn client_labels(metric: &Metric, unit: Unit) -> String {
+    let encoded = |text: &str| text.replace('%', "%25").replace(',', "%2C").replace('=', "%3D");
+    let dimensions: Vec<_> =
+        metric.dimensions().map(|(name, value)| format!("{}={}", encoded(name), encoded(value))).collect();
+    // A metric has no line feed, the third character that a label would have to escape.
+    let [namespace, name, dimensions] = [metric.namespace(), metric.name(), &dimensions.join(",")]
+        .map(|text| text.replace('\\', r"\\").replace('"', r#"\""#));
+    format!(r#"namespace="{namespace}",metric="{name}",dimensions="{dimensions}",unit="{}""#, unit.as_str())
+}

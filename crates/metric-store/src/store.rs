@@ -1,0 +1,125 @@
+//! The store: three tables with separate limits and locks.
+
+use crate::kinesis::{KinesisMetric, Scope, Source};
+use crate::limits::{IDLE_MINUTES, SERIES_MAX};
+use crate::metric::{Datum, Metric, Minute, Statistics, Unit};
+use crate::query::{Filter, Points, Query, Reply, Selection};
+use crate::table::Table;
+use anabranch_types::StreamName;
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The metrics that one node has received or measured.
+///
+/// Client metrics cannot displace those of `AWS/Kinesis`, and shard metrics cannot displace stream metrics.
+#[derive(Debug, Default)]
+pub struct MetricStore {
+    pub(crate) clients: Mutex<Table<Arc<Metric>, Unit>>,
+    /// Also holds the metrics of consumers.
+    pub(crate) streams: Mutex<Table<Source, KinesisMetric>>,
+    pub(crate) shards: Mutex<Table<Source, KinesisMetric>>,
+}
+
+/// The table of client metrics is full.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "A node keeps at most {SERIES_MAX} series of client metrics. The request needs {needed} new series, and {free} are \
+     free. Publish fewer dimensions, or wait until other series have been idle for {IDLE_MINUTES} minutes."
+)]
+pub struct TooManySeries {
+    /// The series that the request would create.
+    pub needed: usize,
+    /// The series that still fit.
+    pub free: usize,
+}
+
+/// Locks `table` and drops its expired series.
+pub(crate) fn current<K: Ord + Clone, M: Copy + PartialEq>(
+    table: &Mutex<Table<K, M>>,
+    now: Minute,
+) -> MutexGuard<'_, Table<K, M>> {
+    let mut table = table.lock();
+    table.expire(now);
+    table
+}
+
+impl MetricStore {
+    /// Stores all of a client's data or none. The caller keeps clients out of the `AWS/` namespaces.
+    ///
+    /// # Errors
+    /// [`TooManySeries`] if the new series do not fit, even without the idle ones.
+    pub fn put(&self, data: Vec<Datum>, now: Minute) -> Result<(), TooManySeries> {
+        let mut table = current(&self.clients, now);
+        let needed = |table: &Table<Arc<Metric>, Unit>| {
+            let is_new = |datum: &&Datum| table.row(&datum.metric).iter().all(|(unit, _)| *unit != datum.unit);
+            data.iter().filter(is_new).map(|datum| (&datum.metric, datum.unit)).collect::<BTreeSet<_>>().len()
+        };
+        // A full table evicts on the next write. That must happen before the series are counted.
+        if needed(&table) >= table.free() {
+            table.evict(now);
+            let (needed, free) = (needed(&table), table.free());
+            if needed > free {
+                table.dropped += data.len() as u64;
+                return Err(TooManySeries { needed, free });
+            }
+        }
+        for Datum { metric, unit, minute, statistics } in data {
+            table.add(Arc::new(metric), [(unit, statistics)], minute, now);
+        }
+        Ok(())
+    }
+
+    /// Records one call's samples in `AWS/Kinesis`. This takes one lock and one lookup. It allocates only for a new
+    /// series, and five times while a series grows to its full length.
+    pub fn record(
+        &self,
+        stream: &StreamName,
+        scope: Scope,
+        samples: impl IntoIterator<Item = (KinesisMetric, f64)>,
+        now: Minute,
+    ) {
+        let source = Source { stream: stream.clone(), scope };
+        let samples = samples.into_iter().map(|(metric, value)| (metric, Statistics::of(value, 1.0)));
+        current(self.table_of(&source), now).add(source, samples, now, now);
+    }
+
+    /// Evaluates `query` on this node's metrics.
+    pub fn query(&self, query: &Query, now: Minute) -> Reply {
+        match query {
+            Query::List(filter) => self.list(filter, now),
+            Query::Read(selections) => {
+                Reply { points: selections.iter().map(|one| self.read(one, now)).collect(), ..Reply::default() }
+            }
+        }
+    }
+
+    fn table_of(&self, source: &Source) -> &Mutex<Table<Source, KinesisMetric>> {
+        if matches!(source.scope, Scope::Shard(_)) { &self.shards } else { &self.streams }
+    }
+
+    fn list(&self, filter: &Filter, now: Minute) -> Reply {
+        let clients = current(&self.clients, now).summaries(now);
+        let kinesis = [&self.streams, &self.shards].map(|table| current(table, now).summaries(now));
+        let clients = clients.into_iter().map(|(metric, ..)| Arc::unwrap_or_clone(metric));
+        let kinesis = kinesis.into_iter().flatten().map(|(source, metric, _)| source.metric(metric));
+        let mut reply = Reply::default();
+        clients.chain(kinesis).filter(|metric| filter.matches(metric)).for_each(|metric| reply.list(metric));
+        reply
+    }
+
+    fn read(&self, selection: &Selection, now: Minute) -> Points {
+        let mut points = Points::new();
+        if let Some(source) = Source::of(&selection.metric) {
+            let table = current(self.table_of(&source), now);
+            for (metric, series) in table.row(&source).iter().filter(|(one, _)| one.name() == selection.metric.name) {
+                selection.collect(metric.unit(), series.points(now), &mut points);
+            }
+        } else {
+            for (unit, series) in current(&self.clients, now).row(&selection.metric) {
+                selection.collect(*unit, series.points(now), &mut points);
+            }
+        }
+        points
+    }
+}

@@ -1,0 +1,148 @@
+//! A bounded set of series.
+
+use crate::limits::{IDLE_MINUTES, RETENTION_MINUTES, SERIES_MAX};
+use crate::metric::{Minute, Statistics};
+use std::borrow::Borrow;
+use std::collections::{BTreeMap, VecDeque};
+
+const POINTS_MAX: usize = RETENTION_MINUTES as usize;
+/// A series grows by this many points at a time. Doubling would overshoot [`POINTS_MAX`].
+const POINTS_STEP: usize = 30;
+
+/// One statistic set per minute.
+#[derive(Debug, Default)]
+pub(crate) struct Series {
+    /// Oldest first.
+    points: VecDeque<(Minute, Statistics)>,
+    updated: Minute,
+    count: f64,
+    sum: f64,
+}
+
+/// What `/metrics` shows of a series.
+pub(crate) struct Summary {
+    /// The number of samples since the series was created.
+    pub count: f64,
+    pub sum: f64,
+    /// The largest sample since the start of the previous minute.
+    pub maximum: Option<f64>,
+}
+
+impl Series {
+    fn add(&mut self, minute: Minute, statistics: Statistics, now: Minute) {
+        (self.updated, self.count, self.sum) = (now, self.count + statistics.count, self.sum + statistics.sum);
+        let newer = self.points.iter().rev().take_while(|(other, _)| *other > minute).count();
+        let mut position = self.points.len() - newer;
+        if position > 0 && self.points[position - 1].0 == minute {
+            let point = &mut self.points[position - 1].1;
+            *point = point.merged(statistics);
+            return;
+        }
+        if self.points.len() == POINTS_MAX {
+            let Some(earlier) = position.checked_sub(1) else { return };
+            self.points.pop_front();
+            position = earlier;
+        } else if self.points.len() == self.points.capacity() {
+            self.points.reserve_exact(POINTS_STEP);
+        }
+        self.points.insert(position, (minute, statistics));
+    }
+
+    /// The points that have not expired, oldest first.
+    pub fn points(&self, now: Minute) -> impl Iterator<Item = (Minute, Statistics)> {
+        self.points.iter().copied().filter(move |(minute, _)| now.0.saturating_sub(minute.0) < RETENTION_MINUTES)
+    }
+
+    fn summary(&self, now: Minute) -> Summary {
+        let recent = self.points.iter().rev().take_while(|(minute, _)| now.0.saturating_sub(minute.0) <= 1);
+        Summary { count: self.count, sum: self.sum, maximum: recent.map(|(_, point)| point.maximum).reduce(f64::max) }
+    }
+}
+
+/// Series by key `K` and then by `M`, so that one lookup finds all series that a call updates.
+#[derive(Debug)]
+pub(crate) struct Table<K, M> {
+    rows: BTreeMap<K, Vec<(M, Series)>>,
+    len: usize,
+    /// Samples that were dropped because the table was full.
+    pub dropped: u64,
+    /// Each kind of sweep runs at most once a minute.
+    expired_at: Minute,
+    evicted_at: Minute,
+}
+
+impl<K, M> Default for Table<K, M> {
+    fn default() -> Self {
+        Table { rows: BTreeMap::new(), len: 0, dropped: 0, expired_at: Minute(0), evicted_at: Minute(0) }
+    }
+}
+
+impl<K: Ord + Clone, M: Copy + PartialEq> Table<K, M> {
+    /// Drops expired series. Call it before any other method.
+    pub fn expire(&mut self, now: Minute) {
+        if std::mem::replace(&mut self.expired_at, now) != now {
+            self.drop_idle(RETENTION_MINUTES, now);
+        }
+    }
+
+    /// Drops idle series to free space.
+    pub fn evict(&mut self, now: Minute) {
+        if std::mem::replace(&mut self.evicted_at, now) != now {
+            self.drop_idle(IDLE_MINUTES, now);
+        }
+    }
+
+    fn drop_idle(&mut self, minutes: u32, now: Minute) {
+        self.rows.retain(|_, row| {
+            // A series from the future, after the clock was set back, must not stay forever.
+            row.retain(|(_, series)| series.updated.0.abs_diff(now.0) < minutes);
+            !row.is_empty()
+        });
+        self.len = self.rows.values().map(Vec::len).sum();
+    }
+
+    /// How many more series fit.
+    pub fn free(&self) -> usize {
+        SERIES_MAX - self.len
+    }
+
+    /// Adds samples to the series of `key`. Drops those that need a new series while the table is full.
+    pub fn add(&mut self, key: K, samples: impl IntoIterator<Item = (M, Statistics)>, minute: Minute, now: Minute) {
+        if self.free() == 0 {
+            self.evict(now);
+        }
+        let row = match self.rows.get_mut(&key) {
+            Some(row) => row,
+            None if self.len < SERIES_MAX => self.rows.entry(key).or_default(),
+            None => return self.dropped += samples.into_iter().count() as u64,
+        };
+        for (member, statistics) in samples {
+            match row.iter_mut().find(|(known, _)| *known == member) {
+                Some((_, series)) => series.add(minute, statistics, now),
+                None if self.len < SERIES_MAX => {
+                    let mut series = Series::default();
+                    series.add(minute, statistics, now);
+                    row.push((member, series));
+                    self.len += 1;
+                }
+                None => self.dropped += 1,
+            }
+        }
+    }
+
+    pub fn row<Q: Ord>(&self, key: &Q) -> &[(M, Series)]
+    where
+        K: Borrow<Q>,
+    {
+        self.rows.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// A cheap copy of every series' key and summary, so that the caller can work without the lock.
+    pub fn summaries(&self, now: Minute) -> Vec<(K, M, Summary)> {
+        let mut all = Vec::with_capacity(self.len);
+        for (key, row) in &self.rows {
+            all.extend(row.iter().map(|(member, series)| (key.clone(), *member, series.summary(now))));
+        }
+        all
+    }
+}

@@ -1,0 +1,165 @@
+use crate::limits::*;
+use crate::*;
+use anabranch_types::{ConsumerName, ShardId, StreamName};
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use std::num::NonZeroU32;
+
+const NOW: Minute = Minute(30_000_000);
+
+fn after(minutes: u32) -> Minute {
+    Minute(NOW.0 + minutes)
+}
+
+fn metric(name: &str) -> Metric {
+    Metric::new("app", name, &[]).unwrap()
+}
+
+fn datum(metric: Metric, minute: Minute, value: f64) -> Datum {
+    Datum { metric, unit: Unit::default(), minute, statistics: Statistics::of(value, 1.0) }
+}
+
+fn everything(metric: Metric) -> Selection {
+    let (start, end) = (Minute(0), Minute(u32::MAX));
+    Selection { metric, unit: None, splits_units: true, start, end, period_minutes: NonZeroU32::MIN }
+}
+
+fn sums(store: &MetricStore, metric: Metric, now: Minute) -> Vec<f64> {
+    store.query(&Query::Read(vec![everything(metric)]), now).points[0].values().map(|point| point.sum).collect()
+}
+
+fn list(store: &MetricStore, filter: Filter, now: Minute) -> Vec<Metric> {
+    store.query(&Query::List(filter), now).metrics.into_iter().collect()
+}
+
+fn fill(store: &MetricStore, series: usize) {
+    store.put((0..series).map(|nth| datum(metric(&format!("m{nth}")), NOW, 1.0)).collect(), NOW).unwrap();
+}
+
+fn record(store: &MetricStore, scope: Scope, now: Minute) {
+    store.record(&StreamName::new("orders").unwrap(), scope, [(KinesisMetric::IncomingBytes, 7.0)], now);
+}
+
+#[test]
+fn a_metric_past_a_limit_is_rejected_with_that_limit() {
+    let long = "v".repeat(VALUE_CHARACTERS_MAX);
+    let error = |name, dimensions: &[(&str, &str)]| Metric::new("app", name, dimensions).unwrap_err();
+    assert_eq!(error(" ", &[]), InvalidMetric::Text("metric name", 255));
+    assert_eq!(error(&long[..256], &[]), InvalidMetric::Text("metric name", 255));
+    assert_eq!(error("m", &[("a", "line\nfeed")]), InvalidMetric::Text("dimension value", 1_024));
+    assert_eq!(error("m", &[("a", "1"); 31]), InvalidMetric::Dimensions(31));
+    assert_eq!(error("m", &[("a", "1"), ("b", "1"), ("a", "2")]), InvalidMetric::Duplicate("a".into()));
+    assert_eq!(error("m", &[("a", &long), ("b", &long)]), InvalidMetric::Size(2_054));
+}
+
+#[test]
+fn points_and_then_series_expire() {
+    let store = MetricStore::default();
+    for minute in 0..400 {
+        store.put(vec![datum(metric("m"), after(minute), minute.into())], after(minute)).unwrap();
+    }
+    assert_eq!(sums(&store, metric("m"), after(399)), (220..400).map(f64::from).collect::<Vec<_>>());
+    assert_eq!(sums(&store, metric("m"), after(578)), [399.0]);
+    assert_eq!(list(&store, Filter::default(), after(579)), []);
+}
+
+#[test]
+fn a_put_that_does_not_fit_stores_nothing_until_other_series_are_idle() {
+    let store = MetricStore::default();
+    fill(&store, SERIES_MAX - 1);
+    let put = |names: &[&str], now| store.put(names.iter().map(|name| datum(metric(name), now, 1.0)).collect(), now);
+    assert_eq!(put(&["m0", "a", "b"], NOW), Err(TooManySeries { needed: 2, free: 1 }));
+    assert_eq!((sums(&store, metric("m0"), NOW), sums(&store, metric("a"), NOW)), (vec![1.0], vec![]));
+    assert_eq!(put(&["a", "a"], NOW), Ok(()));
+    assert_eq!(put(&["m0"], after(IDLE_MINUTES - 1)), Ok(()));
+    assert!(put(&["b"], after(IDLE_MINUTES - 1)).is_err());
+    assert_eq!(put(&["b"], after(IDLE_MINUTES)), Ok(()));
+    assert_eq!(list(&store, Filter::default(), after(IDLE_MINUTES)), [metric("b"), metric("m0")]);
+}
+
+#[test]
+fn clients_and_shards_cannot_crowd_out_a_stream() {
+    let store = MetricStore::default();
+    fill(&store, SERIES_MAX);
+    (0..=SERIES_MAX as u32).for_each(|shard| record(&store, Scope::Shard(ShardId(shard)), NOW));
+    record(&store, Scope::Stream, NOW);
+    let incoming = Metric::new("AWS/Kinesis", "IncomingBytes", &[("StreamName", "orders")]).unwrap();
+    assert_eq!(sums(&store, incoming, NOW), [7.0]);
+    assert!(store.render(NOW).contains("\nanabranch_cloudwatch_dropped_samples_total{table=\"shards\"} 1\n"));
+}
+
+#[test]
+fn every_listed_kinesis_metric_can_be_read() {
+    let store = MetricStore::default();
+    for scope in [Scope::Stream, Scope::Shard(ShardId(3)), Scope::Consumer(ConsumerName::new("audit").unwrap())] {
+        record(&store, scope, NOW);
+    }
+    let listed = list(&store, Filter::default(), NOW).into_iter().map(|metric| sums(&store, metric, NOW));
+    assert_eq!(listed.collect::<Vec<_>>(), [[7.0]; 3]);
+    let of_shards = Filter { dimensions: vec![("ShardId".into(), None)], ..Filter::default() };
+    assert_eq!(list(&store, of_shards, NOW).len(), 1);
+}
+
+#[test]
+fn client_text_stays_inside_its_labels() {
+    let store = MetricStore::default();
+    let hostile = Metric::new("a\"} 1", "back\\", &[("x=1,y", "100%")]).unwrap();
+    store.put(vec![datum(hostile, NOW, -1.5)], NOW).unwrap();
+    let labels = r#"{namespace="a\"} 1",metric="back\\",dimensions="x%3D1%2Cy=100%25",unit="None"}"#;
+    for (suffix, value) in [("sum", "-1.5"), ("count", "1"), ("max", "-1.5")] {
+        assert!(store.render(NOW).contains(&format!("\nanabranch_client_metric_{suffix}{labels} {value}\n")));
+    }
+    assert!(!store.render(after(2)).contains("anabranch_client_metric_max"));
+}
+
+#[test]
+fn the_export_is_bounded_and_reports_what_it_omits() {
+    let (store, quotes) = (MetricStore::default(), "\"".repeat(VALUE_CHARACTERS_MAX));
+    let large = |nth: usize| datum(Metric::new("app", &nth.to_string(), &[("a", &quotes)]).unwrap(), NOW, 1.0);
+    store.put((0..1_000).map(large).collect(), NOW).unwrap();
+    let text = store.render(NOW);
+    assert!(text.len() < EXPORT_BYTES_MAX + (32 << 10));
+    let omitted = 1_000 - text.matches("anabranch_client_metric_sum{").count();
+    assert!(text.contains(&format!("anabranch_cloudwatch_omitted_series{{table=\"clients\"}} {omitted}\n")));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn merged_replies_summarize_the_samples_of_all_nodes(
+        samples in prop::collection::vec((0..3_usize, 0..RETENTION_MINUTES, -99..99), 0..300),
+        (start, end, period) in (0..100_u32, 50..200_u32, 1..20_u32),
+    ) {
+        let (stores, now) = (<[MetricStore; 3]>::default(), after(RETENTION_MINUTES - 1));
+        let mut expected = Points::new();
+        for &(node, minute, value) in &samples {
+            stores[node].put(vec![datum(metric("m"), after(minute), f64::from(value))], now).unwrap();
+        }
+        for first in (start..end).step_by(period as usize) {
+            let inside = samples.iter().filter(|(_, minute, _)| (first..end.min(first + period)).contains(minute));
+            let values: Vec<i32> = inside.map(|(.., value)| *value).collect();
+            if let (Some(&minimum), Some(&maximum)) = (values.iter().min(), values.iter().max()) {
+                let [count, sum, minimum, maximum] = [values.len() as i32, values.iter().sum(), minimum, maximum].map(f64::from);
+                expected.insert((after(first), Unit::default()), Statistics { count, sum, minimum, maximum });
+            }
+        }
+        let period_minutes = NonZeroU32::new(period).unwrap();
+        let selection = Selection { start: after(start), end: after(end), period_minutes, ..everything(metric("m")) };
+        let (query, mut merged) = (encode(&Query::Read(vec![selection])), Reply::default());
+        for store in &stores {
+            merged.merge(decode(&encode(&store.query(&decode(&query).unwrap(), now))).unwrap());
+        }
+        prop_assert_eq!(merged.points, [expected]);
+    }
+
+    #[test]
+    fn any_decodable_query_is_evaluated(bytes in prop::collection::vec(0..4_u8, 0..24)) {
+        let store = MetricStore::default();
+        fill(&store, 2);
+        if let Ok(query) = decode::<Query>(&bytes) {
+            let selections = if let Query::Read(selections) = &query { selections.len() } else { 0 };
+            prop_assert_eq!(store.query(&query, NOW).points.len(), selections);
+        }
+    }
+}
