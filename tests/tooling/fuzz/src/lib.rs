@@ -12,7 +12,9 @@ mod targets;
 pub mod time;
 pub mod wire;
 
-use targets::{aws, catalog, consensus, gateway, grpc, master_keys, peer, policies, shard, tools, values, walog};
+use targets::{
+    aws, catalog, cloudwatch, consensus, gateway, grpc, master_keys, peer, policies, shard, tools, values, walog,
+};
 
 /// A fuzz target.
 pub struct Target {
@@ -52,6 +54,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "aws-cbor", what: "an operation and its CBOR request body", run: aws::cbor_bodies },
     Target { name: "aws-connections", what: "bytes of a connection to the client port", run: aws::connections },
     Target { name: "aws-heads", what: "signed and unsigned requests to the AWS frontend", run: aws::heads },
+    Target { name: "cloudwatch-requests", what: "CloudWatch and STS request bodies", run: cloudwatch::requests },
     Target { name: "grpc-calls", what: "client messages to every gRPC method", run: grpc::calls },
     Target { name: "policies", what: "policies of resources and of users, and a call", run: policies::policies },
     Target { name: "request-numbers", what: "sequence numbers in requests and responses", run: values::numbers },

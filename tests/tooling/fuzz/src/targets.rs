@@ -2,6 +2,7 @@
 
 pub mod aws;
 pub mod catalog;
+pub mod cloudwatch;
 pub mod consensus;
 pub mod gateway;
 pub mod grpc;
