@@ -21,6 +21,8 @@ mod response;
 mod row;
 mod table;
 mod tables;
+#[cfg(test)]
+mod tests;
 mod update;
 mod value;
 

@@ -49,6 +49,12 @@ impl Path {
         Path { attribute: attribute.into(), steps: Vec::new() }
     }
 
+    /// Returns the bytes of the names, plus one for each step.
+    pub fn size(&self) -> usize {
+        let step_size = |step: &Step| if let Step::Field(name) = step { 1 + name.len() } else { 1 };
+        self.attribute.len() + self.steps.iter().map(step_size).sum::<usize>()
+    }
+
     pub(crate) fn get<'a>(&self, item: &'a Item) -> Option<&'a Value> {
         self.steps.iter().try_fold(item.get(&self.attribute)?, |value, step| step.get(value))
     }
@@ -68,7 +74,7 @@ impl fmt::Display for Path {
     }
 }
 
-/// Returns the parts of `item` that `paths` select. Selected list elements keep their order and close ranks.
+/// Returns the parts of `item` that `paths` select. Selected list elements keep their order, without gaps.
 pub(crate) fn project<'a>(item: &Item, paths: impl IntoIterator<Item = &'a Path>) -> Item {
     let groups = group(paths.into_iter().map(|path| (&path.attribute, path.steps.as_slice())));
     groups.into_iter().filter_map(|(name, rest)| Some((name.clone(), select(item.get(name)?, &rest)?))).collect()
