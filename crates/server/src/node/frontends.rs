@@ -14,6 +14,7 @@ use crate::listeners::{self, Bound};
 use crate::open_files;
 use anabranch_aws_api::KinesisService;
 use anabranch_cloudwatch_api::{CloudWatchService, StsService};
+use anabranch_dynamodb_api::DynamoDbService;
 use anabranch_gateway::{AuthorizedGateway, Gateway, Identities};
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
 use anabranch_http::{Backend, HttpOptions, HttpServer, TlsIdentity, Verification};
@@ -100,6 +101,7 @@ impl Frontends {
         let kinesis = Backend::starting();
         let grpc = GrpcApi::new(kinesis.clone(), grpc_options, env.clone());
         let server = HttpServer::new(KinesisService::new(kinesis.clone()), http_options, env.clone());
+        let server = server.with_service(DynamoDbService::new(kinesis.clone()));
         let server = server.with_service(CloudWatchService::new(kinesis.clone()));
         let server = server.with_service(StsService::new(kinesis.clone()));
         let server = Arc::new(server.with_protocol(grpc));
