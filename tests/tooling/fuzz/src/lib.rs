@@ -13,7 +13,7 @@ pub mod time;
 pub mod wire;
 
 use targets::{
-    aws, catalog, cloudwatch, consensus, gateway, grpc, master_keys, peer, policies, shard, tools, values, walog,
+    aws, catalog, cloudwatch, consensus, dynamodb, gateway, grpc, master_keys, peer, policies, shard, tools, values, walog,
 };
 
 /// A fuzz target.
@@ -55,6 +55,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "aws-connections", what: "bytes of a connection to the client port", run: aws::connections },
     Target { name: "aws-heads", what: "signed and unsigned requests to the AWS frontend", run: aws::heads },
     Target { name: "cloudwatch-requests", what: "CloudWatch and STS request bodies", run: cloudwatch::requests },
+    Target { name: "dynamodb-expressions", what: "the text of a DynamoDB expression", run: dynamodb::expressions },
+    Target { name: "dynamodb-requests", what: "DynamoDB operations and their JSON bodies", run: dynamodb::requests },
     Target { name: "grpc-calls", what: "client messages to every gRPC method", run: grpc::calls },
     Target { name: "policies", what: "policies of resources and of users, and a call", run: policies::policies },
     Target { name: "request-numbers", what: "sequence numbers in requests and responses", run: values::numbers },

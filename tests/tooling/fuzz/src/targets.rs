@@ -4,6 +4,7 @@ pub mod aws;
 pub mod catalog;
 pub mod cloudwatch;
 pub mod consensus;
+pub mod dynamodb;
 pub mod gateway;
 pub mod grpc;
 pub mod master_keys;
