@@ -13,7 +13,8 @@ pub mod time;
 pub mod wire;
 
 use targets::{
-    aws, catalog, cloudwatch, consensus, dynamodb, gateway, grpc, master_keys, peer, policies, shard, tools, values, walog,
+    aws, catalog, cloudwatch, consensus, dynamodb, gateway, grpc, master_keys, peer, policies, shard, tools, values,
+    walog,
 };
 
 /// A fuzz target.
