@@ -549,7 +549,10 @@ def server_with_policy(tmp_path):
         '[[users]]\nname = "worker"\npolicies = ["leases"]\nkeys = [{ access_key = "WORKER", secret_key = "secret" }]\n'
         f"[policies]\nleases = '{policy}'\n"
     )
-    config.write_text(f'data_dir = "{tmp_path / "data"}"\nlisten = "127.0.0.1:0"\ngroups = 1\nusers_file = "{users}"\n')
+    config.write_text(
+        f'data_dir = "{tmp_path / "data"}"\nlisten = "127.0.0.1:0"\ngroups = 1\nusers_file = "{users}"\n'
+        'credentials = [{ access_key = "ADMIN", secret_key = "admin secret" }]\n'
+    )
     server = _Server(tmp_path / "data", "--config", str(config)).start()
     yield server
     server.end()
