@@ -58,6 +58,7 @@ class Server(Node):
             f"""
 data_dir = {json.dumps(str(self.data_dir))}
 listen = "127.0.0.1:0"
+tls_listen = "127.0.0.1:0"
 limits = "{self.limits}"
 call_limits = "off"
 credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
@@ -81,6 +82,14 @@ def start_node(tmp_path):
     yield start
     for node in nodes:
         node.end()
+
+
+@pytest.fixture(scope="module")
+def shared_node(tmp_path_factory):
+    """One node for all tests of a file."""
+    node = Server(tmp_path_factory.mktemp("shared") / "node", "aws").start()
+    yield node
+    node.end()
 
 
 @pytest.fixture

@@ -1,0 +1,18 @@
+// A MultiLang record processor that appends each record to the file that its argument names.
+
+const fs = require("node:fs");
+const kcl = require("aws-kcl");
+
+const ignore = (_event, done) => done();
+
+kcl({
+  processRecords({ records, checkpointer }, done) {
+    const lines = records.map((record) => `${record.partitionKey} ${Buffer.from(record.data, "base64")}\n`);
+    fs.appendFileSync(process.argv[2], lines.join(""));
+    checkpointer.checkpoint(records.at(-1).sequenceNumber, () => done());
+  },
+  initialize: ignore,
+  leaseLost: ignore,
+  shardEnded: ignore,
+  shutdownRequested: ignore,
+}).run();

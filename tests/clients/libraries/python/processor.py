@@ -1,0 +1,21 @@
+"""A MultiLang record processor that appends each record to the file that its argument names."""
+
+import sys
+
+from amazon_kclpy import kcl
+from amazon_kclpy.v3.processor import RecordProcessorBase
+
+
+class Processor(RecordProcessorBase):
+    def process_records(self, batch):
+        with open(sys.argv[1], "a", encoding="utf-8") as output:
+            output.writelines(f"{record.partition_key} {record.binary_data.decode()}\n" for record in batch.records)
+        batch.checkpointer.checkpoint()
+
+    def _ignore(self, _event):
+        pass
+
+    initialize = lease_lost = shard_ended = shutdown_requested = _ignore
+
+
+kcl.KCLProcess(Processor()).run()
