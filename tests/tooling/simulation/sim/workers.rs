@@ -2,6 +2,7 @@
 //! checkpoint under leases that have ended. Each lease counts as one reader, so a gap after a checkpoint violates I5.
 
 use crate::client::{RESPONSE_TIMEOUT, World, context, sequence, stream, stream_name};
+use crate::client_port::ClientPort;
 use crate::reader::for_checker;
 use anabranch_api::{
     Checkpoint, Consume, ConsumerGroups, GroupEvent, GroupSelector, GroupStart, GroupUpdate, LeaseId, Release,
@@ -33,6 +34,8 @@ struct Worker {
     world: World,
     name: String,
     rng: StdRng,
+    /// The node that serves its current stream.
+    node: ClientPort,
     /// How often the worker misbehaves, per event.
     fault_chance: f64,
     /// The last record received under each lease that the worker ever had.
@@ -41,7 +44,14 @@ struct Worker {
 
 impl World {
     fn worker(&self, name: String, fault_chance: f64) -> Worker {
-        Worker { world: self.clone(), rng: self.plan.random_for(&name), name, fault_chance, received: BTreeMap::new() }
+        Worker {
+            world: self.clone(),
+            node: self.ports[0].clone(),
+            rng: self.plan.random_for(&name),
+            name,
+            fault_chance,
+            received: BTreeMap::new(),
+        }
     }
 
     /// Runs an unreliable worker until `stop` is set.
@@ -58,7 +68,7 @@ impl World {
         loop {
             worker.session().await;
             let request = RequestId(rng.random());
-            let described = self.any_node(&mut rng).call(RESPONSE_TIMEOUT, move |serving| async move {
+            let described = worker.node.call(RESPONSE_TIMEOUT, move |serving| async move {
                 serving.coordination.describe(&context(&serving, request), group()).await
             });
             if let Ok(Ok(described)) = described.await
@@ -76,7 +86,8 @@ impl Worker {
     async fn session(&mut self) {
         let (request, span) = (RequestId(self.rng.random()), Duration::from_millis(self.rng.random_range(SESSION_MS)));
         let (worker_name, (mut sender, mut receiver)) = (Some(self.name.clone()), mpsc::channel(2));
-        let node = self.world.any_node(&mut self.rng).clone();
+        self.node = self.world.any_node(&mut self.rng).clone();
+        let node = self.node.clone();
         let stream = node.call(span + RESPONSE_TIMEOUT, move |serving| async move {
             let forward = async {
                 let (context, lease_time) = (context(&serving, request), Some(LEASE_TIME));
@@ -167,11 +178,12 @@ impl Worker {
         is_accepted
     }
 
-    /// Tries other nodes while none responds. Returns whether the update was accepted.
+    /// An unreliable worker calls random nodes until one responds. Returns whether the update was accepted.
     async fn update(&mut self, update: GroupUpdate) -> bool {
         for _ in 0..4 {
             let request = RequestId(self.rng.random());
-            let call = self.world.any_node(&mut self.rng).call(RESPONSE_TIMEOUT, move |serving| async move {
+            let node = if self.fault_chance == 0.0 { &self.node } else { self.world.any_node(&mut self.rng) };
+            let call = node.call(RESPONSE_TIMEOUT, move |serving| async move {
                 serving.coordination.update(&context(&serving, request), group(), update).await
             });
             if let Ok(result) = call.await {
