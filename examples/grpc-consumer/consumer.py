@@ -10,31 +10,38 @@ from anabranch.v1 import consumer_groups_pb2_grpc as rpc
 RETRIED = (grpc.StatusCode.ABORTED, grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.INTERNAL)
 
 
-def handle(groups: rpc.ConsumerGroupsStub, event: pb.ConsumeResponse) -> None:
+def handle(groups: rpc.ConsumerGroupsStub, event: pb.ConsumeResponse, released: set[int]) -> None:
+    def release(lease: pb.Lease, how: int) -> None:
+        if lease.epoch not in released:
+            groups.Checkpoint(pb.CheckpointRequest(lease=lease, release=how))
+            released.add(lease.epoch)
+
     match event.WhichOneof("event"):
         case "heartbeat":
             groups.Renew(pb.RenewRequest(worker=event.heartbeat.worker))
-        case "records":
+        case "records" if event.records.lease.epoch not in released:
             for record in event.records.records:
                 print(record.partition_key, record.data.decode(errors="replace"), flush=True)
             last = pb.RecordPosition(sequence_number=event.records.records[-1].sequence_number)
-            groups.Checkpoint(pb.CheckpointRequest(lease=event.records.lease, position=last))
+            if groups.Checkpoint(pb.CheckpointRequest(lease=event.records.lease, position=last)).revoked:
+                release(event.records.lease, pb.RELEASE_HAND_OVER)
         case "revoked":
-            groups.Checkpoint(pb.CheckpointRequest(lease=event.revoked, release=pb.RELEASE_HAND_OVER))
+            release(event.revoked, pb.RELEASE_HAND_OVER)
         case "shard_ended":
-            groups.Checkpoint(pb.CheckpointRequest(lease=event.shard_ended, release=pb.RELEASE_FINISH))
+            release(event.shard_ended, pb.RELEASE_FINISH)
 
 
 def main(address: str, stream: str, group: str, worker: str) -> None:
     # A record can have 10 MiB, which is more than gRPC's default limit.
     groups = rpc.ConsumerGroupsStub(grpc.insecure_channel(address, [("grpc.max_receive_message_length", 16 << 20)]))
+    released: set[int] = set()
     while True:
         events = groups.Consume(
             pb.ConsumeRequest(group={"stream": {"name": stream}, "name": group}, worker_name=worker)
         )
         try:
             for event in events:
-                handle(groups, event)
+                handle(groups, event, released)
         except grpc.RpcError as error:
             if error.code() not in RETRIED:
                 sys.exit(error.details())

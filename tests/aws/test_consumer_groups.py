@@ -45,7 +45,7 @@ class _Worker:
 
     def checkpoint(self, lease, sequence_number=None, release=None, sub=None):
         position = sequence_number and pb.RecordPosition(sequence_number=sequence_number, sub_sequence_number=sub)
-        self.stub.Checkpoint(pb.CheckpointRequest(lease=lease, position=position, release=release))
+        return self.stub.Checkpoint(pb.CheckpointRequest(lease=lease, position=position, release=release))
 
     def end(self):
         """The status with which the stream ends."""
@@ -75,10 +75,10 @@ def the_old_owner_checkpoints_before_a_handover_and_is_fenced_after_it(node, cli
     first = _Worker(node.api, stream, "first")
     _, old = first.next("granted").lease, first.next("granted").lease
     processed = _put(client, stream, b"before", hash_key=2**127)
-    assert first.data() == [b"before"]
+    assert first.data() == [b"before"] and not first.checkpoint(old).revoked
 
     second = _Worker(node.api, stream, "second")
-    assert first.next("revoked") == old
+    assert first.next("revoked") == old and first.checkpoint(old).revoked
     later = _put(client, stream, b"after", hash_key=2**127)
     first.checkpoint(old, processed, pb.RELEASE_HAND_OVER)
 

@@ -83,7 +83,7 @@ pub enum GroupEvent {
 /// A worker's events. An error is the last item. Dropping it leaves the leases to expire.
 pub type GroupEvents = BoxStream<'static, Result<GroupEvent, ApiError>>;
 
-/// A change of a group that returns nothing.
+/// A change of a group.
 #[derive(Debug, Clone, Copy)]
 pub enum GroupUpdate {
     /// Stores a checkpoint, gives up the lease, or both.
@@ -134,13 +134,13 @@ pub trait ConsumerGroups: Send + Sync + 'static {
     /// Joins a group, creating it if needed.
     fn consume<'a>(&'a self, context: &'a RequestContext, request: Consume) -> GroupCall<'a, GroupEvents>;
 
-    /// Changes a group.
+    /// Changes a group. Returns true after a checkpoint under a lease that has been revoked.
     fn update<'a>(
         &'a self,
         context: &'a RequestContext,
         group: GroupSelector,
         update: GroupUpdate,
-    ) -> GroupCall<'a, ()>;
+    ) -> GroupCall<'a, bool>;
 
     /// Lists the groups of a stream by name.
     fn list<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> GroupCall<'a, Vec<GroupSummary>>;

@@ -86,6 +86,8 @@ pub enum Reply {
     Group(Group, Vec<(ShardId, Lease)>),
     /// Of [`Query::Watch`].
     Assignment(Assignment),
+    /// A checkpoint is stored, and this worker has been asked to hand its lease over.
+    Revoked(WorkerId),
 }
 
 /// One log entry: a batch of requests. Its outcome is an encoded `Vec<Executed>` in the same order.

@@ -2,7 +2,7 @@
 
 use crate::message::{Command, DecodeError, Entry, Executed, Query, Reply, Request, encode};
 use crate::requests::Requests;
-use anabranch_lease::Leases;
+use anabranch_lease::{Command as LeaseCommand, Leases};
 use anabranch_table::{RowChange, Tables};
 use anabranch_types::Timestamp;
 use bytes::Bytes;
@@ -55,8 +55,13 @@ impl State {
                 Reply::Table(prefixed(TABLES, changes, |changes| self.tables.apply(command, now, changes)))
             }
             Command::Lease(key, command) => {
-                prefixed(LEASES, changes, |changes| self.leases.apply(&key, command, changes))
-                    .map_or_else(Reply::Rejected, Reply::Done)
+                let shard = if let LeaseCommand::Checkpoint { shard, .. } = command { Some(shard) } else { None };
+                let result = prefixed(LEASES, changes, |changes| self.leases.apply(&key, command, changes));
+                let is_revoked = |shard| self.leases.group(&key).is_ok_and(|group| group.lease(shard).is_revoked);
+                match result {
+                    Ok(Some(worker)) if shard.is_some_and(is_revoked) => Reply::Revoked(worker),
+                    other => other.map_or_else(Reply::Rejected, Reply::Done),
+                }
             }
             Command::Expire(before) => {
                 prefixed(TABLES, changes, |changes| self.tables.expire(before, changes));

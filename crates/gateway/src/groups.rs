@@ -155,11 +155,11 @@ pub(crate) async fn update(
     context: &RequestContext,
     group: &GroupSelector,
     update: GroupUpdate,
-) -> Result<(), ApiError> {
+) -> Result<bool, ApiError> {
     let group = Resolved::of(gateway, context, group).await?;
     let command = match update {
         GroupUpdate::Renew(worker) => {
-            return group.query(gateway, context, Query::Renew(group.key.clone(), worker)).await.map(drop);
+            return group.query(gateway, context, Query::Renew(group.key.clone(), worker)).await.map(|_| false);
         }
         GroupUpdate::Checkpoint(lease, checkpoint, release) => {
             group.check_checkpoint(gateway, context, lease, checkpoint, release).await?;
@@ -172,7 +172,7 @@ pub(crate) async fn update(
         }
         GroupUpdate::Delete => LeaseCommand::Delete,
     };
-    group.execute(gateway, context, command).await.map(drop)
+    Ok(matches!(group.execute(gateway, context, command).await?, Reply::Revoked(_)))
 }
 
 pub(crate) async fn list(

@@ -45,7 +45,7 @@ pub(crate) async fn execute(host: &HostedGroup, request: &[u8]) -> Result<Bytes,
     let (bytes, request): (_, Request) = (request.len(), decode(request).map_err(malformed)?);
     let key = if let Command::Lease(key, _) = &request.command { Some(key.clone()) } else { None };
     let executed = host.coordination()?.batcher.submit(request, bytes).await?;
-    if let (Some(key), Some(Reply::Done(Some(worker)))) = (key, &executed.reply) {
+    if let (Some(key), Some(Reply::Done(Some(worker)) | Reply::Revoked(worker))) = (key, &executed.reply) {
         renew(host, &key, *worker)?;
     }
     Ok(encode(&executed))

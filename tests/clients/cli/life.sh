@@ -1,4 +1,5 @@
 #!/usr/bin/env bash
+# shellcheck disable=SC2046,SC2086 # Word splitting turns the tabs of the text output into spaces.
 # The life of a stream by the AWS CLI: `life.sh STREAM`. What it tells on stdout is read by ../story.py.
 # The CLI has no SubscribeToShard.
 set -euo pipefail

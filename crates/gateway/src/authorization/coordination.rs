@@ -76,7 +76,7 @@ impl ConsumerGroups for AuthorizedGateway {
         context: &'a RequestContext,
         group: GroupSelector,
         update: GroupUpdate,
-    ) -> GroupCall<'a, ()> {
+    ) -> GroupCall<'a, bool> {
         Box::pin(async move {
             let actions = match update {
                 GroupUpdate::Checkpoint(..) | GroupUpdate::Renew(_) | GroupUpdate::Leave(_) => WORKER_ACTIONS,

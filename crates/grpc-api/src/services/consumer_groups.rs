@@ -74,7 +74,13 @@ impl<S: Kinesis> ConsumerGroups for Call<S> {
     }
 
     async fn checkpoint(&self, request: Request<CheckpointRequest>) -> Result<Response<CheckpointResponse>, Status> {
-        self.update_group(groups::checkpoint_in(request.into_inner())).await
+        let stored = async {
+            let (group, update) = groups::checkpoint_in(request.into_inner())?;
+            Ok(CheckpointResponse {
+                revoked: self.groups()?.update(&self.context(), groups::group_in(group)?, update).await?,
+            })
+        };
+        into_response(stored.await)
     }
 
     async fn renew(&self, request: Request<RenewRequest>) -> Result<Response<RenewResponse>, Status> {

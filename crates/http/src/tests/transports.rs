@@ -58,7 +58,7 @@ async fn http2_is_served_when_its_authority_is_signed_by_its_own_name() {
         (":authority", "broker"),
         ("content-type", JSON),
         ("x-amz-date", signer.date),
-        ("x-amz-target", "Kinesis_20131202.ListStreams"),
+        ("x-amz-target", "ListStreams"),
     ];
     let authorization = signer.authorization(&headers, b"{}").parse().expect("a header value");
     let mut request = signed_with_authority();
