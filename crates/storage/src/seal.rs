@@ -6,7 +6,10 @@ use anabranch_cluster::NodeError;
 use anabranch_shard::{Outcome, Seal};
 use anabranch_types::{ShardId, StreamUid};
 
-/// Also works on a full disk: a reshard round past its point of no return must finish.
+/// Proposes one [`Seal`] per shard, and returns the endings that the reshard controller commits to the catalog.
+/// Idempotent.
+///
+/// Also works on a full disk, because a round that is sealing cannot be aborted.
 pub(crate) async fn seal(host: &HostedGroup, stream: StreamUid, shards: &[ShardId]) -> Result<Vec<Ending>, NodeError> {
     host.check_leader()?;
     let closed = host.env.now();

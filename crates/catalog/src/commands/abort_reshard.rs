@@ -11,8 +11,9 @@ use crate::stream::reshard::RoundStage;
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
-/// Proposed by the reshard controller when a group rejects its child shards. It is allowed before sealing starts, and
-/// between rounds. The stream becomes active with its current open shards. The children's ids are not reused.
+/// Proposed by the reshard controller when it cannot prepare a round in time, or cannot begin the next one. It is
+/// allowed before sealing starts, and between rounds. The stream becomes active with its current open shards. The
+/// children's ids are not reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AbortReshard {
     /// The stream.

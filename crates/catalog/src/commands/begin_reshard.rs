@@ -12,8 +12,9 @@ use crate::stream::reshard::{ReshardBegun, ReshardStep, Round, RoundStage};
 use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{RequestId, ShardId, StreamUid, Timestamp};
 
-/// Proposed for SplitShard and MergeShards, with one step each. The stream is `Updating` until controllers have
-/// committed all steps at one map version.
+/// Proposed for SplitShard and MergeShards, with one step each. It records a round in the `Preparing` stage.
+/// The reshard controller then proposes [`crate::SealParents`] and [`crate::CommitReshard`]. The stream is `Updating`
+/// until the commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BeginReshard {
     /// The stream.

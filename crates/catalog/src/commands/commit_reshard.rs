@@ -69,7 +69,7 @@ command_errors! {
         /// An ending is repeated, or is not a parent's.
         #[error("shard {shard} is not a parent of the round, or ends twice")]
         7 => NotAParent {
-            /// The shard that it names.
+            /// The shard of that ending.
             shard: ShardId,
         },
         /// The time does not fit a sequence number, so a clock is centuries off.

@@ -1,4 +1,4 @@
-//! Starts the next round of an UpdateShardCount.
+//! Starts a round of an UpdateShardCount, including the first.
 
 use crate::codec::fields;
 use crate::command::Command;
@@ -13,7 +13,7 @@ use crate::limits::SCALING_SHARDS_MAX;
 use crate::stream::reshard::{ReshardStep, Round, RoundStage};
 use anabranch_types::{MapVersion, RequestId, StreamUid, Timestamp};
 
-/// Proposed by the reshard controller with the steps from [`crate::scaling_steps`], or the subset that can run now. A
+/// Proposed by the reshard controller with the steps from [`crate::scaling_steps`], up to its limit per round. A
 /// retry is rejected, because its round is in progress or its shards are closed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContinueScaling {

@@ -12,8 +12,10 @@ use crate::stream::{StreamMap, StreamStatus};
 use anabranch_types::{MapVersion, StreamUid};
 use std::sync::Arc;
 
-/// Proposed by the reshard controller once every child exists in its group. No parent is sealed before this command is
-/// applied. Idempotent.
+/// Proposed by the reshard controller once every child exists in its group. Idempotent.
+///
+/// It only changes the round's stage. The controller then seals each parent in its data group, and proposes
+/// [`crate::CommitReshard`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SealParents {
     /// The stream.
@@ -60,7 +62,7 @@ impl Gated for SealParents {
     }
 }
 
-/// The round of this id, unless it is over or the stream is being deleted.
+/// The round with this id, unless it has ended or the stream is being deleted.
 pub(crate) fn round_under_way(stream: &StreamMap, id: MapVersion) -> Option<&Arc<Round>> {
     let round = stream.round().filter(|round| round.id == id);
     round.filter(|_| stream.stream.status == StreamStatus::Updating)

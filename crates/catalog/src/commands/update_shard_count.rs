@@ -14,8 +14,8 @@ use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{RequestId, StreamUid, Timestamp};
 use std::num::NonZeroU32;
 
-/// Proposed for UpdateShardCount. The stream is `Updating` while controllers run rounds of splits and merges
-/// (`ContinueScaling`), until `FinishScaling`.
+/// Proposed for UpdateShardCount. It only records the target. The stream is `Updating` while the reshard controller
+/// runs rounds of splits and merges ([`crate::ContinueScaling`]), until [`crate::FinishScaling`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateShardCount {
     /// The stream.

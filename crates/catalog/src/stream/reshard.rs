@@ -50,7 +50,7 @@ pub struct Round {
     pub id: MapVersion,
     /// The client call that it belongs to.
     pub request: RequestId,
-    /// The stage of a round.
+    /// How far the round has progressed.
     pub stage: RoundStage,
     /// The future shards, by id. `opened` is the round's start time until the commit sets it.
     pub children: Vec<Shard>,
@@ -86,10 +86,10 @@ pub(crate) struct ReshardCall {
 
 fields!(ReshardCall { request, begun });
 
-/// The reshard is recorded. The stream is `Updating` until controllers complete it.
+/// The reshard is recorded. The stream is `Updating` until the reshard controller completes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReshardBegun {
-    /// The first map version that has it.
+    /// The first map version that contains the reshard.
     pub version: MapVersion,
     /// Open shards before.
     pub before: u32,
@@ -99,7 +99,7 @@ pub struct ReshardBegun {
 
 fields!(ReshardBegun { version, before, after });
 
-/// The row of a stream that was ever resharded.
+/// A stream's recent reshard calls and its scaling in progress. The row exists from the stream's first reshard on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ReshardHistory {
     /// The last calls that began a reshard, oldest first; at most [`RECENT_RESHARD_CALLS_MAX`].

@@ -315,7 +315,7 @@ proptest! {
             prop_assert_eq!(RowKey::decode(&bytes), Ok(key));
             assert_exact_length(&bytes, RowKey::decode);
         }
-        // A floor's name runs to the end of the key, so a shorter key is another name.
+        // In a floor row, the name runs to the end of the key, so a shorter key is another name.
         let key = RowKey::CreatedFloor(account, name);
         let bytes = key.encode();
         prop_assert_eq!(RowKey::decode(&bytes), Ok(key));

@@ -93,7 +93,7 @@ fn the_rows_of_a_reshard_have_the_documented_bytes() {
     assert_eq!(hex(&history_key), "090000000000000001");
     let history = [
         "01",                               // version
-        "00000001",                         // calls that are remembered
+        "00000001",                         // number of recent calls
         "00000000000000000000000000000abc", // request
         "0000000000000004",                 // map version
         "00000001",                         // open shards before

@@ -1,4 +1,7 @@
 //! The lookups and error mapping that SplitShard, MergeShards and UpdateShardCount share.
+//!
+//! The gateway only records a reshard in the catalog. `controllers/reshard.rs` in `anabranch-metadata` executes it
+//! (docs/internals/adr/0010-resharding.md).
 
 use crate::gateway::Gateway;
 use crate::resolve::{self};
@@ -36,10 +39,10 @@ pub(crate) fn check_shard(context: &RequestContext, map: &StreamMap, shard: Shar
     }
 }
 
-/// Starts a reshard of one step, and waits until this node's view shows it.
+/// Starts a reshard of one step, and waits until this node's view shows that it has begun.
 ///
 /// # Errors
-/// The catalog's error.
+/// The catalog's rejection as an API error, or the error of [`Gateway::propose`].
 pub(crate) async fn begin(
     gateway: &Gateway,
     context: &RequestContext,

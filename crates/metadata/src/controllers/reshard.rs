@@ -1,8 +1,12 @@
 //! The reshard controller. Executes the splits and merges that the catalog records (D7).
 //!
 //! It runs on the catalog's leader and finds its work in the shard map. Every step is idempotent, so a new leader can
-//! resume (docs/internals/adr/0010-resharding.md). The catalog validates reshards, and the gateways hold puts while one
-//! is committed.
+//! resume (docs/internals/adr/0010-resharding.md). The catalog validates reshards, and the gateways hold a parent's
+//! puts from its seal until the commit.
+//!
+//! Start with [`run_steps`]. Each round goes through [`prepare`] and then [`finish`]. For UpdateShardCount,
+//! [`next_round`] plans the rounds. The data groups' side is in `create_shards.rs` and `seal.rs` of
+//! `anabranch-storage`.
 
 use crate::create_stream::create_in_groups;
 use crate::metadata::MetadataService;
@@ -127,7 +131,7 @@ async fn run_steps(service: &MetadataService, uid: StreamUid, timer: &mut StageT
 }
 
 /// Creates the children in their groups, then records that the parents may be sealed. `begun` is the time of this
-/// controller's first attempt.
+/// controller's first attempt. A failure more than [`PREPARATION_MAX`] after it aborts the reshard.
 async fn prepare(service: &MetadataService, map: &StreamMap, round: &Round, begun: Duration) -> Result<(), NodeError> {
     let clock = &service.metadata.env.clock;
     let deadline = clock.monotonic() + STEP_TIMEOUT;
@@ -174,8 +178,8 @@ fn by_group(map: &StreamMap, round: &Round) -> BTreeMap<GroupId, Vec<ShardId>> {
     groups
 }
 
-/// Seals the parents and opens the children. Puts have been waiting in the gateways since `begun`, the time of this
-/// controller's first attempt.
+/// Seals the parents, then commits the round, which opens the children. The reported write pause is measured from
+/// `begun`, the time of this controller's first attempt to seal.
 async fn finish(service: &MetadataService, map: &StreamMap, round: &Round, begun: Duration) -> Result<(), NodeError> {
     let (env, uid) = (&service.metadata.env, map.stream.uid);
     let endings = seal(service, map, round, env.clock.monotonic() + STEP_TIMEOUT).await?;
@@ -200,6 +204,7 @@ async fn finish(service: &MetadataService, map: &StreamMap, round: &Round, begun
     }
 }
 
+/// Seals the parents in all their groups concurrently, and returns one ending per parent.
 async fn seal(
     service: &MetadataService,
     map: &StreamMap,
@@ -221,7 +226,7 @@ async fn seal(
     Ok(futures::future::try_join_all(seals).await?.concat())
 }
 
-/// Begins the next round on the way to the target, or ends the scaling when none is left.
+/// Begins the next round towards the target shard count, or ends the scaling when none is left.
 async fn next_round(service: &MetadataService, map: &StreamMap, scaling: Scaling) -> Result<(), NodeError> {
     let (group, uid, request) = (&service.metadata.group, map.stream.uid, scaling.request);
     let target = NonZeroU32::new(scaling.target).expect("the catalog rejects a target of 0");

@@ -1,6 +1,6 @@
 //! Cluster settings: how a node gets a cluster, and how other nodes reach it.
 //!
-//! A data directory that already belongs to a cluster always rejoins that cluster, whatever these settings say (D14).
+//! A data directory that already belongs to a cluster always rejoins that cluster, regardless of these settings (D14).
 
 use super::{HostPort, NodeConfig, Violation};
 use anabranch_types::NodeId;

@@ -82,7 +82,7 @@ pub enum StartError {
         /// The data directory.
         dir: PathBuf,
     },
-    /// The catalog says that a group holds shards, but its log and state are gone.
+    /// The catalog records that a group holds shards, but its log and state are gone.
     #[error("group {group} holds shards, but its log and state in {dir} are gone: {DATA_LOSS_REMEDY}")]
     Lost {
         /// The group.

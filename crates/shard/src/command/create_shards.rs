@@ -48,7 +48,7 @@ pub struct NewShard {
     pub epoch: ShardEpoch,
     /// Its part of the hash key space.
     pub range: HashKeyRange,
-    /// Where it comes from.
+    /// The shards that it was split or merged from, if any.
     pub parents: Parents,
 }
 

@@ -21,7 +21,7 @@ pub struct Seal {
     pub stream: StreamUid,
     /// The shard.
     pub shard: ShardId,
-    /// The leader's clock.
+    /// The leader's time. It is raised if necessary, so that no record of the shard arrived later.
     pub closed: Timestamp,
 }
 

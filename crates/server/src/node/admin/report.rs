@@ -93,7 +93,7 @@ fn replica(member: &MemberReport) -> ReplicaEntry {
     ReplicaEntry { id: member.replica.0, node: member.node.0, state, lag_entries: member.lag_entries }
 }
 
-/// Returns the catalog's view of a node. `leads` is unset, because it takes reports from all nodes.
+/// Returns the catalog's view of a node. `leads` is unset, because it needs reports from all nodes.
 pub(super) fn node_entry(node: &anabranch_catalog::Node, map: &ShardMap) -> NodeEntry {
     // Includes replicas that the node has yet to delete.
     let replicas = map.groups().filter(|group| group.replicas.iter().any(|replica| replica.node == node.id));
