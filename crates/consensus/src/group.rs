@@ -1,4 +1,7 @@
 //! One replica of a replication group.
+//!
+//! A proposal passes through openraft, which appends it with `log/storage.rs`, replicates it with `network.rs` and
+//! applies it with `machine/adapter.rs`.
 
 mod barrier;
 pub(crate) mod config;

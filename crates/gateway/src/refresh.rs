@@ -1,4 +1,4 @@
-//! Brings this node's view of the catalog up to date before a client is told that something does not exist.
+//! Brings this node's view of the catalog up to date before a call reports that a resource does not exist.
 //!
 //! The view lags slightly behind the leader, so a stream created through another node may be missing from it.
 

@@ -109,6 +109,8 @@ impl HttpServer {
         }
     }
 
+    /// Passes a request to the HTTP/2 protocol if it matches, and otherwise to [`HttpServer::handle_on`].
+    ///
     /// A streaming response keeps `open`, so a client may pause reading for longer than the idle timeout.
     async fn dispatch(
         &self,

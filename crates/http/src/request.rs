@@ -1,4 +1,6 @@
 //! The path of one AWS request: head checks, body, signature, service call, response headers and metrics.
+//!
+//! The request continues in [`Service::call`]. `anabranch-aws-api` implements it for Kinesis.
 
 use crate::body::{BodyError, Collected};
 use crate::connection::ConnectionState;
@@ -238,7 +240,7 @@ fn timed_out(operation: OperationInfo) -> ApiError {
     ApiError::new(ErrorCode::InternalFailure, "The request timed out; its outcome is unknown.")
 }
 
-/// Moves the request's charge to a large successful reply until the client has read it.
+/// Moves the request's memory charge to a large successful reply until the client has read it.
 ///
 /// If the budget is exhausted, a read gets a retryable error. The result of a write is always sent.
 fn charge_reply(exchange: &Exchange<'_>, mut reply: Reply, mut charge: Charge) -> Reply {

@@ -70,7 +70,7 @@ impl HttpServer {
         self
     }
 
-    /// Sets the protocol that gets the first pick of all HTTP/2 requests.
+    /// Sets the protocol that serves the HTTP/2 requests it matches, ahead of all other routes.
     #[must_use]
     pub fn with_protocol(self, protocol: impl Http2Protocol) -> Self {
         HttpServer { protocol: Some(Box::new(protocol)), ..self }
@@ -108,6 +108,8 @@ impl HttpServer {
         response
     }
 
+    /// Chooses the service by the name in the signature, or by [`Service::recognizes`], or else the default.
+    ///
     /// The name is not verified yet. Verification later requires the name of the service chosen here.
     fn service_for(&self, head: &Parts) -> &dyn Service {
         let name = sigv4::signing_name(head);

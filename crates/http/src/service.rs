@@ -27,13 +27,13 @@ pub trait Service: Send + Sync + 'static {
 
     /// Whether the head alone shows that a request is meant for this service.
     ///
-    /// The server asks this only if the signature is missing or names no registered service. The
+    /// The server calls this only if the signature is missing or names no registered service. The
     /// request then fails authentication, and the result selects the protocol of that error.
     fn recognizes(&self, _head: &Parts) -> bool {
         false
     }
 
-    /// Whether the service can take calls yet. Until then the server rejects them without buffering their bodies.
+    /// Whether the service accepts calls yet. Until then the server rejects them without buffering their bodies.
     fn is_ready(&self) -> bool {
         true
     }

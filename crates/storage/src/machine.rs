@@ -1,4 +1,6 @@
 //! Applies committed entries to a data group's state and writes their effects to the store atomically.
+//!
+//! [`GroupState::apply`] computes the effects. The entries are already durable in the log, so the write is not synced.
 
 use crate::codec::write_mutations;
 use crate::coordination::CoordinationState;

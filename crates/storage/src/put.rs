@@ -1,4 +1,7 @@
 //! The put path: admits records, proposes them, and derives each record's result.
+//!
+//! `put/admission.rs` checks the records, and `put/batches.rs` proposes them to the group. Once the entry commits,
+//! `machine.rs` applies it on every replica.
 
 pub(crate) mod admission;
 pub(crate) mod batches;

@@ -1,4 +1,6 @@
 //! One group's part of the shared log.
+//!
+//! A request joins the pending batch in `state.rs`, and `writer.rs` makes that batch durable.
 
 use std::ops::Range;
 use std::sync::Arc;

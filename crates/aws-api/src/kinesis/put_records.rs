@@ -1,4 +1,5 @@
-//! PutRecords.
+//! PutRecords. `record.rs` explains the fast and the checked path. The call continues in the gateway's
+//! `records/put_records.rs`.
 
 use super::Operation;
 use super::input::{checked, stream};

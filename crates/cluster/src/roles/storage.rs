@@ -49,7 +49,7 @@ pub struct PutItem {
     pub records: Vec<PutRecordIn>,
 }
 
-/// Records of one client call for one group.
+/// Records of one client call for one group. The gateway calls this a part.
 #[derive(Debug, Clone)]
 pub struct PutRequest {
     /// The group.
@@ -76,7 +76,7 @@ pub enum Attempt {
 pub enum RecordResult {
     /// Durable on a majority.
     Stored {
-        /// Its position in the shard.
+        /// Its position in the shard, from which the gateway builds the sequence number.
         counter: Counter,
         /// Its arrival time.
         arrival: Timestamp,
@@ -219,7 +219,10 @@ pub struct StateHash {
 }
 
 /// A node that hosts replication groups. A node that does not lead the group returns [`NodeError::NotLeader`], except
-/// from [`StorageNode::report`], [`StorageNode::state_hash`] and [`StorageNode::wall_times`].
+/// from [`StorageNode::report`], [`StorageNode::state_hash`], [`StorageNode::wall_times`] and
+/// [`StorageNode::query_metrics`].
+///
+/// `anabranch-storage` implements it for this node, and `wire/client/remote_storage.rs` for other nodes.
 pub trait StorageNode: Send + Sync + 'static {
     /// Writes records. Returns when each is durable on a majority (D2) or rejected.
     fn put(&self, request: Arc<PutRequest>, attempt: Attempt) -> BoxFuture<'_, Result<PutReply, NodeError>>;

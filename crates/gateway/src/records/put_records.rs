@@ -1,4 +1,6 @@
-//! PutRecords.
+//! PutRecords: splits the records by group, sends the parts concurrently and merges their results.
+//!
+//! Each part continues in [`StorageNode::put`] on its group's leader, which `anabranch-storage` implements.
 
 use super::backlog::BacklogPermit;
 use super::parking;
@@ -53,7 +55,7 @@ pub(crate) async fn put(
     let mut parts = route::split(&map, records, context.request_id, gateway.now());
     loop {
         let sent = futures::future::join_all(parts.iter().map(|part| send(gateway, part, deadline))).await;
-        // Only the first round can fail the whole call. In later rounds some records are already written.
+        // Only the first iteration can fail the whole call. After it, some records may be written.
         if results.iter().all(Option::is_none)
             && let Some(error) = whole_call_error(&sent)
         {
@@ -163,6 +165,7 @@ fn whole_call_error<'a>(parts: &'a [PartResult<'_>]) -> Option<&'a NodeError> {
     (not_written(first) && failures.all(|rejection| rejection.is_some_and(not_written))).then_some(first)
 }
 
+/// Stores the result of each record of `part` at its position in `results`.
 fn collect(
     account: AccountId,
     map: &StreamMap,

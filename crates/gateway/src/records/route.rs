@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// The part of a call that goes to one group.
 pub(crate) struct Part {
     pub request: Arc<PutRequest>,
-    /// For each item, the positions of its records in the client's request.
+    /// For each item (one per shard), the positions of its records in the client's request.
     pub positions: Vec<Vec<usize>>,
 }
 

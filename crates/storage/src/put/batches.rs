@@ -211,7 +211,7 @@ impl State {
     }
 }
 
-/// Writes one entry and sends each caller its result.
+/// Reserves in-flight capacity in the group, proposes one entry and sends each caller its result.
 async fn write(host: &HostedGroup, mut batch: Vec<QueuedPut>) {
     let bytes_max = batch.iter().map(|put| put.command_bytes_max).sum();
     let reservation = host.group.admit(bytes_max).await;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::{Batch, Family, Operation, StoreError, StoreStats};
 
-/// The entries of one family in key order.
+/// The entries of one column family in key order.
 pub(super) type Entries = BTreeMap<Bytes, Bytes>;
 
 /// Undoes one change.
@@ -116,7 +116,7 @@ impl State {
         }
     }
 
-    /// The entries of a family that is known to exist.
+    /// The entries of a column family that is known to exist.
     fn entries(&mut self, family: Family) -> &mut Entries {
         Arc::make_mut(match family {
             Family::Meta => &mut self.meta,

@@ -99,7 +99,7 @@ pub(super) fn version(db: &Db) -> Result<Option<u32>, LedgerError> {
     }
 }
 
-/// All family records, by ascending number.
+/// All column family records, by ascending number.
 pub(super) fn records(db: &Db) -> Result<Vec<(FamilyNumber, Record)>, LedgerError> {
     let mut records = Vec::new();
     for entry in db.iterator(IteratorMode::Start) {

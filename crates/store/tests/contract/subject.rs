@@ -145,7 +145,7 @@ fn listing(dir: &Path) -> BTreeMap<OsString, u64> {
     entries.filter_map(|entry| Some((entry.file_name(), entry.metadata().ok()?.len()))).collect()
 }
 
-/// All entries of a family, in ascending order.
+/// All entries of a column family, in ascending order.
 pub fn entries(store: &dyn Store, family: Family) -> Vec<(Vec<u8>, Vec<u8>)> {
     scan(store, family, b"", &[0xff; 8], Direction::Ascending)
 }
