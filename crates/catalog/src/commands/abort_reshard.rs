@@ -32,7 +32,7 @@ command_errors! {
         3 => NoStream,
         /// The reshard has finished or was aborted, or the stream is being deleted.
         #[error("the stream is not being resharded by call {request}")]
-        4 => NotUnderway {
+        4 => NotInProgress {
             /// The call.
             request: RequestId,
         },
@@ -58,7 +58,7 @@ impl Gated for AbortReshard {
         let of_scaling = stream.scaling().map(|scaling| scaling.request);
         let by_call = of_scaling.or(stream.round().map(|round| round.request)) == Some(request);
         if !by_call || stream.stream.status != StreamStatus::Updating {
-            return Err(AbortReshardError::NotUnderway { request });
+            return Err(AbortReshardError::NotInProgress { request });
         }
         if let Some(round) = stream.round().filter(|round| round.stage == RoundStage::Sealing) {
             return Err(AbortReshardError::Sealing { round: round.id });

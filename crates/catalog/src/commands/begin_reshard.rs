@@ -75,7 +75,7 @@ impl Gated for BeginReshard {
         steps::check_known(&stream, &self.steps).map_err(steps)?;
         check_stream_active(&stream.stream)?;
         let (current, limit) = (catalog.open_shard_count(stream.stream.account), self.shard_limit);
-        let requested = u32::try_from(steps::added(&self.steps)).unwrap_or(0);
+        let requested = u32::try_from(steps::open_shard_delta(&self.steps)).unwrap_or(0);
         if requested > 0 && current.saturating_add(requested) > limit {
             return Err(BeginReshardError::ShardLimit { current, limit, requested });
         }
@@ -87,7 +87,7 @@ impl Gated for BeginReshard {
             before: stream.open_count(),
             after: u32::try_from(with_round.open_after_round().count()).expect("shard ids have 31 bits"),
         };
-        history.remember(self.request, begun);
+        history.record(self.request, begun);
         edit.replace_stream(&stream, with_round.with_history(Some(history)));
         Ok(begun)
     }

@@ -5,7 +5,7 @@ use crate::command::Command;
 use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, find_stream};
 use crate::commands::errors::command_errors;
-use crate::commands::seal_parents::round_under_way;
+use crate::commands::seal_parents::round_in_progress;
 use crate::edit::Edit;
 use crate::limits::CREATED_SECONDS_MAX;
 use crate::recorded::Recorded;
@@ -50,7 +50,7 @@ command_errors! {
         3 => NoStream,
         /// The round is committed or aborted, or the stream is being deleted.
         #[error("round {round} is not in progress")]
-        4 => NotUnderway {
+        4 => NotInProgress {
             /// The round.
             round: MapVersion,
         },
@@ -107,7 +107,7 @@ impl CommitReshard {
     }
 
     /// When the children open. This is not before any parent was sealed (I4), and not before any older shard opened.
-    fn moment(&self, stream: &StreamMap) -> Timestamp {
+    fn commit_time(&self, stream: &StreamMap) -> Timestamp {
         let opened = stream.shards().iter().map(|shard| shard.opened);
         opened.chain(self.endings.iter().map(|ending| ending.closed)).fold(self.now, Timestamp::max)
     }
@@ -117,13 +117,13 @@ impl Gated for CommitReshard {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, CommitReshardError> {
         let (uid, catalog) = (self.uid, edit.catalog());
         let stream = find_stream(catalog, uid)?;
-        let round = round_under_way(&stream, self.round);
-        let round = round.ok_or(CommitReshardError::NotUnderway { round: self.round })?;
+        let round = round_in_progress(&stream, self.round);
+        let round = round.ok_or(CommitReshardError::NotInProgress { round: self.round })?;
         if round.stage == RoundStage::Preparing {
             return Err(CommitReshardError::Preparing { round: round.id });
         }
         let endings = self.endings(&stream, round)?;
-        let at = self.moment(&stream);
+        let at = self.commit_time(&stream);
         if at.as_secs() > CREATED_SECONDS_MAX {
             return Err(CommitReshardError::Time { at });
         }

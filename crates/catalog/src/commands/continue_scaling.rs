@@ -7,7 +7,7 @@ use crate::commands::begin_reshard::begin_round;
 use crate::commands::checks::{Gated, find_stream};
 use crate::commands::errors::command_errors;
 use crate::commands::steps::{self, StepsError};
-use crate::commands::update_shard_count::scaling_under_way;
+use crate::commands::update_shard_count::scaling_in_progress;
 use crate::edit::Edit;
 use crate::limits::SCALING_SHARDS_MAX;
 use crate::stream::reshard::{ReshardStep, Round, RoundStage};
@@ -46,7 +46,7 @@ command_errors! {
         3 => NoStream,
         /// The reshard has finished or was aborted, or the stream is being deleted.
         #[error("the stream is not being scaled by call {request}")]
-        4 => NotUnderway {
+        4 => NotInProgress {
             /// The call.
             request: RequestId,
         },
@@ -75,7 +75,7 @@ impl Gated for ContinueScaling {
     fn change(self, edit: &mut Edit<'_>) -> Result<RoundBegun, ContinueScalingError> {
         let (uid, request, catalog) = (self.uid, self.request, edit.catalog());
         let stream = find_stream(catalog, uid)?;
-        scaling_under_way(&stream, request).ok_or(ContinueScalingError::NotUnderway { request })?;
+        scaling_in_progress(&stream, request).ok_or(ContinueScalingError::NotInProgress { request })?;
         if let Some(round) = stream.round() {
             return Err(ContinueScalingError::Round { round: round.id });
         }

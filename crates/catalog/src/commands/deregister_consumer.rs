@@ -53,7 +53,7 @@ impl Gated for DeregisterConsumer {
         let created = named.ok_or(DeregisterConsumerError::NoConsumer { id })?.created;
         let changed = ConsumerChanged { version: edit.next_version(), created };
         consumers.by_name.remove(&name);
-        consumers.remember(request, changed);
+        consumers.record(request, changed);
         edit.replace_stream(&stream, stream.with_consumers(consumers));
         Ok(changed)
     }

@@ -31,7 +31,7 @@ command_errors! {
         3 => NoStream,
         /// The stream never had this change.
         #[error("the stream's retention has no change {change}")]
-        4 => NotUnderway {
+        4 => NotInProgress {
             /// The change.
             change: MapVersion,
         },
@@ -50,7 +50,7 @@ impl Gated for FinishRetention {
         let map = find_stream(catalog, uid)?;
         let stream = &map.stream;
         if change == MapVersion(0) || change > stream.retention_changes.last {
-            return Err(FinishRetentionError::NotUnderway { change });
+            return Err(FinishRetentionError::NotInProgress { change });
         }
         let pending = stream.retention_changes.pending.filter(|_| change == stream.retention_changes.last);
         // An older change, or one with nothing pending, has already finished.

@@ -5,7 +5,7 @@ use crate::command::Command;
 use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, find_stream};
 use crate::commands::errors::command_errors;
-use crate::commands::update_shard_count::scaling_under_way;
+use crate::commands::update_shard_count::scaling_in_progress;
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::stream::{Stream, StreamStatus};
@@ -30,7 +30,7 @@ command_errors! {
         3 => NoStream,
         /// The reshard has finished or was aborted, or the stream is being deleted.
         #[error("the stream is not being scaled by call {request}")]
-        4 => NotUnderway {
+        4 => NotInProgress {
             /// The call.
             request: RequestId,
         },
@@ -42,7 +42,7 @@ command_errors! {
         },
         /// The target is not reached yet.
         #[error("the stream has {open} open shards, not {target}")]
-        6 => NotThere {
+        6 => TargetNotReached {
             /// Open shards of the stream.
             open: u32,
             /// The target number of open shards.
@@ -61,14 +61,14 @@ impl Gated for FinishScaling {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, FinishScalingError> {
         let (uid, request, catalog) = (self.uid, self.request, edit.catalog());
         let stream = find_stream(catalog, uid)?;
-        let scaling = scaling_under_way(&stream, request);
-        let scaling = scaling.ok_or(FinishScalingError::NotUnderway { request })?;
+        let scaling = scaling_in_progress(&stream, request);
+        let scaling = scaling.ok_or(FinishScalingError::NotInProgress { request })?;
         if let Some(round) = stream.round() {
             return Err(FinishScalingError::Round { round: round.id });
         }
         let (open, target) = (stream.open_count(), scaling.target);
         if open != target {
-            return Err(FinishScalingError::NotThere { open, target });
+            return Err(FinishScalingError::TargetNotReached { open, target });
         }
         let mut history = stream.history().cloned().unwrap_or_default();
         history.scaling = None;

@@ -94,7 +94,7 @@ impl RegisterConsumer {
         let consumer = Consumer { id: changed.version, name: self.name, created: changed.created, tags };
         let mut consumers = stream.consumer_rows().clone();
         consumers.by_name.insert(consumer.name.clone(), consumer);
-        consumers.remember(self.request, changed);
+        consumers.record(self.request, changed);
         edit.replace_stream(&stream, stream.with_consumers(consumers));
         Ok(changed)
     }

@@ -58,7 +58,7 @@ impl Gated for RemovePolicy {
         if row.policy.take().is_none() {
             return Err(RemovePolicyError::NoPolicy { consumer });
         }
-        row.remember(request);
+        row.record(request);
         edit.replace_stream(&stream, stream.with_policies(policies));
         Ok(edit.recorded())
     }

@@ -34,7 +34,7 @@ command_errors! {
         3 => NoStream,
         /// The round is committed or aborted, or the stream is being deleted.
         #[error("round {round} is not in progress")]
-        4 => NotUnderway {
+        4 => NotInProgress {
             /// The round.
             round: MapVersion,
         },
@@ -51,8 +51,8 @@ impl Gated for SealParents {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SealParentsError> {
         let (uid, catalog) = (self.uid, edit.catalog());
         let stream = find_stream(catalog, uid)?;
-        let round = round_under_way(&stream, self.round);
-        let round = round.ok_or(SealParentsError::NotUnderway { round: self.round })?;
+        let round = round_in_progress(&stream, self.round);
+        let round = round.ok_or(SealParentsError::NotInProgress { round: self.round })?;
         if round.stage == RoundStage::Sealing {
             return Ok(Recorded { version: stream.stream.version });
         }
@@ -63,7 +63,7 @@ impl Gated for SealParents {
 }
 
 /// The round with this id, unless it has ended or the stream is being deleted.
-pub(crate) fn round_under_way(stream: &StreamMap, id: MapVersion) -> Option<&Arc<Round>> {
+pub(crate) fn round_in_progress(stream: &StreamMap, id: MapVersion) -> Option<&Arc<Round>> {
     let round = stream.round().filter(|round| round.id == id);
     round.filter(|_| stream.stream.status == StreamStatus::Updating)
 }

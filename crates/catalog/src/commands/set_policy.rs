@@ -70,7 +70,7 @@ impl Gated for SetPolicy {
             return Err(SetPolicyError::Size { bytes: number(text.len()), limit: number(POLICY_BYTES_MAX) });
         }
         row.policy = Some(ResourcePolicy { id: edit.next_version(), text });
-        row.remember(request);
+        row.record(request);
         edit.replace_stream(&stream, stream.with_policies(policies));
         Ok(edit.recorded())
     }

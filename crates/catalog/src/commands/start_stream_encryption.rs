@@ -73,7 +73,7 @@ impl Gated for StartStreamEncryption {
         }
         let key = encryption.add(self.wrapped, self.now);
         encryption.setting.switch(Some(ActiveKey { key, master: self.master }), self.now, level);
-        encryption.setting.remember(self.request);
+        encryption.setting.record(self.request);
         edit.replace_stream(&stream, stream.with_encryption(encryption));
         Ok(edit.recorded())
     }

@@ -99,7 +99,7 @@ variants!(StepsError {
 });
 
 /// The shards that a step names.
-fn named(step: &ReshardStep) -> impl Iterator<Item = ShardId> {
+fn parents_of(step: &ReshardStep) -> impl Iterator<Item = ShardId> {
     let (first, second) = match *step {
         ReshardStep::Split { parent, .. } => (parent, None),
         ReshardStep::Merge { parent, adjacent } => (parent, Some(adjacent)),
@@ -108,7 +108,7 @@ fn named(step: &ReshardStep) -> impl Iterator<Item = ShardId> {
 }
 
 /// The net change in open shards if the steps succeed.
-pub(crate) fn added(steps: &[ReshardStep]) -> i64 {
+pub(crate) fn open_shard_delta(steps: &[ReshardStep]) -> i64 {
     let added = |step: &ReshardStep| match step {
         ReshardStep::Split { .. } => 1,
         ReshardStep::Merge { .. } => -1,
@@ -167,7 +167,7 @@ fn distinct_parents(stream: &StreamMap, steps: &[ReshardStep]) -> Result<BTreeSe
         {
             return Err(StepsError::NotAdjacent { parent, adjacent });
         }
-        for shard in named(step) {
+        for shard in parents_of(step) {
             if stream.shard(shard).is_none_or(|found| !found.is_open()) {
                 return Err(StepsError::Closed { shard });
             }

@@ -61,7 +61,7 @@ impl Gated for StopStreamEncryption {
             }
             setting.switch(None, self.now, level);
         }
-        setting.remember(self.request);
+        setting.record(self.request);
         edit.replace_stream(&stream, stream.with_encryption(encryption));
         Ok(edit.recorded())
     }

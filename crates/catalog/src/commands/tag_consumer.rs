@@ -90,7 +90,7 @@ impl Gated for TagConsumer {
             return Err(TagConsumerError::TagLimit { requested, limit });
         }
         let changed = ConsumerChanged { version: edit.next_version(), created: consumer.created };
-        consumers.remember(request, changed);
+        consumers.record(request, changed);
         edit.replace_stream(&stream, stream.with_consumers(consumers));
         Ok(edit.recorded())
     }

@@ -61,7 +61,7 @@ impl Gated for TagStream {
         if let Some((requested, limit)) = too_many(&tagging.tags) {
             return Err(TagStreamError::TagLimit { requested, limit });
         }
-        tagging.remember(self.request);
+        tagging.record(self.request);
         edit.replace_stream(&stream, stream.with_tagging(Some(tagging)));
         Ok(edit.recorded())
     }

@@ -50,7 +50,7 @@ impl Gated for UntagStream {
         }
         check_not_deleting(&stream.stream)?;
         tagging.tags.retain(|key, _| !self.keys.contains(key));
-        tagging.remember(self.request);
+        tagging.record(self.request);
         edit.replace_stream(&stream, stream.with_tagging(Some(tagging)));
         Ok(edit.recorded())
     }

@@ -140,8 +140,8 @@ impl UpdateShardCount {
         let (before, after) = (stream.open_count(), self.target.get());
         let begun = ReshardBegun { version: edit.next_version(), before, after };
         history.scaling = Some(Scaling { request: self.request, target: after });
-        history.remember(self.request, begun);
-        history.remember_scaling(self.now, catalog.feature_level());
+        history.record(self.request, begun);
+        history.record_scaling(self.now, catalog.feature_level());
         let updating = stream.with_stream(Stream { status: StreamStatus::Updating, ..stream.stream.clone() });
         edit.replace_stream(&stream, updating.with_history(Some(history)));
         Ok(begun)
@@ -155,7 +155,7 @@ impl Gated for UpdateShardCount {
 }
 
 /// The scaling that `call` started, unless it has finished or the stream is being deleted.
-pub(crate) fn scaling_under_way(stream: &StreamMap, call: RequestId) -> Option<Scaling> {
+pub(crate) fn scaling_in_progress(stream: &StreamMap, call: RequestId) -> Option<Scaling> {
     let scaling = stream.scaling().filter(|scaling| scaling.request == call);
     scaling.filter(|_| stream.stream.status == StreamStatus::Updating)
 }

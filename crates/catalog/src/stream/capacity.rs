@@ -37,7 +37,7 @@ impl Capacity {
 
     /// Records a mode change. `level` is the cluster's feature level.
     pub fn remember_change(&mut self, now: Timestamp, level: u16) {
-        daily_quota::remember(&mut self.changed, MODE_CHANGES_PER_DAY, now, level);
+        daily_quota::record(&mut self.changed, MODE_CHANGES_PER_DAY, now, level);
     }
 
     /// Records a call for deduplication.

@@ -92,7 +92,7 @@ impl Consumers {
     }
 
     /// Records a call for deduplication.
-    pub fn remember(&mut self, request: RequestId, changed: ConsumerChanged) {
+    pub fn record(&mut self, request: RequestId, changed: ConsumerChanged) {
         let recent = &mut self.calls.recent;
         push_bounded(recent, ConsumerCall { request, changed }, RECENT_CONSUMER_CALLS_MAX);
     }

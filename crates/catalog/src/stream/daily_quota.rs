@@ -15,7 +15,7 @@ pub(crate) fn blocked_until(calls: &[Timestamp], per_day: usize, now: Timestamp,
 }
 
 /// Records a call at `now` and keeps the latest `kept`, in sorted order.
-pub(crate) fn remember(calls: &mut Vec<Timestamp>, kept: usize, now: Timestamp, level: u16) {
+pub(crate) fn record(calls: &mut Vec<Timestamp>, kept: usize, now: Timestamp, level: u16) {
     let surplus = (calls.len() + 1).saturating_sub(kept);
     calls.drain(..surplus);
     if level >= CALLS_LEVEL {

@@ -64,11 +64,11 @@ impl EncryptionSetting {
     /// Changes the active key. `level` is the cluster's feature level.
     pub fn switch(&mut self, active_key: Option<ActiveKey>, now: Timestamp, level: u16) {
         self.active_key = active_key;
-        daily_quota::remember(&mut self.switched, ENCRYPTION_SWITCHES_PER_DAY, now, level);
+        daily_quota::record(&mut self.switched, ENCRYPTION_SWITCHES_PER_DAY, now, level);
     }
 
     /// Records a call for deduplication.
-    pub fn remember(&mut self, request: RequestId) {
+    pub fn record(&mut self, request: RequestId) {
         push_bounded(&mut self.recent, request, RECENT_ENCRYPTION_CALLS_MAX);
     }
 }

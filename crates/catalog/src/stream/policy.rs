@@ -35,7 +35,7 @@ fields!(PolicyRow { policy, recent });
 
 impl PolicyRow {
     /// Records a call for deduplication.
-    pub fn remember(&mut self, request: RequestId) {
+    pub fn record(&mut self, request: RequestId) {
         push_bounded(&mut self.recent, request, RECENT_POLICY_CALLS_MAX);
     }
 }

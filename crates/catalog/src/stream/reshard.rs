@@ -128,12 +128,12 @@ impl ReshardHistory {
     }
 
     /// Records a call for deduplication.
-    pub fn remember(&mut self, request: RequestId, begun: ReshardBegun) {
+    pub fn record(&mut self, request: RequestId, begun: ReshardBegun) {
         push_bounded(&mut self.recent, ReshardCall { request, begun }, RECENT_RESHARD_CALLS_MAX);
     }
 
     /// Records an UpdateShardCount call. `level` is the cluster's feature level.
-    pub fn remember_scaling(&mut self, now: Timestamp, level: u16) {
-        daily_quota::remember(&mut self.scaled, SCALINGS_PER_DAY, now, level);
+    pub fn record_scaling(&mut self, now: Timestamp, level: u16) {
+        daily_quota::record(&mut self.scaled, SCALINGS_PER_DAY, now, level);
     }
 }

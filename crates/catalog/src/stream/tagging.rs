@@ -23,7 +23,7 @@ fields!(Tagging { tags, recent });
 
 impl Tagging {
     /// Records a call for deduplication.
-    pub fn remember(&mut self, request: RequestId) {
+    pub fn record(&mut self, request: RequestId) {
         push_bounded(&mut self.recent, request, RECENT_TAG_CALLS_MAX);
     }
 }

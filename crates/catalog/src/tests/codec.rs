@@ -559,7 +559,7 @@ proptest! {
         outcome_reads_back::<ContinueScaling>(&Ok(RoundBegun { round }));
         for rejected in [ContinueScalingError::NotBootstrapped,
                         ContinueScalingError::FeatureLevel { cluster, needed },
-                        ContinueScalingError::NoStream { uid }, ContinueScalingError::NotUnderway { request },
+                        ContinueScalingError::NoStream { uid }, ContinueScalingError::NotInProgress { request },
                         ContinueScalingError::Round { round }, ContinueScalingError::Steps { reason }] {
             outcome_reads_back::<ContinueScaling>(&Err(rejected));
         }
@@ -574,26 +574,26 @@ proptest! {
         let recorded = Recorded { version: round };
         outcome_reads_back::<SealParents>(&Ok(recorded));
         for rejected in [SealParentsError::NotBootstrapped, SealParentsError::FeatureLevel { cluster, needed },
-                        SealParentsError::NoStream { uid }, SealParentsError::NotUnderway { round }] {
+                        SealParentsError::NoStream { uid }, SealParentsError::NotInProgress { round }] {
             outcome_reads_back::<SealParents>(&Err(rejected));
         }
         outcome_reads_back::<CommitReshard>(&Ok(recorded));
         for rejected in [CommitReshardError::NotBootstrapped, CommitReshardError::FeatureLevel { cluster, needed },
-                        CommitReshardError::NoStream { uid }, CommitReshardError::NotUnderway { round },
+                        CommitReshardError::NoStream { uid }, CommitReshardError::NotInProgress { round },
                         CommitReshardError::Preparing { round }, CommitReshardError::Missing { shard },
                         CommitReshardError::NotAParent { shard }, CommitReshardError::Time { at: until }] {
             outcome_reads_back::<CommitReshard>(&Err(rejected));
         }
         outcome_reads_back::<AbortReshard>(&Ok(recorded));
         for rejected in [AbortReshardError::NotBootstrapped, AbortReshardError::FeatureLevel { cluster, needed },
-                        AbortReshardError::NoStream { uid }, AbortReshardError::NotUnderway { request },
+                        AbortReshardError::NoStream { uid }, AbortReshardError::NotInProgress { request },
                         AbortReshardError::Sealing { round }] {
             outcome_reads_back::<AbortReshard>(&Err(rejected));
         }
         outcome_reads_back::<FinishScaling>(&Ok(recorded));
         for rejected in [FinishScalingError::NotBootstrapped, FinishScalingError::FeatureLevel { cluster, needed },
-                        FinishScalingError::NoStream { uid }, FinishScalingError::NotUnderway { request },
-                        FinishScalingError::Round { round }, FinishScalingError::NotThere { open, target }] {
+                        FinishScalingError::NoStream { uid }, FinishScalingError::NotInProgress { request },
+                        FinishScalingError::Round { round }, FinishScalingError::TargetNotReached { open, target }] {
             outcome_reads_back::<FinishScaling>(&Err(rejected));
         }
         outcome_reads_back::<RemoveShards>(&Ok(recorded));
@@ -633,7 +633,7 @@ proptest! {
         outcome_reads_back::<FinishRetention>(&Ok(recorded));
         for rejected in [FinishRetentionError::NotBootstrapped,
                         FinishRetentionError::FeatureLevel { cluster, needed },
-                        FinishRetentionError::NoStream { uid }, FinishRetentionError::NotUnderway { change }] {
+                        FinishRetentionError::NoStream { uid }, FinishRetentionError::NotInProgress { change }] {
             outcome_reads_back::<FinishRetention>(&Err(rejected));
         }
     }

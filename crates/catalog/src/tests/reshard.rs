@@ -199,7 +199,7 @@ fn a_round_is_aborted_before_its_parents_may_be_sealed_and_never_after() {
     assert_eq!((stream.stream.status, stream.open_count(), stream.round()), (StreamStatus::Active, 1, None));
     assert!(stream.has_forgotten_shards(), "its groups may know the children");
     let over = MapVersion(begun.version.0);
-    assert_eq!(world.apply(SealParents { uid, round: over }), Err(SealParentsError::NotUnderway { round: over }));
+    assert_eq!(world.apply(SealParents { uid, round: over }), Err(SealParentsError::NotInProgress { round: over }));
 
     let begun = world.begin(uid, 2, &[split(0, MIDDLE)], START).expect("active again");
     let ids: Vec<u32> = world.stream(uid).round().expect("begun").children.iter().map(|child| child.id.0).collect();
@@ -208,7 +208,7 @@ fn a_round_is_aborted_before_its_parents_may_be_sealed_and_never_after() {
     assert_eq!(world.seal(uid), sealing, "may be repeated");
     let rejected = AbortReshardError::Sealing { round: begun.version };
     assert_eq!(world.apply(AbortReshard { uid, request: RequestId(2) }), Err(rejected));
-    let other = AbortReshardError::NotUnderway { request: RequestId(1) };
+    let other = AbortReshardError::NotInProgress { request: RequestId(1) };
     assert_eq!(world.apply(AbortReshard { uid, request: RequestId(1) }), Err(other));
 }
 
@@ -240,7 +240,7 @@ fn a_commit_needs_the_ending_of_every_parent_and_of_no_other_shard() {
     assert_eq!(world.apply(CommitReshard { now: centuries_off, ..commit.clone() }), Err(rejected));
     world.apply(commit.clone()).expect("both");
     assert_eq!(world.stream(uid).shards()[3].opened, at(3), "not before the parents were sealed");
-    assert_eq!(world.apply(commit), Err(CommitReshardError::NotUnderway { round }), "it is over");
+    assert_eq!(world.apply(commit), Err(CommitReshardError::NotInProgress { round }), "it is over");
 }
 
 #[test]
@@ -262,9 +262,9 @@ fn a_deletion_ends_a_reshard_at_any_stage_and_includes_the_childrens_groups() {
         assert_eq!((stream.shards()[0].group, &children[..]), (GroupId(1), &[GroupId(2); 2][..]));
         let deleting = world.apply(BeginDeleteStream { account: ACCOUNT, name: stream_name("s") }).expect("exists");
         assert!(children.iter().all(|group| deleting.groups.contains(group)), "{children:?}");
-        assert_eq!(world.apply(SealParents { uid, round }), Err(SealParentsError::NotUnderway { round }));
-        assert_eq!(world.commit(uid, at(1)), Err(CommitReshardError::NotUnderway { round }));
-        let rejected = AbortReshardError::NotUnderway { request: RequestId(1) };
+        assert_eq!(world.apply(SealParents { uid, round }), Err(SealParentsError::NotInProgress { round }));
+        assert_eq!(world.commit(uid, at(1)), Err(CommitReshardError::NotInProgress { round }));
+        let rejected = AbortReshardError::NotInProgress { request: RequestId(1) };
         assert_eq!(world.apply(AbortReshard { uid, request: RequestId(1) }), Err(rejected));
         world.apply(FinishDeleteStream { uid }).expect("deleting");
         assert_eq!(world.catalog.open_shard_count(ACCOUNT), 1, "that of the other stream");
@@ -373,7 +373,7 @@ fn a_stream_is_scaled_in_rounds_and_is_active_once_it_reaches_the_target() {
     assert_eq!((begun.before, begun.after), (4, 5));
     assert_eq!(world.scale(uid, 1, 5, at(9)), Ok(begun), "the same call");
     let finish = || FinishScaling { uid, request: RequestId(1) };
-    assert_eq!(world.apply(finish()), Err(FinishScalingError::NotThere { open: 4, target: 5 }));
+    assert_eq!(world.apply(finish()), Err(FinishScalingError::TargetNotReached { open: 4, target: 5 }));
     let mut rounds = 0;
     while let Some(round) = world.continue_scaling(uid, at(1)) {
         rounds += 1;
@@ -388,7 +388,7 @@ fn a_stream_is_scaled_in_rounds_and_is_active_once_it_reaches_the_target() {
     world.apply(finish()).expect("there");
     let stream = world.stream(uid);
     assert_eq!((stream.stream.status, stream.open_count(), stream.scaling()), (StreamStatus::Active, 5, None));
-    assert_eq!(world.apply(finish()), Err(FinishScalingError::NotUnderway { request: RequestId(1) }));
+    assert_eq!(world.apply(finish()), Err(FinishScalingError::NotInProgress { request: RequestId(1) }));
     assert_eq!(world.scale(uid, 1, 5, at(9)), Ok(begun), "the same call, afterwards");
     let parents = |shard: &Shard| (shard.parents.parent().is_some(), shard.parents.adjacent().is_some());
     let split_or_merged = |shard: &Shard| parents(shard) != (false, true);

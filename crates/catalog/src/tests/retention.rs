@@ -179,7 +179,7 @@ fn the_end_of_an_earlier_change_does_not_end_the_next_one() {
     world.apply(FinishRetention { uid, change: first }).expect("over since long");
     assert_eq!(world.retention(uid), (StreamStatus::Updating, hours(48), Some(hours(72))));
     for change in [MapVersion(0), MapVersion(second.0 + 1)] {
-        let rejected = FinishRetentionError::NotUnderway { change };
+        let rejected = FinishRetentionError::NotInProgress { change };
         assert_eq!(world.apply(FinishRetention { uid, change }), Err(rejected));
     }
     let absent = StreamUid(9);

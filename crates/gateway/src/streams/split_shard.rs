@@ -16,11 +16,11 @@ pub(crate) async fn split_shard(
     let parent = resolve::shard_id(context, &name, &request.shard)?;
     let map = reshard::current_stream(gateway, context, &request.stream).await?;
     reshard::check_shard(context, &map, parent)?;
-    let beyond = |_| {
+    let out_of_range = |_| {
         let range = map.shard(parent).expect("found above").range;
         let ends = (range.start(), range.end());
         messages::split_hash_key(&request.at, parent, &map.stream.name, context.account, ends)
     };
-    let at = HashKey::parse(&request.at).map_err(beyond)?;
+    let at = HashKey::parse(&request.at).map_err(out_of_range)?;
     reshard::begin(gateway, context, &map, ReshardStep::Split { parent, at }).await
 }

@@ -4,7 +4,7 @@
 //! resume (docs/internals/adr/0010-resharding.md). The catalog validates reshards, and the gateways hold a parent's
 //! puts from its seal until the commit.
 //!
-//! Start with [`run_steps`]. Each round goes through [`prepare`] and then [`finish`]. For UpdateShardCount,
+//! Start with [`run_steps`]. Each round goes through [`prepare`] and then [`seal_and_commit`]. For UpdateShardCount,
 //! [`next_round`] plans the rounds. The data groups' side is in `create_shards.rs` and `seal.rs` of
 //! `anabranch-storage`.
 
@@ -35,7 +35,7 @@ const ROUND_STEPS_MAX: usize = 64;
 /// How long a step looks for a group's leader before it fails and is retried.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before a failed step is retried. Other streams use the permit meanwhile.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// A round is aborted if one controller cannot prepare it within this time. No parent is sealed at that point.
 const PREPARATION_MAX: Duration = Duration::from_secs(30);
 
@@ -105,7 +105,7 @@ async fn reshard_stream(service: &MetadataService, uid: StreamUid, name: &Stream
             return;
         }
         tracing::warn!(stream = %name, %error, "reshard step failed; will retry");
-        service.metadata.env.sleep(PAUSE).await;
+        service.metadata.env.sleep(RETRY_DELAY).await;
     }
 }
 
@@ -122,7 +122,7 @@ async fn run_steps(service: &MetadataService, uid: StreamUid, timer: &mut StageT
         match (map.round(), map.scaling()) {
             (Some(round), _) => match round.stage {
                 RoundStage::Preparing => prepare(service, &map, round, begun).await?,
-                RoundStage::Sealing => finish(service, &map, round, begun).await?,
+                RoundStage::Sealing => seal_and_commit(service, &map, round, begun).await?,
             },
             (None, Some(scaling)) => next_round(service, &map, scaling).await?,
             (None, None) => return Ok(()),
@@ -136,14 +136,14 @@ async fn prepare(service: &MetadataService, map: &StreamMap, round: &Round, begu
     let clock = &service.metadata.env.clock;
     let deadline = clock.monotonic() + STEP_TIMEOUT;
     let created = create_in_groups(service, &map.stream, &round.children, deadline);
-    if let Err(error) = futures::future::try_join(created, reach_parents(service, map, round, deadline)).await {
+    if let Err(error) = futures::future::try_join(created, check_parent_groups(service, map, round, deadline)).await {
         if clock.monotonic() <= begun + PREPARATION_MAX {
             return Err(error);
         }
         return abort(service, map, round.request, &error.to_string()).await;
     }
     match propose(&service.metadata.group, &SealParents { uid: map.stream.uid, round: round.id }).await? {
-        Ok(_) | Err(SealParentsError::NoStream { .. } | SealParentsError::NotUnderway { .. }) => Ok(()),
+        Ok(_) | Err(SealParentsError::NoStream { .. } | SealParentsError::NotInProgress { .. }) => Ok(()),
         Err(rejection @ (SealParentsError::NotBootstrapped | SealParentsError::FeatureLevel { .. })) => {
             Err(unexpected(&rejection))
         }
@@ -152,7 +152,7 @@ async fn prepare(service: &MetadataService, map: &StreamMap, round: &Round, begu
 
 /// Waits until every parent's group responds. The slowest one determines the write pause, and a round cannot be aborted
 /// after the first seal.
-async fn reach_parents(
+async fn check_parent_groups(
     service: &MetadataService,
     map: &StreamMap,
     round: &Round,
@@ -180,7 +180,12 @@ fn by_group(map: &StreamMap, round: &Round) -> BTreeMap<GroupId, Vec<ShardId>> {
 
 /// Seals the parents, then commits the round, which opens the children. The reported write pause is measured from
 /// `begun`, the time of this controller's first attempt to seal.
-async fn finish(service: &MetadataService, map: &StreamMap, round: &Round, begun: Duration) -> Result<(), NodeError> {
+async fn seal_and_commit(
+    service: &MetadataService,
+    map: &StreamMap,
+    round: &Round,
+    begun: Duration,
+) -> Result<(), NodeError> {
     let (env, uid) = (&service.metadata.env, map.stream.uid);
     let endings = seal(service, map, round, env.clock.monotonic() + STEP_TIMEOUT).await?;
     let commit = CommitReshard { uid, round: round.id, endings, now: env.now() };
@@ -189,10 +194,10 @@ async fn finish(service: &MetadataService, map: &StreamMap, round: &Round, begun
             let pause = env.clock.monotonic().saturating_sub(begun);
             metrics::round_committed(pause);
             let (closed, opened) = (round.parents().len(), round.children.len());
-            tracing::info!(stream = %map.stream.name, closed, opened, ?pause, "shards are split or merged");
+            tracing::info!(stream = %map.stream.name, closed, opened, ?pause, "reshard round committed");
             Ok(())
         }
-        Err(CommitReshardError::NoStream { .. } | CommitReshardError::NotUnderway { .. }) => Ok(()),
+        Err(CommitReshardError::NoStream { .. } | CommitReshardError::NotInProgress { .. }) => Ok(()),
         Err(
             rejection @ (CommitReshardError::NotBootstrapped
             | CommitReshardError::FeatureLevel { .. }
@@ -237,9 +242,9 @@ async fn next_round(service: &MetadataService, map: &StreamMap, scaling: Scaling
                 tracing::info!(stream = %map.stream.name, shards = scaling.target, "stream is scaled");
                 Ok(())
             }
-            Err(FinishScalingError::NoStream { .. } | FinishScalingError::NotUnderway { .. }) => Ok(()),
+            Err(FinishScalingError::NoStream { .. } | FinishScalingError::NotInProgress { .. }) => Ok(()),
             // Another step was recorded since the map was read.
-            Err(FinishScalingError::Round { .. } | FinishScalingError::NotThere { .. }) => Ok(()),
+            Err(FinishScalingError::Round { .. } | FinishScalingError::TargetNotReached { .. }) => Ok(()),
             Err(rejection @ (FinishScalingError::NotBootstrapped | FinishScalingError::FeatureLevel { .. })) => {
                 Err(unexpected(&rejection))
             }
@@ -248,7 +253,7 @@ async fn next_round(service: &MetadataService, map: &StreamMap, scaling: Scaling
     steps.truncate(ROUND_STEPS_MAX);
     let next = ContinueScaling { uid, request, steps, now: service.metadata.env.now() };
     match propose(group, &next).await? {
-        Ok(_) | Err(ContinueScalingError::NoStream { .. } | ContinueScalingError::NotUnderway { .. }) => Ok(()),
+        Ok(_) | Err(ContinueScalingError::NoStream { .. } | ContinueScalingError::NotInProgress { .. }) => Ok(()),
         Err(ContinueScalingError::Round { .. }) => Ok(()),
         Err(ContinueScalingError::Steps { reason }) => match reason {
             // The plan used a stale map. The retry plans again.
@@ -280,7 +285,7 @@ async fn abort(service: &MetadataService, map: &StreamMap, request: RequestId, r
         // The reshard has finished or passed the point of no return since the map was read.
         Err(
             AbortReshardError::NoStream { .. }
-            | AbortReshardError::NotUnderway { .. }
+            | AbortReshardError::NotInProgress { .. }
             | AbortReshardError::Sealing { .. },
         ) => Ok(()),
         Err(rejection @ (AbortReshardError::NotBootstrapped | AbortReshardError::FeatureLevel { .. })) => {
