@@ -33,7 +33,7 @@ const METADATA_TIMEOUT: Duration = Duration::from_secs(30);
 impl Router {
     /// Creates the router of node `this`, with `local` as its own storage role and `links` to the others. Each attempt
     /// looks up a group's nodes in `view`.
-    pub fn of_cluster(this: NodeId, local: Arc<dyn StorageNode>, links: PeerLinks, view: ViewWatch, env: Env) -> Self {
+    pub fn for_cluster(this: NodeId, local: Arc<dyn StorageNode>, links: PeerLinks, view: ViewWatch, env: Env) -> Self {
         let remote = move |node| Arc::new(links.storage(node)) as Arc<dyn StorageNode>;
         let leader = |local: &dyn StorageNode, group| local.leader(group);
         LeaderCalls::new(ClusterNodes { this, local, leader, remote, view }, env)
@@ -92,7 +92,13 @@ pub struct MetadataRouter {
 
 impl MetadataRouter {
     /// Creates the router of node `this`, with `local` as its own metadata role.
-    pub fn of_cluster(this: NodeId, local: Arc<dyn MetadataNode>, links: PeerLinks, view: ViewWatch, env: Env) -> Self {
+    pub fn for_cluster(
+        this: NodeId,
+        local: Arc<dyn MetadataNode>,
+        links: PeerLinks,
+        view: ViewWatch,
+        env: Env,
+    ) -> Self {
         let remote = move |node| Arc::new(links.metadata(node)) as Arc<dyn MetadataNode>;
         let leader = |local: &dyn MetadataNode, _| local.leader();
         let nodes = ClusterNodes { this, local, leader, remote, view: view.clone() };

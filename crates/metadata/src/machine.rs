@@ -47,7 +47,7 @@ pub enum OpenError {
     Home(#[from] ProviderError),
     /// The replica has no store provider to install snapshots into.
     #[error("this replica cannot install snapshots")]
-    NoHome,
+    NoProvider,
 }
 
 impl CatalogMachine {
@@ -63,7 +63,7 @@ impl CatalogMachine {
     }
 
     fn install_snapshot(&mut self, dir: &Path) -> Result<(), OpenError> {
-        let home = self.home.as_ref().ok_or(OpenError::NoHome)?;
+        let home = self.home.as_ref().ok_or(OpenError::NoProvider)?;
         // Load before committing, so that an unreadable snapshot leaves the catalog unchanged (D15).
         let store = home.import(dir)?;
         let (catalog, applied) = load(&*store)?;

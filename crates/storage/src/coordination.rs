@@ -55,7 +55,7 @@ pub(crate) async fn execute(host: &HostedGroup, request: &[u8]) -> Result<Bytes,
 pub(crate) async fn query(host: &HostedGroup, query: &[u8]) -> Result<Bytes, NodeError> {
     let query = decode(query).map_err(malformed)?;
     host.read_barrier().await?;
-    let shared = host.current.now();
+    let shared = host.current.load();
     let evaluate = || shared.coordination.read().query(&query);
     match &query {
         Query::Renew(key, worker) => renew(host, key, *worker)?,
@@ -75,7 +75,7 @@ fn renew(host: &HostedGroup, key: &GroupKey, worker: WorkerId) -> Result<(), Nod
 }
 
 fn with_coordinator<T>(host: &HostedGroup, work: impl FnOnce(&mut Coordinator, &Leases) -> T) -> Result<T, NodeError> {
-    let (term, shared) = (host.group.term(), host.current.now());
+    let (term, shared) = (host.group.term(), host.current.load());
     let mut guard = host.coordination()?.coordinator.lock();
     if guard.0 < term {
         *guard = (term, Coordinator::default());

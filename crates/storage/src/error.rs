@@ -23,7 +23,7 @@ pub enum OpenError {
     Home(#[from] ProviderError),
     /// The replica has no store provider to install snapshots into.
     #[error("this replica cannot install snapshots")]
-    NoHome,
+    NoProvider,
 }
 
 /// A group could not be hosted.

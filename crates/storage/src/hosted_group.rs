@@ -86,7 +86,7 @@ impl HostedGroup {
         let machine = opened.map_err(|source| HostError::Open { group: id, source })?;
         let current = machine.current();
         // Everything applied from here on is at the tip.
-        let tip = Tip::new(current.now().published());
+        let tip = Tip::new(current.load().published());
         let group = Group::start(id, replica, log, machine, group_options).await?;
         if !initial_members.is_empty() {
             group.bootstrap(&initial_members).await?;
@@ -116,7 +116,7 @@ impl HostedGroup {
 
     /// Proposes `Init`, unless the group already has a policy.
     async fn init(&self) -> Result<(), HostError> {
-        let known = self.current.now().state.read().policy().is_some();
+        let known = self.current.load().state.read().policy().is_some();
         if known || !self.group.is_leader() {
             return Ok(());
         }
@@ -146,7 +146,7 @@ impl HostedGroup {
             let state = shared.state.read();
             keys.iter().filter_map(|key| state.shard(key.stream, key.shard)).map(|shard| shard.no).collect()
         };
-        let shards = known(&self.current.now());
+        let shards = known(&self.current.load());
         if shards.len() == keys.len() && self.budgets.missing(self.group.term(), shards).is_empty() {
             return Ok(());
         }
@@ -154,7 +154,7 @@ impl HostedGroup {
         self.read_barrier().await?;
         let guard = self.budgets.rebuild_lock().await;
         let (term, now, begun) = (self.group.term(), self.env.now(), self.env.clock.monotonic());
-        let (shared, budgets) = (self.current.now(), Arc::clone(&self.budgets));
+        let (shared, budgets) = (self.current.load(), Arc::clone(&self.budgets));
         let missing = budgets.missing(term, known(&shared));
         let (recent, idle): (Vec<_>, Vec<_>) =
             missing.into_iter().partition(|no| consumption::is_recent(&shared, *no, now));
@@ -256,7 +256,7 @@ impl HostedGroup {
 
     pub(crate) fn report(&self) -> GroupReport {
         let mut report = GroupReport::from(self.group.status());
-        let shared = self.current.now();
+        let shared = self.current.load();
         let earlier = shared.was_corrupt.then_some("its tables cannot be compacted");
         let corruption =
             shared.corruption.get().map(String::as_str).or(earlier).map(|reason| format!("corrupt: {reason}"));

@@ -11,7 +11,7 @@ pub(crate) async fn locate(host: &HostedGroup, shard: ShardKey, start: ReadStart
     let no_such_shard = || NodeError::NoSuchShard { group: host.id() };
     // LATEST must lie after everything acknowledged before this call.
     host.read_barrier().await?;
-    let shared = host.current.now();
+    let shared = host.current.load();
     let published = shared.published();
     let search = {
         let state = shared.state.read();

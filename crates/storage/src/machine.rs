@@ -38,7 +38,7 @@ impl ShardMachine {
     }
 
     fn install_snapshot(&mut self, dir: &Path) -> Result<(), OpenError> {
-        let home = self.home.as_ref().ok_or(OpenError::NoHome)?;
+        let home = self.home.as_ref().ok_or(OpenError::NoProvider)?;
         // Load before committing, so that an unreadable snapshot leaves the state unchanged (D15).
         let store = home.import(dir)?;
         #[cfg(feature = "planted-bugs")]
@@ -84,7 +84,7 @@ impl Machine for ShardMachine {
 
     fn apply(&mut self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError> {
         let mut outcomes = Vec::with_capacity(entries.len());
-        let shared = self.current.now();
+        let shared = self.current.load();
         let (mut effects, mut batch, mut applied) = (Effects::new(), Batch::new(), self.applied.clone());
         let latest = {
             let mut state = shared.state.write();
@@ -120,7 +120,7 @@ impl Machine for ShardMachine {
     }
 
     fn begin_flush(&mut self) -> FlushJob {
-        let (shared, applied) = (self.current.now(), self.applied.clone());
+        let (shared, applied) = (self.current.load(), self.applied.clone());
         #[cfg(feature = "planted-bugs")]
         if planted::is_planted(planted::Bug::PurgesBeforeFlush) {
             return Box::new(move || Ok(applied));
@@ -132,11 +132,11 @@ impl Machine for ShardMachine {
     }
 
     fn unflushed_bytes(&self) -> u64 {
-        self.current.now().store.unflushed_bytes()
+        self.current.load().store.unflushed_bytes()
     }
 
     fn begin_checkpoint(&mut self, dir: PathBuf) -> CheckpointJob {
-        let shared = self.current.now();
+        let shared = self.current.load();
         Box::new(move |is_wanted| {
             if let Some(corruption) = shared.corruption.get() {
                 return Err(MachineError(corruption.clone()));

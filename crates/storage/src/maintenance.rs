@@ -28,7 +28,7 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
         }
         let now = host.env.clock.monotonic();
         host.log_hangs.store(host.group.log_hangs(now), Ordering::Relaxed);
-        host.tip.advance(host.current.now().published(), now);
+        host.tip.advance(host.current.load().published(), now);
         metrics::unflushed(host.id(), flush_largest::unflushed_bytes(&host));
         // Compare indexes, not bytes: an entry that writes no bytes still pins the log.
         let status = host.group.status();
@@ -46,7 +46,7 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
 
 /// If this replica failed to create a snapshot for a follower, lets another replica lead and try.
 async fn hand_over_after_failed_checkpoint(host: &HostedGroup) {
-    let shared = host.current.now();
+    let shared = host.current.load();
     let Some(error) = shared.checkpoint_error.lock().take() else { return };
     shared.checkpoint_failure.get_or_init(|| format!("failed to create a snapshot for another replica: {error}"));
     // Handle it like a failed read. No caller needs the result.
@@ -74,7 +74,7 @@ pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
 /// `agreed` holds the last agreed time and the monotonic time of that reading. It is extrapolated while too few nodes
 /// respond. Followers refresh it too, because most nodes may be down by the time they lead.
 async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timestamp, Duration)>) {
-    let is_due = |now: Timestamp| trimming::is_due(&host.current.now().state.read(), now);
+    let is_due = |now: Timestamp| trimming::is_due(&host.current.load().state.read(), now);
     let since = |at: Duration| host.env.clock.monotonic().saturating_sub(at);
     let own = host.env.now();
     let is_wanted = host.group.is_leader() && is_due(own);

@@ -7,7 +7,7 @@ use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 const PUT_ENTRIES: &str = "anabranch_storage_put_entries_total";
 const PUT_BYTES: &str = "anabranch_storage_put_bytes_total";
 const RECORDS_STORED: &str = "anabranch_storage_records_stored_total";
-const RECORDS_REFUSED: &str = "anabranch_storage_records_refused_total";
+const RECORDS_REJECTED: &str = "anabranch_storage_records_refused_total";
 const RECORDS_READ: &str = "anabranch_storage_records_read_total";
 const READ_BYTES: &str = "anabranch_storage_read_bytes_total";
 const READS_THROTTLED: &str = "anabranch_storage_reads_throttled_total";
@@ -18,7 +18,7 @@ pub fn describe() {
     describe_counter!(PUT_ENTRIES, Unit::Count, "put commands applied; one command may hold several calls");
     describe_counter!(PUT_BYTES, Unit::Bytes, "bytes of put commands that were applied");
     describe_counter!(RECORDS_STORED, Unit::Count, "records acknowledged");
-    describe_counter!(RECORDS_REFUSED, Unit::Count, "records not written, by reason");
+    describe_counter!(RECORDS_REJECTED, Unit::Count, "records not written, by reason");
     describe_counter!(RECORDS_READ, Unit::Count, "records returned to readers");
     describe_counter!(READ_BYTES, Unit::Bytes, "data and key bytes returned to readers");
     describe_counter!(READS_THROTTLED, Unit::Count, "read calls throttled by shard limits or a busy disk");
@@ -41,10 +41,10 @@ pub(crate) fn put_results(reply: &PutReply) {
     }
     counter!(RECORDS_STORED).increment(stored);
     if throttled > 0 {
-        counter!(RECORDS_REFUSED, "reason" => "throttled").increment(throttled);
+        counter!(RECORDS_REJECTED, "reason" => "throttled").increment(throttled);
     }
     if misrouted > 0 {
-        counter!(RECORDS_REFUSED, "reason" => "misrouted").increment(misrouted);
+        counter!(RECORDS_REJECTED, "reason" => "misrouted").increment(misrouted);
     }
 }
 

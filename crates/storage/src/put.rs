@@ -33,7 +33,7 @@ async fn write(
 ) -> Result<Vec<Vec<RecordResult>>, NodeError> {
     host.check_leader()?;
     // Deduplicate before any check can reject: a written record must not be reported as rejected.
-    let recorded = host.current.now().state.read().recorded(request.request_id);
+    let recorded = host.current.load().state.read().recorded(request.request_id);
     if let Some(outcome) = recorded {
         return Ok(results_from_recorded(&request, &outcome));
     }
@@ -83,7 +83,7 @@ async fn write(
 /// `Closed` for it would write its records to a child shard a second time (I12).
 fn results_of_earlier_attempt(host: &HostedGroup, admitted: &AdmittedPut) -> Option<Vec<Vec<RecordResult>>> {
     let request = &admitted.request;
-    let shared = host.current.now();
+    let shared = host.current.load();
     // Read both under one lock, or an eviction in between would go unnoticed.
     let (recorded, requests_from) = {
         let state = shared.state.read();

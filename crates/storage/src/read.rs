@@ -36,7 +36,7 @@ pub(crate) async fn read(host: &HostedGroup, request: ReadRequest) -> Result<Rea
     if !skips_barrier {
         host.read_barrier().await?;
     }
-    let shared = host.current.now();
+    let shared = host.current.load();
     let no = {
         let state = shared.state.read();
         state.shard(request.shard.stream, request.shard.shard).ok_or_else(no_such_shard)?.no

@@ -18,7 +18,7 @@ impl CurrentState {
     }
 
     /// The current state. Read related values from one result: a later call may return a state with different buckets.
-    pub fn now(&self) -> Arc<SharedState> {
+    pub fn load(&self) -> Arc<SharedState> {
         self.0.load_full()
     }
 

@@ -88,7 +88,7 @@ impl Storage {
         let hosts: Vec<_> = self.groups.read().values().cloned().collect();
         let stops = hosts.iter().map(|host| async {
             host.group.shutdown().await;
-            let shared = host.current.now();
+            let shared = host.current.load();
             let flushed = anabranch_runtime::blocking(move || shared.store.flush()).await;
             match flushed {
                 Ok(Ok(())) => {}
@@ -205,7 +205,7 @@ impl StorageNode for Storage {
 
     fn state_hash(&self, group: GroupId) -> BoxFuture<'_, Result<StateHash, NodeError>> {
         Box::pin(async move {
-            let current = self.host_of(group)?.current.now();
+            let current = self.host_of(group)?.current.load();
             // Takes time proportional to the number of shards and recorded requests.
             let hashed = anabranch_runtime::blocking(move || {
                 let (state, coordination) = (current.state.read(), current.coordination.read());

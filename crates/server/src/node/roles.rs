@@ -39,10 +39,11 @@ impl Roles {
     ) -> Self {
         let (node, links) = (identity.node, || net.links.clone());
         let local: Arc<dyn StorageNode> = Arc::clone(storage) as _;
-        let router = Router::of_cluster(node, Arc::clone(&local), links(), view.clone(), env.clone());
+        let router = Router::for_cluster(node, Arc::clone(&local), links(), view.clone(), env.clone());
         let service = metadata.service(router.clone());
         let local_metadata: Arc<dyn MetadataNode> = Arc::new(service.clone());
-        let leaders = MetadataRouter::of_cluster(node, Arc::clone(&local_metadata), links(), view.clone(), env.clone());
+        let leaders =
+            MetadataRouter::for_cluster(node, Arc::clone(&local_metadata), links(), view.clone(), env.clone());
         let joining: Arc<dyn JoinNode> = Arc::new(Joining {
             cluster: identity.cluster,
             metadata: Arc::new(leaders.clone()),

@@ -41,7 +41,7 @@ impl DropStream {
     }
 
     pub(crate) fn apply(self, state: &mut GroupState, log_index: u64, effects: &mut Effects) -> Outcome {
-        state.dropped.remember(log_index, self.stream, effects);
+        state.dropped.record(log_index, self.stream, effects);
         if state.streams.remove(&self.stream).is_none() {
             return Outcome::Dropped { shards: 0 };
         }
@@ -70,7 +70,7 @@ impl DroppedStreams {
         self.rows.iter().any(|(_, dropped)| *dropped == stream)
     }
 
-    fn remember(&mut self, log_index: u64, stream: StreamUid, effects: &mut Effects) {
+    fn record(&mut self, log_index: u64, stream: StreamUid, effects: &mut Effects) {
         if self.contains(stream) {
             return;
         }

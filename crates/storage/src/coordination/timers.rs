@@ -16,7 +16,7 @@ const ITEM_CHECK_EVERY: Duration = Duration::from_secs(2);
 pub(super) async fn assign_leases(host: &HostedGroup, view: ViewWatch) {
     let mut catalog_changes = view.changes();
     loop {
-        let shared = host.current.now();
+        let shared = host.current.load();
         let mut revisions = shared.coordination.lease_revisions();
         if host.group.is_leader()
             && let Err(error) = plan(host, &view).await
@@ -56,7 +56,7 @@ fn log(key: &GroupKey, command: &LeaseCommand) {
 
 /// Like records, items expire by the time that a majority of the nodes has reached, never by one clock (I11).
 pub(super) async fn expire_items(host: &HostedGroup, router: Router) {
-    let has_expired = |now| host.current.now().coordination.read().tables().has_expired(now);
+    let has_expired = |now| host.current.load().coordination.read().tables().has_expired(now);
     loop {
         host.env.sleep(ITEM_CHECK_EVERY).await;
         if !host.group.is_leader() || !has_expired(host.env.now()) {
@@ -68,7 +68,7 @@ pub(super) async fn expire_items(host: &HostedGroup, router: Router) {
 }
 
 async fn submit(host: &HostedGroup, command: Command) -> Result<(), NodeError> {
-    let after = host.current.now().coordination.read().sequence();
+    let after = host.current.load().coordination.read().sequence();
     let request = Request { id: host.env.random.u128(), after, command };
     let bytes = encode(&request).len();
     host.coordination()?.batcher.submit(request, bytes).await.map(drop)

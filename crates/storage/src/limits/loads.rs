@@ -153,7 +153,7 @@ pub(crate) fn loads(host: &HostedGroup, streams: &[StreamUid]) -> Result<Vec<Str
     if host.options.limits.is_none() {
         return Ok(Vec::new());
     }
-    let shared = host.current.now();
+    let shared = host.current.load();
     // Lock once per shard, so that apply does not wait for the whole report.
     let is_open = |stream, shard| {
         let state = shared.state.read();

@@ -50,7 +50,7 @@ impl Feeder {
     }
 
     fn put(&mut self, text: &str) {
-        let no = self.machine.current.now().state.read().shard(self.uid, ShardId(0)).expect("created").no;
+        let no = self.machine.current.load().state.read().shard(self.uid, ShardId(0)).expect("created").no;
         let mut put = PutBuilder::new(NOW, 100);
         put.begin_request(RequestId(u128::from(self.next_index)), NOW, 1).expect("one");
         put.begin_item(no);
@@ -129,12 +129,12 @@ fn readers_see_an_installed_snapshot_and_nothing_of_the_state_before() {
     tracing::info!("later entries lead to the same state as on the other replica (I9)");
     let mut put = PutBuilder::new(NOW, 100);
     put.begin_request(RequestId(23), NOW, 1).expect("one");
-    put.begin_item(machine.current.now().state.read().shard(StreamUid(1), ShardId(0)).expect("there").no);
+    put.begin_item(machine.current.load().state.read().shard(StreamUid(1), ShardId(0)).expect("there").no);
     put.push(HashKey(7), b"key", b"after the copy");
     let id = LogId { term: 1, index: 23 };
     machine.apply(vec![Committed { id, payload: Payload::Command(put.finish()) }]).expect("applied");
     assert_eq!(machine.applied(), from.machine.applied());
-    let (here, there) = (machine.current.now(), from.machine.current.now());
+    let (here, there) = (machine.current.load(), from.machine.current.load());
     assert_eq!(records(&here, 1), records(&there, 1));
     assert_eq!(here.state.read().latest(), there.state.read().latest());
 }
@@ -155,10 +155,10 @@ fn a_snapshot_that_does_not_open_leaves_the_state_as_it_is() {
     std::fs::create_dir(&copy).expect("new");
     std::fs::write(copy.join("000007.sst"), "no table").expect("written");
     machine.machine.install(&copy).expect_err("there is no manifest");
-    assert_eq!(records(&machine.machine.current.now(), 2), ["old"]);
+    assert_eq!(records(&machine.machine.current.load(), 2), ["old"]);
     drop(machine);
     let machine = on_disk(temporary.path(), "00001");
-    assert_eq!(records(&machine.current.now(), 2), ["old"]);
+    assert_eq!(records(&machine.current.load(), 2), ["old"]);
     assert!(!temporary.path().join("00001.1").exists());
 }
 

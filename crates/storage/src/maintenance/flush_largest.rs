@@ -45,7 +45,7 @@ pub(crate) async fn run(
 
 /// The bytes that a flush would write now.
 pub(crate) fn unflushed_bytes(host: &HostedGroup) -> u64 {
-    host.current.now().store.unflushed_bytes()
+    host.current.load().store.unflushed_bytes()
 }
 
 pub(crate) fn flush_fits_on_disk(host: &HostedGroup) -> bool {

@@ -47,11 +47,12 @@ impl AdmittedPut {
     /// Upper bound of the bytes that this put adds to a command.
     pub fn command_bytes_max(&self) -> usize {
         let frames = (self.records() + 8 * self.items.len() as u64 + 8) * RECORD_OVERHEAD;
-        usize::try_from(self.bytes() + frames + self.seal_bytes()).expect("an entry's size fits in usize")
+        usize::try_from(self.bytes() + frames + self.encryption_overhead_bytes())
+            .expect("an entry's size fits in usize")
     }
 
     /// Encryption overhead, which no limit counts. The records of one call are either all encrypted or all plain.
-    fn seal_bytes(&self) -> u64 {
+    fn encryption_overhead_bytes(&self) -> u64 {
         let first = self.request.items.first().and_then(|item| item.records.first());
         if first.is_some_and(|record| record.partition_key.is_none()) {
             self.records() * ENCRYPTION_OVERHEAD_BYTES as u64
@@ -61,7 +62,7 @@ impl AdmittedPut {
     }
 
     pub fn has_closed_shard(&self) -> bool {
-        self.results.iter().flatten().any(|verdict| *verdict == Some(RecordResult::Closed))
+        self.results.iter().flatten().any(|result| *result == Some(RecordResult::Closed))
     }
 
     /// Records that the put was packed but certainly not written, so that its budget is refunded.
@@ -92,7 +93,7 @@ pub(crate) fn admit(host: &HostedGroup, request: Arc<PutRequest>, attempt: Attem
         if attempt == Attempt::First {
             host.loads.record(item, &item_results, now);
         }
-        let passed = item_results.iter().zip(&item.records).filter(|(verdict, _)| verdict.is_none());
+        let passed = item_results.iter().zip(&item.records).filter(|(result, _)| result.is_none());
         let (records, bytes) = passed.fold((0, 0), |(n, bytes), (_, r)| (n + 1, bytes + r.counted_bytes()));
         if let Some(shard) = shard
             && records > 0
@@ -107,7 +108,7 @@ pub(crate) fn admit(host: &HostedGroup, request: Arc<PutRequest>, attempt: Attem
 
 /// The open shard of each item, or the result that all its records get.
 fn shards_of(host: &HostedGroup, request: &PutRequest) -> Vec<Result<(ShardNo, HashKeyRange), RecordResult>> {
-    let shared = host.current.now();
+    let shared = host.current.load();
     let state = shared.state.read();
     let find = |item: &PutItem| match state.shard(item.shard.stream, item.shard.shard) {
         Some(Shard { state: ShardState::Open, no, range, .. }) => Ok((*no, *range)),
@@ -124,10 +125,10 @@ fn admit_item(
     attempt: Attempt,
     now: Duration,
 ) -> (Option<ShardNo>, Vec<Option<RecordResult>>) {
-    let all = |verdict: RecordResult| vec![Some(verdict); item.records.len()];
+    let all = |result: RecordResult| vec![Some(result); item.records.len()];
     let (no, range) = match shard {
         Ok(shard) => shard,
-        Err(verdict) => return (None, all(verdict)),
+        Err(result) => return (None, all(result)),
     };
     if item.records.iter().any(|record| !range.contains(record.hash_key)) {
         return (None, all(RecordResult::Misrouted));
@@ -138,11 +139,11 @@ fn admit_item(
         return (Some(no), vec![None; item.records.len()]);
     }
     let admitted = host.budgets.admit_writes(no, item.records.iter().map(PutRecordIn::counted_bytes), now);
-    let verdict = |exceeded: anabranch_limiter::Exceeded| RecordResult::Throttled {
+    let throttled = |exceeded: anabranch_limiter::Exceeded| RecordResult::Throttled {
         bucket: exceeded.bucket,
         retry_after: exceeded.retry_after,
     };
-    (Some(no), admitted.into_iter().map(|result| result.err().map(verdict)).collect())
+    (Some(no), admitted.into_iter().map(|result| result.err().map(throttled)).collect())
 }
 
 /// Maximum framing bytes per record: two lengths, and a chunk header if the record is alone in its chunk.
@@ -156,7 +157,7 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
     let bytes_max: usize = puts.clone().map(AdmittedPut::command_bytes_max).sum();
     // After the clock is set back, new requests look older than the deduplication window. A first attempt cannot be a
     // duplicate, so its time moves forward, and the entry's time with it.
-    let earliest = host.current.now().state.read().requests_from();
+    let earliest = host.current.load().state.read().requests_from();
     let mut builder = PutBuilder::new(host.env.now().max(earliest), bytes_max);
     for put in puts {
         put.may_be_written.store(true, Ordering::Relaxed);
@@ -169,9 +170,9 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
         builder.begin_request(request.request_id, issued, count).expect("callers respect the record limit of an entry");
         for item in &put.items {
             builder.begin_item(item.shard);
-            for (record, verdict) in request.items[item.item].records.iter().zip(&put.results[item.item]) {
+            for (record, result) in request.items[item.item].records.iter().zip(&put.results[item.item]) {
                 match &record.partition_key {
-                    _ if verdict.is_some() => {}
+                    _ if result.is_some() => {}
                     Some(key) => builder.push(record.hash_key, key.as_str().as_bytes(), &record.data),
                     None => builder.push_encrypted(record.hash_key, &record.data),
                 }

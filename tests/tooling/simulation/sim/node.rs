@@ -170,10 +170,10 @@ impl SimulatedNode {
 
         let storage = Arc::new(Storage::new(work.clone(), self.storage_options(), options));
         let local: Arc<dyn StorageNode> = Arc::clone(&storage) as _;
-        let router = Router::of_cluster(identity.node, Arc::clone(&local), links.clone(), view.clone(), work.clone());
+        let router = Router::for_cluster(identity.node, Arc::clone(&local), links.clone(), view.clone(), work.clone());
         let service = metadata.service(router.clone());
         let own: Arc<dyn MetadataNode> = Arc::new(service.clone());
-        let leaders = MetadataRouter::of_cluster(identity.node, Arc::clone(&own), links, view.clone(), work.clone());
+        let leaders = MetadataRouter::for_cluster(identity.node, Arc::clone(&own), links, view.clone(), work.clone());
         served.storage.started(local);
         served.metadata.started(own);
         let catalog: Arc<dyn MetadataNode> = Arc::new(leaders.clone());

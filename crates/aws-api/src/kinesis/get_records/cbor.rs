@@ -14,7 +14,7 @@ use std::cell::Cell;
 const RECORD_FRAME_BYTES: usize = 160;
 
 /// The top-level member names and a number.
-const ANSWER_FRAME_BYTES: usize = 128;
+const RESPONSE_OVERHEAD_BYTES: usize = 128;
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -83,7 +83,7 @@ impl From<Record> for WireRecord {
 /// The expected response size. It is slightly too large, unless there are child shards.
 fn response_bytes(slice: &GetRecordsOutput) -> usize {
     let iterator = slice.next.as_ref().map_or(0, |iterator| iterator.0.len());
-    ANSWER_FRAME_BYTES + iterator + records_bytes(&slice.records)
+    RESPONSE_OVERHEAD_BYTES + iterator + records_bytes(&slice.records)
 }
 
 fn records_bytes(records: &[Record]) -> usize {
@@ -93,7 +93,7 @@ fn records_bytes(records: &[Record]) -> usize {
 
 /// The expected event size.
 pub(in crate::kinesis) fn event_bytes(event: &SubscribeToShardEvent) -> usize {
-    ANSWER_FRAME_BYTES + records_bytes(&event.records)
+    RESPONSE_OVERHEAD_BYTES + records_bytes(&event.records)
 }
 
 /// Appends an event.
