@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 import sys
+from datetime import UTC, datetime, timedelta
 
 import boto3
 import clients
@@ -126,6 +127,16 @@ def children_start_after_their_parent_is_finished(node, client, stream):
     assert [shard.shard_id for shard in _describe(node.api, stream).shards] == children
 
 
+def a_start_time_just_ahead_of_the_clock_skips_the_records_before_it(node, client, stream):
+    start = datetime.now(UTC) + timedelta(minutes=1)
+    worker = _Worker(node.api, stream, "only", start={"timestamp": start})
+    lease = worker.next("granted").lease
+    _put(client, stream, b"too early")
+    client.split_shard(StreamName=stream, ShardToSplit=SHARD_0, NewStartingHashKey=str(2**127))
+    assert worker.next("shard_ended") == lease
+    client.get_waiter("stream_exists").wait(StreamName=stream, WaiterConfig={"Delay": 0.05, "MaxAttempts": 1000})
+
+
 def a_reset_fences_the_owner_and_a_delete_ends_its_stream(node, client, stream):
     _put(client, stream, b"old")
     created = client.describe_stream_summary(StreamName=stream)["StreamDescriptionSummary"]["StreamCreationTimestamp"]
@@ -201,7 +212,7 @@ def groups_take_nothing_from_the_shared_read_budget(own_node):
 def lag_is_described_and_reported_as_a_metric_without_any_worker(node, client, stream):
     worker = _Worker(node.api, stream, "only")
     lease = worker.next("granted").lease
-    worker.checkpoint(lease, _put(client, stream, b"processed"))
+    worker.checkpoint(lease, _put(client, stream, b"processed"), sub=0)
     [shard] = _describe(node.api, stream).shards
     assert shard.HasField("lag") and shard.lag.ToMilliseconds() == 0
     worker.stub.Leave(pb.LeaveRequest(worker=worker.worker))
@@ -268,13 +279,15 @@ def invalid_requests_name_their_cause_and_change_nothing(node, client, new_name)
 
 
 def a_policy_that_denies_reading_rejects_new_and_running_workers(node, client, stream):
-    worker = _Worker(node.api, stream, "only")
+    worker = _Worker(node.api, stream, "only", lease_time={"seconds": 3600})
     arn = client.describe_stream(StreamName=stream)["StreamDescription"]["StreamARN"]
     account = {"AWS": "arn:aws:iam::000000000000:root"}
     statement = {"Effect": "Deny", "Principal": account, "Action": "kinesis:GetRecords", "Resource": arn}
     client.put_resource_policy(ResourceARN=arn, Policy=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
     assert _error(_Worker, node.api, stream, "new")[0] == "PERMISSION_DENIED"
     assert _error(worker.stub.Renew, pb.RenewRequest(worker=worker.worker))[0] == "PERMISSION_DENIED"
+    _put(client, stream, b"denied")
+    assert worker.end() == "PERMISSION_DENIED"
 
 
 @contextlib.contextmanager

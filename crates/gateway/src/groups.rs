@@ -79,7 +79,7 @@ impl Resolved {
         let start = match start {
             GroupStart::Oldest => Start::Oldest,
             GroupStart::Timestamp(time) => {
-                // Rejects a time in the future, as GetShardIterator does.
+                // Rejects a time far in the future, as GetShardIterator does.
                 let shard = map.open_shards().next().expect("a stream has an open shard");
                 first_counter(gateway, context, map, shard, IteratorStart::AtTimestamp(time)).await?;
                 Start::Timestamp(time)

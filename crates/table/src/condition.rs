@@ -73,7 +73,9 @@ impl Condition {
             Condition::Between(a, low, high) => {
                 compare(a, Comparator::GreaterOrEqual, low) && compare(a, Comparator::LessOrEqual, high)
             }
-            Condition::In(a, candidates) => candidates.iter().any(|b| compare(a, Comparator::Equal, b)),
+            Condition::In(a, candidates) => a.evaluate(item).is_some_and(|a| {
+                candidates.iter().filter_map(|b| b.evaluate(item)).any(|b| Comparator::Equal.holds(&a, &b))
+            }),
             Condition::Exists(path) => path.get(item).is_some(),
             Condition::HasType(a, b) => test(
                 a,
@@ -111,6 +113,7 @@ impl Operand {
             Operand::Value(value) => return Some(Cow::Borrowed(value)),
             Operand::Path(path) => return path.get(item).map(Cow::Borrowed),
             Operand::Size(path) => match path.get(item)? {
+                Value::String(text) if text.is_ascii() => text.len(),
                 Value::String(text) => text.encode_utf16().count(),
                 Value::Binary(bytes) => bytes.len(),
                 Value::StringSet(set) => set.len(),

@@ -69,11 +69,15 @@ impl Footprint {
 }
 
 impl Derived {
+    /// Stops early past the quota, which bounds the memory of a change that will be rejected.
     pub fn new(definition: &TableDefinition, items: &BTreeMap<Vec<u8>, Vec<u8>>) -> Self {
         let indexes = definition.indexes.iter().map(|_| Index::default()).collect();
         let mut derived = Derived { indexes, ..Derived::default() };
         for (key, stored) in items {
             derived.add(key, Footprint::new(definition, key, &decode_item(stored), stored.len()));
+            if derived.charge > crate::limits::QUOTA_BYTES {
+                break;
+            }
         }
         derived
     }

@@ -10,16 +10,17 @@ use anabranch_policy::{Denial, Request, Resource, Source, decide, user_arn};
 use std::sync::Arc;
 
 /// Passes a call to its gateway if policies allow it.
+#[derive(Clone)]
 pub struct AuthorizedGateway {
     pub(super) gateway: Arc<Gateway>,
     identities: Arc<dyn Identities>,
-    policies: PolicyCache,
+    policies: Arc<PolicyCache>,
 }
 
 impl AuthorizedGateway {
     /// Wraps `gateway`, and looks up callers in `identities`.
     pub fn new(gateway: Gateway, identities: Arc<dyn Identities>) -> Self {
-        AuthorizedGateway { gateway: Arc::new(gateway), identities, policies: PolicyCache::default() }
+        AuthorizedGateway { gateway: Arc::new(gateway), identities, policies: Arc::default() }
     }
 
     /// Authorizes a call. If no policy applies, this costs two lookups, with no lock or allocation.

@@ -8,6 +8,8 @@ use anabranch_coordination::{Command, Query, Reply};
 use anabranch_table::Access;
 use anabranch_types::GroupId;
 use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt};
+use std::sync::Arc;
 
 /// What every call of a worker needs. With GetRecords among them, a policy that denies reading also ends running workers.
 const WORKER_ACTIONS: &[&str] = &["JoinConsumerGroup", "GetRecords"];
@@ -67,7 +69,19 @@ impl ConsumerGroups for AuthorizedGateway {
     fn consume<'a>(&'a self, context: &'a RequestContext, request: Consume) -> GroupCall<'a, GroupEvents> {
         Box::pin(async move {
             self.authorize_on_stream(context, WORKER_ACTIONS, &request.group.stream).await?;
-            groups::consume(&self.gateway, context, request).await
+            let caller = Arc::new((self.clone(), context.clone(), request.group.stream.clone()));
+            let events = groups::consume(&self.gateway, context, request).await?;
+            // A lease can last an hour, so every batch is authorized again.
+            let authorized = events.and_then(move |event| {
+                let caller = Arc::clone(&caller);
+                async move {
+                    if let (GroupEvent::Records { .. }, (gateway, context, stream)) = (&event, &*caller) {
+                        gateway.authorize_on_stream(context, WORKER_ACTIONS, stream).await?;
+                    }
+                    Ok(event)
+                }
+            });
+            Ok(authorized.boxed())
         })
     }
 

@@ -65,10 +65,15 @@ async fn lag(
     position: Option<Position>,
 ) -> Option<Duration> {
     let shard = map.shard(shard)?;
+    // Only the client knows whether a sub-sequence number is a record's last, and KCL stores one for every record.
+    let position = match position? {
+        Position::Checkpoint(checkpoint) => Position::Counter(checkpoint.sequence_number.counter.next()),
+        other => other,
+    };
     let read = ReadRequest {
         group: shard.group,
         shard: ShardKey { stream: map.stream.uid, shard: shard.id },
-        from: next_counter(gateway, context, map, shard, position?).await.ok()?,
+        from: next_counter(gateway, context, map, shard, position).await.ok()?,
         records_max: 1,
         bytes_max: 1,
         wait_max: Duration::ZERO,

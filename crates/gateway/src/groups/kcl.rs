@@ -57,14 +57,14 @@ fn progress(item: &Item, map: &StreamMap) -> Option<Unmeasured> {
     let sub_sequence_number: Option<u64> = number("checkpointSubSequenceNumber");
     let stored = text("checkpoint")?;
     let sequence_number = SequenceNumber::parse(stored).ok().filter(|number| number.epoch == shard.epoch());
+    let checkpoint = sequence_number.map(|sequence_number| Checkpoint { sequence_number, sub_sequence_number });
     let position = match stored {
         "SHARD_END" => return None,
         "TRIM_HORIZON" => Some(Position::Counter(Counter::ZERO)),
         "AT_TIMESTAMP" => sub_sequence_number.map(|millis| Position::Timestamp(Timestamp::from_millis(millis))),
-        // KCL stores a sub-sequence number for plain records too, so the record counts as processed. LATEST has no position.
-        _ => sequence_number.map(|number| Position::Counter(number.counter.next())),
+        // LATEST has no position.
+        _ => checkpoint.map(Position::Checkpoint),
     };
-    let checkpoint = sequence_number.map(|sequence_number| Checkpoint { sequence_number, sub_sequence_number });
     let (owner, epoch) = (text("leaseOwner").map(str::to_owned), number("leaseCounter").unwrap_or(0));
     Some((ShardProgress { shard: shard.id, owner, epoch, checkpoint, lag: None }, position))
 }

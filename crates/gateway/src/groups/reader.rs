@@ -60,13 +60,20 @@ pub(super) async fn next_counter(
 
 impl Reader {
     pub async fn run(mut self, mut sender: mpsc::Sender<Message>) {
+        // A start time can be slightly in the future, and then resolves to the tip.
+        let not_before = if let Position::Timestamp(time) = self.position { time } else { Timestamp::EPOCH };
         while self.is_wanted.strong_count() > 0 {
-            let message = match self.read().await {
+            let message = match self.read(not_before).await {
                 Ok(None) => continue,
                 Ok(Some(event)) => Message::Read(self.lease, event),
                 // An unavailable shard must not stop the worker's other shards. An expired one soon loses its lease.
                 Err(error) if matches!(error.code, ErrorCode::ServiceUnavailable | ErrorCode::ResourceNotFound) => {
                     self.shared.gateway.env.sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+                // Corruption is logged where it is found, and another replica may take over.
+                Err(error) if error.code == ErrorCode::InternalFailure => {
+                    self.shared.gateway.env.sleep(READ_WAIT).await;
                     continue;
                 }
                 Err(error) => Message::Failed(error),
@@ -79,7 +86,7 @@ impl Reader {
     }
 
     /// One read. The position moves only once its records can be delivered.
-    async fn read(&mut self) -> Result<Option<GroupEvent>, ApiError> {
+    async fn read(&mut self, not_before: Timestamp) -> Result<Option<GroupEvent>, ApiError> {
         let Shared { gateway, context, group, batch_bytes_max } = &*self.shared;
         let stream = group.key.stream;
         let map = gateway.view.load().map.stream(stream).map_or_else(|| Arc::clone(&group.map), Arc::clone);
@@ -114,7 +121,8 @@ impl Reader {
                 return Ok(None);
             }
         };
-        let records = encryption::decrypt_records(gateway, stream, &shard, &mut reply).await?;
+        let mut records = encryption::decrypt_records(gateway, stream, &shard, &mut reply).await?;
+        records.retain(|record| record.arrival >= not_before);
         assert!(reply.next >= from, "I5: a group's reader went back from {from:?} to {:?}", reply.next);
         self.position = Position::Counter(reply.next);
         if !records.is_empty() {
