@@ -118,7 +118,7 @@ pub(crate) fn open_shard_delta(steps: &[ReshardStep]) -> i64 {
 
 /// Checks that the shards exist, open or closed.
 pub(crate) fn check_known(stream: &StreamMap, steps: &[ReshardStep]) -> Result<(), StepsError> {
-    let unknown = steps.iter().flat_map(named).find(|shard| stream.shard(*shard).is_none());
+    let unknown = steps.iter().flat_map(parents_of).find(|shard| stream.shard(*shard).is_none());
     unknown.map_or(Ok(()), |shard| Err(StepsError::NoShard { shard }))
 }
 
