@@ -97,7 +97,7 @@ fn install(dir: &Path, from: ShardMachine, onto: ShardMachine) -> (Feeder, Shard
     onto.put("old");
     let readers = onto.machine.current();
     let machine = &mut onto.machine;
-    let before = readers.now();
+    let before = readers.load();
 
     let covered = from.machine.begin_checkpoint(dir.join("copy"))(&|| true).expect("copied");
     assert_eq!(covered, from.machine.applied());
@@ -105,7 +105,7 @@ fn install(dir: &Path, from: ShardMachine, onto: ShardMachine) -> (Feeder, Shard
     machine.install(&dir.join("copy")).expect("installed");
 
     assert_eq!(machine.applied(), covered);
-    let now = readers.now();
+    let now = readers.load();
     let expected: Vec<String> = (0..20).map(|number| format!("new {number}")).collect();
     assert_eq!(records(&now, 1), expected);
     assert_eq!(records(&now, 2), Vec::<String>::new(), "nothing of the old state");
