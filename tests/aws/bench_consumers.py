@@ -7,7 +7,7 @@ import asyncio
 import json
 import statistics
 import time
-from urllib.parse import urlsplit
+import urllib.parse
 
 import boto3
 import clients
@@ -102,7 +102,7 @@ async def _balance(apis, name):
 
 async def _write(api, writer, started, latencies):
     """Renews leases as KCL does, on a fixed schedule. A latency counts from the time at which the write was due."""
-    address = urlsplit(api)
+    address = urllib.parse.urlsplit(api)
     reader, connection = await asyncio.open_connection(address.hostname, address.port)
     headers = {"Content-Type": "application/x-amz-json-1.0", "X-Amz-Target": "DynamoDB_20120810.UpdateItem"}
     headers = {"Host": address.netloc} | dict(clients.signed_headers(api, b"", headers, service="dynamodb"))
