@@ -90,7 +90,7 @@ async fn a_user_may_do_only_what_its_policies_allow_and_denials_name_the_reason(
     assert_eq!(rejected(guard.describe_limits(&by("guest", 5)).await), not_allowed("guest", "DescribeLimits", "*"));
     guard.describe_stream_summary(&by("root", 6), summary).await.expect("it has no policies");
     guard.describe_limits(&by("root", 7)).await.expect("it has no policies");
-    assert_eq!(rejected(guard.describe_limits(&by("stranger", 8)).await).0, ErrorCode::UnrecognizedClient);
+    assert_eq!(rejected(guard.describe_limits(&by("unlisted", 8)).await).0, ErrorCode::UnrecognizedClient);
 }
 
 #[tokio::test(start_paused = true)]
