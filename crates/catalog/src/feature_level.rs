@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = COORDINATION_LEVEL;
+pub const FEATURE_LEVEL: u16 = ROLES_LEVEL;
 
 /// Nodes can join and leave, and replicas have states.
 pub(crate) const MEMBERSHIP_LEVEL: u16 = 2;
@@ -35,3 +35,6 @@ pub(crate) const CALLS_LEVEL: u16 = 8;
 
 /// The coordination group can be created.
 pub(crate) const COORDINATION_LEVEL: u16 = 9;
+
+/// Nodes have roles and names.
+pub(crate) const ROLES_LEVEL: u16 = 10;

@@ -1,0 +1,1 @@
+//! Ships lines of files to streams, configured like the Kinesis Agent.

@@ -1,0 +1,1 @@
+//! The commands that manage, write and read streams.

@@ -1,0 +1,1 @@
+//! An async producer and consumer library for the gRPC API.

@@ -1,0 +1,1 @@
+//! Runs record processors that speak KCL's MultiLang protocol.
