@@ -38,6 +38,6 @@ pub use view::{ClusterView, ViewWatch};
 pub use wire::{
     JoinFailed, KnownPeers, PeerAddress, PeerLinks, PeerListener, PeerNetwork, PeerOptions, PeerServer, PeerServices,
     PeerStream, Peers, RejectedField, Rejection, RemoteMetadata, RemoteStorage, Replicas, Role, SecretTooShort,
-    SharedSecret, TcpNetwork, join,
+    SharedSecret, SourceAddresses, TcpNetwork, join,
 };
 pub use writable::Writable;

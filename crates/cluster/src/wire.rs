@@ -14,6 +14,7 @@ mod peers;
 mod rejection;
 mod secret;
 mod server;
+mod sources;
 
 pub use client::{JoinFailed, PeerLinks, RemoteMetadata, RemoteStorage, join};
 pub use config::PeerOptions;
@@ -22,3 +23,4 @@ pub use peers::{KnownPeers, PeerAddress, Peers};
 pub use rejection::{RejectedField, Rejection};
 pub use secret::{SecretTooShort, SharedSecret};
 pub use server::{PeerServer, PeerServices, Replicas, Role};
+pub use sources::SourceAddresses;

@@ -6,7 +6,9 @@
 mod append_codec;
 mod call;
 mod connection;
+mod dial;
 mod failure;
+mod introductions;
 mod join;
 mod lane;
 mod remote_metadata;

@@ -3,6 +3,7 @@
 use crate::wire::network::{PeerNetwork, TcpNetwork};
 use crate::wire::rejection::Rejection;
 use crate::wire::secret::SharedSecret;
+use crate::wire::sources::SourceAddresses;
 use anabranch_runtime::{BackoffLimits, MemoryBudget};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +20,9 @@ pub struct PeerOptions {
     /// Set to a peer's rejection once this node has been removed from the cluster or has the wrong incarnation. Clones
     /// share it.
     pub removed: Arc<SetOnce<Rejection>>,
+    /// The IP addresses from which other nodes have connected. The server fills it and the links read it. Clones share
+    /// it.
+    pub sources: Arc<SourceAddresses>,
     /// The budget that incoming calls and replies are charged to (D16). Replication has its own limits, because it must
     /// continue when clients have exhausted this budget.
     pub memory: MemoryBudget,
@@ -65,6 +69,7 @@ impl Default for PeerOptions {
             secret: None,
             listens_at: String::new(),
             removed: Arc::default(),
+            sources: Arc::default(),
             memory: MemoryBudget::unbounded(),
             network: Arc::new(TcpNetwork),
             connect_max: Duration::from_secs(2),

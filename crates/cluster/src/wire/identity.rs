@@ -205,6 +205,11 @@ impl Identification {
     }
 }
 
+/// The address that the caller advertises. Valid only after the call has been authenticated.
+pub(super) fn advertised_address(headers: &HeaderMap) -> Option<String> {
+    header::<proto::Caller>(headers, CALLER).ok().map(|caller| caller.address)
+}
+
 /// Checks that the responding `node` is `to`, unless `to` is [`NodeIdentity::ANY_NODE`].
 pub(super) fn check_responder_node(node: NodeId, to: NodeId) -> Result<(), Rejection> {
     if to == NodeIdentity::ANY_NODE || node == to {

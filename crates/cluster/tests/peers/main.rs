@@ -15,4 +15,5 @@ mod proxies;
 mod rejections;
 mod remote;
 mod replication;
+mod stale_dns;
 mod stalls;

@@ -47,12 +47,15 @@ impl PeerNet {
         let listens_at = bound.map(|bound| config.advertised_peer(bound)).unwrap_or_default();
         let options = PeerOptions { listens_at, memory, ..peer_options(config) };
         let served = PeerServices::default();
-        let peers: Arc<dyn Peers> = Arc::new(KnownPeers::new(view));
+        let peers: Arc<dyn Peers> = Arc::new(KnownPeers::new(view.clone()));
         if let Some(listener) = listener {
             let server = PeerServer::new(this, served.clone(), Arc::clone(&peers), options.clone(), env.clone());
             env.tasks.spawn("peer_listener", OnFailure::ShutDown, Arc::new(server).serve(listener));
         }
         let links = PeerLinks::new(this, peers, options.clone(), env.clone());
+        if bound.is_some() {
+            env.tasks.spawn("introductions", OnFailure::Log, links.clone().introduce_to_members(view));
+        }
         PeerNet { links, served, options, tasks: env.tasks }
     }
 

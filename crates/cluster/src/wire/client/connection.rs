@@ -1,10 +1,9 @@
 //! One HTTP/2 connection to another node, as tonic's clients use it.
 
 use super::Common;
-use super::lane::{Lane, NoLink};
+use super::lane::Lane;
 use super::status_details::{Checked, drop_broken_details};
 use crate::wire::charged::{Charged, MessageCharge};
-use crate::wire::network::PeerStream;
 use crate::wire::rejection::{RejectedField, Rejection};
 use crate::wire::secret::Nonce;
 use anabranch_runtime::response_cost;
@@ -17,7 +16,7 @@ use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
@@ -70,14 +69,29 @@ pub(super) type ReplyBody = Checked<Either<Incoming, Charged<Incoming>>>;
 /// Ends when the connection does.
 pub(super) type Driver = BoxFuture<'static, Result<(), hyper::Error>>;
 
-/// Connects to `address` and authenticates the listener as the lane's node.
-pub(super) async fn open(lane: &Lane, address: &str) -> Result<(Connection, Driver), NoLink> {
+/// An attempt to open a connection failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum OpenError {
+    /// The listener was not reached, or the connection broke.
+    #[error("{0}")]
+    Unreached(String),
+    /// One side rejected the other's greeting.
+    #[error("the greeting failed: {0}")]
+    Rejected(Rejection),
+}
+
+fn failed(error: &dyn std::fmt::Display) -> OpenError {
+    OpenError::Unreached(error.to_string())
+}
+
+/// Connects to `to` and authenticates the listener as the lane's node, which advertises `address`.
+pub(super) async fn open(lane: &Lane, address: &str, to: SocketAddr) -> Result<(Connection, Driver), OpenError> {
     let common = &lane.common;
-    let failed = |error: &dyn std::fmt::Display| NoLink(format!("{address}: {error}"));
     let authority: Authority = address.parse().map_err(|error| failed(&error))?;
     let origin = Uri::builder().scheme("http").authority(authority).path_and_query("/").build();
     let origin = origin.map_err(|error| failed(&error))?;
-    let stream = connect(common, address).await.map_err(|error| failed(&error))?;
+    common.identification.check_origin(to.ip()).map_err(|rejection| failed(&rejection))?;
+    let stream = common.options.network.connect(to).await.map_err(|error| failed(&error))?;
     let options = &common.options;
     let (mut sender, driver) = Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
@@ -95,7 +109,7 @@ pub(super) async fn open(lane: &Lane, address: &str) -> Result<(Connection, Driv
     let mut driver: Driver = driver.boxed();
     let nonce = tokio::select! {
         biased;
-        greeted = greet(common, lane.node, &origin, &mut sender) => greeted.map_err(|error| failed(&error))?,
+        greeted = greet(common, lane.node, &origin, &mut sender) => greeted?,
         ended = &mut driver => return Err(ended.map_or_else(|error| failed(&error), |()| failed(&"it was closed"))),
     };
     let greeted = Session {
@@ -115,47 +129,24 @@ async fn greet(
     node: NodeId,
     origin: &Uri,
     sender: &mut SendRequest<Body>,
-) -> Result<Nonce, ConnectionError> {
+) -> Result<Nonce, OpenError> {
     if common.identification.secret.is_none() {
         return Ok(Nonce::default());
     }
     let client_nonce = Nonce(common.env.random.u128());
     let greeting = common.identification.greet(origin, client_nonce);
-    let mut reply = sender.send_request(greeting).await.map_err(ConnectionError::Sent)?;
+    let mut reply = sender.send_request(greeting).await.map_err(|error| failed(&ConnectionError::Sent(error)))?;
     let greeted = match rejection_in(reply.headers_mut()) {
         Some(rejection) => Err(rejection),
         None => common.identification.check_greeting(reply.headers(), node, client_nonce),
     };
-    let is_rejected = matches!(&greeted, Err(rejection) if rejection.field == RejectedField::Secret);
-    if is_rejected || greeted.is_ok() {
-        common.secret_rejected.lock().insert(node, is_rejected);
-    }
-    let greeted =
-        greeted.inspect_err(|rejection| common.rejections.log(rejection, origin, common.env.clock.monotonic()));
-    greeted.map_err(ConnectionError::WrongResponder)
+    greeted.map_err(OpenError::Rejected)
 }
 
 /// The rejection in the response `headers`, if any.
 fn rejection_in(headers: &mut HeaderMap) -> Option<Rejection> {
     drop_broken_details(headers);
     Rejection::of_status(&Status::from_header_map(headers)?)
-}
-
-/// Tries every address of the name, in the resolver's order.
-async fn connect(common: &Common, address: &str) -> io::Result<Box<dyn PeerStream>> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
-    let network = &common.options.network;
-    for resolved in network.resolve(address.to_owned()).await? {
-        if let Err(rejection) = common.identification.check_origin(resolved.ip()) {
-            last = io::Error::new(io::ErrorKind::PermissionDenied, rejection);
-            continue;
-        }
-        match network.connect(resolved).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => last = error,
-        }
-    }
-    Err(last)
 }
 
 impl Connection {

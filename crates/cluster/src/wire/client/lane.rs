@@ -1,7 +1,9 @@
 //! One connection to another node, opened on demand and reopened after failures.
 
 use super::Common;
-use super::connection::{Connection, open};
+use super::connection::Connection;
+use super::dial::dial;
+use crate::wire::sources::{Source, SourceAddresses};
 use anabranch_runtime::{Backoff, OnFailure};
 use anabranch_types::NodeId;
 use parking_lot::Mutex;
@@ -34,12 +36,14 @@ enum State {
         attempt: u64,
         connection: Connection,
     },
-    /// Backing off until the monotonic time `until`, unless the address changes.
+    /// Backing off until the monotonic time `until`, unless the address changes or the node connects to this one.
     Waiting {
         attempt: u64,
         address: String,
         until: Duration,
         reason: String,
+        /// The node's latest connection to this one when the attempt began.
+        source: Option<Source>,
     },
 }
 
@@ -61,11 +65,13 @@ impl State {
         }
     }
 
-    fn step(&self, address: &str, now: Duration) -> Step {
+    fn step(&self, address: &str, sources: &SourceAddresses, now: Duration) -> Step {
         match self {
             State::Ready { connection, .. } if connection.leads_to(address) => Step::Use(connection.clone()),
             State::Connecting { address: connecting, .. } if connecting == address => Step::Wait,
-            State::Waiting { address: failed, until, reason, .. } if failed == address && now < *until => {
+            State::Waiting { address: failed, until, reason, source, .. }
+                if failed == address && now < *until && *source == sources.get(address) =>
+            {
                 Step::Fail(reason.clone())
             }
             State::Idle | State::Ready { .. } | State::Connecting { .. } | State::Waiting { .. } => {
@@ -114,7 +120,7 @@ impl Lane {
         let now = self.common.env.clock.monotonic();
         let mut step = Step::Wait;
         self.state.send_if_modified(|state| {
-            step = state.step(address, now);
+            step = state.step(address, &self.common.options.sources, now);
             let Step::Connect(attempt) = step else { return false };
             *state = State::Connecting { attempt, address: address.to_owned() };
             false
@@ -125,13 +131,13 @@ impl Lane {
     /// Connects and holds the connection until it ends.
     async fn run(&self, attempt: u64, address: String) {
         let stopping = self.common.env.tasks.stopping();
-        let connect_max = self.common.options.connect_max;
+        let source = self.common.options.sources.get(&address);
         let opened = tokio::select! {
             () = stopping.cancelled() => return,
-            opened = tokio::time::timeout(connect_max, open(self, &address)) => opened,
+            opened = dial(self, &address) => opened,
         };
         let reason = match opened {
-            Ok(Ok((connection, driver))) => {
+            Ok((connection, driver)) => {
                 let since = self.common.env.clock.monotonic();
                 self.become_if_current(attempt, || State::Ready { attempt, connection });
                 tracing::info!(node = %self.node, lane = self.name, "connected");
@@ -146,13 +152,12 @@ impl Lane {
                 tracing::info!(node = %self.node, lane = self.name, reason, "connection lost");
                 reason
             }
-            Ok(Err(NoLink(reason))) => reason,
-            Err(_) => format!("no connection within {connect_max:?}"),
+            Err(NoLink(reason)) => reason,
         };
         tracing::debug!(node = %self.node, lane = self.name, reason, "no connection");
         let wait = self.backoff.lock().next_wait(&*self.common.env.random).unwrap_or_default();
         let until = self.common.env.clock.monotonic() + wait;
-        self.become_if_current(attempt, || State::Waiting { attempt, address, until, reason });
+        self.become_if_current(attempt, || State::Waiting { attempt, address, until, reason, source });
     }
 
     fn become_if_current(&self, attempt: u64, next: impl FnOnce() -> State) {

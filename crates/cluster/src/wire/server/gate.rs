@@ -4,6 +4,7 @@ use super::PeerServer;
 use super::slots::Slot;
 use crate::wire::charged::{Charged, MessageCharge, OnExhaustion};
 use crate::wire::greeting::SERVICE as GREETING;
+use crate::wire::identity::advertised_address;
 use crate::wire::secret::Nonce;
 use anabranch_proto::peer::v1::joining_server::SERVICE_NAME as JOINING;
 use anabranch_proto::peer::v1::metadata_calls_server::SERVICE_NAME as METADATA;
@@ -49,6 +50,7 @@ impl PeerServer {
                 identification.check_caller(headers, origin, nonce, &*self.peers, from_new)
             }
         };
+        let is_first_call = !slot.is_authenticated();
         let caller = match checked.and_then(|caller| self.slots.authenticate(slot).map(|()| caller)) {
             Ok(caller) => caller,
             Err(rejection) => {
@@ -57,6 +59,9 @@ impl PeerServer {
                 return rejection.into_status().into_http();
             }
         };
+        if is_first_call && let Some(address) = advertised_address(headers) {
+            self.options.sources.record(address, origin, self.env.clock.monotonic());
+        }
         request.extensions_mut().insert(caller);
         let granted = request.headers().get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
         let within = granted.map_or(self.options.call_max, |granted| granted.min(self.options.call_max));

@@ -2,21 +2,28 @@
 
 use super::{Replicas, malformed};
 use crate::wire::codec::CodecError;
+use crate::wire::sources::SourceAddresses;
 use anabranch_consensus::MessageKind;
 use anabranch_proto::peer::v1::ask_reply::Outcome;
 use anabranch_proto::peer::v1::replica_messages_server::ReplicaMessages;
-use anabranch_proto::peer::v1::{AskReply, AskRequest};
+use anabranch_proto::peer::v1::{AskReply, AskRequest, Empty, IntroduceReply};
+use anabranch_runtime::Clock;
+use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
-pub(super) struct Messages(Replicas);
+pub(super) struct Messages {
+    replicas: Replicas,
+    sources: Arc<SourceAddresses>,
+    clock: Arc<dyn Clock>,
+}
 
 impl Messages {
-    pub fn new(replicas: Replicas) -> Self {
-        Messages(replicas)
+    pub fn new(replicas: Replicas, sources: Arc<SourceAddresses>, clock: Arc<dyn Clock>) -> Self {
+        Messages { replicas, sources, clock }
     }
 
     async fn handle(&self, request: AskRequest, kind: MessageKind) -> Outcome {
-        let replica = match self.0.get(request.group, request.to_replica) {
+        let replica = match self.replicas.get(request.group, request.to_replica) {
             Ok(replica) => replica,
             Err(reason) => return Outcome::Refused(reason),
         };
@@ -37,5 +44,9 @@ impl ReplicaMessages for Messages {
             malformed(CodecError::Invalid { field: "kind", reason })
         })?;
         Ok(Response::new(AskReply { outcome: Some(self.handle(request, kind).await) }))
+    }
+
+    async fn introduce(&self, _: Request<Empty>) -> Result<Response<IntroduceReply>, Status> {
+        Ok(Response::new(IntroduceReply { sources: self.sources.export(self.clock.monotonic()) }))
     }
 }
