@@ -15,5 +15,6 @@ mod proxies;
 mod rejections;
 mod remote;
 mod replication;
+mod resets;
 mod stale_dns;
 mod stalls;

@@ -100,6 +100,11 @@ pub(super) async fn open(lane: &Lane, address: &str, to: SocketAddr) -> Result<(
         .max_frame_size(FRAME_BYTES)
         .max_send_buf_size(SEND_BUFFER_BYTES)
         .max_header_list_size(options.header_bytes_max)
+        // Every open call may time out during a pause of the other node. Remember their streams for as long as the
+        // connection can survive a pause, so that the late responses are not counted as protocol errors.
+        .max_concurrent_reset_streams(options.streams_max as usize)
+        .reset_stream_duration(options.ping_every + options.ping_timeout)
+        .max_local_error_reset_streams(options.streams_max as usize)
         .keep_alive_interval(options.ping_every)
         .keep_alive_timeout(options.ping_timeout)
         .keep_alive_while_idle(true)

@@ -20,8 +20,6 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const SEND_BUFFER_BYTES: usize = 256 << 10;
 /// Maximum frame size. Large frames are cheaper for bulk data.
 const FRAME_BYTES: u32 = 256 << 10;
-/// Maximum reset streams awaiting processing. Guards against rapid-reset attacks (CVE-2023-44487).
-const PENDING_RESETS_MAX: usize = 64;
 
 impl PeerServer {
     /// Accepts from `listener` until the server's tasks stop. Open calls then get the drain time, and append streams
@@ -86,8 +84,10 @@ impl PeerServer {
             .timer(TokioTimer::new())
             .max_header_list_size(options.header_bytes_max)
             .max_concurrent_streams(options.streams_max)
-            .max_pending_accept_reset_streams(PENDING_RESETS_MAX)
-            .max_local_error_reset_streams(PENDING_RESETS_MAX)
+            // After a pause of this node, every open stream may arrive together with its reset. The limits still stop
+            // a rapid-reset attack (CVE-2023-44487).
+            .max_pending_accept_reset_streams(options.streams_max as usize)
+            .max_local_error_reset_streams(options.streams_max as usize)
             .initial_stream_window_size(options.stream_window_bytes)
             .initial_connection_window_size(options.connection_window_bytes)
             .max_frame_size(FRAME_BYTES)
