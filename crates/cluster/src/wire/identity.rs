@@ -215,6 +215,10 @@ pub(super) fn check_responder_node(node: NodeId, to: NodeId) -> Result<(), Rejec
     if to == NodeIdentity::ANY_NODE || node == to {
         return Ok(());
     }
+    if node == NodeIdentity::ANY_NODE {
+        let text = format!("called node {to}, but the node at its address has not joined a cluster yet");
+        return Err(Rejection::new(RejectedField::Cluster, text));
+    }
     Err(Rejection::new(RejectedField::ReceiverNode, format!("called node {to}, but node {node} responded")))
 }
 

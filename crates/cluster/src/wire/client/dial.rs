@@ -108,7 +108,10 @@ impl Race<'_> {
             if rejection.field == RejectedField::Secret {
                 common.secret_rejected.lock().insert(self.lane.node, true);
             }
-            common.rejections.log(rejection, &self.address, common.env.clock.monotonic());
+            // The catalog lists a new node a moment before the node knows its own id.
+            if rejection.field != RejectedField::Cluster {
+                common.rejections.log(rejection, &self.address, common.env.clock.monotonic());
+            }
         }
         failure.to_string()
     }

@@ -5,6 +5,7 @@ use super::slots::Slot;
 use crate::wire::charged::{Charged, MessageCharge, OnExhaustion};
 use crate::wire::greeting::SERVICE as GREETING;
 use crate::wire::identity::advertised_address;
+use crate::wire::rejection::{RejectedField, Rejection};
 use crate::wire::secret::Nonce;
 use anabranch_proto::peer::v1::joining_server::SERVICE_NAME as JOINING;
 use anabranch_proto::peer::v1::metadata_calls_server::SERVICE_NAME as METADATA;
@@ -55,7 +56,7 @@ impl PeerServer {
             Ok(caller) => caller,
             Err(rejection) => {
                 slot.count_rejection(&rejection);
-                self.rejections.log(&rejection, &origin, self.env.clock.monotonic());
+                self.log_rejection(&rejection, origin);
                 return rejection.into_status().into_http();
             }
         };
@@ -72,6 +73,16 @@ impl PeerServer {
         let (name, value) = self.identification.responder_header();
         response.headers_mut().insert(name, value);
         response
+    }
+
+    /// Warns of a rejection, unless it is a normal part of a join: this node does not know its own id or the caller yet.
+    fn log_rejection(&self, rejection: &Rejection, origin: IpAddr) {
+        let is_joining = self.identification.this.is_joining() && rejection.field == RejectedField::Cluster;
+        if is_joining || rejection.field == RejectedField::SenderNode {
+            tracing::debug!(%origin, %rejection, "rejected a call during a join");
+        } else {
+            self.rejections.log(rejection, &origin, self.env.clock.monotonic());
+        }
     }
 
     async fn dispatch(&self, request: Request<Incoming>) -> Response<Body> {
