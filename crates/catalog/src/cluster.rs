@@ -2,6 +2,7 @@
 
 pub(crate) mod group;
 pub(crate) mod node;
+pub(crate) mod roles;
 pub(crate) mod token_key;
 
 use crate::codec::fields;

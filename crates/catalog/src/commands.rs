@@ -15,6 +15,7 @@ mod create_coordination_group;
 mod create_group;
 mod create_on_demand_stream;
 mod create_stream;
+mod demote_replica;
 mod deregister_consumer;
 mod describe_node;
 mod errors;
@@ -22,10 +23,12 @@ mod finish_delete_stream;
 mod finish_retention;
 mod finish_scaling;
 mod forget_replica;
+mod label_node;
 mod move_replica;
 mod promote_replica;
 mod register_consumer;
 mod register_node;
+mod register_node_with_roles;
 mod register_tagged_consumer;
 mod remove_node;
 mod remove_policy;
@@ -66,16 +69,19 @@ pub use create_coordination_group::*;
 pub use create_group::*;
 pub use create_on_demand_stream::*;
 pub use create_stream::*;
+pub use demote_replica::*;
 pub use deregister_consumer::*;
 pub use describe_node::*;
 pub use finish_delete_stream::*;
 pub use finish_retention::*;
 pub use finish_scaling::*;
 pub use forget_replica::*;
+pub use label_node::*;
 pub use move_replica::*;
 pub use promote_replica::*;
 pub use register_consumer::*;
 pub use register_node::*;
+pub use register_node_with_roles::*;
 pub use register_tagged_consumer::*;
 pub use remove_node::*;
 pub use remove_policy::*;
@@ -106,7 +112,7 @@ pub use update_warm_throughput::*;
 
 use crate::feature_level::{
     CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, GROUPS_LEVEL, MEMBERSHIP_LEVEL, PLACEMENT_LEVEL,
-    RESHARD_LEVEL, SETTINGS_LEVEL, TAGS_LEVEL,
+    RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, TAGS_LEVEL,
 };
 
 /// How a command is treated when a node runs out of space.
@@ -207,6 +213,9 @@ commands! {
     TagConsumer = 51, CONTROL_PLANE_LEVEL, Low;
     MoveReplica = 52, PLACEMENT_LEVEL, Normal;
     CreateCoordinationGroup = 53, COORDINATION_LEVEL, Normal;
+    RegisterNodeWithRoles = 54, ROLES_LEVEL, Normal;
+    LabelNode = 55, ROLES_LEVEL, Normal;
+    DemoteReplica = 56, ROLES_LEVEL, Normal;
 }
 
 impl CommandKind {

@@ -56,3 +56,6 @@ pub const RECENT_ENCRYPTION_CALLS_MAX: usize = 64;
 pub const DATA_KEYS_MAX: u32 = 1_000;
 /// Deduplicated tag calls per stream. Source: as [`RECENT_RESHARD_CALLS_MAX`].
 pub const RECENT_TAG_CALLS_MAX: usize = 64;
+
+/// The length of a node's name. Source: the longest DNS name (RFC 1035).
+pub const NODE_NAME_BYTES_MAX: usize = 253;

@@ -17,8 +17,12 @@ mod survey;
 pub use leaders::{LeaderMove, ReplicaFault, leader_moves};
 pub(crate) use shards::{place_children, place_stream};
 
+use crate::cluster::group::Group;
+use crate::cluster::node::NodeState;
+use crate::cluster::roles::NodeRole;
 use crate::shard_map::ShardMap;
-use anabranch_types::{GroupId, NodeId, ReplicaId};
+use anabranch_types::{GroupId, Incarnation, NodeId, ReplicaId};
+use replicas::MemberCounts;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use survey::Survey;
@@ -47,7 +51,9 @@ impl Default for PlacementOptions {
 pub enum Step {
     AddReplica { group: GroupId, node: NodeId },
     PromoteReplica { group: GroupId, replica: ReplicaId },
+    DemoteReplica { replica: ReplicaId },
     RemoveReplica { group: GroupId, replica: ReplicaId },
+    SetNodeState { node: NodeId, incarnation: Incarnation, state: NodeState },
     RemoveNode { node: NodeId },
     CreateGroup { node: NodeId, known: u32 },
 }
@@ -57,6 +63,8 @@ pub(crate) const JOINING_PER_NODE_MAX: usize = 2;
 /// How long a joining replica waits for its node, which may be restarting with most of a large copy. The group gets no
 /// other replica meanwhile. Source: the time after which CockroachDB considers a store dead.
 pub(crate) const JOINING_DOWN_MAX: Duration = Duration::from_secs(300);
+/// How long a node that is only a gateway may be down before it is removed. Enough for a restart.
+pub(crate) const GATEWAY_DOWN_MAX: Duration = Duration::from_secs(15);
 
 /// Returns the steps to propose now, in this order: one for the metadata group, at most one per data group, node
 /// removals, and a new group if nothing else remains. The result is deterministic, and empty once the cluster has
@@ -78,12 +86,32 @@ pub fn plan(map: &ShardMap, options: &PlacementOptions, down: &BTreeMap<NodeId, 
         }
     }
     steps.extend(survey.balance_steps(settled));
+    steps.extend(survey.stopped_gateways());
     steps.extend(survey.removable_nodes().map(|node| Step::RemoveNode { node }));
     // Wait until nothing else is pending, because a new group starts with one copy and needs the others soon.
     if steps.is_empty() {
         steps.extend(survey.new_group(options.groups_per_node));
     }
     steps
+}
+
+/// The number of members that `group` has on healthy nodes once it has converged.
+pub fn members_wanted(map: &ShardMap, options: &PlacementOptions, group: &Group) -> usize {
+    let role = NodeRole::of_group(group.id);
+    let most = if role == NodeRole::Metadata { options.metadata_voters } else { options.replication_factor };
+    let kept = group.members().filter(|member| keeps(map, role, member.node)).count();
+    let free = map.active_nodes(role).filter(|node| group.members().all(|member| member.node != node.id)).count();
+    MemberCounts { most: group_size(most), kept, departing: group.members().count() - kept, free }.wanted()
+}
+
+/// Whether the voters that need `role` stay on `node`.
+fn keeps(map: &ShardMap, role: NodeRole, node: NodeId) -> bool {
+    map.node(node).is_some_and(|node| node.state.keeps_replicas() && node.roles.has(role))
+}
+
+/// The odd number of members for a configured number.
+fn group_size(configured: u32) -> usize {
+    odd_at_most(usize::try_from(configured).unwrap_or(usize::MAX)).max(1)
 }
 
 /// The largest odd number up to `count`; 0 for 0.

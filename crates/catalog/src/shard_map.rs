@@ -5,7 +5,8 @@
 
 use crate::account::Account;
 use crate::cluster::group::Group;
-use crate::cluster::node::Node;
+use crate::cluster::node::{Node, NodeState};
+use crate::cluster::roles::NodeRole;
 use crate::stream::StreamMap;
 use crate::stream::shard::Shard;
 use anabranch_types::{AccountId, GroupId, HashKey, MapVersion, NodeId, StreamMode, StreamName, StreamUid};
@@ -131,6 +132,17 @@ impl ShardMap {
     /// Every node, by id.
     pub fn nodes(&self) -> impl Iterator<Item = &Node> {
         self.nodes.values()
+    }
+
+    /// The nodes with `role` that may receive replicas, by id.
+    pub fn active_nodes(&self, role: NodeRole) -> impl Iterator<Item = &Node> {
+        self.nodes().filter(move |node| node.state == NodeState::Active && node.roles.has(role))
+    }
+
+    /// Whether `node` is only a gateway and no group needs it. The cluster removes such a node when it stays down.
+    pub fn is_disposable(&self, node: &Node) -> bool {
+        let has_no_vote = |group: &Group| group.voters().all(|voter| voter.node != node.id);
+        node.roles.is_gateway_only() && self.groups().all(has_no_vote)
     }
 
     /// Every account whose settings were ever changed, by id.

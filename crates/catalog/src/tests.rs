@@ -23,6 +23,7 @@ mod replicas;
 mod reshard;
 mod resharding;
 mod retention;
+mod roles;
 mod scaling;
 mod streams;
 mod tags;

@@ -7,6 +7,8 @@
 //! that should stay. Before it adds a replica or changes the voters, the leader fetches the latest view, so it cannot
 //! re-add a replica whose data is being deleted. Before it reports a removal, it confirms that it still leads.
 //!
+//! The one exception is a voter of the catalog that becomes an observer again. That is a change of voters too.
+//!
 //! Each node starts and deletes its own replicas, and the catalog's planner chooses the nodes.
 
 use crate::error::NodeError;
@@ -197,10 +199,10 @@ fn next_step(row: &GroupRow, status: &GroupStatus) -> Option<Step> {
             ReplicaState::Joining | ReplicaState::Member if has_caught_up(status, replica.id) => {
                 wanted.insert(replica.id);
             }
-            ReplicaState::Leaving | ReplicaState::Retired => {
+            ReplicaState::Observer | ReplicaState::Leaving | ReplicaState::Retired => {
                 wanted.remove(&replica.id);
             }
-            ReplicaState::Joining | ReplicaState::Member | ReplicaState::Observer => {}
+            ReplicaState::Joining | ReplicaState::Member => {}
         }
     }
     if wanted.is_empty() {

@@ -3,7 +3,7 @@
 use crate::gateway::Gateway;
 use crate::resolve::{node_failed, read_failed};
 use anabranch_api::{ApiError, RequestContext, messages};
-use anabranch_catalog::{CommandKind, CreateCoordinationGroup, NodeState};
+use anabranch_catalog::{CommandKind, CreateCoordinationGroup, NodeRole};
 use anabranch_cluster::{Attempt, ClusterView, NodeError};
 use anabranch_coordination::{Command, Executed, Query, Reply, Request, State, decode, encode};
 use anabranch_types::{GroupId, NodeId};
@@ -120,11 +120,11 @@ async fn create_group(gateway: &Gateway) -> Result<GroupId, ApiError> {
 /// The first active node that responds. A group that starts on a stopped node could not get further replicas.
 async fn responsive_node(gateway: &Gateway) -> Result<NodeId, ApiError> {
     let view = gateway.view.load();
-    let active = view.map.nodes().filter(|node| node.state == NodeState::Active);
+    let active = view.map.active_nodes(NodeRole::Storage);
     let roles = active.filter_map(|node| Some((node.id, gateway.router.node(node.id)?)));
     let probes: Vec<_> = roles.map(|(id, role)| Box::pin(async move { role.report().await.map(|_| id) })).collect();
     if probes.is_empty() {
-        return Err(messages::not_yet("no node is active"));
+        return Err(messages::not_yet("no storage node is active"));
     }
     select_ok(probes).await.map(|(node, _)| node).map_err(|error| read_failed(&error))
 }

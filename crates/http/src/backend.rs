@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 /// The implementation behind an API, set once the node has started. Clones share it.
 ///
 /// The server listens before the rest of the node exists, so that it can answer health probes.
-pub struct Backend<T>(Arc<OnceLock<Arc<T>>>);
+pub struct Backend<T>(Arc<OnceLock<Result<Arc<T>, &'static str>>>);
 
 impl<T> Backend<T> {
     /// Creates a handle that is not set yet.
@@ -16,15 +16,20 @@ impl<T> Backend<T> {
 
     /// Creates a handle that is already set.
     pub fn ready(implementation: impl Into<Arc<T>>) -> Self {
-        Backend(Arc::new(OnceLock::from(implementation.into())))
+        Backend(Arc::new(OnceLock::from(Ok(implementation.into()))))
     }
 
     /// Sets the implementation. Only the first call has an effect.
     pub fn set(&self, implementation: impl Into<Arc<T>>) {
-        let _is_first = self.0.set(implementation.into());
+        let _is_first = self.0.set(Ok(implementation.into()));
     }
 
-    /// Whether the implementation is set.
+    /// Rejects all requests with `message`, unless the implementation is set.
+    pub fn disable(&self, message: &'static str) {
+        let _is_first = self.0.set(Err(message));
+    }
+
+    /// Whether the handle is set or disabled.
     pub fn is_ready(&self) -> bool {
         self.0.get().is_some()
     }
@@ -34,7 +39,8 @@ impl<T> Backend<T> {
     /// # Errors
     /// ServiceUnavailable until it is set.
     pub fn get(&self) -> Result<&Arc<T>, ApiError> {
-        self.0.get().ok_or_else(starting)
+        let set = self.0.get().ok_or_else(starting)?;
+        set.as_ref().map_err(|message| ApiError::new(ErrorCode::ServiceUnavailable, *message))
     }
 }
 

@@ -1,7 +1,7 @@
-//! Reports a node's addresses, feature level and zone to the catalog at every start.
+//! Reports a node's addresses, feature level, zone, roles and name to the catalog at every start.
 
-use anabranch_catalog::{DescribeNode, UpdateNode, UpdateNodeError, Zone};
-use anabranch_cluster::{MetadataNode, NodeError, propose};
+use anabranch_catalog::{CommandKind, DescribeNode, LabelNode, UpdateNode, UpdateNodeError, Zone};
+use anabranch_cluster::{MetadataNode, NodeError, ViewWatch, propose};
 use anabranch_runtime::Env;
 use std::time::Duration;
 
@@ -48,6 +48,20 @@ pub async fn announce(
             () = stopping.cancelled() => return Ok(()),
             () = env.sleep(RETRY_EVERY) => {}
         }
+    }
+}
+
+/// Records the node's roles and name, as soon as every node supports them. Retries until the catalog responds.
+pub async fn announce_label(metadata: &dyn MetadataNode, label: &LabelNode, view: &ViewWatch, env: &Env) {
+    view.wait(|view| view.feature_level >= CommandKind::LabelNode.level()).await;
+    loop {
+        match propose(metadata, label).await {
+            Ok(Ok(_)) => return,
+            // `announce` stops a node that is not a member.
+            Ok(Err(rejection)) => return tracing::info!(%rejection, "the catalog rejected this node's roles"),
+            Err(error) => tracing::debug!(%error, "cannot report this node's roles yet; will retry"),
+        }
+        env.sleep(RETRY_EVERY).await;
     }
 }
 

@@ -1,6 +1,6 @@
 //! Registers joining nodes (D14) and records address changes.
 
-use anabranch_catalog::{RegisterNode, ShardMap, UpdateNode};
+use anabranch_catalog::{CommandKind, NodeRoles, RegisterNode, RegisterNodeWithRoles, ShardMap, UpdateNode};
 use anabranch_cluster::{JoinNode, JoinReply, JoinRequest, MetadataNode, NodeError, ViewWatch, Welcome, propose};
 use anabranch_runtime::Env;
 use anabranch_types::{ClusterId, GroupId, NodeId};
@@ -23,7 +23,7 @@ pub struct Joining {
 impl JoinNode for Joining {
     fn join(&self, request: JoinRequest) -> BoxFuture<'_, Result<JoinReply, NodeError>> {
         Box::pin(async move {
-            let JoinRequest { caller, addresses, feature_level } = request;
+            let JoinRequest { caller, addresses, feature_level, roles } = request;
             if addresses.peer().is_empty() {
                 let reason = "a joining node needs a peer listener".to_owned();
                 return Ok(JoinReply::Rejected { reason });
@@ -32,7 +32,16 @@ impl JoinNode for Joining {
             if caller.is_joining() {
                 let (addresses, now) = (addresses.clone(), self.env.now());
                 let command = RegisterNode { incarnation, addresses, feature_level, now };
-                node = match propose(&*self.metadata, &command).await? {
+                let (level, needed) = (self.view.load().feature_level, CommandKind::RegisterNodeWithRoles.level());
+                let registered = if roles == NodeRoles::ALL {
+                    propose(&*self.metadata, &command).await?
+                } else if level >= needed {
+                    propose(&*self.metadata, &RegisterNodeWithRoles { node: command.clone(), roles }).await?
+                } else {
+                    let reason = format!("separate roles need feature level {needed}, not {level}: upgrade all nodes");
+                    return Ok(JoinReply::Rejected { reason });
+                };
+                node = match registered {
                     Ok(registered) => registered.node,
                     Err(rejection) => return Ok(JoinReply::Rejected { reason: rejection.to_string() }),
                 };

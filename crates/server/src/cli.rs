@@ -7,16 +7,16 @@ mod operator;
 mod start;
 
 pub use endpoint::{Endpoint, InvalidEndpoint};
-pub use operator::{GroupCommand, MoveArgs, NodeArgs, NodeCommand, ShardCommand};
+pub use operator::{GroupCommand, HealthArgs, MoveArgs, NodeArgs, NodeCommand, ScaleInArgs, ShardCommand};
 pub use start::StartArgs;
 
 use crate::config::{
     Access, CallLimits, ClusterStart, ConfigError, ConfigOverrides, DATA_DIR_DEFAULT, DRAIN_TIMEOUT_DEFAULT,
     DataDirChoice, GROUPS_DEFAULT, HostPort, InvalidPeerSecret, KeyFileChoice, LISTEN_DEFAULT, LOG_FILTER_DEFAULT,
     LogConfig, MemoryConfig, NodeConfig, PeerSecret, QuotaConfig, SECRET_VARIABLE, ShardLimits, StreamSpec,
-    TLS_LISTEN_DEFAULT, TelemetryConfig,
+    TLS_LISTEN_DEFAULT, TelemetryConfig, default_name, parse_roles,
 };
-use anabranch_catalog::FEATURE_LEVEL;
+use anabranch_catalog::{FEATURE_LEVEL, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint};
 use anabranch_types::AccountId;
@@ -44,6 +44,8 @@ pub enum Command {
     Server(ServerArgs),
     /// Show a node's status, its replication groups and shard placement.
     Status(ClientArgs),
+    /// Check that every node is up and every group has a leader and all its replicas. Exits with 1 if not.
+    Health(HealthArgs),
     /// List, drain or decommission the nodes of a cluster.
     #[command(subcommand)]
     Node(NodeCommand),
@@ -157,6 +159,9 @@ pub struct ServerArgs {
     /// Configuration file. `anabranch config example` prints an example.
     #[arg(long, env = "ANABRANCH_CONFIG", value_name = "FILE")]
     pub config: PathBuf,
+    /// What this node does, separated by commas. Overrides the file [default: gateway,metadata,storage].
+    #[arg(long, env = "ANABRANCH_ROLES", value_name = "ROLES", value_parser = parse_roles)]
+    pub roles: Option<NodeRoles>,
     /// How a node with an empty data directory gets a cluster.
     #[command(flatten)]
     pub cluster: StartArgs,
@@ -203,6 +208,9 @@ impl DevArgs {
             },
             key_file: KeyFileChoice::CreateIfMissing(self.cluster.key_file),
             zone: self.cluster.zone,
+            roles: NodeRoles::ALL,
+            name: default_name(),
+            rejoin_when_removed: false,
             account: self.account,
             limits: if self.no_limits { ShardLimits::Off } else { ShardLimits::Aws },
             call_limits: if self.call_limits { CallLimits::Aws } else { CallLimits::Off },
@@ -243,7 +251,8 @@ impl ServerArgs {
     /// # Errors
     /// [`ConfigError`].
     pub fn config(self) -> Result<NodeConfig, ConfigError> {
-        let overrides = ConfigOverrides { start: self.cluster.start, secret: secret_from_environment()? };
+        let overrides =
+            ConfigOverrides { start: self.cluster.start, roles: self.roles, secret: secret_from_environment()? };
         NodeConfig::from_file(&self.config, overrides)
     }
 }

@@ -3,7 +3,9 @@
 mod client;
 pub mod dev_cluster;
 pub mod group;
+pub mod health;
 pub mod node;
+mod scale_in;
 pub mod serve;
 pub mod shard;
 pub mod status;

@@ -12,6 +12,7 @@ mod host_port;
 mod key_file;
 mod peer_secret;
 mod quotas;
+mod roles;
 mod secret;
 mod stream_spec;
 mod users;
@@ -24,10 +25,12 @@ pub use host_port::{HostPort, InvalidHostPort};
 pub use key_file::{KEY_FILE_DEFAULT, KeyFileChoice};
 pub use peer_secret::{InvalidPeerSecret, PeerSecret, SECRET_VARIABLE};
 pub use quotas::QuotaConfig;
+pub use roles::{default_name, parse_roles};
 pub use secret::Secret;
 pub use stream_spec::{InvalidStreamSpec, StreamSpec};
 pub use users::{User, UsersFile};
 
+use anabranch_catalog::{NodeName, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
 use anabranch_runtime::TASK_SPAN_TARGET;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint, TelemetryOptions};
@@ -77,6 +80,12 @@ pub struct NodeConfig {
     pub key_file: KeyFileChoice,
     /// The node's failure domain, such as a rack. Empty if not set.
     pub zone: String,
+    /// What the node does.
+    pub roles: NodeRoles,
+    /// What people call the node.
+    pub name: NodeName,
+    /// Whether a node that the cluster has removed joins again as a new node when it starts.
+    pub rejoin_when_removed: bool,
     /// The account that owns all streams.
     pub account: AccountId,
     /// Whether shards have the limits of AWS.

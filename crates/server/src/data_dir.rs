@@ -186,6 +186,40 @@ impl DataDir {
         marks.iter().any(|mark| self.path().join(mark).exists())
     }
 
+    /// Whether the directory has the state of any group but the catalog.
+    ///
+    /// # Errors
+    /// [`DataDirError`].
+    pub fn holds_data_replicas(&self) -> Result<bool, DataDirError> {
+        let groups = self.path().join("groups");
+        let names = fs::read_dir(&groups).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
+        let names: Vec<std::ffi::OsString> = match names {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+            names => names.map_err(|source| DataDirError::io("list", &groups, source))?,
+        };
+        // A group's directories start with its five-digit ID. The catalog's is 0.
+        let number =
+            |name: &std::ffi::OsString| name.to_str()?.split(|c: char| !c.is_ascii_digit()).next()?.parse::<u32>().ok();
+        Ok(names.iter().any(|name| number(name).is_some_and(|group| group > 0)))
+    }
+
+    /// Deletes what the node has stored, except its keys. The identity goes last, so that a crash repeats this.
+    ///
+    /// # Errors
+    /// [`DataDirError`].
+    pub fn reset(self) -> Result<EmptyDir, DataDirError> {
+        for name in ["log", "groups", "tls", BOOTSTRAPPED_FILE, IDENTITY_FILE] {
+            let path = self.path().join(name);
+            let removed = if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
+            let removed =
+                removed.or_else(|error| if error.kind() == std::io::ErrorKind::NotFound { Ok(()) } else { Err(error) });
+            removed
+                .and_then(|()| File::open(self.path())?.sync_all())
+                .map_err(|source| DataDirError::io("delete", &path, source))?;
+        }
+        Ok(EmptyDir(self.locked))
+    }
+
     /// Durably records that the node has the catalog.
     ///
     /// # Errors

@@ -43,6 +43,7 @@ fn execute(command: Command) -> anyhow::Result<()> {
         },
         Command::Server(args) => commands::serve::serve(&args.config()?),
         Command::Status(args) => print(&commands::status::status(&args)?),
+        Command::Health(args) => commands::health::health(&args),
         Command::Node(command) => print(&commands::node::node(&command)?),
         Command::Group(command) => print(&commands::group::group(&command)?),
         Command::Shard(command) => print(&commands::shard::shard(&command)?),

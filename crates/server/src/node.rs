@@ -1,4 +1,4 @@
-//! A node: all roles in one process. It serves health endpoints first, then starts from the log upwards. It drains in
+//! A node: every component in one process, whatever its roles. It serves health endpoints first, then starts from the log upwards. It drains in
 //! the reverse order.
 //!
 //! The first start and later starts take the same steps: open what exists and create what is missing.
@@ -13,7 +13,9 @@ mod keys;
 mod log;
 mod membership_watch;
 mod memory;
+mod monitor;
 mod peers;
+mod rejoin;
 mod roles;
 mod streams;
 
@@ -22,6 +24,7 @@ pub use frontends::Listeners;
 pub(crate) use join::join_or_bootstrap;
 pub(crate) use log::QUOTA_BYTES_MAX;
 pub(crate) use peers::serve_without_cluster;
+pub(crate) use rejoin::reset_if_removed;
 
 use crate::config::{CallLimits, NodeConfig, ShardLimits};
 use crate::data_dir::{DataDir, Identity};
@@ -141,20 +144,22 @@ impl Node {
         let storage = Storage::new(work.clone(), options, stores.group_options().clone());
         let storage = &*self.storage.insert(Arc::new(storage));
         let roles = Roles::start(identity, net, metadata, storage, &view, &work);
-        membership_watch::watch(net, &roles.metadata, health, &work);
+        membership_watch::watch(net, config.roles, &roles.metadata, health, &work);
         roles.announce(config, bound, metadata, &work).await?;
         let files = NodeFiles { stores, log: log.clone(), writable: self.writable.clone() };
         roles.host(storage, net, files, &work).await?;
         metadata.start_controllers(&roles.service).await;
         streams::wait_for_own_account(config.account, &view, health).await;
         streams::create_configured(config, &roles.metadata, &env).await?;
-        let reporter = Reporter::new(directory, bound, metadata, storage, health, &env);
+        let down = roles.monitor(config, net, health, &work).await;
+        let (storage, health) = (Arc::clone(storage), health.clone());
+        let reporter = Reporter { identity, bound, metadata: metadata.clone(), storage, health, down, env };
         frontends.set_operations(roles.operations(metadata, &work));
         let kms = keys::open(config, directory, &view.load(), &work);
         let gateway = gateway(config, view, &roles, (memory, kms, metrics), &work);
-        frontends.serve_calls(gateway, Arc::clone(storage), reporter, &work);
-        membership_watch::check_secret_at_start(net, &roles.metadata, health).await;
-        health.enter(Phase::Serving);
+        frontends.serve_calls(gateway, config.roles, reporter, &work);
+        membership_watch::check_secret_at_start(net, &roles.metadata, &self.health).await;
+        self.health.enter(Phase::Serving);
         Ok(bound)
     }
 

@@ -87,6 +87,25 @@ pub struct HotKey {
     pub partition_key: Option<String>,
 }
 
+/// The cluster's health, as one node sees it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct ClusterHealth {
+    /// The nodes that are not lost.
+    pub nodes: usize,
+    /// Those that do not respond, except gateways.
+    pub nodes_down: usize,
+    /// All groups, including the catalog.
+    pub groups: usize,
+    /// Those that cannot commit.
+    pub groups_without_leader: usize,
+    /// Those with fewer healthy replicas than the nodes allow.
+    pub groups_under_replicated: usize,
+    /// The most log entries that a voter of a data group lacks.
+    pub replica_lag_entries: u64,
+    /// One sentence per fault. Empty if the cluster is healthy.
+    pub problems: Vec<String>,
+}
+
 /// An operation failed. Nothing changed, except that the outcome of [`OperationError::Unavailable`] is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OperationError {
@@ -103,6 +122,9 @@ pub enum OperationError {
 
 /// The admin operations of a cluster. Any node serves them, and all are idempotent.
 pub trait Operations: Send + Sync {
+    /// Asks all nodes about their replicas. Needs no quorum.
+    fn health(&self) -> OperationFuture<'_, ClusterHealth>;
+
     /// Lists the nodes by ID, with their replica and leader counts where known. A removed node does not see its own
     /// removal.
     fn nodes(&self) -> OperationFuture<'_, Vec<NodeEntry>>;

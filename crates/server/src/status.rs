@@ -34,10 +34,22 @@ pub struct NodeStatus {
 }
 
 /// One node of the cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeEntry {
     /// The node ID.
     pub id: u64,
+    /// Its name, by default its host name. Empty while the cluster has nodes below feature level 10.
+    #[serde(default)]
+    pub name: String,
+    /// Its roles.
+    #[serde(default)]
+    pub roles: Vec<String>,
+    /// Where other nodes reach it. Empty for a standalone node.
+    #[serde(default)]
+    pub peer: String,
+    /// Whether it fails to respond to the reporting node.
+    #[serde(default)]
+    pub down: bool,
     /// The process ID. Set only for the reporting node.
     pub pid: Option<u32>,
     /// Where clients reach it.
@@ -53,10 +65,11 @@ pub struct NodeEntry {
 }
 
 /// The administrative state of a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeState {
     /// It can lead groups and get new replicas.
+    #[default]
     Active,
     /// It keeps its replicas, but leads no group and gets no new ones.
     Draining,

@@ -1,7 +1,8 @@
 //! The nodes of the cluster, with their addresses and states.
 
+use crate::cluster::roles::NodeRoles;
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields, variants};
-use crate::limits::{ADDRESS_BYTES_MAX, ZONE_BYTES_MAX};
+use crate::limits::{ADDRESS_BYTES_MAX, NODE_NAME_BYTES_MAX, ZONE_BYTES_MAX};
 use anabranch_types::{Incarnation, NodeId, Timestamp};
 
 /// A node's `host:port` addresses. An address is empty if the node has no such listener.
@@ -95,6 +96,41 @@ impl Field for Zone {
     }
 }
 
+/// What people call a node, usually its host name. It may be empty, and need not be unique.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct NodeName(String);
+
+/// A name is at most 253 bytes of printable ASCII without spaces.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("a node's name has at most {NODE_NAME_BYTES_MAX} printable ASCII characters and no spaces")]
+pub struct InvalidNodeName;
+
+impl NodeName {
+    /// The name as text.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl std::str::FromStr for NodeName {
+    type Err = InvalidNodeName;
+
+    fn from_str(name: &str) -> Result<Self, InvalidNodeName> {
+        let fits = name.len() <= NODE_NAME_BYTES_MAX && name.bytes().all(|b| b.is_ascii_graphic());
+        fits.then(|| NodeName(name.to_owned())).ok_or(InvalidNodeName)
+    }
+}
+
+impl Field for NodeName {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.0.write(out);
+    }
+
+    fn read(input: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        String::read(input)?.parse().map_err(|_| DecodeError::Invalid { what: "node name" })
+    }
+}
+
 /// A node's lifecycle state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum NodeState {
@@ -144,19 +180,26 @@ pub struct Node {
     pub state: NodeState,
     /// The node's zone.
     pub zone: Zone,
+    /// What it does.
+    pub roles: NodeRoles,
+    /// What people call it.
+    pub name: NodeName,
 }
 
-fields!(Node { id, incarnation, addresses, feature_level, registered, state, zone });
+fields!(Node { id, incarnation, addresses, feature_level, registered, state, zone, roles, name });
 
 impl RowValue for Node {
     const WHAT: &'static str = "node row";
-    const VERSION: u8 = 2;
+    const VERSION: u8 = 3;
 
     fn version(&self) -> u8 {
+        if self.roles != NodeRoles::ALL || !self.name.0.is_empty() {
+            return 3;
+        }
         if self.state == NodeState::Active && self.zone.is_empty() { 1 } else { 2 }
     }
 
-    /// Version 1 is version 2 without its last two fields.
+    /// Each version adds two fields to the one before.
     fn write_row(&self, out: &mut Vec<u8>) {
         self.id.write(out);
         self.incarnation.write(out);
@@ -167,10 +210,14 @@ impl RowValue for Node {
             self.state.write(out);
             self.zone.write(out);
         }
+        if self.version() > 2 {
+            self.roles.write(out);
+            self.name.write(out);
+        }
     }
 
     fn read_row(version: u8, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        if version > 1 {
+        if version > 2 {
             return Node::read(input);
         }
         Ok(Node {
@@ -179,8 +226,10 @@ impl RowValue for Node {
             addresses: Field::read(input)?,
             feature_level: Field::read(input)?,
             registered: Field::read(input)?,
-            state: NodeState::Active,
-            zone: Zone::default(),
+            state: if version > 1 { Field::read(input)? } else { NodeState::Active },
+            zone: if version > 1 { Field::read(input)? } else { Zone::default() },
+            roles: NodeRoles::ALL,
+            name: NodeName::default(),
         })
     }
 }

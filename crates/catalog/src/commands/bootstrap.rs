@@ -4,7 +4,8 @@ use crate::apply::Apply;
 use crate::catalog::Catalog;
 use crate::cluster::Cluster;
 use crate::cluster::group::{Group, Replica, ReplicaState};
-use crate::cluster::node::{Node, NodeAddresses, NodeState, Zone};
+use crate::cluster::node::{Node, NodeAddresses, NodeName, NodeState, Zone};
+use crate::cluster::roles::NodeRoles;
 use crate::cluster::token_key::{TokenKey, TokenKeys, TokenSecret};
 use crate::codec::{DecodeError, Field, Reader, fields, variants};
 use crate::command::Command;
@@ -128,6 +129,8 @@ impl Apply for Bootstrap {
             registered: self.now,
             state: NodeState::Active,
             zone: Zone::default(),
+            roles: NodeRoles::ALL,
+            name: NodeName::default(),
         });
         let groups: Vec<Group> = (0..=self.data_groups)
             .map(|_| {

@@ -2,7 +2,8 @@
 
 use crate::apply::Apply;
 use crate::cluster::group::{Group, ReplicaState};
-use crate::cluster::node::{Node, NodeAddresses, NodeState, Zone};
+use crate::cluster::node::{Node, NodeAddresses, NodeName, NodeState, Zone};
+use crate::cluster::roles::NodeRoles;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
@@ -79,6 +80,18 @@ impl Command for RegisterNode {
 
 impl Apply for RegisterNode {
     fn apply(self, edit: &mut Edit<'_>) -> Result<NodeRegistered, RegisterNodeError> {
+        self.register(edit, NodeRoles::ALL, MEMBERSHIP_LEVEL)
+    }
+}
+
+impl RegisterNode {
+    /// Registers the node with `roles`, if the cluster has the feature level `needed`.
+    pub(crate) fn register(
+        self,
+        edit: &mut Edit<'_>,
+        roles: NodeRoles,
+        needed: u16,
+    ) -> Result<NodeRegistered, RegisterNodeError> {
         let cluster = edit.catalog().cluster().ok_or(RegisterNodeError::NotBootstrapped)?.feature_level;
         if let Some(node) = edit.catalog().node_of(self.incarnation) {
             return Ok(NodeRegistered { node });
@@ -86,8 +99,8 @@ impl Apply for RegisterNode {
         if self.feature_level < cluster {
             return Err(RegisterNodeError::FeatureLevel { cluster, node: self.feature_level });
         }
-        if cluster < MEMBERSHIP_LEVEL {
-            return Err(RegisterNodeError::ClusterLevel { cluster, needed: MEMBERSHIP_LEVEL });
+        if cluster < needed {
+            return Err(RegisterNodeError::ClusterLevel { cluster, needed });
         }
         let map = edit.catalog().shard_map();
         let metadata = map.group(GroupId::METADATA).expect("check(): a cluster has the metadata group");
@@ -107,13 +120,13 @@ impl Apply for RegisterNode {
             registered: self.now,
             state: NodeState::Active,
             zone: Zone::default(),
+            roles,
+            name: NodeName::default(),
         });
         edit.add_replica(metadata, node, ReplicaState::Observer);
         Ok(NodeRegistered { node })
     }
-}
 
-impl RegisterNode {
     /// The members that have this node's peer address.
     fn predecessors(&self, map: &ShardMap) -> Vec<Node> {
         let peer = self.addresses.peer();

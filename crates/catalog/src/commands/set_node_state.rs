@@ -2,6 +2,7 @@
 
 use crate::cluster::group::ReplicaState;
 use crate::cluster::node::{Node, NodeState};
+use crate::cluster::roles::NodeRole;
 use crate::codec::fields;
 use crate::command::Command;
 use crate::commands::CommandKind;
@@ -16,8 +17,8 @@ use anabranch_types::{GroupId, Incarnation, NodeId};
 ///
 /// Active, draining and decommissioning can change into each other and into lost. A lost node stays lost until its data
 /// directory returns (`UpdateNode`). A node whose replica of the metadata group is leaving cannot return to service,
-/// because it can no longer read the catalog. The last active node can only become lost, because its replicas have
-/// nowhere to go.
+/// because it can no longer read the catalog. The last active metadata or storage node can only become lost, because
+/// its replicas have nowhere to go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SetNodeState {
     /// The node.
@@ -75,8 +76,8 @@ impl Gated for SetNodeState {
         if current.state == NodeState::Lost {
             return Err(SetNodeStateError::Lost { node });
         }
-        let mut active = map.nodes().filter(|other| other.state == NodeState::Active);
-        let is_last = active.all(|other| other.id == node) && current.state == NodeState::Active;
+        let is_last_with = |role| map.active_nodes(role).map(|active| active.id).eq([node]);
+        let is_last = is_last_with(NodeRole::Metadata) || is_last_with(NodeRole::Storage);
         if is_last && self.state != NodeState::Lost && edit.catalog().feature_level() >= PLACEMENT_LEVEL {
             return Err(SetNodeStateError::LastActive { node });
         }

@@ -7,6 +7,7 @@
 use super::Step;
 use super::survey::{FailureDomain, Spread, Survey};
 use crate::cluster::group::Group;
+use crate::cluster::roles::NodeRole;
 use anabranch_types::NodeId;
 
 impl<'a> Survey<'a> {
@@ -58,7 +59,7 @@ impl<'a> Survey<'a> {
     /// Finds a group to move to a node with at least two fewer replicas. Returns its index in `movable`, the source and
     /// the target.
     fn next_move(&self, movable: &[&'a Group]) -> Option<(usize, NodeId, NodeId)> {
-        let mut nodes: Vec<NodeId> = self.free_nodes().map(|node| node.id).collect();
+        let mut nodes: Vec<NodeId> = self.free_nodes(NodeRole::Storage).map(|node| node.id).collect();
         nodes.sort_by_key(|node| (self.load(*node), *node));
         for from in nodes.iter().rev().copied() {
             let full = self.load(from).replicas;

@@ -1,13 +1,15 @@
 //! Plans the metadata group's next step, and finds removable nodes.
 //!
-//! Every node already has a replica of this group, so new voters are promoted observers. Voters on remaining nodes
-//! never move, because a node without its replica cannot read the catalog. A departing node keeps its replica until it
-//! holds nothing else, because the catalog tells it what to delete.
+//! Every node already has a replica of this group, so new voters are promoted observers. A voter on a node without the
+//! metadata role becomes an observer again, because a node without its replica cannot read the catalog. A departing
+//! node keeps its replica until it holds nothing else, because the catalog tells it what to delete.
 
-use super::Step;
 use super::replicas::MemberCounts;
 use super::survey::Survey;
+use super::{GATEWAY_DOWN_MAX, Step};
 use crate::cluster::group::{Group, Replica, ReplicaState};
+use crate::cluster::node::NodeState;
+use crate::cluster::roles::NodeRole;
 use anabranch_types::{GroupId, NodeId};
 
 impl<'a> Survey<'a> {
@@ -15,7 +17,7 @@ impl<'a> Survey<'a> {
         let group = self.map.group(GroupId::METADATA)?;
         let id = group.id;
         if let Some(changing) = group.changing() {
-            let is_lost = changing.state == ReplicaState::Joining && !self.keeps(changing.node);
+            let is_lost = changing.state == ReplicaState::Joining && !self.stays(changing.node);
             let gives_up = is_lost && self.has_quorum(group, None);
             return gives_up.then_some(Step::RemoveReplica { group: id, replica: changing.id });
         }
@@ -31,10 +33,14 @@ impl<'a> Survey<'a> {
             return Some(Step::PromoteReplica { group: id, replica });
         }
         let observers = group.replicas.iter().filter(|replica| replica.state == ReplicaState::Observer);
-        let observers = observers.filter(|observer| !self.keeps(observer.node));
+        let observers = observers.filter(|observer| !self.stays(observer.node));
         let removable_members = self.removable_members(group, &count).into_iter();
-        let mut leaving = removable_members.chain(observers).filter(|replica| self.can_drop_catalog(replica.node));
-        let gone = leaving.find(|replica| self.can_lose(group, replica.id))?;
+        let may_go = |replica: &&Replica| self.stays(replica.node) || self.can_drop_catalog(replica.node);
+        let gone =
+            removable_members.chain(observers).filter(may_go).find(|replica| self.can_lose(group, replica.id))?;
+        if self.stays(gone.node) {
+            return Some(Step::DemoteReplica { replica: gone.id });
+        }
         Some(Step::RemoveReplica { group: id, replica: gone.id })
     }
 
@@ -44,7 +50,7 @@ impl<'a> Survey<'a> {
             let is_observer = |replica: &Replica| replica.state == ReplicaState::Observer;
             group.replica_on(node).is_some_and(is_observer)
         };
-        self.free_nodes().map(|node| node.id).filter(|node| observes(*node)).collect()
+        self.free_nodes(NodeRole::Metadata).map(|node| node.id).filter(|node| observes(*node)).collect()
     }
 
     /// Whether the node no longer needs the catalog, because it is gone or has nothing left to delete.
@@ -55,6 +61,13 @@ impl<'a> Survey<'a> {
         let data = self.map.groups().filter(|group| group.id != GroupId::METADATA);
         let mut here = data.flat_map(|group| &group.replicas).filter(|replica| replica.node == node);
         self.is_lost(node) || here.all(|replica| replica.state == ReplicaState::Retired && !responds)
+    }
+
+    /// Declares the gateways lost that have stayed down, which starts their removal.
+    pub fn stopped_gateways(&self) -> impl Iterator<Item = Step> {
+        let stopped = self.map.nodes().filter(|node| self.is_down_for(node.id, GATEWAY_DOWN_MAX));
+        let gateways = stopped.filter(|node| node.state != NodeState::Lost && self.map.is_disposable(node));
+        gateways.map(|node| Step::SetNodeState { node: node.id, incarnation: node.incarnation, state: NodeState::Lost })
     }
 
     /// The departing nodes that no group depends on.

@@ -8,9 +8,9 @@
 //! stay, so that each acknowledged record is still on two disks.
 
 use super::survey::Survey;
-use super::{Step, odd_at_most};
+use super::{JOINING_DOWN_MAX, Step, odd_at_most};
 use crate::cluster::group::{Group, Replica, ReplicaState};
-use crate::cluster::node::NodeState;
+use crate::cluster::roles::NodeRole;
 use anabranch_types::NodeId;
 
 /// The inputs to a group's target number of members.
@@ -61,7 +61,7 @@ impl<'a> Survey<'a> {
     /// The departing members that can be removed. A healthy one can go only when the group has all the members that
     /// active nodes can provide, counting nodes that are down or must still delete an old replica.
     pub fn removable_members(&self, group: &'a Group, count: &MemberCounts) -> Vec<&'a Replica> {
-        let active = self.map.nodes().filter(|node| node.state == NodeState::Active);
+        let active = self.map.active_nodes(NodeRole::of_group(group.id));
         let free = active.filter(|node| group.members().all(|member| member.node != node.id)).count();
         let has_enough = count.kept > 0 && count.kept >= MemberCounts { free, ..*count }.wanted();
         let mut departing = self.departing(group);
@@ -73,14 +73,14 @@ impl<'a> Survey<'a> {
     /// without it.
     fn should_abandon(&self, group: &Group, changing: &Replica) -> bool {
         let is_joining = changing.state == ReplicaState::Joining;
-        let is_stuck = !self.keeps(changing.node) || self.is_long_down(changing.node);
+        let is_stuck = !self.keeps(group, changing.node) || self.is_down_for(changing.node, JOINING_DOWN_MAX);
         is_joining && is_stuck && self.has_quorum(group, None)
     }
 
     /// The nodes that could accept a replica of the group. A node must first delete its previous one.
     pub fn free_for(&self, group: &Group) -> Vec<NodeId> {
         let holds = |node: NodeId| group.replicas.iter().any(|replica| replica.node == node);
-        self.free_nodes().map(|node| node.id).filter(|node| !holds(*node)).collect()
+        self.free_nodes(NodeRole::Storage).map(|node| node.id).filter(|node| !holds(*node)).collect()
     }
 
     /// Whether the group is fully replicated and healthy, so that it may be rebalanced.

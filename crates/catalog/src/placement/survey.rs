@@ -1,9 +1,10 @@
 //! The inputs of a plan: eligible nodes, their load after all pending moves, and the groups with a quorum.
 
 use super::ring::Ring;
-use super::{JOINING_DOWN_MAX, JOINING_PER_NODE_MAX, PlacementOptions, odd_at_most};
+use super::{JOINING_PER_NODE_MAX, PlacementOptions, group_size, keeps};
 use crate::cluster::group::{Group, Replica, ReplicaState};
 use crate::cluster::node::{Node, NodeState};
+use crate::cluster::roles::NodeRole;
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use std::collections::BTreeMap;
@@ -47,11 +48,10 @@ pub(super) struct Survey<'a> {
 
 impl<'a> Survey<'a> {
     pub fn new(map: &'a ShardMap, options: &PlacementOptions, down: &'a BTreeMap<NodeId, Duration>) -> Self {
-        let odd = |count: u32| odd_at_most(usize::try_from(count).unwrap_or(usize::MAX)).max(1);
         let mut survey = Survey {
             map,
-            replicas_wanted: odd(options.replication_factor),
-            voters_wanted: odd(options.metadata_voters),
+            replicas_wanted: group_size(options.replication_factor),
+            voters_wanted: group_size(options.metadata_voters),
             down,
             ring: Ring::new(map.nodes().map(|node| node.id)),
             shards: BTreeMap::new(),
@@ -119,18 +119,23 @@ impl<'a> Survey<'a> {
         self.down.contains_key(&node)
     }
 
-    /// Whether the node has been down for longer than a joining replica waits.
-    pub fn is_long_down(&self, node: NodeId) -> bool {
-        self.down.get(&node).is_some_and(|silent| *silent >= JOINING_DOWN_MAX)
+    /// Whether the node has been down for at least `span`.
+    pub fn is_down_for(&self, node: NodeId, span: Duration) -> bool {
+        self.down.get(&node).is_some_and(|silent| *silent >= span)
     }
 
-    /// The nodes that may receive replicas.
-    pub fn free_nodes(&self) -> impl Iterator<Item = &'a Node> {
-        self.map.nodes().filter(|node| node.state == NodeState::Active && !self.is_down(node.id))
+    /// The nodes with `role` that may receive replicas.
+    pub fn free_nodes(&self, role: NodeRole) -> impl Iterator<Item = &'a Node> {
+        self.map.active_nodes(role).filter(|node| !self.is_down(node.id))
     }
 
-    /// Whether the node keeps its replicas.
-    pub fn keeps(&self, node: NodeId) -> bool {
+    /// Whether the node keeps its voter of `group`.
+    pub fn keeps(&self, group: &Group, node: NodeId) -> bool {
+        keeps(self.map, NodeRole::of_group(group.id), node)
+    }
+
+    /// Whether the node stays in the cluster.
+    pub fn stays(&self, node: NodeId) -> bool {
         self.map.node(node).is_some_and(|node| node.state.keeps_replicas())
     }
 
@@ -158,12 +163,12 @@ impl<'a> Survey<'a> {
 
     /// The members on nodes that stay.
     pub fn kept(&self, group: &'a Group) -> Vec<&'a Replica> {
-        group.members().filter(|member| self.keeps(member.node)).collect()
+        group.members().filter(|member| self.keeps(group, member.node)).collect()
     }
 
-    /// The members on departing nodes, unhealthy ones first.
+    /// The members on nodes that depart or lack the role, unhealthy ones first.
     pub fn departing(&self, group: &'a Group) -> Vec<&'a Replica> {
-        let mut departing: Vec<_> = group.members().filter(|member| !self.keeps(member.node)).collect();
+        let mut departing: Vec<_> = group.members().filter(|member| !self.keeps(group, member.node)).collect();
         departing.sort_by_key(|member| (self.is_healthy(member.node), member.id));
         departing
     }
@@ -201,7 +206,8 @@ impl<'a> Survey<'a> {
     fn choose_surplus(&self, group: &'a Group) -> Option<&'a Replica> {
         let joining = group.replicas.iter().filter(|replica| replica.state == ReplicaState::Joining);
         let kept = self.kept(group);
-        let all: Vec<_> = joining.filter(|replica| self.keeps(replica.node)).chain(kept.iter().copied()).collect();
+        let all: Vec<_> =
+            joining.filter(|replica| self.keeps(group, replica.node)).chain(kept.iter().copied()).collect();
         let is_one_too_many = all.len().is_multiple_of(2) && self.departing(group).is_empty();
         let moved = group.replacement.filter(|_| is_one_too_many);
         if moved.is_none() && all.len() <= self.replicas_wanted {

@@ -204,8 +204,11 @@ fn replica_state() -> impl Strategy<Value = ReplicaState> {
 }
 
 fn node() -> impl Strategy<Value = Node> {
-    (any::<u64>(), any::<u128>(), addresses(), any::<u16>(), time(), node_state(), zone()).prop_map(
-        |(id, incarnation, addresses, feature_level, registered, state, zone)| Node {
+    let labels = prop_oneof![Just((7, String::new())), (1..8u8, "[!-~]{0,253}")];
+    (any::<u64>(), any::<u128>(), addresses(), any::<u16>(), time(), node_state(), zone(), labels).prop_map(
+        |(id, incarnation, addresses, feature_level, registered, state, zone, (roles, name))| Node {
+            roles: NodeRoles::from_bits(roles).expect("in range"),
+            name: name.parse().expect("valid"),
             id: NodeId(id),
             incarnation: Incarnation(incarnation),
             addresses,

@@ -53,7 +53,8 @@ impl Cluster {
     }
 
     fn kept(&self, group: &Group) -> usize {
-        group.members().filter(|member| self.keeps(member.node)).count()
+        let has_role = |node: NodeId| self.world.node(node.0).roles.has(NodeRole::of_group(group.id));
+        group.members().filter(|member| self.keeps(member.node) && has_role(member.node)).count()
     }
 
     fn free(&self) -> BTreeSet<NodeId> {
@@ -86,6 +87,15 @@ impl Cluster {
                 let (before, after) = (self.kept(&before), self.kept(&after));
                 let is_spared = is_moved || before == after || after >= 3;
                 assert!(is_spared, "{step:?} gives up one of {before} copies that could stay");
+            }
+            Step::DemoteReplica { replica } => {
+                let before = self.world.group(0);
+                self.world.apply(DemoteReplica { replica }).expect("planned from this map");
+                assert!(self.decides(&before) && self.decides(&self.world.group(0)), "{step:?} in {before:?}");
+            }
+            Step::SetNodeState { node, incarnation, state } => {
+                assert!(self.down.contains(&node) && self.world.node(node.0).roles.is_gateway_only(), "{step:?}");
+                self.world.apply(SetNodeState { node, incarnation, state }).expect("planned from this map");
             }
             Step::RemoveNode { node } => {
                 self.world.apply(RemoveNode { node }).expect("planned from this map");
@@ -143,7 +153,8 @@ impl Cluster {
                 Step::AddReplica { group, .. }
                 | Step::PromoteReplica { group, .. }
                 | Step::RemoveReplica { group, .. } => assert!(groups.insert(*group), "one step for each: {steps:?}"),
-                Step::RemoveNode { .. } => {}
+                Step::DemoteReplica { .. } => assert!(groups.insert(GroupId::METADATA), "{steps:?}"),
+                Step::RemoveNode { .. } | Step::SetNodeState { .. } => {}
                 Step::CreateGroup { .. } => assert_eq!(steps.len(), 1, "all else comes first: {steps:?}"),
             }
         }
@@ -682,4 +693,40 @@ fn a_retired_replica_is_not_moved() {
     let steps = Cluster::new(world, 7).plan();
     assert!(steps.contains(&Step::AddReplica { group: GroupId(1), node: NodeId(5) }), "{steps:?}");
     assert!(!steps.iter().any(moved), "{steps:?}");
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, rng_seed: prop::test_runner::RngSeed::Fixed(10), ..ProptestConfig::default() })]
+
+    #[test]
+    fn voters_end_up_on_nodes_with_their_role(layouts in prop::array::uniform2(prop::array::uniform7(1..8u8)), seed: u64) {
+        let mut cluster = Cluster::new(World::of_nodes(7), seed);
+        for layout in layouts {
+            for (node, bits) in (1..).zip(layout) {
+                cluster.world.set_roles(node, NodeRoles::from_bits(bits).expect("in range"));
+            }
+            cluster.settle();
+            let map = cluster.map();
+            for group in map.groups() {
+                let (members, able) = (group.members().count(), map.active_nodes(NodeRole::of_group(group.id)).count());
+                prop_assert!(able == 0 || cluster.kept(group) == members, "{group:?}");
+                prop_assert!(able == 0 || members_wanted(&map, &OPTIONS, group) == members, "{group:?}");
+                prop_assert!(able < 3 || members == 3, "{group:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_gateway_that_stays_down_is_removed_and_other_nodes_are_not() {
+    let mut cluster = Cluster::new(World::of_nodes(5), 1);
+    cluster.world.set_roles(4, roles(&[NodeRole::Gateway]));
+    cluster.world.set_roles(5, roles(&[NodeRole::Gateway, NodeRole::Metadata]));
+    cluster.settle();
+    cluster.down = BTreeSet::from([NodeId(4), NodeId(5)]);
+    for (seconds, left) in [(14, vec![1, 2, 3, 4, 5]), (15, vec![1, 2, 3, 5])] {
+        cluster.silent = Duration::from_secs(seconds);
+        cluster.settle();
+        assert_eq!(cluster.map().nodes().map(|node| node.id.0).collect::<Vec<_>>(), left);
+    }
 }

@@ -212,6 +212,9 @@ impl Writer {
             CommandKind::ReplicaLeft => ReplicaLeft { group, replica }.encode(),
             CommandKind::ForgetReplica => ForgetReplica { group, replica }.encode(),
             CommandKind::CreateCoordinationGroup => CreateCoordinationGroup { node }.encode(),
+            CommandKind::RegisterNodeWithRoles | CommandKind::LabelNode | CommandKind::DemoteReplica => {
+                unreachable!("no recorded log has {kind:?}")
+            }
             CommandKind::MoveReplica => MoveReplica { group, replica, node }.encode(),
             CommandKind::SetNodeState => {
                 let state = self.one_of(&NODE_STATES);

@@ -107,6 +107,10 @@ pub fn tags(numbers: std::ops::Range<u32>) -> Tags {
     numbers.map(|number| (key(number), value(number))).collect()
 }
 
+pub fn roles(roles: &[NodeRole]) -> NodeRoles {
+    NodeRoles::new(roles.iter().copied()).expect("at least one")
+}
+
 /// Registers the directory `incarnation` at a unique address.
 pub fn register(incarnation: u128) -> RegisterNode {
     let peer = format!("10.0.1.{incarnation}:4600");
@@ -152,6 +156,11 @@ impl World {
     pub fn set_zone(&mut self, node: u64, zone: &str) {
         let (incarnation, zone) = (self.node(node).incarnation, Zone::new(zone).expect("valid"));
         self.apply(DescribeNode { node: NodeId(node), incarnation, zone }).expect("a member");
+    }
+
+    pub fn set_roles(&mut self, node: u64, roles: NodeRoles) {
+        let Node { id: node, incarnation, name, .. } = self.node(node);
+        self.apply(LabelNode { node, incarnation, roles, name }).expect("a member");
     }
 
     /// Adds a replica and lets it join.

@@ -2,7 +2,7 @@
 
 use crate::error::NodeError;
 use crate::node_identity::NodeIdentity;
-use anabranch_catalog::NodeAddresses;
+use anabranch_catalog::{NodeAddresses, NodeRoles};
 use anabranch_types::{ClusterId, NodeId, ReplicaId};
 use futures::future::BoxFuture;
 
@@ -15,6 +15,8 @@ pub struct JoinRequest {
     pub addresses: NodeAddresses,
     /// The highest feature level of its build.
     pub feature_level: u16,
+    /// The roles with which a new node is registered.
+    pub roles: NodeRoles,
 }
 
 /// The response to a [`JoinRequest`].

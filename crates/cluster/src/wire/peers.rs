@@ -3,7 +3,7 @@
 use crate::view::ViewWatch;
 use anabranch_types::{Incarnation, NodeId};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum announcements kept for nodes that the catalog does not know yet.
 const ANNOUNCED_MAX: usize = 64;
@@ -55,6 +55,7 @@ impl Peers for ViewWatch {
 pub struct KnownPeers {
     view: ViewWatch,
     announced: Mutex<BTreeMap<NodeId, Announcement>>,
+    callers: Mutex<BTreeSet<NodeId>>,
 }
 
 /// An address that a node announced. It is valid until the node's catalog entry changes, because that entry is then at
@@ -68,7 +69,12 @@ struct Announcement {
 impl KnownPeers {
     /// Starts without announcements.
     pub fn new(view: ViewWatch) -> Self {
-        KnownPeers { view, announced: Mutex::default() }
+        KnownPeers { view, announced: Mutex::default(), callers: Mutex::default() }
+    }
+
+    /// The nodes that have called this one since it started.
+    pub fn callers(&self) -> BTreeSet<NodeId> {
+        self.callers.lock().clone()
     }
 
     /// Whether the announcement is still valid. That of a removed node is not.
@@ -88,6 +94,7 @@ impl Peers for KnownPeers {
     }
 
     fn record_address(&self, node: NodeId, at: PeerAddress) {
+        self.callers.lock().insert(node);
         let catalog_address = self.peer(node);
         let mut announced = self.announced.lock();
         if catalog_address.as_ref() == Some(&at) {

@@ -17,7 +17,12 @@ fn options(secret: &str) -> PeerOptions {
 
 fn request() -> JoinRequest {
     let addresses = NodeAddresses::new("127.0.0.1:4569", "127.0.0.1:4567").unwrap();
-    JoinRequest { caller: NodeIdentity::joining(Incarnation(77)), addresses, feature_level: 2 }
+    JoinRequest {
+        caller: NodeIdentity::joining(Incarnation(77)),
+        addresses,
+        feature_level: 2,
+        roles: anabranch_catalog::NodeRoles::from_bits(5).unwrap(),
+    }
 }
 
 /// Starts a node that handles joins with `script`. Returns it and its address.

@@ -55,7 +55,7 @@ async fn nodes_that_have_all_moved_reconnect_after_one_announcement() {
     }
 
     let (caller, addresses) = (identity(2), addresses(&second_at));
-    let request = JoinRequest { caller, addresses, feature_level: FEATURE_LEVEL };
+    let request = JoinRequest { caller, addresses, feature_level: FEATURE_LEVEL, roles: Default::default() };
     let options = PeerOptions { secret: Some(secret), ..PeerOptions::default() };
     // The join itself fails without a catalog leader, but it announces the address.
     join(&first_at, &request, options, &Env::system(), TIMEOUT).await.unwrap_err();

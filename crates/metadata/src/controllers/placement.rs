@@ -6,8 +6,8 @@
 use crate::metadata::MetadataService;
 use crate::propose::propose;
 use anabranch_catalog::{
-    AddReplica, CommandKind, CreateGroup, PlacementOptions, PromoteReplica, RemoveNode, RemoveReplica, ShardMap, Step,
-    plan,
+    AddReplica, CommandKind, CreateGroup, DemoteReplica, PlacementOptions, PromoteReplica, RemoveNode, RemoveReplica,
+    SetNodeState, ShardMap, Step, plan,
 };
 use anabranch_cluster::NodeError;
 use anabranch_consensus::{GroupStatus, Progress};
@@ -105,6 +105,10 @@ async fn record(service: &MetadataService, step: &Step) -> Result<Option<String>
         }
         Step::RemoveReplica { group: of, replica } => {
             rejection(propose(group, &RemoveReplica { group: of, replica }).await?)
+        }
+        Step::DemoteReplica { replica } => rejection(propose(group, &DemoteReplica { replica }).await?),
+        Step::SetNodeState { node, incarnation, state } => {
+            rejection(propose(group, &SetNodeState { node, incarnation, state }).await?)
         }
         Step::RemoveNode { node } => rejection(propose(group, &RemoveNode { node }).await?),
         Step::CreateGroup { node, known } => rejection(propose(group, &CreateGroup { node, known }).await?),

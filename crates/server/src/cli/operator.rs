@@ -14,17 +14,49 @@ pub enum NodeCommand {
     Undrain(NodeArgs),
     /// Move all replicas off a node. Use before removing it permanently.
     Decommission(NodeArgs),
+    /// Decommission the nodes called PREFIX-N from some N on, and wait until they have left.
+    ScaleIn(ScaleInArgs),
 }
 
 /// Flags of a command about one node.
 #[derive(Debug, Clone, Args)]
 pub struct NodeArgs {
-    /// Node ID, as shown by `anabranch node ls`.
-    #[arg(value_name = "ID", value_parser = value_parser!(u64).range(1..))]
-    pub id: u64,
+    /// Node ID or name, as shown by `anabranch node ls`.
+    #[arg(value_name = "NODE", value_parser = id_or_name)]
+    pub node: String,
     /// Wait for completion and report progress on stderr.
     #[arg(long)]
     pub wait: bool,
+    /// The endpoint and the output format.
+    #[command(flatten)]
+    pub client: ClientArgs,
+}
+
+/// Flags of `anabranch node scale-in`.
+#[derive(Debug, Clone, Args)]
+pub struct ScaleInArgs {
+    /// The nodes' names without their ordinals, such as the name of a StatefulSet.
+    pub prefix: String,
+    /// Keep the nodes with an ordinal below this.
+    #[arg(long, value_name = "COUNT")]
+    pub keep: u32,
+    /// Stop waiting after this time.
+    #[arg(long, value_name = "SECONDS")]
+    pub timeout: Option<u64>,
+    /// The endpoint and the output format.
+    #[command(flatten)]
+    pub client: ClientArgs,
+}
+
+/// Flags of `anabranch health`.
+#[derive(Debug, Clone, Args)]
+pub struct HealthArgs {
+    /// Wait until the cluster is healthy and report progress on stderr.
+    #[arg(long)]
+    pub wait: bool,
+    /// Stop waiting after this time.
+    #[arg(long, value_name = "SECONDS", requires = "wait")]
+    pub timeout: Option<u64>,
     /// The endpoint and the output format.
     #[command(flatten)]
     pub client: ClientArgs,
@@ -66,6 +98,14 @@ pub struct MoveArgs {
 pub enum ShardCommand {
     /// List the overloaded shards of on-demand streams, and keys that exceed a shard's capacity on their own.
     Hot(ClientArgs),
+}
+
+fn id_or_name(text: &str) -> Result<String, &'static str> {
+    if text.is_empty() || text.parse() == Ok(0u64) {
+        Err("expected a name, or an ID of 1 or more")
+    } else {
+        Ok(text.to_owned())
+    }
 }
 
 /// The text is not the ID of a data group.

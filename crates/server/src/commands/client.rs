@@ -69,6 +69,9 @@ pub enum CallError {
     /// The cluster started the operation and then abandoned it.
     #[error("{0}")]
     Aborted(String),
+    /// The time limit of `--timeout` has passed. The operation goes on.
+    #[error("not finished after {0} s: run the command again to keep waiting")]
+    TimedOut(u64),
     /// The node at the endpoint is leaving the cluster, so it will not see the operation finish.
     #[error("node {0} is leaving the cluster and cannot report completion: use --endpoint to connect to another node")]
     EndpointLeaving(u64),
@@ -81,7 +84,9 @@ impl CallError {
             // The endpoint may be a load balancer in front of several nodes.
             CallError::Unreachable { .. } | CallError::EndpointLeaving(_) => true,
             CallError::Rejected { code, .. } => code == "Unavailable" || code == "ServiceUnavailable",
-            CallError::NotANode { .. } | CallError::Credentials(_) | CallError::Aborted(_) => false,
+            CallError::NotANode { .. } | CallError::Credentials(_) | CallError::Aborted(_) | CallError::TimedOut(_) => {
+                false
+            }
         }
     }
 }

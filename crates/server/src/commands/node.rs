@@ -27,6 +27,7 @@ pub fn node(command: &NodeCommand) -> anyhow::Result<String> {
         NodeCommand::Drain(args) => set_state(args, NodeState::Draining)?,
         NodeCommand::Undrain(args) => set_state(args, NodeState::Active)?,
         NodeCommand::Decommission(args) => set_state(args, NodeState::Decommissioning)?,
+        NodeCommand::ScaleIn(args) => super::scale_in::scale_in(args)?,
     })
 }
 
@@ -41,23 +42,36 @@ fn list(args: &ClientArgs) -> Result<String, CallError> {
 fn set_state(args: &NodeArgs, state: NodeState) -> anyhow::Result<String> {
     let env = Env::system();
     let client = Client::new(&args.client.endpoint, &env)?;
+    let id = match args.node.parse() {
+        Ok(id) => id,
+        Err(_) => find_named(&client.call::<NodeList>(NODE_LIST, &Empty {})?.nodes, &args.node)?,
+    };
     let poll = || {
         let NodeList { nodes } = client.call(NODE_LIST, &Empty {})?;
-        check_endpoint_stays(&nodes, args.id, state).map(|()| progress(&nodes, args.id, state))
+        check_endpoint_stays(&nodes, id, state).map(|()| progress(&nodes, id, state))
     };
     if args.wait {
         // Fail before changing anything if this endpoint cannot report completion.
         poll()?;
     }
-    let Empty {} = client.call(NODE_STATE, &SetNodeState { node: args.id, state })?;
+    let Empty {} = client.call(NODE_STATE, &SetNodeState { node: id, state })?;
     if args.wait {
         super::runtime()?.block_on(wait(&env, poll, print_progress))?;
     }
-    let done = Outcome { node: args.id, state, finished: args.wait || state == NodeState::Active };
+    let done = Outcome { node: id, state, finished: args.wait || state == NodeState::Active };
     Ok(match args.client.output {
         Output::Text => format!("{}\n", to_text(&done)),
         Output::Json => super::json(&done),
     })
+}
+
+/// The ID of the one node called `name`. A lost node does not count, because its successor has its name.
+fn find_named(nodes: &[NodeEntry], name: &str) -> anyhow::Result<u64> {
+    let named: Vec<_> = nodes.iter().filter(|node| node.name == name && node.state != NodeState::Lost).collect();
+    match named[..] {
+        [node] => Ok(node.id),
+        _ => anyhow::bail!("{} nodes are called {name:?}: give an ID from `anabranch node ls`", named.len()),
+    }
 }
 
 /// Checks that the node that returned `nodes` will stay in the cluster to see node `id` reach `state`.
@@ -113,8 +127,7 @@ mod tests {
     use super::*;
 
     fn entry(id: u64, replicas: Option<u32>, leads: Option<u32>) -> NodeEntry {
-        let (pid, addresses, zone) = (None, Vec::new(), String::new());
-        NodeEntry { id, pid, addresses, state: NodeState::Draining, zone, replicas, leads }
+        NodeEntry { id, state: NodeState::Draining, replicas, leads, ..NodeEntry::default() }
     }
 
     #[test]

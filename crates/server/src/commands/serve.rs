@@ -4,7 +4,7 @@ use crate::config::{DataDirChoice, NodeConfig};
 use crate::data_dir::{DataDir, Opened};
 use crate::health::Health;
 use crate::listeners;
-use crate::node::{Listeners, Node, join_or_bootstrap, serve_without_cluster};
+use crate::node::{Listeners, Node, join_or_bootstrap, reset_if_removed, serve_without_cluster};
 use crate::open_files;
 use crate::run::{Signals, drain_unless_signalled, run_until_stopped, start_unless_stopped};
 use crate::workers;
@@ -121,6 +121,10 @@ async fn ensure_identity(
     listeners: &Listeners,
     env: &Env,
 ) -> anyhow::Result<DataDir> {
+    let opened = match opened {
+        Opened::Member(directory) => reset_if_removed(config, directory, listeners.bound()?, env).await?,
+        empty => empty,
+    };
     let empty = match opened {
         Opened::Member(directory) => return Ok(directory),
         Opened::Empty(empty) => empty,

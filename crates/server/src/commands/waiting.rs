@@ -51,6 +51,22 @@ pub(super) async fn wait(
     }
 }
 
+/// As [`wait`], with progress on stderr and an optional time limit in `seconds`. The outer error is the runtime's.
+pub(super) fn wait_at_most(
+    seconds: Option<u64>,
+    env: &Env,
+    mut poll: impl FnMut() -> Result<Progress, CallError>,
+) -> io::Result<Result<(), CallError>> {
+    let started = env.clock.monotonic();
+    let limited = || match (poll(), seconds) {
+        (Ok(Progress::At(_)), Some(seconds)) if (env.clock.monotonic() - started).as_secs() >= seconds => {
+            Err(CallError::TimedOut(seconds))
+        }
+        (result, _) => result,
+    };
+    Ok(super::runtime()?.block_on(wait(env, limited, print_progress)))
+}
+
 /// Prints a line to stderr and ignores write errors.
 pub(super) fn print_progress(text: &str) {
     let _written = writeln!(io::stderr(), "{text}");

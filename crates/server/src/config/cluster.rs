@@ -52,8 +52,17 @@ impl ClusterStart {
         }
     }
 
+    /// Whether the node has a cluster to join, and never creates one.
+    fn only_joins(&self) -> bool {
+        match self {
+            ClusterStart::Join(_) => true,
+            ClusterStart::Static { own, nodes } => nodes.iter().any(|node| node.id < *own),
+            ClusterStart::Alone | ClusterStart::Bootstrap | ClusterStart::Existing => false,
+        }
+    }
+
     /// The static list, or an empty slice.
-    fn static_nodes(&self) -> &[StaticNode] {
+    pub(crate) fn static_nodes(&self) -> &[StaticNode] {
         match self {
             ClusterStart::Static { nodes, .. } => nodes,
             ClusterStart::Alone | ClusterStart::Bootstrap | ClusterStart::Existing | ClusterStart::Join(_) => &[],
@@ -83,6 +92,11 @@ impl NodeConfig {
             ("cluster.advertise_peer", listens || self.advertise_peer.is_none(), "needs peer_listen"),
             ("cluster.join", listens || !matches!(self.cluster, ClusterStart::Join(_)), "needs peer_listen"),
             ("cluster.nodes", listens || self.cluster.static_nodes().is_empty(), "needs peer_listen"),
+            (
+                "roles",
+                !self.roles.is_gateway_only() || self.cluster.only_joins(),
+                "needs metadata or storage on the node that creates the cluster: a gateway can only join",
+            ),
             ("cluster.zone", zone_fits(&self.zone), "must be at most 64 characters of [A-Za-z0-9._-]"),
         ];
         let violation = rules.into_iter().find(|(_, holds, _)| !holds);

@@ -1,6 +1,7 @@
 //! The `[cluster]` table of the configuration file.
 
 use super::{ClusterStart, HostPort, PeerSecret, StaticNode, Violation};
+use anabranch_catalog::NodeName;
 use anabranch_types::NodeId;
 use serde::Deserialize;
 use std::borrow::Cow;
@@ -14,6 +15,9 @@ pub(super) struct ClusterFile {
     pub(super) peer_listen: Option<SocketAddr>,
     pub(super) advertise_peer: Option<HostPort>,
     pub(super) zone: String,
+    #[serde(deserialize_with = "super::file::parsed")]
+    pub(super) name: Option<NodeName>,
+    pub(super) rejoin_when_removed: bool,
     secret_file: Option<PathBuf>,
     bootstrap: bool,
     join: Vec<HostPort>,

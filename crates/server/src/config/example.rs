@@ -13,6 +13,10 @@ listen = "127.0.0.1:4567"
 # The same over TLS, which the Kinesis Producer Library requires. Omit it to disable TLS.
 tls_listen = "127.0.0.1:4568"
 
+# What this node does. Gateways serve clients, metadata nodes vote on the catalog, and storage nodes
+# hold records. See docs/operations/roles.md.
+roles = ["gateway", "metadata", "storage"]
+
 # The 12-digit ID of the account that owns all streams. It is part of every stream's ARN.
 account = "000000000000"
 
@@ -63,6 +67,10 @@ bootstrap = true
 # secret_file = "/etc/anabranch/cluster.secret"
 # The node's failure domain. The replicas of a group are spread across zones.
 # zone = "rack-1"
+# What `anabranch node ls` calls this node. Defaults to the host name.
+# name = "node-1"
+# If the cluster has removed this node and it holds no records, join as a new node at the next start.
+# rejoin_when_removed = false
 # Instead of bootstrap: join an existing cluster through these peer addresses, tried in order.
 # join = ["node-1.example:4569", "node-2.example:4569"]
 # Instead of bootstrap or join: form a cluster from a list that is the same on every node. The node

@@ -6,7 +6,7 @@ use super::{
     KeyFileChoice, LogConfig, MemoryConfig, NodeConfig, PeerSecret, QuotaConfig, ShardLimits, TelemetryConfig,
     TlsFiles, UsersFile, Violation,
 };
-use anabranch_catalog::FEATURE_LEVEL;
+use anabranch_catalog::{FEATURE_LEVEL, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint};
 use anabranch_types::AccountId;
@@ -28,6 +28,8 @@ struct FileConfig {
     listen: SocketAddr,
     tls_listen: Option<SocketAddr>,
     tls: Option<TlsFiles>,
+    #[serde(default, deserialize_with = "super::roles::deserialize")]
+    roles: NodeRoles,
     #[serde(default = "default_account", deserialize_with = "account")]
     account: AccountId,
     #[serde(default)]
@@ -60,6 +62,8 @@ struct FileConfig {
 pub struct ConfigOverrides {
     /// Replaces the file's `bootstrap`, `join` and `nodes`.
     pub start: Option<ClusterStart>,
+    /// Replaces the file's `roles`.
+    pub roles: Option<NodeRoles>,
     /// Used if the file sets no `secret_file`.
     pub secret: Option<PeerSecret>,
 }
@@ -135,6 +139,9 @@ impl FileConfig {
             secret: self.cluster.secret()?.or(overrides.secret),
             key_file: self.encryption.key_file.map_or(KeyFileChoice::None, KeyFileChoice::Given),
             zone: self.cluster.zone,
+            roles: overrides.roles.unwrap_or(self.roles),
+            name: self.cluster.name.unwrap_or_else(super::default_name),
+            rejoin_when_removed: self.cluster.rejoin_when_removed,
             account: self.account,
             limits: self.limits,
             // `call_limits` defaults to the value of `limits`.
@@ -189,6 +196,8 @@ fn calls_per_second<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CallsP
 }
 
 /// Deserializes a string through `FromStr`.
-fn parsed<'de, D: Deserializer<'de>, T: FromStr<Err: Display>>(deserializer: D) -> Result<Option<T>, D::Error> {
+pub(super) fn parsed<'de, D: Deserializer<'de>, T: FromStr<Err: Display>>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
     String::deserialize(deserializer)?.parse().map(Some).map_err(D::Error::custom)
 }

@@ -1,6 +1,7 @@
 //! The admin API.
 //!
 //! ```text
+//! POST /admin/v1/health       {}                                    {"nodes": 3, …, "problems": []}
 //! POST /admin/v1/node/list    {}                                    {"nodes": [node, …]}
 //! POST /admin/v1/node/state   {"node": 3, "state": "draining"}      {}
 //! POST /admin/v1/group/list   {}                                    {"groups": [group, …]}
@@ -23,6 +24,8 @@ use serde::{Deserialize, Serialize};
 use std::future::ready;
 use std::sync::Arc;
 
+/// The path of `health`.
+pub const CLUSTER_HEALTH: &str = "/admin/v1/health";
 /// The path of `node ls`.
 pub const NODE_LIST: &str = "/admin/v1/node/list";
 /// The path of `node drain`, `node undrain` and `node decommission`.
@@ -97,6 +100,7 @@ pub struct ErrorBody {
 /// Returns the handler for `path`, if there is one.
 pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<AdminHandler> {
     match path {
+        CLUSTER_HEALTH => Some(call(endpoints, |_: Empty, operations| async move { operations.health().await })),
         NODE_LIST => {
             Some(call(
                 endpoints,

@@ -5,11 +5,13 @@ mod report;
 
 pub(super) use report::Reporter;
 
+use super::monitor::Surveyor;
 use crate::operations::{
-    AppliedState, COMPARE_MAX, Comparison, HotShards, OperationError, OperationFuture, Operations, ReplicaMove,
+    AppliedState, COMPARE_MAX, ClusterHealth, Comparison, HotShards, OperationError, OperationFuture, Operations,
+    ReplicaMove,
 };
 use crate::status::{GroupStatus, NodeEntry, NodeState, ReplicaEntry, ReplicaState};
-use anabranch_catalog::{Group, MoveReplica, Replica, ReplicaState as ReplicaPlace, SetNodeState};
+use anabranch_catalog::{Group, MoveReplica, NodeRole, Replica, ReplicaState as ReplicaPlace, SetNodeState};
 use anabranch_cluster::{
     MetadataNode, MetadataRouter, NodeError, Router, StateHash, ViewWatch, collect_reports, leaders_of, propose,
 };
@@ -44,6 +46,12 @@ pub(super) struct NodeOperations {
 }
 
 impl Operations for NodeOperations {
+    fn health(&self) -> OperationFuture<'_, ClusterHealth> {
+        let surveyor =
+            Surveyor { view: self.view.clone(), router: self.router.clone(), metadata: self.metadata.clone() };
+        Box::pin(async move { Ok(surveyor.survey().await.health()) })
+    }
+
     fn nodes(&self) -> OperationFuture<'_, Vec<NodeEntry>> {
         Box::pin(async move {
             let map = &self.view.load().map;
@@ -56,7 +64,7 @@ impl Operations for NodeOperations {
                 let known = all_known || reports.contains_key(&node.id);
                 let leads = known.then(|| u32::try_from(leads(node.id)).ok()).flatten();
                 let pid = (node.id == self.this).then(std::process::id);
-                NodeEntry { pid, leads, ..node_entry(node, map) }
+                NodeEntry { pid, leads, ..node_entry(node, map, !reports.contains_key(&node.id)) }
             };
             Ok(map.nodes().map(entry).collect())
         })
@@ -125,6 +133,9 @@ impl Operations for NodeOperations {
             let old = row.replica_on(from).map(|replica| replica.id);
             let replica =
                 old.ok_or_else(|| OperationError::NotFound(format!("replica of group {group} on node {from}")))?;
+            if view.map.node(to).is_some_and(|node| !node.roles.has(NodeRole::Storage)) {
+                return Err(OperationError::Rejected(format!("node {to} does not have the storage role")));
+            }
             if let Some(node) = self.router.node(to) {
                 // The group would wait minutes for an unresponsive target, and could add no other replica meanwhile.
                 let reported = tokio::time::timeout(REPORT_TIMEOUT, node.report()).await;

@@ -13,13 +13,13 @@ use crate::health::Health;
 use crate::listeners::{self, Bound};
 use crate::open_files;
 use anabranch_aws_api::KinesisService;
+use anabranch_catalog::{NodeRole, NodeRoles};
 use anabranch_cloudwatch_api::{CloudWatchService, StsService};
 use anabranch_dynamodb_api::DynamoDbService;
 use anabranch_gateway::{AuthorizedGateway, Gateway, Identities};
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
 use anabranch_http::{Backend, HttpOptions, HttpServer, TlsIdentity, Verification};
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
-use anabranch_storage::Storage;
 use auth::AuthConfig;
 use certificate::Certificate;
 use std::os::fd::AsFd;
@@ -138,14 +138,19 @@ impl Frontends {
         self.endpoints.set_operations(Arc::new(operations));
     }
 
-    /// Enables the client APIs and `/status`.
-    pub(super) fn serve_calls(&self, gateway: Gateway, storage: Arc<Storage>, reporter: Reporter, env: &Env) {
+    /// Enables `/status`, and the client APIs if the node is a gateway.
+    pub(super) fn serve_calls(&self, gateway: Gateway, roles: NodeRoles, reporter: Reporter, env: &Env) {
+        let storage = Arc::clone(&reporter.storage);
         self.endpoints.set_status(Arc::new(move || reporter.status().to_json()));
         let (shard_metrics, lag_metrics) = (gateway.shard_metrics(), gateway.lag_metrics());
         let cloudwatch_metrics = gateway.cloudwatch_metrics();
         self.endpoints.add_metrics(Arc::new(move || shard_metrics() + &lag_metrics() + &cloudwatch_metrics()));
         let gateway = Arc::new(AuthorizedGateway::new(gateway, Arc::clone(&self.identities)));
-        self.kinesis.set(Arc::clone(&gateway));
+        if roles.has(NodeRole::Gateway) {
+            self.kinesis.set(Arc::clone(&gateway));
+        } else {
+            self.kinesis.disable("This node does not have the gateway role; send the request to a gateway.");
+        }
         let stopping = env.tasks.stopping();
         env.tasks.spawn("consumer_lag", OnFailure::ShutDown, async move {
             let leads = |group| storage.hosted(group).is_some_and(|host| host.group().is_leader());

@@ -60,7 +60,7 @@ impl<'a> JoinClient<'a> {
     fn new(config: &NodeConfig, directory: &EmptyDir, bound: Bound, env: &'a Env) -> Result<Self, StartError> {
         let caller = NodeIdentity::joining(directory.incarnation(&*env.random)?);
         let addresses = addresses(config, bound)?;
-        let request = JoinRequest { caller, addresses, feature_level: config.feature_level };
+        let request = JoinRequest { caller, addresses, feature_level: config.feature_level, roles: config.roles };
         Ok(JoinClient { request, options: peer_options(config), env })
     }
 
@@ -115,7 +115,7 @@ pub(super) fn advertise_addresses(
 ) -> Result<(), StartError> {
     let Identity { cluster, node, incarnation, .. } = *identity;
     let (caller, addresses) = (NodeIdentity { cluster, node, incarnation }, addresses(config, bound)?);
-    let request = JoinRequest { caller, addresses, feature_level: config.feature_level };
+    let request = JoinRequest { caller, addresses, feature_level: config.feature_level, roles: config.roles };
     for member in configured_members(&config.cluster) {
         let (request, options) = (request.clone(), options.clone());
         let (view, task_env, stopping) = (view.clone(), env.clone(), env.tasks.stopping());
@@ -148,7 +148,7 @@ async fn advertise_to(member: &HostPort, request: &JoinRequest, options: PeerOpt
 }
 
 /// Returns the members in the configuration, without this node if it can be identified.
-fn configured_members(cluster: &ClusterStart) -> Vec<HostPort> {
+pub(super) fn configured_members(cluster: &ClusterStart) -> Vec<HostPort> {
     match cluster {
         ClusterStart::Join(members) => members.clone(),
         ClusterStart::Static { own, nodes } => {

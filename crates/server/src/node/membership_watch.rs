@@ -1,7 +1,9 @@
 //! Marks the node as not ready once the cluster has removed it, and while its peers reject its secret.
 
+use super::error::StartError;
 use super::peers::PeerNet;
 use crate::health::Health;
+use anabranch_catalog::NodeRoles;
 use anabranch_cluster::{MetadataNode, MetadataRouter, PeerLinks};
 use anabranch_runtime::{Env, OnFailure};
 use std::sync::Arc;
@@ -12,8 +14,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// How long startup waits for the first check. The peers may be down.
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Watches until the node stops or is removed from the cluster.
-pub(super) fn watch(net: &PeerNet, metadata: &MetadataRouter, health: &Health, env: &Env) {
+/// Watches until the node stops or is removed from the cluster. A removed gateway stops, so that its supervisor starts
+/// it as a new node.
+pub(super) fn watch(net: &PeerNet, roles: NodeRoles, metadata: &MetadataRouter, health: &Health, env: &Env) {
     let (let_go, links) = (Arc::clone(&net.options.removed), net.links.clone());
     let (metadata, health) = (metadata.clone(), health.clone());
     let (task_env, stopping) = (env.clone(), env.tasks.stopping());
@@ -22,6 +25,9 @@ pub(super) fn watch(net: &PeerNet, metadata: &MetadataRouter, health: &Health, e
             () = stopping.cancelled() => {}
             () = poll_peers(&links, &metadata, &health, &task_env) => {}
             rejection = let_go.wait() => {
+                if roles.is_gateway_only() {
+                    return Err(StartError::Rejected { reason: format!("{rejection}: start it again to rejoin") });
+                }
                 health.unready("cluster", format!("this node was removed from the cluster: {rejection}"));
                 tracing::error!(
                     %rejection,
@@ -29,6 +35,7 @@ pub(super) fn watch(net: &PeerNet, metadata: &MetadataRouter, health: &Health, e
                 );
             }
         }
+        Ok(())
     });
 }
 

@@ -28,6 +28,7 @@ pub(super) struct PeerNet {
     pub links: PeerLinks,
     pub served: PeerServices,
     pub options: PeerOptions,
+    pub known: Arc<KnownPeers>,
     tasks: TaskGroup,
 }
 
@@ -47,7 +48,8 @@ impl PeerNet {
         let listens_at = bound.map(|bound| config.advertised_peer(bound)).unwrap_or_default();
         let options = PeerOptions { listens_at, memory, ..peer_options(config) };
         let served = PeerServices::default();
-        let peers: Arc<dyn Peers> = Arc::new(KnownPeers::new(view.clone()));
+        let known = Arc::new(KnownPeers::new(view.clone()));
+        let peers: Arc<dyn Peers> = Arc::clone(&known) as _;
         if let Some(listener) = listener {
             let server = PeerServer::new(this, served.clone(), Arc::clone(&peers), options.clone(), env.clone());
             env.tasks.spawn("peer_listener", OnFailure::ShutDown, Arc::new(server).serve(listener));
@@ -56,7 +58,7 @@ impl PeerNet {
         if bound.is_some() {
             env.tasks.spawn("introductions", OnFailure::Log, links.clone().introduce_to_members(view));
         }
-        PeerNet { links, served, options, tasks: env.tasks }
+        PeerNet { links, served, options, known, tasks: env.tasks }
     }
 
     /// Closes all peer connections.

@@ -4,13 +4,15 @@ use super::admin::NodeOperations;
 use super::error::StartError;
 use super::groups::NodeFiles;
 use super::join;
+use super::monitor::{DownNodes, Monitor, Readiness, Surveyor};
 use super::peers::PeerNet;
 use crate::config::NodeConfig;
 use crate::data_dir::Identity;
+use crate::health::Health;
 use crate::listeners::Bound;
-use anabranch_catalog::{UpdateNode, Zone};
+use anabranch_catalog::{LabelNode, UpdateNode, Zone};
 use anabranch_cluster::{JoinNode, MetadataNode, MetadataRouter, Router, StorageNode, ViewWatch, reconcile_members};
-use anabranch_metadata::{Joining, Metadata, MetadataService, announce};
+use anabranch_metadata::{Joining, Metadata, MetadataService, announce, announce_label};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_storage::{Hosting, Storage};
 use std::sync::Arc;
@@ -59,7 +61,7 @@ impl Roles {
         Roles { identity, view: view.clone(), service, router, metadata: leaders }
     }
 
-    /// Records this node's addresses and zone in the catalog. A sole member waits for the update. In a larger cluster
+    /// Records this node's addresses, zone, roles and name in the catalog. A sole member waits for the update. In a larger cluster
     /// it may need a majority, so it runs in the background.
     pub async fn announce(
         &self,
@@ -72,6 +74,11 @@ impl Roles {
         let addresses = join::addresses(config, bound)?;
         let update = UpdateNode { node, incarnation, addresses, feature_level: config.feature_level };
         let zone = Zone::new(&config.zone)?;
+        let label = LabelNode { node, incarnation, roles: config.roles, name: config.name.clone() };
+        let (leader, view, task_env) = (self.metadata.clone(), self.view.clone(), env.clone());
+        env.tasks.spawn("announce-label", OnFailure::ShutDown, async move {
+            task_env.tasks.stopping().run_until_cancelled(announce_label(&leader, &label, &view, &task_env)).await;
+        });
         let (leader, task_env) = (self.metadata.clone(), env.clone());
         let announcing = async move { announce(&leader, update, zone, &task_env).await };
         if metadata.group().is_alone().await {
@@ -91,6 +98,17 @@ impl Roles {
             own_metadata: metadata.clone(),
             env: env.clone(),
         }
+    }
+
+    /// Starts watching the cluster, and returns the nodes that are down from now on.
+    pub async fn monitor(&self, config: &NodeConfig, net: &PeerNet, health: &Health, env: &Env) -> DownNodes {
+        let surveyor =
+            Surveyor { view: self.view.clone(), router: self.router.clone(), metadata: self.metadata.clone() };
+        let listed = config.cluster.static_nodes().iter().map(|node| node.peer.as_str().to_owned()).collect();
+        let (readiness, down) = (Readiness::new(self.identity.node, listed), DownNodes::default());
+        let (peers, health) = (Arc::clone(&net.known), health.clone());
+        Monitor { surveyor, readiness, peers, health, down: Arc::clone(&down) }.start(env).await;
+        down
     }
 
     /// Starts the replicas that the catalog places here, now and later.

@@ -8,7 +8,18 @@ fn replica(id: u64, node: u64, state: ReplicaState, lag_entries: Option<u64>) ->
 
 fn node(id: u64, state: NodeState, replicas: Option<u32>, leads: Option<u32>) -> NodeEntry {
     let addresses = vec![format!("http://127.0.0.1:{}", 4557 + 10 * id)];
-    NodeEntry { id, pid: (id == 1).then_some(42), addresses, state, zone: String::new(), replicas, leads }
+    let (name, roles) = (format!("pod-{}", id - 1), vec!["storage".to_owned()]);
+    NodeEntry {
+        id,
+        name,
+        roles,
+        pid: (id == 1).then_some(42),
+        addresses,
+        state,
+        replicas,
+        leads,
+        ..NodeEntry::default()
+    }
 }
 
 fn status() -> NodeStatus {
@@ -41,8 +52,8 @@ fn the_status_has_one_aligned_row_per_group() {
 cluster 00ff00ff00ff00ff00ff00ff00ff00ff
 node 1 is not ready (disk: nearly full), up 1d 2h, version 0.1.0
 
-NODE  PID  STATE   ZONE  REPLICAS  LEADS  ADDRESSES
-1     42   active  -     2         -      http://127.0.0.1:4567
+NODE  PID  STATE   ZONE  REPLICAS  LEADS  NAME   ROLES    ADDRESSES
+1     42   active  -     2         -      pod-0  storage  http://127.0.0.1:4567
 
 GROUP    LEADER  TERM  APPLIED  FLUSHED  SHARDS  REPLICAS  STATE
 catalog  1       3     120      -        0       7@1       running
@@ -57,10 +68,10 @@ fn the_node_table_shows_the_progress_of_a_drain() {
     let nodes =
         [zoned, node(2, NodeState::Draining, Some(4), Some(0)), node(3, NodeState::Decommissioning, Some(1), Some(0))];
     let expected = "\
-NODE  PID  STATE            ZONE    REPLICAS  LEADS  ADDRESSES
-1     42   draining         rack-1  4         2      http://127.0.0.1:4567
-2     -    drained          -       4         0      http://127.0.0.1:4577
-3     -    decommissioning  -       1         0      http://127.0.0.1:4587
+NODE  PID  STATE            ZONE    REPLICAS  LEADS  NAME   ROLES    ADDRESSES
+1     42   draining         rack-1  4         2      pod-0  storage  http://127.0.0.1:4567
+2     -    drained          -       4         0      pod-1  storage  http://127.0.0.1:4577
+3     -    decommissioning  -       1         0      pod-2  storage  http://127.0.0.1:4587
 ";
     assert_eq!(nodes_to_text(&nodes), expected);
 }

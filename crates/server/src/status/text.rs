@@ -3,6 +3,7 @@
 use super::table::Table;
 use super::{GroupStatus, NodeEntry, NodeState, NodeStatus, ReplicaEntry, ReplicaState};
 use crate::operations::{Comparison, HotShards};
+use anabranch_catalog::NodeRoles;
 
 impl NodeStatus {
     /// Formats the status as tables. Shards are counted per group, not listed.
@@ -24,16 +25,20 @@ impl NodeStatus {
 
 /// A row per node.
 pub fn nodes_to_text(nodes: &[NodeEntry]) -> String {
-    let mut table = Table::new(&["NODE", "PID", "STATE", "ZONE", "REPLICAS", "LEADS", "ADDRESSES"]);
+    let mut table = Table::new(&["NODE", "PID", "STATE", "ZONE", "REPLICAS", "LEADS", "NAME", "ROLES", "ADDRESSES"]);
     for node in nodes {
-        let zone = if node.zone.is_empty() { "-".to_owned() } else { node.zone.clone() };
+        let text = |text: &str| or_dash(Some(text).filter(|text| !text.is_empty()));
+        let roles =
+            if node.roles.len() == NodeRoles::ALL.iter().count() { "all".to_owned() } else { node.roles.join(",") };
         table.push(vec![
             node.id.to_string(),
             or_dash(node.pid),
             node.state_word().to_owned(),
-            zone,
+            text(&node.zone),
             or_dash(node.replicas),
             or_dash(node.leads),
+            text(&node.name),
+            text(&roles),
             node.addresses.join(" "),
         ]);
     }
@@ -93,6 +98,7 @@ impl NodeEntry {
     /// The state to display. A draining node that leads no group is shown as drained.
     fn state_word(&self) -> &'static str {
         match (self.state, self.leads) {
+            _ if self.down => "down",
             (NodeState::Active, _) => "active",
             (NodeState::Draining, Some(0)) => "drained",
             (NodeState::Draining, _) => "draining",

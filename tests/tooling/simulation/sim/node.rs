@@ -228,7 +228,12 @@ impl SimulatedNode {
             Identity { cluster, node: NodeId(1), incarnation, metadata_replica: ReplicaId(1) }
         } else {
             let caller = NodeIdentity::joining(incarnation);
-            let request = JoinRequest { caller, addresses: self.addresses()?, feature_level: FEATURE_LEVEL };
+            let request = JoinRequest {
+                caller,
+                addresses: self.addresses()?,
+                feature_level: FEATURE_LEVEL,
+                roles: Default::default(),
+            };
             let others = (1..=self.plan.nodes).filter(|other| *other != self.number);
             let mut others = others.cycle();
             loop {

@@ -6,7 +6,7 @@ use crate::node_identity::NodeIdentity;
 use crate::roles::joining::{JoinReply, JoinRequest, Welcome};
 use crate::roles::reports::{GroupReport, MemberReport, WallTimes};
 use crate::roles::storage::StateHash;
-use anabranch_catalog::NodeAddresses;
+use anabranch_catalog::{NodeAddresses, NodeRoles};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{ClusterId, GroupId, MapVersion, NodeId, ReplicaId, Timestamp};
 use bytes::Bytes;
@@ -156,13 +156,19 @@ pub(in crate::wire) fn join_out(request: &JoinRequest) -> proto::JoinRequest {
         peer_address: request.addresses.peer().to_owned(),
         client_address: request.addresses.client().to_owned(),
         feature_level: u32::from(request.feature_level),
+        roles: request.roles.bits().into(),
     }
 }
 
 /// `caller` is the identity from the request header.
 pub(in crate::wire) fn join_in(request: &proto::JoinRequest, caller: NodeIdentity) -> Result<JoinRequest, CodecError> {
     let addresses = NodeAddresses::new(&request.peer_address, &request.client_address);
+    let roles = match request.roles {
+        0 => Some(NodeRoles::ALL),
+        bits => u8::try_from(bits).ok().and_then(NodeRoles::from_bits),
+    };
     Ok(JoinRequest {
+        roles: roles.ok_or_else(|| CodecError::invalid("roles", request.roles))?,
         caller,
         addresses: addresses.map_err(|error| CodecError::invalid("address", error))?,
         feature_level: u16::try_from(request.feature_level)

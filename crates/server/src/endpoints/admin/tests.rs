@@ -1,6 +1,6 @@
 use super::*;
 use crate::health::{Health, Phase};
-use crate::operations::{Comparison, HotShards};
+use crate::operations::{ClusterHealth, Comparison, HotShards};
 use anabranch_runtime::Env;
 use anabranch_types::Timestamp;
 use parking_lot::Mutex;
@@ -10,6 +10,10 @@ use parking_lot::Mutex;
 struct RecordingCluster(Mutex<Vec<String>>);
 
 impl Operations for RecordingCluster {
+    fn health(&self) -> OperationFuture<'_, ClusterHealth> {
+        Box::pin(ready(Ok(ClusterHealth::default())))
+    }
+
     fn nodes(&self) -> OperationFuture<'_, Vec<NodeEntry>> {
         Box::pin(ready(Ok(Vec::new())))
     }

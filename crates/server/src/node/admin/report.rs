@@ -1,56 +1,41 @@
 //! Builds the node's `/status` report.
 
-use crate::data_dir::{DataDir, Identity};
+use crate::data_dir::Identity;
 use crate::health::Health;
 use crate::listeners::Bound;
+use crate::node::monitor::DownNodes;
 use crate::status::{GroupStatus, NodeEntry, NodeState, NodeStatus, ReplicaEntry, ReplicaState, ShardEntry};
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::{GroupReport, MemberReport};
 use anabranch_metadata::Metadata;
 use anabranch_runtime::Env;
 use anabranch_storage::Storage;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// Builds status reports.
 pub(in crate::node) struct Reporter {
-    identity: Identity,
-    bound: Bound,
-    metadata: Metadata,
-    storage: Arc<Storage>,
-    health: Health,
-    env: Env,
+    pub identity: Identity,
+    pub bound: Bound,
+    pub metadata: Metadata,
+    pub storage: Arc<Storage>,
+    pub health: Health,
+    pub down: DownNodes,
+    pub env: Env,
 }
 
 impl Reporter {
-    pub fn new(
-        directory: &DataDir,
-        bound: Bound,
-        metadata: &Metadata,
-        storage: &Arc<Storage>,
-        health: &Health,
-        env: &Env,
-    ) -> Self {
-        Reporter {
-            identity: *directory.identity(),
-            bound,
-            metadata: metadata.clone(),
-            storage: Arc::clone(storage),
-            health: health.clone(),
-            env: env.clone(),
-        }
-    }
-
     /// Returns the node's current status.
     pub fn status(&self) -> NodeStatus {
         let view = self.metadata.view().load();
         let readiness = self.health.is_ready();
         let entry = |node: &anabranch_catalog::Node| {
-            let entry = node_entry(node, &view.map);
+            let entry = node_entry(node, &view.map, self.down.lock().contains(&node.id));
             if node.id != self.identity.node {
                 return entry;
             }
-            let plain = std::iter::once(format!("http://{}", self.bound.plain));
-            let addresses = plain.chain(self.bound.tls.map(|tls| format!("https://{tls}"))).collect();
+            let plain = std::iter::once(url("http", &self.bound.plain.to_string(), node));
+            let addresses = plain.chain(self.bound.tls.map(|tls| url("https", &tls.to_string(), node))).collect();
             // Only this process knows its pid.
             NodeEntry { pid: Some(std::process::id()), addresses, ..entry }
         };
@@ -93,14 +78,26 @@ fn replica(member: &MemberReport) -> ReplicaEntry {
     ReplicaEntry { id: member.replica.0, node: member.node.0, state, lag_entries: member.lag_entries }
 }
 
+/// The URL of the listener of `node` on `address`. The host of its peer address replaces a wildcard.
+fn url(scheme: &str, address: &str, node: &anabranch_catalog::Node) -> String {
+    match (address.parse::<SocketAddr>(), node.addresses.peer().rsplit_once(':')) {
+        (Ok(bound), Some((host, _))) if bound.ip().is_unspecified() => format!("{scheme}://{host}:{}", bound.port()),
+        _ => format!("{scheme}://{address}"),
+    }
+}
+
 /// Returns the catalog's view of a node. `leads` is unset, because it needs reports from all nodes.
-pub(super) fn node_entry(node: &anabranch_catalog::Node, map: &ShardMap) -> NodeEntry {
+pub(super) fn node_entry(node: &anabranch_catalog::Node, map: &ShardMap, is_silent: bool) -> NodeEntry {
     // Includes replicas that the node has yet to delete.
     let replicas = map.groups().filter(|group| group.replicas.iter().any(|replica| replica.node == node.id));
     NodeEntry {
         id: node.id.0,
         pid: None,
-        addresses: vec![format!("http://{}", node.addresses.client())],
+        name: node.name.as_str().to_owned(),
+        roles: node.roles.iter().map(|role| role.name().to_owned()).collect(),
+        peer: node.addresses.peer().to_owned(),
+        down: is_silent && node.state != anabranch_catalog::NodeState::Lost,
+        addresses: vec![url("http", node.addresses.client(), node)],
         state: match node.state {
             anabranch_catalog::NodeState::Active => NodeState::Active,
             anabranch_catalog::NodeState::Draining => NodeState::Draining,
@@ -139,7 +136,7 @@ mod tests {
             catalog.apply(index, &command, &mut Vec::new()).expect("a command of this build");
         }
         let map = catalog.shard_map();
-        let replicas: Vec<_> = map.nodes().map(|node| node_entry(node, &map).replicas).collect();
+        let replicas: Vec<_> = map.nodes().map(|node| node_entry(node, &map, false).replicas).collect();
         assert_eq!(replicas, [Some(3), Some(1)]);
     }
 }

@@ -132,7 +132,12 @@ async fn make_call(call: u8, options: PeerOptions) -> bool {
         9 => metadata.version().await.is_ok(),
         10 => {
             let addresses = NodeAddresses::new("a:1", "a:2").expect("two addresses");
-            let request = JoinRequest { caller: NodeIdentity::joining(Incarnation(7)), addresses, feature_level: 1 };
+            let request = JoinRequest {
+                caller: NodeIdentity::joining(Incarnation(7)),
+                addresses,
+                feature_level: 1,
+                roles: Default::default(),
+            };
             join("node:1", &request, options, &env, TIMEOUT).await.is_ok()
         }
         14 => storage.seal(group, shard.stream, Arc::new([shard.shard])).await.is_ok(),

@@ -1,0 +1,43 @@
+//! Makes a voter of the metadata group an observer.
+
+use crate::cluster::group::ReplicaState;
+use crate::codec::fields;
+use crate::command::Command;
+use crate::commands::checks::{Gated, check_settled, transition_replica};
+use crate::commands::{CommandKind, RemoveReplicaError};
+use crate::edit::Edit;
+use crate::recorded::Recorded;
+use anabranch_types::{GroupId, ReplicaId};
+
+/// Proposed by the placement controller for a node without the metadata role. Idempotent.
+///
+/// No report follows, because no data is deleted. The group's leader takes the vote away when it sees the state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DemoteReplica {
+    /// A replica of the metadata group.
+    pub replica: ReplicaId,
+}
+
+fields!(DemoteReplica { replica });
+
+impl Command for DemoteReplica {
+    const KIND: CommandKind = CommandKind::DemoteReplica;
+    type Output = Recorded;
+    type Error = RemoveReplicaError;
+}
+
+impl Gated for DemoteReplica {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveReplicaError> {
+        let (group, replica) = (GroupId::METADATA, self.replica);
+        transition_replica(edit, group, replica, |found| {
+            check_settled(found.group)?;
+            match found.replica.state {
+                ReplicaState::Member if found.group.members().count() == 1 => {
+                    Err(RemoveReplicaError::LastMember { group, replica })
+                }
+                ReplicaState::Member => Ok(ReplicaState::Observer),
+                state => Ok(state),
+            }
+        })
+    }
+}

@@ -1,0 +1,45 @@
+//! Records a member's roles and name.
+
+use crate::cluster::node::{Node, NodeName};
+use crate::cluster::roles::NodeRoles;
+use crate::codec::fields;
+use crate::command::Command;
+use crate::commands::checks::{Gated, check_incarnation, find_node};
+use crate::commands::{CommandKind, DescribeNodeError};
+use crate::edit::Edit;
+use crate::recorded::Recorded;
+use anabranch_types::{Incarnation, NodeId};
+
+/// Sent by a member at each start. Idempotent. Placement then moves away what the node has no role for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LabelNode {
+    /// The member.
+    pub node: NodeId,
+    /// Identifies the node's data directory.
+    pub incarnation: Incarnation,
+    /// The roles from its configuration.
+    pub roles: NodeRoles,
+    /// The name from its configuration.
+    pub name: NodeName,
+}
+
+fields!(LabelNode { node, incarnation, roles, name });
+
+impl Command for LabelNode {
+    const KIND: CommandKind = CommandKind::LabelNode;
+    type Output = Recorded;
+    type Error = DescribeNodeError;
+}
+
+impl Gated for LabelNode {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, DescribeNodeError> {
+        let map = edit.catalog().shard_map();
+        let current = find_node(&map, self.node)?;
+        check_incarnation(current, self.incarnation)?;
+        let changed = Node { roles: self.roles, name: self.name, ..current.clone() };
+        if changed != *current {
+            edit.put_node(changed);
+        }
+        Ok(edit.recorded())
+    }
+}

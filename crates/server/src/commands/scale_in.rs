@@ -1,0 +1,87 @@
+//! `anabranch node scale-in`: decommissions the nodes that a smaller StatefulSet will not have.
+
+use super::client::{CallError, Client};
+use super::waiting::{Progress, wait_at_most};
+use crate::cli::{Output, ScaleInArgs};
+use crate::endpoints::admin::{Empty, NODE_LIST, NODE_STATE, NodeList, SetNodeState};
+use crate::status::{NodeEntry, NodeState};
+use anabranch_catalog::{NodeRole, PlacementOptions};
+use anabranch_runtime::Env;
+use std::collections::BTreeSet;
+
+/// Runs the command and returns its output.
+///
+/// # Errors
+/// [`CallError`].
+pub(super) fn scale_in(args: &ScaleInArgs) -> anyhow::Result<String> {
+    let env = Env::system();
+    let client = Client::new(&args.client.endpoint, &env)?;
+    let mut removed = BTreeSet::new();
+    let poll = || {
+        let NodeList { nodes } = client.call(NODE_LIST, &Empty {})?;
+        let leaving = select(&nodes, &args.prefix, args.keep)?;
+        for node in &leaving {
+            removed.insert(node.id);
+            if matches!(node.state, NodeState::Active | NodeState::Draining) {
+                let Empty {} =
+                    client.call(NODE_STATE, &SetNodeState { node: node.id, state: NodeState::Decommissioning })?;
+            }
+        }
+        let left = leaving.iter().map(|node| format!("{} has {} replicas left", node.name, node.replicas.unwrap_or(0)));
+        let left = left.collect::<Vec<_>>().join(", ");
+        Ok(if leaving.is_empty() { Progress::Finished } else { Progress::At(left) })
+    };
+    wait_at_most(args.timeout, &env, poll)??;
+    Ok(match args.client.output {
+        Output::Text => format!("{} nodes have left the cluster\n", removed.len()),
+        Output::Json => super::json(&serde_json::json!({ "removed": removed })),
+    })
+}
+
+/// The nodes named `prefix-N` with N at least `keep`.
+///
+/// # Errors
+/// One of them gave the list, or groups would be left with fewer replicas than they should have.
+fn select<'a>(nodes: &'a [NodeEntry], prefix: &str, keep: u32) -> Result<Vec<&'a NodeEntry>, CallError> {
+    let ordinal = |node: &NodeEntry| node.name.strip_prefix(prefix)?.strip_prefix('-')?.parse::<u32>().ok();
+    let (leaving, staying): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| ordinal(node) >= Some(keep));
+    if let Some(node) = leaving.iter().find(|node| node.pid.is_some()) {
+        return Err(CallError::EndpointLeaving(node.id));
+    }
+    let options = PlacementOptions::default();
+    for (role, needed) in
+        [(NodeRole::Storage, options.replication_factor), (NodeRole::Metadata, options.metadata_voters)]
+    {
+        let count = |nodes: &[&NodeEntry]| {
+            let kept = nodes.iter().filter(|node| matches!(node.state, NodeState::Active | NodeState::Draining));
+            kept.filter(|node| node.roles.iter().any(|own| own == role.name())).count()
+        };
+        let (after, before, needed) = (count(&staying), count(&staying) + count(&leaving), needed as usize);
+        if after < needed && before >= needed {
+            return Err(CallError::Aborted(format!(
+                "only {after} {role} nodes would remain, and groups need {needed}: nothing was changed. \
+                 To give up replicas on purpose, use `anabranch node decommission`"
+            )));
+        }
+    }
+    Ok(leaving)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_are_selected_by_ordinal_unless_too_few_would_remain() {
+        let names = ["a-0", "a-1", "a-2", "a-10", "a-b-7", "ab-7"];
+        let node = |(id, name): (u64, &str)| {
+            let roles = if name.len() < 5 && name != "ab-7" { vec!["storage".to_owned()] } else { Vec::new() };
+            NodeEntry { id, name: name.to_owned(), roles, pid: (id == 0).then_some(1), ..NodeEntry::default() }
+        };
+        let nodes: Vec<_> = (0..).zip(names).map(node).collect();
+        let ids = |keep| select(&nodes, "a", keep).map(|nodes| nodes.iter().map(|node| node.id).collect::<Vec<_>>());
+        assert_eq!((ids(3).ok(), ids(11).ok()), (Some(vec![3]), Some(vec![])));
+        assert!(ids(2).expect_err("too few").to_string().starts_with("only 2 storage nodes would remain"));
+        assert!(matches!(ids(0), Err(CallError::EndpointLeaving(0))));
+    }
+}

@@ -1,0 +1,117 @@
+//! Watches the cluster from this node: its gauges, its warnings, and this node's readiness after a start.
+//!
+//! Every node asks every other, so all of this works without a quorum.
+
+mod readiness;
+mod survey;
+
+pub(super) use survey::{Survey, Surveyor};
+
+use crate::health::Health;
+use anabranch_cluster::KnownPeers;
+use anabranch_runtime::{Env, OnFailure};
+use anabranch_types::{GroupId, NodeId};
+use parking_lot::Mutex;
+pub(super) use readiness::Readiness;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The pause between surveys.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// The pause while this node is not ready yet.
+const STARTING_INTERVAL: Duration = Duration::from_millis(300);
+/// How long a node must be silent, or a group without a leader, before it is reported. An election takes less.
+const REPORT_AFTER: Duration = Duration::from_secs(2);
+/// This module's part of the node's readiness.
+const PART: &str = "replicas";
+
+/// The nodes that the monitor considers down. Clones share them.
+pub(super) type DownNodes = Arc<Mutex<BTreeSet<NodeId>>>;
+
+/// The monitor of one node.
+pub(super) struct Monitor {
+    pub surveyor: Surveyor,
+    pub readiness: Readiness,
+    pub peers: Arc<KnownPeers>,
+    pub health: Health,
+    pub down: DownNodes,
+}
+
+impl Monitor {
+    /// Runs until the node stops. The only node of a cluster is assessed at once, because that needs no network.
+    pub async fn start(mut self, env: &Env) {
+        self.health.unready(PART, "the node has not heard from the others yet");
+        let is_alone = self.surveyor.view.load().map.nodes().count() == 1;
+        let is_ready = is_alone && self.assess(&self.surveyor.survey().await, env.clock.monotonic());
+        let (task_env, stopping) = (env.clone(), env.tasks.stopping());
+        env.tasks.spawn("monitor", OnFailure::ShutDown, async move {
+            stopping.run_until_cancelled(self.run(is_ready, &task_env)).await;
+        });
+    }
+
+    async fn run(&mut self, mut is_ready: bool, env: &Env) {
+        let (mut silent, mut leaderless) = (Lasting::<NodeId>::new(), Lasting::<GroupId>::new());
+        loop {
+            let (mut survey, now) = (self.surveyor.survey().await, env.clock.monotonic());
+            // A node that is still starting does not warn of others that are starting too.
+            let warns = is_ready;
+            is_ready = is_ready || self.assess(&survey, now);
+            for (node, is_down) in silent.update(std::mem::take(&mut survey.down), now) {
+                let Some(known) = survey.map.node(node) else { continue };
+                let (name, peer) = (known.name.as_str(), known.addresses.peer());
+                match is_down {
+                    true if warns && !survey.map.is_disposable(known) => {
+                        tracing::warn!(%node, name, peer, "node is down")
+                    }
+                    true => tracing::info!(%node, name, peer, "node does not respond"),
+                    false => tracing::info!(%node, name, peer, "node responds again"),
+                }
+            }
+            survey.down.clone_from(&silent.reported);
+            self.down.lock().clone_from(&silent.reported);
+            for (group, has_none) in leaderless.update(survey.groups_without_leader().collect(), now) {
+                match has_none {
+                    true if warns => tracing::warn!(%group, "group has no leader: it needs a majority of its nodes"),
+                    true => tracing::info!(%group, "group has no leader yet"),
+                    false => tracing::info!(%group, "group has a leader again"),
+                }
+            }
+            crate::metrics::cluster(&survey.health(), leaderless.reported.len());
+            env.sleep(if is_ready { INTERVAL } else { STARTING_INTERVAL }).await;
+        }
+    }
+
+    /// Publishes this node's readiness, and returns whether it is ready.
+    fn assess(&mut self, survey: &Survey, now: Duration) -> bool {
+        let waiting = self.readiness.waiting_for(survey, &self.peers.callers(), now);
+        match &waiting {
+            Some(reason) => self.health.unready(PART, reason),
+            None => self.health.ready(PART),
+        }
+        waiting.is_none()
+    }
+}
+
+/// Finds the faults that last for [`REPORT_AFTER`].
+struct Lasting<K> {
+    since: BTreeMap<K, Duration>,
+    reported: BTreeSet<K>,
+}
+
+impl<K: Ord + Copy> Lasting<K> {
+    fn new() -> Self {
+        Lasting { since: BTreeMap::new(), reported: BTreeSet::new() }
+    }
+
+    /// Records the `faults` at `now`. Returns those that are newly reported (true) or no longer reported (false).
+    fn update(&mut self, faults: BTreeSet<K>, now: Duration) -> Vec<(K, bool)> {
+        self.since = faults.into_iter().map(|key| (key, self.since.get(&key).copied().unwrap_or(now))).collect();
+        let lasting = self.since.iter().filter(|(_, since)| now >= **since + REPORT_AFTER);
+        let before = std::mem::replace(&mut self.reported, lasting.map(|(key, _)| *key).collect());
+        before.symmetric_difference(&self.reported).map(|key| (*key, self.reported.contains(key))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

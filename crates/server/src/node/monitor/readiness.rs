@@ -1,0 +1,88 @@
+//! Decides when a node that has started is ready: when it is safe to stop the next one.
+
+use super::survey::{Survey, describe_group, describe_node};
+use anabranch_catalog::{Group, NodeRole, PlacementOptions, members_wanted, plan};
+use anabranch_types::{GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A replica has caught up once it has applied what its leader had applied at most this long ago.
+const BEHIND_MAX: Duration = Duration::from_secs(3);
+
+/// The readiness check of one start.
+pub(in crate::node) struct Readiness {
+    this: NodeId,
+    /// The peer addresses of the configured node list.
+    listed: Vec<String>,
+    /// The index that each replica must apply, and when its leader reported it.
+    targets: BTreeMap<GroupId, (Option<u64>, Duration)>,
+}
+
+impl Readiness {
+    pub fn new(this: NodeId, listed: Vec<String>) -> Self {
+        Readiness { this, listed, targets: BTreeMap::new() }
+    }
+
+    /// Why the node is not ready, or `None` if it is. `callers` have reached it since it started.
+    pub(super) fn waiting_for(&mut self, survey: &Survey, callers: &BTreeSet<NodeId>, now: Duration) -> Option<String> {
+        let map = &*survey.map;
+        // Nobody can repair a group whose majority is lost, so waiting for it would only keep clients away.
+        let can_recover = |group: &&Group| {
+            group.members().filter(|member| !survey.is_lost(member.node)).count() * 2 > group.members().count()
+        };
+        let groups: Vec<_> = map.groups().filter(can_recover).collect();
+        // Check every group, so that each gets its target.
+        let behind: Vec<_> = groups.iter().filter_map(|group| self.replica_fault(survey, group, now)).collect();
+        let mut others = map.nodes().filter(|node| node.id != self.this && survey.reports.contains_key(&node.id));
+        let absent = others.find(|node| !callers.contains(&node.id));
+        let absent = absent.map(|node| format!("{} has not reached this node yet", describe_node(node)));
+        absent.or(behind.into_iter().next()).or_else(|| self.forming(survey))
+    }
+
+    /// What `group` still needs from this node.
+    fn replica_fault(&mut self, survey: &Survey, group: &Group, now: Duration) -> Option<String> {
+        let (map, name) = (&*survey.map, describe_group(group.id));
+        let is_member = group.members().any(|member| member.node == self.this);
+        let members = group.members().filter(|member| !survey.is_lost(member.node)).count();
+        let wanted = members_wanted(map, &PlacementOptions::default(), group);
+        let can_join = map.active_nodes(NodeRole::of_group(group.id)).any(|node| node.id == self.this);
+        if members < wanted && can_join && !is_member {
+            return Some(format!("{name} has {members} of {wanted} replicas"));
+        }
+        let has_caught_up = if group.id == GroupId::METADATA {
+            survey.catalog_version.map(|version| map.version() >= version)
+        } else if is_member {
+            survey.leader(group).map(|leader| {
+                let target = self.targets.entry(group.id).or_insert((leader.applied, now));
+                if now > target.1 + BEHIND_MAX {
+                    *target = (leader.applied, now);
+                }
+                survey.report(self.this, group.id).is_some_and(|own| own.applied >= target.0)
+            })
+        } else {
+            return None;
+        };
+        match has_caught_up {
+            None => Some(format!("{name} has no leader")),
+            Some(false) => Some(format!("the replica of {name} is catching up")),
+            Some(true) => None,
+        }
+    }
+
+    /// What a new cluster, which is one without streams, still lacks.
+    fn forming(&self, survey: &Survey) -> Option<String> {
+        let map = &*survey.map;
+        if map.streams().next().is_some() {
+            return None;
+        }
+        // A listed node that has left again still counts.
+        let unlisted = map.nodes().filter(|node| self.listed.iter().all(|peer| peer != node.addresses.peer()));
+        let joined = (map.next_node().0 - 1).saturating_sub(unlisted.count() as u64);
+        if joined < self.listed.len() as u64 {
+            return Some(format!("{joined} of the {} listed nodes have joined", self.listed.len()));
+        }
+        let is_changing = map.groups().any(|group| group.changing().is_some());
+        let is_placing = is_changing || !plan(map, &PlacementOptions::default(), &BTreeMap::new()).is_empty();
+        is_placing.then(|| "the new cluster is placing its replicas".to_owned())
+    }
+}

@@ -1,0 +1,127 @@
+//! One round of questions to all nodes, and what the responses say about the cluster's health.
+
+use crate::operations::ClusterHealth;
+use anabranch_catalog::{Group, Node, NodeState, PlacementOptions, Replica, ShardMap, members_wanted};
+use anabranch_cluster::{GroupReport, MetadataNode, MetadataRouter, Router, ViewWatch, collect_reports};
+use anabranch_types::{GroupId, MapVersion, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a node may take to respond.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// A replica that lacks more entries is catching up, and does not count as a copy.
+const LAG_ENTRIES_MAX: u64 = 1_024;
+
+/// Takes surveys.
+#[derive(Clone)]
+pub(in crate::node) struct Surveyor {
+    pub view: ViewWatch,
+    pub router: Router,
+    pub metadata: MetadataRouter,
+}
+
+/// The cluster at one moment, as one node sees it.
+pub(in crate::node) struct Survey {
+    /// This node's catalog, after the responses arrived.
+    pub map: Arc<ShardMap>,
+    /// The replicas of each node that responded, except those of the catalog.
+    pub reports: BTreeMap<NodeId, Vec<GroupReport>>,
+    /// The nodes that did not respond. A lost node is not expected to.
+    pub down: BTreeSet<NodeId>,
+    /// The version of the catalog, if its leader confirmed it with a quorum.
+    pub catalog_version: Option<MapVersion>,
+}
+
+impl Surveyor {
+    /// Asks all nodes, within [`TIMEOUT`].
+    pub async fn survey(&self) -> Survey {
+        let asked = Arc::clone(&self.view.load().map);
+        let version = tokio::time::timeout(TIMEOUT, self.metadata.version());
+        let (reports, version) = tokio::join!(collect_reports(&self.router, &asked, TIMEOUT), version);
+        let silent = asked.nodes().filter(|node| node.state != NodeState::Lost && !reports.contains_key(&node.id));
+        let down = silent.map(|node| node.id).collect();
+        let (map, catalog_version) = (Arc::clone(&self.view.load().map), version.ok().and_then(Result::ok));
+        Survey { map, reports, down, catalog_version }
+    }
+}
+
+impl Survey {
+    /// The report of the replica of `group` on `node`.
+    pub fn report(&self, node: NodeId, group: GroupId) -> Option<&GroupReport> {
+        self.reports.get(&node)?.iter().find(|report| report.group == group)
+    }
+
+    /// The report of a data group's leader. A claim counts only if a majority of the voters responded in its term,
+    /// because a leader that is cut off keeps its claim.
+    pub fn leader(&self, group: &Group) -> Option<&GroupReport> {
+        let reports = group.voters().filter_map(|voter| self.report(voter.node, group.id));
+        let leader = reports.filter(|report| report.leads()).max_by_key(|report| report.term)?;
+        let voters = || leader.members.iter().filter(|member| member.votes);
+        let follows = |node| self.report(node, group.id).is_some_and(|report| report.term == leader.term);
+        (voters().filter(|voter| follows(voter.node)).count() * 2 > voters().count()).then_some(leader)
+    }
+
+    /// The groups that cannot commit.
+    pub fn groups_without_leader(&self) -> impl Iterator<Item = GroupId> {
+        let has_leader = |group: &Group| match group.id {
+            GroupId::METADATA => self.catalog_version.is_some(),
+            _ => self.leader(group).is_some(),
+        };
+        self.map.groups().filter(move |group| !has_leader(group)).map(|group| group.id)
+    }
+
+    /// Whether `node` has permanently lost its data.
+    pub fn is_lost(&self, node: NodeId) -> bool {
+        self.map.node(node).is_none_or(|node| node.state == NodeState::Lost)
+    }
+
+    /// How many entries `replica` lacks, if its group has a leader.
+    fn lag(&self, group: &Group, replica: &Replica) -> Option<u64> {
+        self.leader(group)?.members.iter().find(|member| member.replica == replica.id)?.lag_entries
+    }
+
+    fn is_healthy(&self, group: &Group, member: &Replica) -> bool {
+        let runs = self.report(member.node, group.id).is_none_or(|report| report.failure.is_none());
+        let is_current = self.lag(group, member).is_none_or(|lag| lag <= LAG_ENTRIES_MAX);
+        !self.is_lost(member.node) && !self.down.contains(&member.node) && runs && is_current
+    }
+
+    /// What is wrong with the cluster. A stopped gateway is not.
+    pub fn health(&self) -> ClusterHealth {
+        let map = &*self.map;
+        let down = map.nodes().filter(|node| self.down.contains(&node.id) && !map.is_disposable(node));
+        let down: Vec<_> = down.map(|node| format!("{} is down", describe_node(node))).collect();
+        let leaderless = self.groups_without_leader().map(|id| format!("{} has no leader", describe_group(id)));
+        let leaderless: Vec<_> = leaderless.collect();
+        let shortage = |group: &Group| {
+            let healthy = group.members().filter(|member| self.is_healthy(group, member)).count();
+            let wanted = members_wanted(map, &PlacementOptions::default(), group).max(1);
+            (healthy < wanted)
+                .then(|| format!("{} has {healthy} of {wanted} healthy replicas", describe_group(group.id)))
+        };
+        let short: Vec<_> = map.groups().filter_map(shortage).collect();
+        let lags = map.groups().flat_map(|group| group.members().filter_map(|member| self.lag(group, member)));
+        ClusterHealth {
+            nodes: map.nodes().filter(|node| node.state != NodeState::Lost).count(),
+            nodes_down: down.len(),
+            groups: map.groups().count(),
+            groups_without_leader: leaderless.len(),
+            groups_under_replicated: short.len(),
+            replica_lag_entries: lags.max().unwrap_or(0),
+            problems: [down, leaderless, short].concat(),
+        }
+    }
+}
+
+/// `node 2 (anabranch-1 at anabranch-1.peers:4569)`
+pub(super) fn describe_node(node: &Node) -> String {
+    match node.name.as_str() {
+        "" => format!("node {} (at {})", node.id, node.addresses.peer()),
+        name => format!("node {} ({name} at {})", node.id, node.addresses.peer()),
+    }
+}
+
+pub(super) fn describe_group(group: GroupId) -> String {
+    if group == GroupId::METADATA { "the catalog".to_owned() } else { format!("group {group}") }
+}

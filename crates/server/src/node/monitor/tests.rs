@@ -1,0 +1,125 @@
+use super::*;
+use anabranch_catalog::{
+    AddReplica, Bootstrap, Catalog, Command, CreateStream, FEATURE_LEVEL, NodeAddresses, PromoteReplica, RegisterNode,
+    ReplicaJoined, TokenSecret,
+};
+use anabranch_cluster::{GroupReport, MemberReport};
+use anabranch_types::{AccountId, ClusterId, Incarnation, ReplicaId, RequestId, StreamName, Timestamp};
+use std::num::NonZeroU32;
+
+const GROUP: GroupId = GroupId(1);
+const NOW: Duration = Duration::ZERO;
+
+/// Three nodes with a stream. The catalog and one data group have voters on the first `voters` of them.
+fn catalog(voters: u64) -> Catalog {
+    let (feature_level, now) = (FEATURE_LEVEL, Timestamp::EPOCH);
+    let addresses = |node: u64| NodeAddresses::new(&format!("n{node}:1"), "").expect("valid");
+    let (cluster, token_secret) = (ClusterId(7), TokenSecret::new([1; 32]));
+    let (node, incarnation, data_groups) = (NodeId(1), Incarnation(1), 1);
+    let first = Bootstrap {
+        cluster,
+        node,
+        incarnation,
+        addresses: addresses(1),
+        feature_level,
+        data_groups,
+        token_secret,
+        now,
+    };
+    let (account, name) = (AccountId::DEFAULT, StreamName::new("orders").expect("valid"));
+    let stream =
+        CreateStream { account, name, shard_count: NonZeroU32::MIN, now, shard_limit: 9, request: RequestId(1) };
+    let mut commands = vec![first.encode(), stream.encode()];
+    for node in [2, 3] {
+        let incarnation = Incarnation(node.into());
+        commands.push(RegisterNode { incarnation, addresses: addresses(node), feature_level, now }.encode());
+    }
+    for node in 2..=voters {
+        let (group, replica) = (GroupId::METADATA, ReplicaId(node + 1));
+        commands.extend([PromoteReplica { group, replica }.encode(), ReplicaJoined { group, replica }.encode()]);
+        let (group, replica) = (GROUP, ReplicaId(node + 3));
+        commands.extend([AddReplica { group, node: NodeId(node) }.encode(), ReplicaJoined { group, replica }.encode()]);
+    }
+    let mut catalog = Catalog::default();
+    for (index, command) in (1..).zip(commands) {
+        catalog.apply(index, &command, &mut Vec::new()).expect("a command of this build");
+    }
+    catalog
+}
+
+/// Node 1 leads. `applied` has each node's index, or `None` if the node is down.
+fn survey(catalog: &Catalog, applied: [Option<u64>; 3]) -> Survey {
+    let map = catalog.shard_map();
+    let group = map.group(GROUP).expect("the data group");
+    let index = |node: NodeId| applied[node.0 as usize - 1];
+    let lag = |node| applied[0].map(|leader| leader - index(node).unwrap_or(leader));
+    let members = group.members().map(|own| MemberReport {
+        replica: own.id,
+        node: own.node,
+        votes: true,
+        lag_entries: lag(own.node),
+    });
+    let members: Vec<_> = members.collect();
+    let report = |own: &MemberReport| GroupReport {
+        group: GROUP,
+        replica: own.replica,
+        members: members.clone(),
+        leader: Some(members[0].replica),
+        term: 1,
+        applied: index(own.node),
+        flushed: None,
+        failure: None,
+        refuses_writes: false,
+    };
+    let (up, down): (BTreeSet<_>, _) = (1..=3).map(NodeId).partition(|node| index(*node).is_some());
+    let reports = up.iter().map(|node| (*node, members.iter().filter(|own| own.node == *node).map(report).collect()));
+    Survey { reports: reports.collect(), down, catalog_version: (up.len() > 1).then(|| map.version()), map }
+}
+
+#[test]
+fn health_names_down_nodes_lagging_replicas_and_lost_quorums() {
+    let problems = |applied| survey(&catalog(3), applied).health().problems;
+    assert_eq!(problems([Some(9); 3]), Vec::<String>::new());
+    assert_eq!(problems([Some(2_000), Some(2_000), Some(9)]), ["group 1 has 2 of 3 healthy replicas"]);
+    let alone = [
+        "node 2 (at n2:1) is down",
+        "node 3 (at n3:1) is down",
+        "the catalog has no leader",
+        "group 1 has no leader",
+        "the catalog has 1 of 3 healthy replicas",
+        "group 1 has 1 of 3 healthy replicas",
+    ];
+    assert_eq!(problems([Some(9), None, None]), alone);
+}
+
+#[test]
+fn a_node_is_ready_once_it_is_reached_and_has_what_its_leader_recently_had() {
+    let (catalog, mut readiness) = (catalog(3), Readiness::new(NodeId(3), Vec::new()));
+    let mut waiting = |applied, callers: &[u64], seconds| {
+        let callers = callers.iter().copied().map(NodeId).collect();
+        readiness.waiting_for(&survey(&catalog, applied), &callers, Duration::from_secs(seconds))
+    };
+    let behind = Some("the replica of group 1 is catching up".to_owned());
+    assert_eq!(waiting([None, None, Some(9)], &[], 0).as_deref(), Some("the catalog has no leader"));
+    assert_eq!(waiting([Some(9); 3], &[1], 0).as_deref(), Some("node 2 (at n2:1) has not reached this node yet"));
+    assert_eq!(waiting([Some(50), Some(50), Some(20)], &[1, 2], 10), behind);
+    assert_eq!(waiting([Some(90), Some(90), Some(50)], &[1, 2], 20), behind, "the leader had that too long ago");
+    assert_eq!(waiting([Some(99), None, Some(90)], &[1], 21), None);
+}
+
+#[test]
+fn a_node_is_not_ready_while_a_group_lacks_the_replica_that_it_could_hold() {
+    let (survey, callers) = (survey(&catalog(2), [Some(9); 3]), (1..=3).map(NodeId).collect());
+    let waiting = |node| Readiness::new(NodeId(node), Vec::new()).waiting_for(&survey, &callers, NOW);
+    assert_eq!((waiting(2), waiting(3).as_deref()), (None, Some("the catalog has 2 of 3 replicas")));
+}
+
+#[test]
+fn a_fault_is_reported_once_it_lasts_and_again_when_it_ends() {
+    let mut lasting = Lasting::new();
+    let mut at =
+        |faults: &[u8], seconds| lasting.update(faults.iter().copied().collect(), Duration::from_secs(seconds));
+    assert_eq!((at(&[1, 2], 0), at(&[1], 1)), (vec![], vec![]));
+    assert_eq!((at(&[1, 2], 2), at(&[1, 2], 3)), (vec![(1, true)], vec![]));
+    assert_eq!(at(&[2], 4), [(1, false), (2, true)]);
+}

@@ -1,0 +1,47 @@
+//! Lets a node that the cluster has removed start again as a new node.
+
+use super::error::StartError;
+use super::join::{addresses, configured_members};
+use super::peers::peer_options;
+use crate::config::NodeConfig;
+use crate::data_dir::{DataDir, Identity, Opened};
+use crate::listeners::Bound;
+use anabranch_cluster::{JoinRequest, NodeIdentity, RejectedField, join};
+use anabranch_runtime::Env;
+use futures::future::select_ok;
+use std::time::Duration;
+
+/// How long the members may take to respond. They may be starting too.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Empties `directory` if the configuration allows that, it holds no records, and a member says that the cluster has
+/// removed this node. Node IDs are never reused, so that statement is final.
+///
+/// # Errors
+/// [`StartError`] if the directory cannot be emptied.
+pub(crate) async fn reset_if_removed(
+    config: &NodeConfig,
+    directory: DataDir,
+    bound: Bound,
+    env: &Env,
+) -> Result<Opened, StartError> {
+    let members = configured_members(&config.cluster);
+    let may_rejoin = config.rejoin_when_removed || config.roles.is_gateway_only();
+    if !may_rejoin || members.is_empty() || directory.holds_data_replicas()? {
+        return Ok(Opened::Member(directory));
+    }
+    let Identity { cluster, node, incarnation, .. } = *directory.identity();
+    let (caller, addresses) = (NodeIdentity { cluster, node, incarnation }, addresses(config, bound)?);
+    let request = JoinRequest { caller, addresses, feature_level: config.feature_level, roles: config.roles };
+    let options = peer_options(config);
+    let calls = members.iter().map(|member| Box::pin(join(member.as_str(), &request, options.clone(), env, TIMEOUT)));
+    tokio::select! {
+        _ = options.removed.wait() => {}
+        _ = select_ok(calls) => {}
+    }
+    if options.removed.get().is_none_or(|rejection| rejection.field != RejectedField::Removed) {
+        return Ok(Opened::Member(directory));
+    }
+    tracing::info!(%node, "the cluster has removed this node: joining as a new one");
+    Ok(Opened::Empty(directory.reset()?))
+}
