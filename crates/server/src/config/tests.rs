@@ -369,6 +369,7 @@ fn the_command_line_overrides_how_the_file_starts_a_cluster() {
     let file = scratch.path().join("node.toml");
     std::fs::write(&file, static_list(7)).expect("written");
     let start = Some(ClusterStart::Join(vec![host("z:1")]));
-    let config = NodeConfig::from_file(&file, ConfigOverrides { start: start.clone(), secret: None }).expect("read");
+    let config = NodeConfig::from_file(&file, ConfigOverrides { start: start.clone(), ..ConfigOverrides::default() })
+        .expect("read");
     assert_eq!(Some(config.cluster), start);
 }
