@@ -1,1 +1,45 @@
-//! An async producer and consumer library for the gRPC API.
+//! An async client for the gRPC API of Anabranch. It needs a Tokio runtime.
+//!
+//! | type | use |
+//! |---|---|
+//! | [`Client`] | Connects, signs, fails over, and manages streams |
+//! | [`Producer`] | Writes records in batches, in order per partition key |
+//! | [`Consumer`] | Reads as a worker of a consumer group, with one [`Lease`] per shard |
+//! | [`Reader`] | Reads all shards without a group |
+//!
+//! Nothing connects until it is needed:
+//!
+//! ```
+//! use anabranch_client::{Client, ClientConfig, Credentials};
+//!
+//! let mut config = ClientConfig::new(["http://127.0.0.1:4567", "http://127.0.0.1:4569"]);
+//! config.credentials = Some(Credentials::new("my-access-key", "my-secret-key"));
+//! let client = Client::new(config)?;
+//! # Ok::<(), anabranch_client::Error>(())
+//! ```
+
+#![allow(clippy::disallowed_methods, reason = "a client never runs in the simulator, so it uses Tokio directly")]
+
+mod aggregation;
+mod client;
+mod config;
+mod connection;
+mod consumer;
+mod error;
+mod follower;
+mod producer;
+mod reader;
+mod record;
+mod streams;
+
+/// The generated messages and stubs, for [`Client::call`].
+pub use anabranch_proto::v1 as proto;
+pub use client::Client;
+pub use config::{ClientConfig, Credentials};
+pub use connection::Connection;
+pub use consumer::{Consumer, ConsumerConfig, Event, Lease};
+pub use error::{Error, ErrorKind};
+pub use producer::{Producer, ProducerConfig, ProducerMetrics, Receipt, Retry, Stored, UserRecord};
+pub use reader::Reader;
+pub use record::{Batch, Position, Record, Start};
+pub use streams::{group_ref, stream_ref};

@@ -17,7 +17,7 @@ const FENCES: &[(&str, &[&str])] = &[
     ("openraft", &["anabranch-consensus"]),
     ("rocksdb", &["anabranch-store"]),
     ("librocksdb-sys", &["anabranch-store"]),
-    ("tonic", &["anabranch-cluster", "anabranch-grpc-api", "anabranch-proto", "anabranch-server"]),
+    ("tonic", &["anabranch-client", "anabranch-cluster", "anabranch-grpc-api", "anabranch-proto", "anabranch-server"]),
     ("opentelemetry", &["anabranch-telemetry"]),
     ("tracing-opentelemetry", &["anabranch-telemetry"]),
     ("consistent_hash", &["anabranch-catalog"]),

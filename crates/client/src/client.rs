@@ -1,0 +1,177 @@
+//! Chooses an endpoint, and retries calls.
+
+use crate::connection::{self, Connection};
+use crate::{ClientConfig, Error, ErrorKind};
+use anabranch_runtime::{Backoff, BackoffLimits, OsRandom};
+use anabranch_types::Region;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use tonic::transport::Endpoint;
+use tonic::{Response, Status};
+
+/// A client of one cluster. Clones share one connection.
+///
+/// It connects to the first endpoint that works, and moves to the next when that node fails or shuts down.
+#[derive(Debug, Clone)]
+pub struct Client {
+    config: Arc<ClientConfig>,
+    endpoints: Arc<[Endpoint]>,
+    current: Arc<Mutex<Current>>,
+    /// Held while connecting, so that concurrent calls share one attempt.
+    connecting: Arc<tokio::sync::Mutex<()>>,
+}
+
+#[derive(Debug, Default)]
+struct Current {
+    /// The endpoint of `connection`, or else the one to try first.
+    index: usize,
+    connection: Option<Connection>,
+}
+
+impl Client {
+    /// Checks the settings and reads the CA file. It does not connect.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Config`].
+    pub fn new(config: ClientConfig) -> Result<Self, Error> {
+        let invalid = |message: String| Err(Error::new(ErrorKind::Config, message));
+        if config.endpoints.is_empty() {
+            return invalid("no endpoint is set".to_owned());
+        }
+        if Region::parse(&config.region).is_none() {
+            return invalid(format!("{:?} is not a region, such as us-east-1", config.region));
+        }
+        let is_key = |key: &str| !key.is_empty() && key.bytes().all(|b| b.is_ascii_graphic() && !b"/,".contains(&b));
+        if config.credentials.as_ref().is_some_and(|credentials| !is_key(&credentials.access_key)) {
+            return invalid("the access key ID must be printable ASCII without spaces, '/' or ','".to_owned());
+        }
+        let endpoints = config.endpoints.iter().map(|url| connection::endpoint(url, &config));
+        let endpoints = endpoints.collect::<Result<_, _>>()?;
+        Ok(Client { config: Arc::new(config), endpoints, current: Arc::default(), connecting: Arc::default() })
+    }
+
+    /// A client with the same settings and a connection of its own.
+    pub(crate) fn detached(&self) -> Self {
+        let current = Arc::new(Mutex::new(Current { index: self.current.lock().index, connection: None }));
+        Client { current, connecting: Arc::default(), ..self.clone() }
+    }
+
+    /// Returns the current connection. If there is none, it tries each endpoint once.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Unavailable`], with the cause for each endpoint.
+    pub async fn connect(&self) -> Result<Connection, Error> {
+        let _connecting = self.connecting.lock().await;
+        let first = match &*self.current.lock() {
+            Current { connection: Some(connection), .. } => return Ok(connection.clone()),
+            Current { index, .. } => *index,
+        };
+        let mut causes = Vec::new();
+        for index in (first..self.endpoints.len()).chain(0..first) {
+            // A caller that gives up during this attempt must not leave the next caller with the same endpoint.
+            self.current.lock().index = (index + 1) % self.endpoints.len();
+            match Connection::open(&self.endpoints[index], &self.config).await {
+                Ok(connection) => {
+                    *self.current.lock() = Current { index, connection: Some(connection.clone()) };
+                    return Ok(connection);
+                }
+                Err(cause) => causes.push(format!("{}: {cause}", self.config.endpoints[index])),
+            }
+        }
+        Err(Error::new(ErrorKind::Unavailable, format!("cannot connect to {}", causes.join("; "))))
+    }
+
+    /// Converts the status of a call on `connection`. If the node is at fault, later calls go to the next endpoint.
+    pub(crate) fn failed(&self, connection: &Connection, status: Status) -> Error {
+        let error = Error::from(status);
+        let mut current = self.current.lock();
+        let is_current = |other: &mut Connection| Arc::ptr_eq(&other.identity, &connection.identity);
+        let is_node_fault = matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::UnknownOutcome);
+        if is_node_fault && current.connection.take_if(is_current).is_some() {
+            current.index = (current.index + 1) % self.endpoints.len();
+        }
+        error
+    }
+
+    /// Runs a call that is safe to repeat, with failover and retries for up to [`ClientConfig::retry_timeout`].
+    ///
+    /// ```no_run
+    /// # async fn example(client: anabranch_client::Client) -> Result<(), anabranch_client::Error> {
+    /// use anabranch_client::proto::DescribeLimitsRequest;
+    ///
+    /// let request = DescribeLimitsRequest {};
+    /// let limits = client.call(request, |c, request| async move { c.account().describe_limits(request).await }).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// The error of the last attempt.
+    pub async fn call<R: Clone, T, F>(&self, request: R, send: impl Fn(Connection, R) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.retry(request, send, Error::is_retryable).await
+    }
+
+    /// Like [`call`](Self::call), but it does not repeat an attempt that may have taken effect.
+    ///
+    /// # Errors
+    /// The error of the last attempt.
+    pub async fn call_once<R: Clone, T, F>(&self, request: R, send: impl Fn(Connection, R) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.retry(request, send, |error| error.is_retryable() && error.kind() != ErrorKind::UnknownOutcome).await
+    }
+
+    async fn retry<R: Clone, T, F>(
+        &self,
+        request: R,
+        send: impl Fn(Connection, R) -> F,
+        may_retry: fn(&Error) -> bool,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let (started, mut pauses) = (Instant::now(), Pauses::default());
+        loop {
+            let error = match self.connect().await {
+                Ok(connection) => match send(connection.clone(), request.clone()).await {
+                    Ok(response) => return Ok(response.into_inner()),
+                    Err(status) => self.failed(&connection, status),
+                },
+                Err(error) => error,
+            };
+            let pause = pauses.next().max(error.retry_after.unwrap_or_default());
+            if !may_retry(&error) || started.elapsed().saturating_add(pause) > self.config.retry_timeout {
+                return Err(error);
+            }
+            tokio::time::sleep(pause).await;
+        }
+    }
+}
+
+/// The pauses between attempts: exponential with jitter, from 50 ms to 2 s.
+#[derive(Debug)]
+pub(crate) struct Pauses(Backoff);
+
+const PAUSES: BackoffLimits =
+    BackoffLimits { first: Duration::from_millis(50), longest: Duration::from_secs(2), waits_max: None };
+
+impl Default for Pauses {
+    fn default() -> Self {
+        Pauses(Backoff::new(PAUSES))
+    }
+}
+
+impl Pauses {
+    pub fn next(&mut self) -> Duration {
+        self.0.next_wait(&OsRandom).unwrap_or(PAUSES.longest)
+    }
+
+    pub fn reset(&mut self) {
+        self.0.reset();
+    }
+}

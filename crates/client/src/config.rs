@@ -1,0 +1,100 @@
+//! Where a client connects, and as whom.
+
+use crate::{Error, ErrorKind};
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// An access key. Its `Debug` output hides the secret.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Credentials {
+    pub(crate) access_key: String,
+    pub(crate) secret_key: String,
+}
+
+impl Credentials {
+    /// Wraps an access key ID and its secret.
+    pub fn new(access_key: impl Into<String>, secret_key: impl Into<String>) -> Self {
+        Credentials { access_key: access_key.into(), secret_key: secret_key.into() }
+    }
+
+    /// Reads `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Returns `None` if neither is set.
+    ///
+    /// # Errors
+    /// If only one of them is set.
+    pub fn from_env() -> Result<Option<Self>, Error> {
+        let missing = |set, unset| Err(Error::new(ErrorKind::Config, format!("{set} is set, but {unset} is not")));
+        match (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY")) {
+            (Some(access_key), Some(secret_key)) => Ok(Some(Credentials { access_key, secret_key })),
+            (Some(_), None) => missing("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
+            (None, Some(_)) => missing("AWS_SECRET_ACCESS_KEY", "AWS_ACCESS_KEY_ID"),
+            (None, None) => Ok(None),
+        }
+    }
+}
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Credentials").field("access_key", &self.access_key).finish_non_exhaustive()
+    }
+}
+
+/// The settings of a [`Client`](crate::Client).
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ClientConfig {
+    /// The URLs of nodes or load balancers, such as `https://broker:4568`. The client uses the first that works.
+    pub endpoints: Vec<String>,
+    /// Without credentials, calls are not signed. Only `anabranch dev` accepts those.
+    pub credentials: Option<Credentials>,
+    /// The region that signatures name. Default: `us-east-1`.
+    pub region: String,
+    /// A PEM file of certificate authorities to trust in addition to the system's.
+    pub ca_file: Option<PathBuf>,
+    /// How long one attempt to connect may take. Default: 5 s.
+    pub connect_timeout: Duration,
+    /// How long [`Client::call`](crate::Client::call) retries. Default: 15 s.
+    pub retry_timeout: Duration,
+    /// How many bytes the server may send ahead in each call. Default: 512 KiB.
+    pub window_bytes: u32,
+}
+
+impl ClientConfig {
+    /// The defaults, without credentials. It reads no environment variable.
+    pub fn new(endpoints: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        ClientConfig {
+            endpoints: endpoints.into_iter().map(Into::into).collect(),
+            credentials: None,
+            region: "us-east-1".to_owned(),
+            ca_file: None,
+            connect_timeout: Duration::from_secs(5),
+            retry_timeout: Duration::from_secs(15),
+            window_bytes: 512 << 10,
+        }
+    }
+
+    /// Like [`new`](Self::new), with these settings from the environment. It never queries a metadata service.
+    ///
+    /// | setting | variables |
+    /// |---|---|
+    /// | `credentials` | `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY` |
+    /// | `region` | `AWS_REGION`, or else `AWS_DEFAULT_REGION` |
+    /// | `ca_file` | `ANABRANCH_CA_FILE`, or else `AWS_CA_BUNDLE` |
+    ///
+    /// # Errors
+    /// If only half of the credentials is set.
+    pub fn from_env(endpoints: impl IntoIterator<Item = impl Into<String>>) -> Result<Self, Error> {
+        let defaults = ClientConfig::new(endpoints);
+        Ok(ClientConfig {
+            credentials: Credentials::from_env()?,
+            region: variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION")).unwrap_or(defaults.region),
+            ca_file: variable("ANABRANCH_CA_FILE").or_else(|| variable("AWS_CA_BUNDLE")).map(PathBuf::from),
+            ..defaults
+        })
+    }
+}
+
+/// An empty variable counts as unset.
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}

@@ -1,0 +1,177 @@
+//! One HTTP/2 connection to one endpoint. It signs every call.
+
+use crate::error::root_cause;
+use crate::proto::account_client::AccountClient;
+use crate::proto::consumer_groups_client::ConsumerGroupsClient;
+use crate::proto::consumers_client::ConsumersClient;
+use crate::proto::records_client::RecordsClient;
+use crate::proto::resources_client::ResourcesClient;
+use crate::proto::streams_client::StreamsClient;
+use crate::{ClientConfig, Error, ErrorKind};
+use anabranch_sigv4::{Signer, UNSIGNED_PAYLOAD};
+use http::{HeaderValue, Request, Response, Uri};
+use std::io::Read;
+use std::path::Path;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::{Duration, SystemTime};
+use tonic::body::Body;
+use tonic::transport::channel::ResponseFuture;
+use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
+use tower_service::Service;
+
+/// A response holds up to 10 MiB of records.
+const MESSAGE_BYTES_MAX: usize = 16 << 20;
+/// The idle time before a ping, and the time for its response. A frozen node is noticed after twice this time.
+const PING_INTERVAL: Duration = Duration::from_secs(5);
+/// Larger than the windows of all calls together, so that a call that is not read never stalls another.
+const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
+const CA_FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// A connection to one endpoint, from [`Client::connect`](crate::Client::connect). Clones share it.
+///
+/// Its methods return the generated stubs. It is also a `tower` service for raw gRPC requests.
+#[derive(Debug, Clone)]
+pub struct Connection {
+    channel: Channel,
+    pub(crate) identity: Arc<Identity>,
+}
+
+/// Allocated once per connection, so its address identifies the connection.
+#[derive(Debug)]
+pub(crate) struct Identity {
+    host: String,
+    config: Arc<ClientConfig>,
+}
+
+impl Connection {
+    pub(crate) async fn open(endpoint: &Endpoint, config: &Arc<ClientConfig>) -> Result<Self, String> {
+        let connected = tokio::time::timeout(config.connect_timeout, endpoint.connect()).await;
+        let connected = connected.map_err(|_| format!("no response in {:?}", config.connect_timeout))?;
+        let channel = connected.map_err(|error| root_cause(&error))?;
+        let host = endpoint.uri().authority().map(ToString::to_string).unwrap_or_default();
+        Ok(Connection { channel, identity: Arc::new(Identity { host, config: Arc::clone(config) }) })
+    }
+
+    /// The stub of `anabranch.v1.Streams`.
+    pub fn streams(&self) -> StreamsClient<Self> {
+        StreamsClient::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    /// The stub of `anabranch.v1.Records`.
+    pub fn records(&self) -> RecordsClient<Self> {
+        RecordsClient::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    /// The stub of `anabranch.v1.ConsumerGroups`.
+    pub fn groups(&self) -> ConsumerGroupsClient<Self> {
+        ConsumerGroupsClient::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    /// The stub of `anabranch.v1.Consumers`.
+    pub fn consumers(&self) -> ConsumersClient<Self> {
+        ConsumersClient::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    /// The stub of `anabranch.v1.Resources`.
+    pub fn resources(&self) -> ResourcesClient<Self> {
+        ResourcesClient::new(self.clone())
+    }
+
+    /// The stub of `anabranch.v1.Account`.
+    pub fn account(&self) -> AccountClient<Self> {
+        AccountClient::new(self.clone())
+    }
+
+    fn sign(&self, request: &mut Request<Body>) {
+        let Identity { host, config } = &*self.identity;
+        let Some(key) = &config.credentials else { return };
+        let signer =
+            Signer::new(&key.access_key, key.secret_key.as_bytes(), &config.region, "kinesis", SystemTime::now());
+        let (hash, date) = (("x-amz-content-sha256", UNSIGNED_PAYLOAD), ("x-amz-date", signer.date()));
+        let authorization = signer.authorization(request.uri().path(), &[("host", host), hash, date], UNSIGNED_PAYLOAD);
+        for (name, value) in [hash, date, ("authorization", &authorization)] {
+            let value = HeaderValue::try_from(value).expect("Client::new checks the access key and the region");
+            request.headers_mut().insert(name, value);
+        }
+    }
+}
+
+impl Service<Request<Body>> for Connection {
+    type Response = Response<Body>;
+    type Error = tonic::transport::Error;
+    type Future = ResponseFuture;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        self.channel.poll_ready(context)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        self.sign(&mut request);
+        self.channel.call(request)
+    }
+}
+
+/// Checks `url` and applies the settings to it.
+pub(crate) fn endpoint(url: &str, config: &ClientConfig) -> Result<Endpoint, Error> {
+    let is_valid = |uri: &Uri| {
+        let (host, authority) = (uri.host().unwrap_or_default(), uri.authority().map_or("", |part| part.as_str()));
+        matches!(uri.scheme_str(), Some("http" | "https"))
+            && !host.is_empty()
+            && (authority == host || (uri.port().is_some() && !authority.contains('@')))
+            && uri.path() == "/"
+            && uri.query().is_none()
+    };
+    let uri = url.trim().parse().ok().filter(is_valid).ok_or_else(|| {
+        Error::new(ErrorKind::Config, format!("the endpoint {url:?} is not http://HOST:PORT or https://HOST:PORT"))
+    })?;
+    let endpoint = Endpoint::from(uri)
+        .http2_keep_alive_interval(PING_INTERVAL)
+        .keep_alive_timeout(PING_INTERVAL)
+        .initial_stream_window_size(config.window_bytes.clamp(1 << 16, CONNECTION_WINDOW_BYTES))
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+    if endpoint.uri().scheme_str() == Some("http") {
+        return Ok(endpoint);
+    }
+    let host = endpoint.uri().host().unwrap_or_default().trim_matches(['[', ']']);
+    let authorities = config.ca_file.as_deref().map(read_authorities).transpose()?;
+    let has_authorities = authorities.is_some();
+    let tls = ClientTlsConfig::new().domain_name(host).ca_certificates(authorities);
+    match endpoint.clone().tls_config(tls.clone().with_native_roots()) {
+        // A small container has no system roots.
+        Err(_) if has_authorities => endpoint.tls_config(tls),
+        result => result,
+    }
+    .map_err(|error| Error::new(ErrorKind::Config, format!("cannot set up TLS for {url}: {}", root_cause(&error))))
+}
+
+fn read_authorities(path: &Path) -> Result<Certificate, Error> {
+    let invalid = |cause: &str| Error::new(ErrorKind::Config, format!("the CA file {}: {cause}", path.display()));
+    let mut pem = Vec::new();
+    let read = std::fs::File::open(path).and_then(|file| file.take(CA_FILE_BYTES_MAX + 1).read_to_end(&mut pem));
+    if read.map_err(|error| invalid(&error.to_string()))? as u64 > CA_FILE_BYTES_MAX {
+        return Err(invalid("it is larger than 4 MiB"));
+    }
+    if !String::from_utf8_lossy(&pem).contains("-----BEGIN CERTIFICATE-----") {
+        return Err(invalid("it contains no certificate in PEM format"));
+    }
+    Ok(Certificate::from_pem(pem))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_endpoint_is_a_scheme_a_host_and_a_port() {
+        let config = ClientConfig::new([""]);
+        for url in ["http://broker:4567", "http://broker", " http://[::1]:4567/"] {
+            assert!(endpoint(url, &config).is_ok(), "{url}");
+        }
+        for url in
+            ["", "broker:4567", "ftp://a", "http://", "http://a:x", "http://a:70000", "http://u@a:1", "http://a/b"]
+        {
+            assert_eq!(endpoint(url, &config).err().map(|error| error.kind()), Some(ErrorKind::Config), "{url}");
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! One shard of a worker: its events and its checkpoints.
+
+use super::queue::{Item, Queue, Stop};
+use super::session::Group;
+use crate::follower::Follower;
+use crate::proto::starting_position::Start as At;
+use crate::proto::{self, CheckpointRequest, RecordPosition, Release};
+use crate::record::{numeric, unpack};
+use crate::{Batch, Error, ErrorKind, Position, aggregation};
+use anabranch_types::HashKeyRange;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Mutex, oneshot, watch};
+
+/// What happens next to a [`Lease`]. Every event but `Records` is final, and is repeated by later calls.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Event {
+    /// The next records, de-aggregated.
+    Records(Batch),
+    /// All records of a closed shard were delivered. Call [`Lease::finish`], so that its children can start.
+    ShardEnded,
+    /// Another worker is waiting for the shard. Checkpoint and call [`Lease::release`] within the lease time.
+    HandoverRequested,
+    /// [`Consumer::shutdown`](super::Consumer::shutdown) was called. Checkpoint and call [`Lease::release`].
+    ShutdownRequested,
+    /// The lease has ended, and checkpoints fail. Drop it.
+    LeaseLost,
+}
+
+/// The state that a lease shares with its session.
+#[derive(Debug)]
+pub(super) struct Shared {
+    group: Arc<Group>,
+    id: proto::Lease,
+    pub queue: watch::Sender<Queue>,
+    /// The stored checkpoint. It is locked during a call, so that checkpoints reach the server in order.
+    stored: Mutex<Option<Position>>,
+}
+
+/// The right to process one shard. Dropping it is like [`Lease::release`], in the background.
+#[derive(Debug)]
+pub struct Lease {
+    shared: Arc<Shared>,
+    shard_id: Arc<str>,
+    initial_checkpoint: Option<Position>,
+    /// The records that are being de-aggregated, and their lag.
+    received: Option<(Vec<proto::Record>, u64)>,
+    /// Reads the records that the session dropped, up to this sequence number.
+    gap: Option<(Follower, String)>,
+    /// Dropping it tells the lease's task to hand the shard over.
+    _held: oneshot::Sender<()>,
+}
+
+impl Lease {
+    /// Returns the lease, the session's side of it, and the task that stores its periodic and last checkpoints.
+    pub(super) fn new(
+        group: &Arc<Group>,
+        id: proto::Lease,
+        checkpoint: Option<RecordPosition>,
+    ) -> (Lease, Arc<Shared>, impl Future<Output = ()> + use<>) {
+        let initial_checkpoint = checkpoint.map(|at| Position::new(at.sequence_number, at.sub_sequence_number));
+        let (shard_id, stored) = (id.shard_id.as_str().into(), Mutex::new(initial_checkpoint.clone()));
+        let shared = Arc::new(Shared { group: Arc::clone(group), id, queue: watch::Sender::default(), stored });
+        let (held, dropped) = oneshot::channel();
+        let task = Arc::clone(&shared).keep(dropped);
+        let lease =
+            Lease { shared: Arc::clone(&shared), shard_id, initial_checkpoint, received: None, gap: None, _held: held };
+        (lease, shared, task)
+    }
+
+    /// The shard's ID.
+    pub fn shard_id(&self) -> &str {
+        &self.shard_id
+    }
+
+    /// Higher with every grant. Use it as a fencing token in your own storage.
+    pub fn epoch(&self) -> u64 {
+        self.shared.id.epoch
+    }
+
+    /// The previous owner's checkpoint. The first record follows it.
+    pub fn initial_checkpoint(&self) -> Option<&Position> {
+        self.initial_checkpoint.as_ref()
+    }
+
+    /// Waits for the next event. Not calling it pauses only this shard. Cancel-safe.
+    ///
+    /// # Errors
+    /// If the stream is deleted or access is denied.
+    pub async fn next(&mut self) -> Result<Event, Error> {
+        let mut queue = self.shared.queue.subscribe();
+        let stopped = async { queue.wait_for(|queue| queue.stop.is_some()).await.ok().and_then(|queue| queue.stop) };
+        tokio::select! {
+            biased;
+            stop = stopped => Ok(match stop {
+                Some(Stop::Handover) => Event::HandoverRequested,
+                Some(Stop::Shutdown) => Event::ShutdownRequested,
+                Some(Stop::Lost) | None => Event::LeaseLost,
+            }),
+            event = self.read() => event,
+        }
+    }
+
+    async fn read(&mut self) -> Result<Event, Error> {
+        loop {
+            if let Some((stored, _)) = &self.received {
+                let has_aggregate = stored.iter().any(|record| aggregation::has_magic(&record.data));
+                let range =
+                    if has_aggregate { self.shared.group.range(&self.shard_id).await? } else { HashKeyRange::FULL };
+                let (stored, lag) = self.received.take().unwrap_or_default();
+                let mut records = unpack(stored, range);
+                if let Some(checkpoint) = &self.initial_checkpoint {
+                    records.drain(..records.partition_point(|record| checkpoint.covers(record)));
+                }
+                if !records.is_empty() {
+                    let shard_id = Arc::clone(&self.shard_id);
+                    return Ok(Event::Records(Batch { shard_id, records, lag: Duration::from_millis(lag) }));
+                }
+            } else if let Some((follower, last)) = &mut self.gap {
+                let Some(mut message) = follower.next().await? else {
+                    self.gap = None;
+                    continue;
+                };
+                let is_filled =
+                    message.records.last().is_some_and(|end| numeric(&end.sequence_number) >= numeric(last));
+                message.records.retain(|record| numeric(&record.sequence_number) <= numeric(last));
+                self.received = Some((message.records, message.millis_behind_latest));
+                self.gap.take_if(|_| is_filled);
+            } else {
+                drop(self.shared.queue.subscribe().wait_for(Queue::has_items).await);
+                let mut item = None;
+                self.shared.queue.send_modify(|queue| item = queue.pop());
+                match item {
+                    Some(Item::Records(records, lag)) => self.received = Some((records, lag)),
+                    Some(Item::Gap(first, last)) => {
+                        self.gap = Some((
+                            self.shared.group.followers.follow(&self.shard_id, At::AtSequenceNumber(first)),
+                            last,
+                        ));
+                    }
+                    Some(Item::End) => return Ok(Event::ShardEnded),
+                    None => {}
+                }
+            }
+        }
+    }
+
+    /// Notes that the records up to `position` are processed. The next periodic checkpoint stores it, and so does
+    /// releasing or dropping the lease.
+    pub fn mark_processed(&self, position: Position) {
+        self.shared.queue.send_if_modified(|queue| {
+            queue.processed = queue.processed.take().max(Some(position));
+            false
+        });
+    }
+
+    /// Stores a checkpoint durably. A position at or before the stored checkpoint changes nothing.
+    ///
+    /// # Errors
+    /// [`ErrorKind::LeaseLost`], [`ErrorKind::InvalidArgument`] for a position of another shard, or a transient error
+    /// that outlasted the client's retry time.
+    pub async fn checkpoint(&self, position: Position) -> Result<(), Error> {
+        self.shared.store(Some(position), Release::Unspecified).await
+    }
+
+    /// Stores the position from [`mark_processed`](Self::mark_processed), and hands the shard over to its next owner.
+    ///
+    /// # Errors
+    /// As for [`checkpoint`](Self::checkpoint).
+    pub async fn release(self) -> Result<(), Error> {
+        self.shared.store(self.shared.processed(), Release::HandOver).await
+    }
+
+    /// Marks the shard as processed to its end, after [`Event::ShardEnded`]. The lease ends.
+    ///
+    /// # Errors
+    /// As for [`checkpoint`](Self::checkpoint).
+    pub async fn finish(&self) -> Result<(), Error> {
+        self.shared.store(None, Release::Finish).await
+    }
+}
+
+impl Shared {
+    pub fn stop(&self, reason: Stop) {
+        self.queue.send_modify(|queue| queue.stop(reason));
+    }
+
+    fn processed(&self) -> Option<Position> {
+        self.queue.borrow().processed.clone()
+    }
+
+    async fn store(&self, position: Option<Position>, release: Release) -> Result<(), Error> {
+        let mut stored = self.stored.lock().await;
+        if self.queue.borrow().stop == Some(Stop::Lost) {
+            return Err(Error::new(ErrorKind::LeaseLost, format!("the lease on {} has ended", self.id.shard_id)));
+        }
+        let position = position.filter(|position| Some(position) > stored.as_ref());
+        if position.is_none() && release == Release::Unspecified {
+            return Ok(());
+        }
+        let encode = |at: &Position| RecordPosition {
+            sequence_number: at.sequence_number.to_string(),
+            sub_sequence_number: at.sub_sequence_number,
+        };
+        let lease = Some(self.id.clone());
+        let request = CheckpointRequest { lease, position: position.as_ref().map(encode), release: release.into() };
+        let client = &self.group.followers.client;
+        let result = client.call(request, |c, request| async move { c.groups().checkpoint(request).await }).await;
+        match &result {
+            Ok(_) if release != Release::Unspecified => self.stop(Stop::Lost),
+            Ok(response) if response.revoked => self.stop(Stop::Handover),
+            Err(error) if error.kind() == ErrorKind::LeaseLost => self.stop(Stop::Lost),
+            _ => {}
+        }
+        result.map(|_| *stored = position.or(stored.take()))
+    }
+
+    async fn keep(self: Arc<Self>, mut dropped: oneshot::Receiver<()>) {
+        let interval = self.group.config.checkpoint_interval.map(|interval| interval.max(Duration::from_millis(1)));
+        let mut queue = self.queue.subscribe();
+        let mut lost = std::pin::pin!(async { drop(queue.wait_for(|queue| queue.stop == Some(Stop::Lost)).await) });
+        loop {
+            let release = tokio::select! {
+                biased;
+                () = &mut lost => return,
+                _ = &mut dropped => Release::HandOver,
+                () = tokio::time::sleep(interval.unwrap_or_default()), if interval.is_some() => Release::Unspecified,
+            };
+            let result = self.store(self.processed(), release).await;
+            if let Some(error) = result.err().filter(|error| error.kind() != ErrorKind::LeaseLost) {
+                tracing::warn!(shard = self.id.shard_id, %error, "a checkpoint failed");
+                if release == Release::HandOver {
+                    // Nobody processes the shard, but the worker would keep renewing its lease.
+                    self.group.abandoned.send_replace(Some(error));
+                }
+            }
+            if release == Release::HandOver {
+                return self.stop(Stop::Lost);
+            }
+        }
+    }
+}

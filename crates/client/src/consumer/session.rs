@@ -1,0 +1,253 @@
+//! A worker's task. It distributes the events of the Consume call, renews the leases, and joins again after a failure.
+
+use super::ConsumerConfig;
+use super::lease::{Lease, Shared};
+use super::queue::{Item, Stop};
+use crate::client::Pauses;
+use crate::follower::Followers;
+use crate::proto::consume_response::{Event, Granted, Records};
+use crate::proto::{self, ConsumeRequest, ConsumeResponse, LeaveRequest, RenewRequest, Worker};
+use crate::streams::hash_key_range;
+use crate::{Client, Connection, Error, ErrorKind, group_ref};
+use anabranch_types::HashKeyRange;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_util::task::TaskTracker;
+use tonic::{Status, Streaming};
+
+/// How long a full queue may delay the other shards before its records are dropped and read again later.
+const FULL_QUEUE_WAIT: Duration = Duration::from_millis(250);
+/// How long leaving may take. If it fails, the leases expire.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The listings after which a shard that is missing from them counts as expired.
+const LISTINGS_MAX: usize = 6;
+
+/// What all leases of a worker share.
+#[derive(Debug)]
+pub(super) struct Group {
+    pub config: ConsumerConfig,
+    pub followers: Followers,
+    /// Set when a dropped lease could not be handed over.
+    pub abandoned: watch::Sender<Option<Error>>,
+    ranges: Mutex<HashMap<String, HashKeyRange>>,
+}
+
+impl Group {
+    /// The hash keys of a shard. Only aggregated records need them.
+    pub async fn range(&self, shard_id: &str) -> Result<HashKeyRange, Error> {
+        let (mut listings, mut pauses) = (0, Pauses::default());
+        loop {
+            if let Some(range) = self.ranges.lock().get(shard_id) {
+                return Ok(*range);
+            }
+            // The caller may stop polling at any time, so this must not hold the lock of the shared connection.
+            match self.followers.client.detached().list_shards(&self.config.stream).await {
+                Ok(shards) => {
+                    listings += 1;
+                    let range = |shard: proto::Shard| (shard.shard_id, hash_key_range(shard.hash_key_range.as_ref()));
+                    let mut ranges = self.ranges.lock();
+                    *ranges = shards.into_iter().map(range).collect();
+                    if ranges.contains_key(shard_id) || listings == LISTINGS_MAX {
+                        return Ok(*ranges.entry(shard_id.to_owned()).or_insert(HashKeyRange::FULL));
+                    }
+                }
+                Err(error) if error.is_retryable() => {}
+                Err(error) => return Err(error),
+            }
+            sleep(pauses.next()).await;
+        }
+    }
+
+    async fn join(&self) -> Result<Call, Error> {
+        let ConsumerConfig { stream, group, worker_name, start, lease_time, .. } = &self.config;
+        let request = ConsumeRequest {
+            group: group_ref(stream, group),
+            worker_name: worker_name.clone(),
+            start: Some((*start).into()),
+            // The server rejects this duration, as it would the one that does not fit.
+            lease_time: lease_time.map(|time| time.try_into().unwrap_or_default()),
+        };
+        let consume = |connection: Connection, request| async move {
+            let mut events = connection.groups().consume(request).await?.into_inner();
+            let Some(Event::Heartbeat(first)) = events.message().await?.and_then(|message| message.event) else {
+                return Err(Status::unavailable("the server sent no heartbeat"));
+            };
+            let membership = watch::Sender::new((first.worker, lease_time_of(first.lease_time)));
+            Ok(tonic::Response::new(Call { connection, events, membership }))
+        };
+        self.followers.client.call(request, consume).await
+    }
+}
+
+fn lease_time_of(time: Option<prost_types::Duration>) -> Duration {
+    let time = time.and_then(|time| Duration::try_from(time).ok()).unwrap_or_default();
+    time.clamp(Duration::from_secs(1), Duration::from_secs(3600))
+}
+
+/// One Consume call.
+struct Call {
+    connection: Connection,
+    events: Streaming<ConsumeResponse>,
+    /// The worker and the group's lease time, from the last heartbeat.
+    membership: watch::Sender<(Option<Worker>, Duration)>,
+}
+
+struct Session {
+    group: Arc<Group>,
+    granted: mpsc::Sender<Result<Lease, Error>>,
+    /// By epoch.
+    leases: HashMap<u64, Arc<Shared>>,
+    /// One task per lease. It ends when the lease does.
+    tasks: TaskTracker,
+}
+
+/// Joins the group and starts the worker's task. `stop` carries the grace period of a shutdown.
+pub(super) async fn start(
+    client: &Client,
+    config: ConsumerConfig,
+    granted: mpsc::Sender<Result<Lease, Error>>,
+    stop: oneshot::Receiver<Duration>,
+) -> Result<JoinHandle<Result<(), Error>>, Error> {
+    let followers = Followers::new(client, &config.stream);
+    let group = Arc::new(Group { config, followers, abandoned: watch::Sender::default(), ranges: Mutex::default() });
+    let call = group.join().await?;
+    Ok(tokio::spawn(Session { group, granted, leases: HashMap::new(), tasks: TaskTracker::new() }.run(call, stop)))
+}
+
+impl Session {
+    async fn run(mut self, first: Call, stop: oneshot::Receiver<Duration>) -> Result<(), Error> {
+        let mut call = Some(first);
+        let grace = tokio::select! {
+            biased;
+            grace = stop => grace.unwrap_or_default(),
+            error = self.stay_joined(&mut call) => {
+                let _ = self.granted.try_send(Err(error));
+                return Ok(());
+            }
+        };
+        let Some(call) = call else { return Ok(()) };
+        self.leases.values().for_each(|lease| lease.stop(Stop::Shutdown));
+        self.tasks.close();
+        let client = &self.group.followers.client;
+        let released = tokio::select! {
+            biased;
+            () = self.tasks.wait() => self.group.abandoned.borrow().clone().map_or(Ok(()), Err),
+            error = renew(client, call.membership.subscribe()) => Err(error),
+            () = sleep(grace) => Err(Error::new(ErrorKind::TimedOut, "the leases were not released in time")),
+        };
+        self.leases.values().for_each(|lease| lease.stop(Stop::Lost));
+        let request = LeaveRequest { worker: call.membership.borrow().0.clone() };
+        let leave = client.call(request, |c, request| async move { c.groups().leave(request).await });
+        let timed_out = |_| Err(Error::new(ErrorKind::TimedOut, "leaving the group timed out"));
+        released.and(timeout(LEAVE_TIMEOUT, leave).await.unwrap_or_else(timed_out).map(drop))
+    }
+
+    /// Returns the error that a retry cannot fix. `call` is `None` while the worker is not a member.
+    async fn stay_joined(&mut self, call: &mut Option<Call>) -> Error {
+        let (group, mut pauses) = (Arc::clone(&self.group), Pauses::default());
+        loop {
+            let started = Instant::now();
+            let error = match call {
+                Some(call) => {
+                    group.abandoned.send_replace(None);
+                    let mut abandoned = group.abandoned.subscribe();
+                    let renewing = renew(&group.followers.client, call.membership.subscribe());
+                    tokio::select! {
+                        error = self.distribute(call) => error,
+                        error = renewing => error,
+                        _ = abandoned.changed() => Error::new(ErrorKind::LeaseLost, "a handover failed"),
+                    }
+                }
+                None => match group.join().await {
+                    Ok(joined) => {
+                        *call = Some(joined);
+                        continue;
+                    }
+                    Err(error) => error,
+                },
+            };
+            *call = None;
+            self.leases.drain().for_each(|(_, lease)| lease.stop(Stop::Lost));
+            if !error.is_retryable() && error.kind() != ErrorKind::LeaseLost {
+                return error;
+            }
+            tracing::warn!(group = group.config.group, %error, "the worker is out of its group; joining again");
+            if started.elapsed() > LEAVE_TIMEOUT {
+                pauses.reset();
+            }
+            sleep(pauses.next()).await;
+        }
+    }
+
+    async fn distribute(&mut self, call: &mut Call) -> Error {
+        loop {
+            let message = call.events.message().await;
+            let event =
+                match message.and_then(|message| message.ok_or(Status::unavailable("the server ended the call"))) {
+                    Ok(message) => message.event,
+                    Err(status) => return self.group.followers.client.failed(&call.connection, status),
+                };
+            match event {
+                Some(Event::Heartbeat(heartbeat)) => {
+                    let next = (heartbeat.worker, lease_time_of(heartbeat.lease_time));
+                    if *call.membership.borrow() != next {
+                        call.membership.send_replace(next);
+                    }
+                }
+                Some(Event::Granted(Granted { lease: Some(id), checkpoint, .. })) => self.grant(id, checkpoint),
+                Some(Event::Records(Records { lease: Some(id), records, millis_behind_latest })) => {
+                    self.push(&id, Item::Records(records, millis_behind_latest)).await;
+                }
+                Some(Event::ShardEnded(id)) => self.push(&id, Item::End).await,
+                Some(Event::Revoked(id)) => {
+                    self.leases.get(&id.epoch).iter().for_each(|lease| lease.stop(Stop::Handover))
+                }
+                Some(Event::Released(id)) => {
+                    self.leases.remove(&id.epoch).iter().for_each(|lease| lease.stop(Stop::Lost))
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn grant(&mut self, id: proto::Lease, checkpoint: Option<proto::RecordPosition>) {
+        let epoch = id.epoch;
+        let (lease, shared, task) = Lease::new(&self.group, id, checkpoint);
+        self.leases.insert(epoch, shared);
+        self.tasks.spawn(task);
+        // A lease that the application cannot receive is dropped, which hands it over.
+        let _ = self.granted.try_send(Ok(lease));
+    }
+
+    async fn push(&self, id: &proto::Lease, item: Item) {
+        let Some(lease) = self.leases.get(&id.epoch) else { return };
+        let (mut queue, bytes_max) = (lease.queue.subscribe(), self.group.config.shard_buffer_bytes);
+        drop(timeout(FULL_QUEUE_WAIT, queue.wait_for(|queue| !queue.is_full(bytes_max))).await);
+        lease.queue.send_modify(|queue| queue.push(item, bytes_max));
+    }
+}
+
+/// Renews at once and then three times per lease time. Returns when the leases may have expired.
+async fn renew(client: &Client, mut membership: watch::Receiver<(Option<Worker>, Duration)>) -> Error {
+    let mut renewed_at = Instant::now();
+    loop {
+        let (worker, lease_time) = membership.borrow_and_update().clone();
+        let (started, request) = (Instant::now(), RenewRequest { worker });
+        let call = client.call(request, |c, request| async move { c.groups().renew(request).await });
+        match timeout_at(renewed_at + lease_time, call).await {
+            Ok(Ok(_)) => renewed_at = started,
+            Ok(Err(error)) if error.is_retryable() => continue,
+            Ok(Err(error)) => return error,
+            Err(_) => return Error::new(ErrorKind::LeaseLost, "the leases could not be renewed in time"),
+        }
+        // A new lease time applies from now.
+        if timeout(lease_time / 3, membership.changed()).await.is_ok() {
+            renewed_at = Instant::now();
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! The error of every operation, and whether a retry can help.
+
+use crate::proto;
+use prost::Message;
+use std::sync::Arc;
+use std::time::Duration;
+use tonic::{Code, Status};
+
+/// The class of an [`Error`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// The client's configuration is invalid.
+    Config,
+    /// The request or the record is invalid.
+    InvalidArgument,
+    /// The stream, shard or group does not exist.
+    NotFound,
+    /// The resource exists already, or its state does not allow the request.
+    InUse,
+    /// The credentials are missing or wrong, or a policy denies the request.
+    Denied,
+    /// A rate limit was exceeded.
+    Throttled,
+    /// Another worker may own the shard now.
+    LeaseLost,
+    /// No node could serve the request.
+    Unavailable,
+    /// The request failed, and may have taken effect.
+    UnknownOutcome,
+    /// The retries reached their time limit. A record may have been written.
+    TimedOut,
+    /// Anything else, such as an exceeded quota.
+    Other,
+}
+
+/// A failed operation.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Error {
+    kind: ErrorKind,
+    code: Option<Arc<str>>,
+    message: Arc<str>,
+    pub(crate) retry_after: Option<Duration>,
+}
+
+/// The details field of `google.rpc.Status`.
+#[derive(Message)]
+struct StatusDetails {
+    #[prost(message, repeated, tag = "3")]
+    details: Vec<prost_types::Any>,
+}
+
+impl Error {
+    pub(crate) fn new(kind: ErrorKind, message: impl Into<Arc<str>>) -> Self {
+        Error { kind, code: None, message: message.into(), retry_after: None }
+    }
+
+    /// The class of the error.
+    pub fn kind(&self) -> ErrorKind {
+        self.kind
+    }
+
+    /// The server's error code, such as `ResourceNotFoundException`. `None` if the server sent none.
+    pub fn code(&self) -> Option<&str> {
+        self.code.as_deref()
+    }
+
+    /// Whether the same request can succeed later.
+    pub fn is_retryable(&self) -> bool {
+        matches!(self.kind, ErrorKind::Throttled | ErrorKind::Unavailable | ErrorKind::UnknownOutcome)
+    }
+}
+
+impl From<proto::Error> for Error {
+    fn from(error: proto::Error) -> Self {
+        let retry_after = error.retry_after.and_then(|span| span.try_into().ok());
+        let kind = match error.code.as_str() {
+            "ValidationException" | "InvalidArgumentException" => ErrorKind::InvalidArgument,
+            "ResourceNotFoundException" => ErrorKind::NotFound,
+            "ResourceInUseException" => ErrorKind::InUse,
+            "AccessDeniedException" | "KMSAccessDeniedException" => ErrorKind::Denied,
+            "ProvisionedThroughputExceededException" | "KMSThrottlingException" => ErrorKind::Throttled,
+            "LimitExceededException" if retry_after.is_some() => ErrorKind::Throttled,
+            "LeaseLostException" => ErrorKind::LeaseLost,
+            "ServiceUnavailable" => ErrorKind::Unavailable,
+            "InternalFailure" => ErrorKind::UnknownOutcome,
+            _ => ErrorKind::Other,
+        };
+        Error { kind, code: Some(error.code.into()), message: error.message.into(), retry_after }
+    }
+}
+
+impl From<Status> for Error {
+    fn from(status: Status) -> Self {
+        let details = StatusDetails::decode(status.details()).unwrap_or_default().details;
+        let typed = details.iter().find(|any| any.type_url.ends_with("/anabranch.v1.Error"));
+        if let Some(error) = typed.and_then(|any| proto::Error::decode(&*any.value).ok()) {
+            let error = Error::from(error);
+            let kind = if status.code() == Code::Unauthenticated { ErrorKind::Denied } else { error.kind };
+            return Error { kind, ..error };
+        }
+        if let Some(source) = std::error::Error::source(&status) {
+            return Error::new(ErrorKind::UnknownOutcome, format!("the connection failed: {}", root_cause(source)));
+        }
+        let kind = match status.code() {
+            Code::Unavailable => ErrorKind::Unavailable,
+            Code::ResourceExhausted => ErrorKind::Throttled,
+            Code::Unknown | Code::Internal | Code::Cancelled | Code::DeadlineExceeded => ErrorKind::UnknownOutcome,
+            Code::InvalidArgument | Code::OutOfRange => ErrorKind::InvalidArgument,
+            Code::Unauthenticated | Code::PermissionDenied => ErrorKind::Denied,
+            _ => ErrorKind::Other,
+        };
+        Error::new(kind, if status.message().is_empty() { status.code().description() } else { status.message() })
+    }
+}
+
+/// The innermost error. The outer ones only name the layers of the transport.
+pub(crate) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
+    std::iter::successors(Some(error), |error| error.source()).last().unwrap_or(error).to_string()
+}

@@ -1,0 +1,100 @@
+//! Follows one shard across failures of nodes.
+
+use crate::client::Pauses;
+use crate::proto::starting_position::{Here, Start as At};
+use crate::proto::{FollowRequest, FollowResponse, StartingPosition};
+use crate::{Client, Connection, Error, ErrorKind, stream_ref};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::SystemTime;
+use tonic::Streaming;
+
+/// A node allows 256 calls per connection.
+const CALLS_PER_CONNECTION: usize = 200;
+
+/// Spreads the followers of a stream over enough connections.
+#[derive(Debug)]
+pub(crate) struct Followers {
+    pub client: Client,
+    pub stream: String,
+    /// Each follower holds a reference to its client.
+    pool: Mutex<Vec<Arc<Client>>>,
+}
+
+impl Followers {
+    pub fn new(client: &Client, stream: &str) -> Self {
+        Followers { client: client.clone(), stream: stream.to_owned(), pool: Mutex::default() }
+    }
+
+    pub fn follow(&self, shard_id: &str, position: At) -> Follower {
+        let mut pool = self.pool.lock();
+        let client = pool.iter().find(|client| Arc::strong_count(client) <= CALLS_PER_CONNECTION).cloned();
+        let client = client.unwrap_or_else(|| {
+            let client = Arc::new(self.client.detached());
+            pool.push(Arc::clone(&client));
+            client
+        });
+        let (stream, shard_id) = (self.stream.clone(), shard_id.into());
+        Follower { client, stream, shard_id, position, is_estimate: false, call: None, pauses: Pauses::default() }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Follower {
+    client: Arc<Client>,
+    stream: String,
+    pub shard_id: Arc<str>,
+    /// Where the next call starts.
+    position: At,
+    /// Whether `position` is a time from our clock that replaces "latest".
+    is_estimate: bool,
+    call: Option<Box<(Connection, Streaming<FollowResponse>)>>,
+    pauses: Pauses,
+}
+
+impl Follower {
+    /// The next message, or `None` at the end of a closed shard. It retries transient errors without limit. Cancel-safe.
+    pub async fn next(&mut self) -> Result<Option<FollowResponse>, Error> {
+        loop {
+            let started = SystemTime::now();
+            match self.receive().await {
+                Ok(message) => {
+                    self.pauses.reset();
+                    if let Some(last) = message.as_ref().and_then(|message| message.records.last()) {
+                        self.position = At::AfterSequenceNumber(last.sequence_number.clone());
+                        self.is_estimate = false;
+                    } else if matches!(self.position, At::Latest(_)) {
+                        // A second call from "latest" would skip the records that arrive between the calls.
+                        (self.position, self.is_estimate) = (At::AtTimestamp(started.into()), true);
+                    }
+                    return Ok(message);
+                }
+                // Our clock is ahead of the server's.
+                Err(error) if self.is_estimate && error.kind() == ErrorKind::InvalidArgument => {
+                    (self.position, self.is_estimate) = (At::Latest(Here {}), false);
+                }
+                Err(error) if error.is_retryable() => {
+                    tracing::warn!(shard = &*self.shard_id, %error, "reading failed; retrying");
+                    tokio::time::sleep(self.pauses.next()).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn receive(&mut self) -> Result<Option<FollowResponse>, Error> {
+        let call = match &mut self.call {
+            Some(call) => call,
+            None => {
+                let position = Some(StartingPosition { start: Some(self.position.clone()) });
+                let (stream, shard_id) = (stream_ref(&self.stream), self.shard_id.to_string());
+                let connection = self.client.connect().await?;
+                let opened = connection.records().follow(FollowRequest { stream, shard_id, position }).await;
+                let messages = opened.map_err(|status| self.client.failed(&connection, status))?.into_inner();
+                self.call.insert(Box::new((connection, messages)))
+            }
+        };
+        let received = call.1.message().await.map_err(|status| self.client.failed(&call.0, status));
+        received.inspect_err(|_| self.call = None)
+    }
+}

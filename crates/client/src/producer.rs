@@ -1,0 +1,219 @@
+//! The producer's interface. `batcher` decides what to send, and `driver` sends it.
+
+mod batcher;
+mod driver;
+#[cfg(test)]
+mod tests;
+
+use crate::{Client, Error, ErrorKind};
+use anabranch_types::limits::RECORD_BYTES_MAX;
+use bytes::Bytes;
+use driver::{Command, Waiter};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+
+/// The memory that a buffered record takes in addition to its data and key.
+const RECORD_OVERHEAD_BYTES: usize = 320;
+/// The commands that wait for the driver.
+const QUEUE_LENGTH: usize = 1024;
+
+/// A record to write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UserRecord {
+    /// 1 to 256 characters. Records with the same key keep their order.
+    pub partition_key: String,
+    /// Chooses the shard instead of the partition key's hash.
+    pub explicit_hash_key: Option<u128>,
+    /// The payload. A slice of a larger buffer keeps that whole buffer in memory.
+    pub data: Bytes,
+}
+
+impl UserRecord {
+    /// A record that is routed by its partition key.
+    pub fn new(partition_key: impl Into<String>, data: impl Into<Bytes>) -> Self {
+        UserRecord { partition_key: partition_key.into(), explicit_hash_key: None, data: data.into() }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.partition_key.len() + self.data.len()
+    }
+
+    fn check(&self) -> Result<(), Error> {
+        let (characters, bytes) = (self.partition_key.chars().count(), self.bytes());
+        let message = if !(1..=256).contains(&characters) {
+            format!("a partition key must have 1 to 256 characters, not {characters}")
+        } else if bytes as u64 > RECORD_BYTES_MAX {
+            format!("a record can have at most {RECORD_BYTES_MAX} bytes with its key, not {bytes}")
+        } else {
+            return Ok(());
+        };
+        Err(Error::new(ErrorKind::InvalidArgument, message))
+    }
+}
+
+/// The location of a record that is durable on a majority of its replicas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Stored {
+    /// Its shard.
+    pub shard_id: Arc<str>,
+    /// Its sequence number.
+    pub sequence_number: Arc<str>,
+    /// Its index within an aggregated record. 0 for any other record.
+    pub sub_sequence_number: u64,
+}
+
+/// How long a producer retries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Retry {
+    /// Retry transient errors for this long. Waiting behind records that are being written does not count.
+    For(Duration),
+    /// Retry until the record is written, even while the stream is missing or access is denied. Only an invalid record
+    /// fails.
+    Forever,
+}
+
+impl Retry {
+    fn applies_to(self, error: &Error) -> bool {
+        error.is_retryable() || (self == Retry::Forever && error.kind() != ErrorKind::InvalidArgument)
+    }
+}
+
+/// The settings of a [`Producer`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ProducerConfig {
+    /// The stream's name or ARN.
+    pub stream: String,
+    /// How long a record may wait for others to fill its batch. Default: 20 ms.
+    pub max_buffer_time: Duration,
+    /// The memory for records without a result. [`Producer::put`] waits while it is full. Default: 16 MiB.
+    pub max_buffer_bytes: usize,
+    /// Whether to pack records in KPL's format. Consumers must then de-aggregate. Default: `false`.
+    pub aggregate: bool,
+    /// The size of an aggregated record, at most 1 MiB. Default: 256 KiB.
+    pub max_aggregate_bytes: usize,
+    /// Default: 30 s.
+    pub retry: Retry,
+}
+
+impl ProducerConfig {
+    /// The defaults for a stream's name or ARN.
+    pub fn new(stream: impl Into<String>) -> Self {
+        ProducerConfig {
+            stream: stream.into(),
+            max_buffer_time: Duration::from_millis(20),
+            max_buffer_bytes: 16 << 20,
+            aggregate: false,
+            max_aggregate_bytes: 256 << 10,
+            retry: Retry::For(Duration::from_secs(30)),
+        }
+    }
+}
+
+/// What a producer has done since it was created. Bytes are those of data and partition keys.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ProducerMetrics {
+    /// Records that have no result yet.
+    pub records_pending: u64,
+    /// Records written.
+    pub records_stored: u64,
+    /// Bytes of the records written.
+    pub bytes_stored: u64,
+    /// Records that failed permanently.
+    pub records_failed: u64,
+    /// Records queued again after an attempt.
+    pub records_retried: u64,
+    /// Records written as the server counts them. An aggregate is one.
+    pub kinesis_records_stored: u64,
+    /// Aggregates that were resent because a reshard put them in the wrong shard.
+    pub aggregates_misrouted: u64,
+    /// The latest error that is being retried. A written record clears it.
+    pub last_error: Option<Error>,
+}
+
+/// Resolves to the result of one record. Dropping it does not cancel the write.
+#[derive(Debug)]
+pub struct Receipt(oneshot::Receiver<Result<Stored, Error>>);
+
+impl Future for Receipt {
+    type Output = Result<Stored, Error>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.0).poll(context).map(|result| result.unwrap_or_else(|_| Err(stopped())))
+    }
+}
+
+fn stopped() -> Error {
+    Error::new(ErrorKind::Other, "the producer's runtime has shut down")
+}
+
+/// Writes records to one stream. Clones share the buffer.
+///
+/// Records with the same partition key are written in the order of their `put` calls, also across retries and
+/// reshards. A retry after a lost connection can write a record twice. A record that fails does not stop later ones.
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), anabranch_client::Error> {
+/// use anabranch_client::{Client, ClientConfig, ErrorKind, Producer, ProducerConfig, UserRecord};
+///
+/// let client = Client::new(ClientConfig::new(["http://127.0.0.1:4567"]))?;
+/// let producer = Producer::new(&client, ProducerConfig::new("orders"));
+/// // An invalid record is rejected before anything is sent.
+/// let rejected = producer.put(UserRecord::new("", "no key")).await;
+/// assert_eq!(rejected.unwrap_err().kind(), ErrorKind::InvalidArgument);
+/// # Ok(()) }
+/// ```
+#[derive(Debug, Clone)]
+pub struct Producer {
+    commands: mpsc::Sender<Command>,
+    memory: Arc<Semaphore>,
+    memory_bytes: usize,
+    metrics: watch::Receiver<ProducerMetrics>,
+}
+
+impl Producer {
+    /// Starts a producer, which connects at the first record. After the last clone is dropped, it sends the buffered
+    /// records in the background.
+    ///
+    /// # Panics
+    /// Outside a Tokio runtime.
+    pub fn new(client: &Client, config: ProducerConfig) -> Self {
+        let memory_bytes = config.max_buffer_bytes.clamp(1, Semaphore::MAX_PERMITS);
+        let (commands, inbox) = mpsc::channel(QUEUE_LENGTH);
+        let (publisher, metrics) = watch::channel(ProducerMetrics::default());
+        tokio::spawn(driver::run(client.clone(), config, inbox, publisher));
+        Producer { commands, memory: Arc::new(Semaphore::new(memory_bytes)), memory_bytes, metrics }
+    }
+
+    /// Buffers a record. It waits while the buffer is full. If it is cancelled, the record is not written.
+    ///
+    /// # Errors
+    /// [`ErrorKind::InvalidArgument`] for an invalid key or a record over 10 MiB. The [`Receipt`] has all other errors.
+    pub async fn put(&self, record: UserRecord) -> Result<Receipt, Error> {
+        record.check()?;
+        // A record that is larger than the buffer takes all of it.
+        let bytes = (record.bytes() + RECORD_OVERHEAD_BYTES).min(self.memory_bytes) as u32;
+        let memory = Arc::clone(&self.memory).acquire_many_owned(bytes).await.map_err(|_| stopped())?;
+        let (result, receipt) = oneshot::channel();
+        self.commands.send(Command::Put(record, Waiter { result, _memory: memory })).await.map_err(|_| stopped())?;
+        Ok(Receipt(receipt))
+    }
+
+    /// Sends the buffered records at once, and waits until every record put before this call has its result.
+    pub async fn flush(&self) {
+        let (done, flushed) = oneshot::channel();
+        if self.commands.send(Command::Flush(done)).await.is_ok() {
+            let _ = flushed.await;
+        }
+    }
+
+    /// A snapshot of the counters.
+    pub fn metrics(&self) -> ProducerMetrics {
+        self.metrics.borrow().clone()
+    }
+}

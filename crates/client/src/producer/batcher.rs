@@ -1,0 +1,450 @@
+//! Decides what a producer sends, so that no record overtakes an earlier one with the same key. It does no I/O.
+//!
+//! The hash key space is divided into lanes, one per shard if records are aggregated. A lane has at most one round of
+//! entries in flight. When all results of the round are known, its unwritten records return to the front of the lane.
+//!
+//! Within a round, the server orders the entries of one partition key and blocks those behind a failure. It cannot see
+//! the keys inside an aggregate, so a key that is in an aggregate is in no other entry of the round.
+//!
+//! An aggregate counts only if its shard covers all its keys (see `aggregation`). If that shard is unknown, the round
+//! waits for a new list of shards. The lanes follow the new list once no round is in flight.
+
+use super::{ProducerConfig, ProducerMetrics, Retry, Stored, UserRecord};
+use crate::aggregation::{self, ENVELOPE_BYTES, part_bytes};
+use crate::proto::{self, ProduceBatch, ProduceRecord, ProduceResponse, PutEntry};
+use crate::streams::hash_key_range;
+use crate::{Error, ErrorKind};
+use anabranch_types::limits::RECORD_BYTES_DEFAULT;
+use anabranch_types::{HashKey, HashKeyRange};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The server's limit for one batch.
+const BATCH_ENTRIES_MAX: i64 = 5_000;
+/// The lanes without aggregation. Several lanes keep a slow shard from delaying all keys.
+const PLAIN_LANES: u128 = 16;
+/// The pause after a failed round. It doubles up to five times.
+const PAUSE: Duration = Duration::from_millis(50);
+
+struct Pending<T> {
+    /// Increases with each record.
+    id: u64,
+    record: UserRecord,
+    hash: HashKey,
+    put_at: Duration,
+    /// The start of its first failed attempt.
+    failing_since: Option<Duration>,
+    waiter: T,
+}
+
+enum Outcome {
+    Stored(Arc<str>, Arc<str>),
+    Failed(Error),
+    /// Not written, because an earlier entry with its key failed.
+    Blocked,
+}
+
+struct Round<T> {
+    /// The number of the first entry. The others follow without gaps.
+    first_number: u64,
+    records: Vec<Pending<T>>,
+    /// Each entry's number of records, and its outcome.
+    entries: Vec<(usize, Option<Outcome>)>,
+    outcomes_missing: usize,
+    sent_at: Duration,
+    /// When its last outcome arrived.
+    completed_at: Option<Duration>,
+}
+
+struct Lane<T> {
+    start: HashKey,
+    waiting: VecDeque<Pending<T>>,
+    waiting_bytes: usize,
+    round: Option<Round<T>>,
+    failed_rounds: u32,
+    paused_until: Duration,
+}
+
+impl<T> Lane<T> {
+    fn new(start: HashKey) -> Self {
+        Lane {
+            start,
+            waiting: VecDeque::new(),
+            waiting_bytes: 0,
+            round: None,
+            failed_rounds: 0,
+            paused_until: Duration::ZERO,
+        }
+    }
+
+    fn pop(&mut self) -> Option<Pending<T>> {
+        self.waiting.pop_front().inspect(|pending| self.waiting_bytes -= part_bytes(&pending.record))
+    }
+}
+
+/// The balance of a Produce call.
+#[derive(Default)]
+struct Credits {
+    entries: i64,
+    bytes: i64,
+    /// The first grant. A larger record may be sent while the balance is at this value.
+    bytes_max: i64,
+}
+
+/// The records of one producer. `T` receives a record's result.
+pub(super) struct Batcher<T> {
+    config: ProducerConfig,
+    /// Ordered by their first hash key.
+    lanes: Vec<Lane<T>>,
+    /// The first hash keys of the next lanes. No round starts while this is set.
+    next_lanes: Option<BTreeSet<HashKey>>,
+    /// The range of each listed shard.
+    shards: HashMap<String, HashKeyRange>,
+    /// The lane of each round in flight, by the round's first number.
+    rounds: BTreeMap<u64, usize>,
+    credits: Credits,
+    /// The lane that gets credits first.
+    cursor: usize,
+    /// Whether the lane at `cursor` is due, but lacks credits.
+    is_starved: bool,
+    next_id: u64,
+    next_number: u64,
+    /// Records with lower IDs do not wait for their batch to fill.
+    flush_before: u64,
+    stored_at: Duration,
+    pub results: Vec<(T, Result<Stored, Error>)>,
+    pub metrics: ProducerMetrics,
+}
+
+impl<T> Batcher<T> {
+    pub fn new(mut config: ProducerConfig) -> Self {
+        config.max_aggregate_bytes = config.max_aggregate_bytes.min(RECORD_BYTES_DEFAULT as usize);
+        let lanes = if config.aggregate { 1 } else { PLAIN_LANES };
+        Batcher {
+            config,
+            lanes: (0..lanes).map(|at| Lane::new(HashKey(u128::MAX / lanes * at))).collect(),
+            next_lanes: None,
+            shards: HashMap::new(),
+            rounds: BTreeMap::new(),
+            credits: Credits::default(),
+            cursor: 0,
+            is_starved: false,
+            next_id: 0,
+            next_number: 1,
+            flush_before: 0,
+            stored_at: Duration::ZERO,
+            results: Vec::new(),
+            metrics: ProducerMetrics::default(),
+        }
+    }
+
+    pub fn push(&mut self, record: UserRecord, waiter: T, now: Duration) {
+        let hash = record.explicit_hash_key.map_or_else(|| aggregation::hash_key(&record.partition_key), HashKey);
+        self.enqueue(Pending { id: self.next_id, record, hash, put_at: now, failing_since: None, waiter });
+        self.next_id += 1;
+        self.metrics.records_pending += 1;
+    }
+
+    fn enqueue(&mut self, pending: Pending<T>) {
+        let index = self.lanes.partition_point(|lane| lane.start <= pending.hash) - 1;
+        self.lanes[index].waiting_bytes += part_bytes(&pending.record);
+        self.lanes[index].waiting.push_back(pending);
+    }
+
+    /// Makes all current records due. Returns the mark for [`Self::is_flushed`].
+    pub fn flush(&mut self) -> u64 {
+        self.flush_before = self.next_id;
+        self.next_id
+    }
+
+    pub fn is_flushed(&self, mark: u64) -> bool {
+        let oldest = |lane: &Lane<T>| match &lane.round {
+            Some(round) => round.records.first().map(|pending| pending.id),
+            None => lane.waiting.front().map(|pending| pending.id),
+        };
+        self.lanes.iter().filter_map(oldest).all(|id| id >= mark)
+    }
+
+    /// Whether nothing can be aggregated yet, or a round waits for the range of an unknown shard.
+    pub fn needs_shards(&self) -> bool {
+        let is_unresolved =
+            |lane: &usize| self.lanes[*lane].round.as_ref().is_some_and(|round| round.completed_at.is_some());
+        self.config.aggregate && (self.shards.is_empty() || self.rounds.values().any(is_unresolved))
+    }
+
+    pub fn set_shards(&mut self, shards: Vec<proto::Shard>) {
+        self.shards.clear();
+        let mut starts = BTreeSet::from([HashKey::MIN]);
+        for shard in shards {
+            let range = hash_key_range(shard.hash_key_range.as_ref());
+            if shard.ending_sequence_number.is_none() {
+                starts.insert(range.start());
+                starts.extend(range.end().0.checked_add(1).map(HashKey));
+            }
+            self.shards.insert(shard.shard_id, range);
+        }
+        self.next_lanes = (!starts.iter().eq(self.lanes.iter().map(|lane| &lane.start))).then_some(starts);
+    }
+
+    /// Applies a message of the server. Returns the numbers of the failures to acknowledge before the next batch.
+    pub fn receive(&mut self, response: ProduceResponse) -> Vec<u64> {
+        if let Some(granted) = response.credits {
+            let signed = |amount: u64| i64::from(u32::try_from(amount).unwrap_or(u32::MAX));
+            self.credits.entries += signed(granted.records);
+            self.credits.bytes += signed(granted.bytes);
+            self.credits.bytes_max = self.credits.bytes_max.max(self.credits.bytes);
+            self.is_starved = false;
+        }
+        for stored in response.stored {
+            self.set_outcome(stored.number, Outcome::Stored(stored.shard_id.into(), stored.sequence_number.into()));
+        }
+        let mut to_acknowledge = Vec::new();
+        for failed in response.failed {
+            if failed.blocked_by.is_some() {
+                self.set_outcome(failed.number, Outcome::Blocked);
+            } else {
+                to_acknowledge.push(failed.number);
+                self.set_outcome(failed.number, Outcome::Failed(failed.error.unwrap_or_default().into()));
+            }
+        }
+        to_acknowledge
+    }
+
+    fn set_outcome(&mut self, number: u64, outcome: Outcome) {
+        let Some((_, lane)) = self.rounds.range(..=number).next_back() else { return };
+        let Some(round) = &mut self.lanes[*lane].round else { return };
+        if let Some((_, slot @ None)) = round.entries.get_mut((number - round.first_number) as usize) {
+            *slot = Some(outcome);
+            round.outcomes_missing -= 1;
+        }
+    }
+
+    /// The Produce call has ended or could not start. Entries without an outcome may have been written.
+    pub fn disconnect(&mut self, error: &Error) {
+        self.credits = Credits::default();
+        for round in self.lanes.iter_mut().filter_map(|lane| lane.round.as_mut()) {
+            for (_, outcome) in &mut round.entries {
+                outcome.get_or_insert_with(|| Outcome::Failed(error.clone()));
+            }
+            round.outcomes_missing = 0;
+        }
+    }
+
+    /// Fails the records that are not in flight, and the aggregates whose shard is unknown.
+    pub fn fail_waiting(&mut self, error: &Error, now: Duration) {
+        for index in 0..self.lanes.len() {
+            if self.lanes[index].round.as_ref().is_some_and(|round| round.completed_at.is_some()) {
+                self.settle(index, error, now);
+            }
+            while let Some(pending) = self.lanes[index].pop() {
+                self.finish(pending, Err(error.clone()));
+            }
+        }
+    }
+
+    /// Settles complete rounds, expires records and changes the lanes. Call it after every event.
+    pub fn advance(&mut self, now: Duration) {
+        for index in 0..self.lanes.len() {
+            if let Some(round) = self.lanes[index].round.as_mut().filter(|round| round.outcomes_missing == 0) {
+                round.completed_at.get_or_insert(now);
+                let is_resolved = round.entries.iter().all(|entry| match entry {
+                    (2.., Some(Outcome::Stored(shard_id, _))) => self.shards.contains_key(&**shard_id),
+                    _ => true,
+                });
+                if is_resolved || self.expires_at(&self.lanes[index]).is_some_and(|at| at <= now) {
+                    self.settle(index, &self.timed_out(), now);
+                }
+            }
+            while self.lanes[index].round.is_none() && self.expires_at(&self.lanes[index]).is_some_and(|at| at <= now) {
+                let Some(pending) = self.lanes[index].pop() else { break };
+                self.finish(pending, Err(self.timed_out()));
+            }
+        }
+        if let Some(starts) = self.next_lanes.take_if(|_| self.rounds.is_empty()) {
+            let old = std::mem::replace(&mut self.lanes, starts.into_iter().map(Lane::new).collect());
+            let mut waiting: Vec<_> = old.into_iter().flat_map(|lane| lane.waiting).collect();
+            waiting.sort_by_key(|pending| pending.id);
+            waiting.into_iter().for_each(|pending| self.enqueue(pending));
+            self.cursor = 0;
+        }
+    }
+
+    /// Ends a lane's complete round. An aggregate in an unknown shard fails with `unresolved`.
+    fn settle(&mut self, index: usize, unresolved: &Error, now: Duration) {
+        let Some(round) = self.lanes[index].round.take() else { return };
+        self.rounds.remove(&round.first_number);
+        let (mut records, mut again, mut has_failed) = (round.records.into_iter(), Vec::new(), false);
+        for (count, outcome) in round.entries {
+            let covers =
+                |range: &HashKeyRange| records.as_slice()[..count].iter().all(|record| range.contains(record.hash));
+            let result = match outcome {
+                Some(Outcome::Stored(shard_id, number)) if count == 1 => Some(Ok((shard_id, number))),
+                Some(Outcome::Stored(shard_id, number)) => match self.shards.get(&*shard_id).map(covers) {
+                    Some(true) => Some(Ok((shard_id, number))),
+                    Some(false) => {
+                        self.metrics.aggregates_misrouted += 1;
+                        has_failed = true;
+                        None
+                    }
+                    None => Some(Err(unresolved.clone())),
+                },
+                Some(Outcome::Failed(error)) if self.config.retry.applies_to(&error) => {
+                    self.metrics.last_error = Some(error);
+                    has_failed = true;
+                    None
+                }
+                Some(Outcome::Failed(error)) => Some(Err(error)),
+                Some(Outcome::Blocked) | None => None,
+            };
+            let records = records.by_ref().take(count);
+            let Some(result) = result else {
+                again.extend(records);
+                continue;
+            };
+            if result.is_ok() {
+                self.stored_at = now;
+                self.metrics.kinesis_records_stored += 1;
+                self.metrics.last_error.take_if(|_| !has_failed);
+            }
+            for (sub_sequence_number, pending) in (0..).zip(records) {
+                let stored = |(shard_id, sequence_number)| Stored { shard_id, sequence_number, sub_sequence_number };
+                self.finish(pending, result.clone().map(stored));
+            }
+        }
+        self.metrics.records_retried += again.len() as u64;
+        let lane = &mut self.lanes[index];
+        for mut pending in again.into_iter().rev() {
+            pending.failing_since = pending.failing_since.or(has_failed.then_some(round.sent_at));
+            lane.waiting_bytes += part_bytes(&pending.record);
+            lane.waiting.push_front(pending);
+        }
+        lane.paused_until = if has_failed { now + PAUSE * (1 << lane.failed_rounds.min(5)) } else { now };
+        lane.failed_rounds = if has_failed { lane.failed_rounds.saturating_add(1) } else { 0 };
+    }
+
+    fn finish(&mut self, pending: Pending<T>, result: Result<Stored, Error>) {
+        self.metrics.records_pending -= 1;
+        if result.is_ok() {
+            self.metrics.records_stored += 1;
+            self.metrics.bytes_stored += pending.record.bytes() as u64;
+        } else {
+            self.metrics.records_failed += 1;
+        }
+        self.results.push((pending.waiter, result));
+    }
+
+    fn timed_out(&self) -> Error {
+        let cause = self.metrics.last_error.as_ref().map_or("no response".to_owned(), Error::to_string);
+        Error::new(ErrorKind::TimedOut, format!("the record's retries timed out: {cause}"))
+    }
+
+    /// When the lane's oldest record fails, unless the server owes its result.
+    fn expires_at(&self, lane: &Lane<T>) -> Option<Duration> {
+        let Retry::For(limit) = self.config.retry else { return None };
+        let since = match (&lane.round, lane.waiting.front()) {
+            (Some(round), _) => round.completed_at?,
+            (None, first) => {
+                let first = first?;
+                let due_at = first.put_at.saturating_add(self.config.max_buffer_time);
+                first.failing_since.unwrap_or(due_at.max(self.stored_at))
+            }
+        };
+        Some(since.saturating_add(limit))
+    }
+
+    /// When the lane may start its next round.
+    fn due_at(&self, lane: &Lane<T>) -> Option<Duration> {
+        let first = lane.waiting.front().filter(|_| lane.round.is_none())?;
+        let is_urgent = first.id < self.flush_before || lane.waiting_bytes >= self.config.max_aggregate_bytes;
+        let filled_at =
+            if is_urgent { Duration::ZERO } else { first.put_at.saturating_add(self.config.max_buffer_time) };
+        Some(filled_at.max(lane.paused_until))
+    }
+
+    fn may_send(&self) -> bool {
+        self.credits.entries > 0 && self.next_lanes.is_none() && !(self.config.aggregate && self.shards.is_empty())
+    }
+
+    /// The next time at which [`Self::advance`] or [`Self::take`] has work without another event.
+    pub fn wakes_at(&self) -> Option<Duration> {
+        let may_send = self.may_send() && !self.is_starved;
+        let times = |lane| [self.expires_at(lane), self.due_at(lane).filter(|_| may_send)];
+        self.lanes.iter().flat_map(times).flatten().min()
+    }
+
+    /// Starts a round in every lane that is due, as far as the credits allow.
+    pub fn take(&mut self, now: Duration) -> Option<ProduceBatch> {
+        let mut batch = ProduceBatch { batch: self.next_number, records: Vec::new() };
+        self.is_starved = false;
+        for index in (self.cursor..self.lanes.len()).chain(0..self.cursor) {
+            if self.due_at(&self.lanes[index]).is_none_or(|at| at > now) {
+                continue;
+            }
+            if !self.may_send() || !self.start_round(index, &mut batch.records, now) {
+                // Later lanes must not take the credits that this one waits for. A full batch is no such reason.
+                self.cursor = index;
+                self.is_starved = batch.records.is_empty();
+                break;
+            }
+        }
+        (!batch.records.is_empty()).then_some(batch)
+    }
+
+    /// Returns whether the lane's first record fit.
+    fn start_round(&mut self, index: usize, batch: &mut Vec<ProduceRecord>, now: Duration) -> bool {
+        let (first_number, mut records, mut entries) = (self.next_number, Vec::new(), Vec::new());
+        // The keys in the earlier entries, and whether each is in an aggregate.
+        let mut earlier = HashMap::new();
+        while self.credits.entries > 0 && (batch.len() as i64) < BATCH_ENTRIES_MAX {
+            let count = self.entry_length(&self.lanes[index].waiting, &earlier);
+            if count == 0 {
+                break;
+            }
+            let (lane, at) = (&mut self.lanes[index], records.len());
+            records.extend(std::iter::from_fn(|| lane.pop()).take(count));
+            if self.config.aggregate && !lane.waiting.is_empty() {
+                earlier.extend(records[at..].iter().map(|pending| (pending.hash, count > 1)));
+            }
+            let UserRecord { partition_key, explicit_hash_key, mut data } = records[at].record.clone();
+            if count > 1 {
+                data = aggregation::encode(records[at..].iter().map(|pending| &pending.record));
+            }
+            self.credits.entries -= 1;
+            self.credits.bytes -= (partition_key.len() + data.len()) as i64;
+            let entry =
+                PutEntry { partition_key, explicit_hash_key: explicit_hash_key.map(|key| key.to_string()), data };
+            batch.push(ProduceRecord { number: self.next_number, entry: Some(entry) });
+            self.next_number += 1;
+            entries.push((count, None));
+        }
+        let outcomes_missing = entries.len();
+        if outcomes_missing > 0 {
+            self.rounds.insert(first_number, index);
+            let round = Round { first_number, records, entries, outcomes_missing, sent_at: now, completed_at: None };
+            self.lanes[index].round = Some(round);
+        }
+        outcomes_missing > 0
+    }
+
+    /// How many of the waiting records form the next entry. 0 ends the round.
+    fn entry_length(&self, waiting: &VecDeque<Pending<T>>, earlier: &HashMap<HashKey, bool>) -> usize {
+        let Some(first) = waiting.front() else { return 0 };
+        let (credit, size_max) = (usize::try_from(self.credits.bytes).unwrap_or(0), self.config.max_aggregate_bytes);
+        if self.config.aggregate {
+            let mut bytes = ENVELOPE_BYTES;
+            let fits = |pending: &&Pending<T>| {
+                bytes += part_bytes(&pending.record);
+                bytes <= size_max.min(credit) && !earlier.contains_key(&pending.hash)
+            };
+            match (waiting.iter().take_while(fits).count(), earlier.get(&first.hash)) {
+                (count @ 2.., _) => return count,
+                (_, Some(true)) => return 0,
+                // A small record waits for the next round, where it can be aggregated.
+                (_, Some(false)) if first.record.bytes() < size_max / 2 => return 0,
+                _ => {}
+            }
+        }
+        usize::from(first.record.bytes() <= credit || self.credits.bytes == self.credits.bytes_max)
+    }
+}

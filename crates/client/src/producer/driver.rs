@@ -1,0 +1,205 @@
+//! The producer's task. It connects the batcher to a Produce call, and reopens the call after a failure.
+
+use super::batcher::Batcher;
+use super::{ProducerConfig, ProducerMetrics, QUEUE_LENGTH, Retry, Stored, UserRecord};
+use crate::client::Pauses;
+use crate::proto::produce_request::Step;
+use crate::proto::{self, AcknowledgeFailure, ProduceOpen, ProduceRequest, ProduceResponse};
+use crate::{Client, Error, stream_ref};
+use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt};
+use std::collections::VecDeque;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep};
+use tonic::Status;
+
+/// How long the server retries a record before it returns the error to us.
+const SERVER_RETRY: Duration = Duration::from_secs(10);
+/// The requests that wait for the connection. Each holds a record credit, and the server grants 10,000.
+const REQUESTS_MAX: usize = 1 << 20;
+/// The longest sleep. It keeps far deadlines out of the timer.
+const SLEEP_MAX: Duration = Duration::from_secs(3600);
+
+pub(super) enum Command {
+    Put(UserRecord, Waiter),
+    Flush(oneshot::Sender<()>),
+}
+
+pub(super) struct Waiter {
+    pub result: oneshot::Sender<Result<Stored, Error>>,
+    pub _memory: OwnedSemaphorePermit,
+}
+
+/// A Produce call, which may still be connecting. Its responses end with an error.
+struct Call {
+    requests: mpsc::Sender<ProduceRequest>,
+    responses: BoxStream<'static, Result<ProduceResponse, Error>>,
+}
+
+struct Driver {
+    client: Client,
+    config: ProducerConfig,
+    batcher: Batcher<Waiter>,
+    started: Instant,
+    call: Option<Call>,
+    listing: Option<BoxFuture<'static, Result<Vec<proto::Shard>, Error>>>,
+    /// The pauses before the next call and the next listing. `None` before a first attempt.
+    call_pauses: Option<Pauses>,
+    listing_pauses: Option<Pauses>,
+    flushes: VecDeque<(u64, oneshot::Sender<()>)>,
+}
+
+pub(super) async fn run(
+    client: Client,
+    config: ProducerConfig,
+    mut inbox: mpsc::Receiver<Command>,
+    metrics: watch::Sender<ProducerMetrics>,
+) {
+    let mut driver = Driver {
+        client,
+        batcher: Batcher::new(config.clone()),
+        config,
+        started: Instant::now(),
+        call: None,
+        listing: None,
+        call_pauses: None,
+        listing_pauses: None,
+        flushes: VecDeque::new(),
+    };
+    let (mut commands, mut is_open) = (Vec::new(), true);
+    while is_open || driver.batcher.metrics.records_pending > 0 {
+        let wait = driver.batcher.wakes_at().map(|at| at.saturating_sub(driver.started.elapsed()).min(SLEEP_MAX));
+        tokio::select! {
+            count = inbox.recv_many(&mut commands, QUEUE_LENGTH), if is_open => {
+                is_open = count > 0;
+                driver.accept(commands.drain(..));
+                if !is_open {
+                    driver.batcher.flush();
+                }
+            }
+            Some(response) = async { driver.call.as_mut()?.responses.next().await } => driver.receive(response),
+            Some(shards) = async { Some(driver.listing.as_mut()?.await) } => driver.receive_shards(shards),
+            () = sleep(wait.unwrap_or_default()), if wait.is_some() => {}
+        }
+        driver.send();
+        // The counters first, so that they include every record whose result is known.
+        metrics.send_replace(driver.batcher.metrics.clone());
+        driver.deliver();
+    }
+}
+
+impl Driver {
+    fn accept(&mut self, commands: impl Iterator<Item = Command>) {
+        let now = self.started.elapsed();
+        for command in commands {
+            match command {
+                Command::Put(record, waiter) => self.batcher.push(record, waiter, now),
+                Command::Flush(done) => {
+                    self.flushes.retain(|(_, earlier)| !earlier.is_closed());
+                    self.flushes.push_back((self.batcher.flush(), done));
+                }
+            }
+        }
+    }
+
+    fn receive(&mut self, response: Result<ProduceResponse, Error>) {
+        match response {
+            Ok(response) => {
+                self.call_pauses.take_if(|_| !response.stored.is_empty());
+                let failure = response.failed.iter().find(|failed| failed.blocked_by.is_none());
+                let error = failure.and_then(|failed| failed.error.clone()).map(Error::from);
+                if let Some(error) = error.filter(|error| self.config.retry.applies_to(error)) {
+                    tracing::warn!(stream = self.config.stream, %error, "writing failed; retrying");
+                }
+                for number in self.batcher.receive(response) {
+                    self.request(Step::AcknowledgeFailure(AcknowledgeFailure { number }));
+                }
+            }
+            Err(error) => {
+                self.call = None;
+                self.call_pauses.get_or_insert_default();
+                self.batcher.disconnect(&error);
+                self.fail_or_retry(error);
+            }
+        }
+    }
+
+    fn receive_shards(&mut self, shards: Result<Vec<proto::Shard>, Error>) {
+        self.listing = None;
+        self.listing_pauses.get_or_insert_default();
+        match shards {
+            Ok(shards) => self.batcher.set_shards(shards),
+            Err(error) => self.fail_or_retry(error),
+        }
+    }
+
+    fn fail_or_retry(&mut self, error: Error) {
+        if !self.config.retry.applies_to(&error) {
+            self.batcher.fail_waiting(&error, self.started.elapsed());
+        } else if self.batcher.metrics.records_pending > 0 {
+            tracing::warn!(stream = self.config.stream, %error, "writing failed; retrying");
+            self.batcher.metrics.last_error = Some(error);
+        }
+    }
+
+    fn request(&self, step: Step) {
+        // This fails only after the call has ended, which its responses report.
+        if let Some(call) = &self.call {
+            let _ = call.requests.try_send(ProduceRequest { step: Some(step) });
+        }
+    }
+
+    fn send(&mut self) {
+        let now = self.started.elapsed();
+        self.batcher.advance(now);
+        while let Some(batch) = self.batcher.take(now) {
+            self.request(Step::Batch(batch));
+        }
+        if self.batcher.metrics.records_pending == 0 {
+            return;
+        }
+        if self.call.is_none() {
+            self.open();
+        }
+        if !self.batcher.needs_shards() {
+            self.listing_pauses = None;
+        } else if self.listing.is_none() {
+            let (client, stream) = (self.client.clone(), self.config.stream.clone());
+            let pause = self.listing_pauses.as_mut().map(Pauses::next).unwrap_or_default();
+            self.listing = Some(sleep(pause).then(|()| async move { client.list_shards(&stream).await }).boxed());
+        }
+    }
+
+    fn open(&mut self) {
+        let (requests, mut outbox) = mpsc::channel(REQUESTS_MAX);
+        let (client, pause) = (self.client.clone(), self.call_pauses.as_mut().map(Pauses::next).unwrap_or_default());
+        let opening = async move {
+            sleep(pause).await;
+            let connection = client.connect().await?;
+            let opened = connection.records().produce(stream::poll_fn(move |context| outbox.poll_recv(context))).await;
+            let failed = move |status| client.failed(&connection, status);
+            let ended = stream::once(async { Err(Status::unavailable("the server ended the call")) });
+            Ok::<_, Error>(opened.map_err(&failed)?.into_inner().chain(ended).map_err(failed))
+        };
+        self.call = Some(Call { requests, responses: opening.try_flatten_stream().boxed() });
+        let record_timeout = match self.config.retry {
+            Retry::For(limit) => limit.clamp(Duration::from_secs(1), SERVER_RETRY),
+            Retry::Forever => SERVER_RETRY,
+        };
+        let open =
+            ProduceOpen { stream: stream_ref(&self.config.stream), record_timeout: record_timeout.try_into().ok() };
+        self.request(Step::Open(open));
+    }
+
+    fn deliver(&mut self) {
+        // A caller may have dropped its receipt or cancelled its flush.
+        for (waiter, result) in self.batcher.results.drain(..) {
+            let _ = waiter.result.send(result);
+        }
+        while let Some((_, done)) = self.flushes.pop_front_if(|(mark, _)| self.batcher.is_flushed(*mark)) {
+            let _ = done.send(());
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! The records that consumers receive, and positions in a shard.
+
+use crate::aggregation;
+use crate::proto::{self, group_start::At};
+use anabranch_types::HashKeyRange;
+use bytes::Bytes;
+use std::cmp::Ordering;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// Where reading starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    /// At the oldest retained record.
+    Oldest,
+    /// After the newest record.
+    Latest,
+    /// At the first record that arrived at or after this time. It must not be in the future.
+    At(SystemTime),
+}
+
+impl From<Start> for proto::GroupStart {
+    fn from(start: Start) -> Self {
+        let at = match start {
+            Start::Oldest => At::Oldest(true),
+            Start::Latest => At::Latest(true),
+            Start::At(time) => At::Timestamp(time.into()),
+        };
+        proto::GroupStart { at: Some(at) }
+    }
+}
+
+/// A record as its producer put it. An aggregated record yields several.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Record {
+    /// The sequence number. The parts of an aggregated record share it.
+    pub sequence_number: Arc<str>,
+    /// The index within an aggregated record. 0 for any other record.
+    pub sub_sequence_number: u64,
+    /// The partition key.
+    pub partition_key: Arc<str>,
+    /// The payload.
+    pub data: Bytes,
+    /// When the server received it.
+    pub arrival: SystemTime,
+    /// Whether no later record has the same sequence number.
+    is_last_part: bool,
+}
+
+impl Record {
+    /// The checkpoint after which the next record follows.
+    pub fn position(&self) -> Position {
+        let sub_sequence_number = (!self.is_last_part).then_some(self.sub_sequence_number);
+        Position { sequence_number: Arc::clone(&self.sequence_number), sub_sequence_number }
+    }
+}
+
+/// Consecutive records of one shard.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Batch {
+    /// The shard.
+    pub shard_id: Arc<str>,
+    /// At least one, in order.
+    pub records: Vec<Record>,
+    /// How far the last record is behind the shard's newest one.
+    pub lag: Duration,
+}
+
+/// The last processed record of a shard. Positions of one shard are ordered.
+///
+/// ```
+/// use anabranch_client::Position;
+///
+/// assert!(Position::new("9", None) < Position::new("10", Some(0)));
+/// assert!(Position::new("10", Some(7)) < Position::new("10", None));
+/// ```
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Position {
+    /// The record's sequence number.
+    pub sequence_number: Arc<str>,
+    /// The last processed part of an aggregated record. `None` means the whole record.
+    pub sub_sequence_number: Option<u64>,
+}
+
+impl Position {
+    /// A position from its parts.
+    pub fn new(sequence_number: impl Into<Arc<str>>, sub_sequence_number: Option<u64>) -> Self {
+        Position { sequence_number: sequence_number.into(), sub_sequence_number }
+    }
+
+    fn rank(&self) -> impl Ord {
+        (numeric(&self.sequence_number), self.sub_sequence_number.is_none(), self.sub_sequence_number)
+    }
+
+    /// Whether `record` is at or before this position.
+    pub(crate) fn covers(&self, record: &Record) -> bool {
+        let part = self.sub_sequence_number.unwrap_or(u64::MAX);
+        (numeric(&record.sequence_number), record.sub_sequence_number) <= (numeric(&self.sequence_number), part)
+    }
+}
+
+impl Ord for Position {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.rank().cmp(&other.rank())
+    }
+}
+
+impl PartialOrd for Position {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// Orders decimal numbers of any length.
+pub(crate) fn numeric(number: &str) -> (usize, &str) {
+    (number.len(), number)
+}
+
+/// De-aggregates the stored records of a shard with the hash keys `range`.
+pub(crate) fn unpack(stored: Vec<proto::Record>, range: HashKeyRange) -> Vec<Record> {
+    let mut records = Vec::with_capacity(stored.len());
+    for proto::Record { sequence_number, arrival, partition_key, data } in stored {
+        let sequence_number: Arc<str> = sequence_number.into();
+        let arrival = arrival.and_then(|time| time.try_into().ok()).unwrap_or(UNIX_EPOCH);
+        let record = |sub_sequence_number, partition_key, data, is_last_part| {
+            let sequence_number = Arc::clone(&sequence_number);
+            Record { sequence_number, sub_sequence_number, partition_key, data, arrival, is_last_part }
+        };
+        match aggregation::decode(&data, range) {
+            None => records.push(record(0, partition_key.into(), data, true)),
+            Some(parts) => {
+                let count = parts.len();
+                let parts = parts.into_iter().enumerate();
+                records
+                    .extend(parts.map(|(at, part)| record(part.index, part.partition_key, part.data, at + 1 == count)));
+            }
+        }
+    }
+    records
+}
