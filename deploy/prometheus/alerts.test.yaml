@@ -1,0 +1,247 @@
+# Unit tests of the alert rules: `promtool test rules alerts.test.yaml`.
+# Each test starts healthy. It checks that the alert stays silent until its condition has lasted long enough.
+rule_files: [alerts.yaml]
+evaluation_interval: 30s
+tests:
+  - name: the cluster is unreachable only when no node responds
+    interval: 1m
+    input_series:
+      - series: up{job="anabranch", instance="a"}
+        values: 1 0x20
+      - series: up{job="anabranch", instance="b"}
+        values: 1x4 0x15
+    alert_rule_test:
+      - {alertname: AnabranchClusterUnreachable, eval_time: 6m}
+      - alertname: AnabranchClusterUnreachable
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: Prometheus reaches no node of the cluster job="anabranch".
+              runbook: docs/operations/runbook.md#anabranchclusterunreachable
+
+  - name: one node's report of a missing leader is enough
+    interval: 1m
+    input_series:
+      - series: anabranch_cluster_groups_without_leader{job="anabranch", instance="a"}
+        values: 0x4 7x5
+      - series: anabranch_cluster_groups_without_leader{job="anabranch", instance="b"}
+        values: 0x10
+    alert_rule_test:
+      - {alertname: AnabranchGroupWithoutLeader, eval_time: 5m}
+      - alertname: AnabranchGroupWithoutLeader
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: critical}
+            exp_annotations:
+              summary: "Replication groups without a leader in anabranch: 7."
+              runbook: docs/operations/runbook.md#anabranchgroupwithoutleader
+
+  - name: a restart is not reported, and an outage is reported once
+    interval: 1m
+    input_series:
+      - series: anabranch_cluster_nodes_down{job="anabranch", instance="a"}
+        values: 0 1 1 0 0 1x9
+      - series: anabranch_cluster_nodes_down{job="anabranch", instance="b"}
+        values: 0 1 1 0 0 1x9
+    alert_rule_test:
+      - {alertname: AnabranchNodeDown, eval_time: 6m}
+      - alertname: AnabranchNodeDown
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: warning}
+            exp_annotations:
+              summary: "Nodes down in anabranch: 1."
+              runbook: docs/operations/runbook.md#anabranchnodedown
+
+  - name: a group has time to rebuild a replica
+    interval: 1m
+    input_series:
+      - series: anabranch_cluster_groups_under_replicated{job="anabranch", instance="a"}
+        values: 0x4 2x20
+    alert_rule_test:
+      - {alertname: AnabranchGroupUnderReplicated, eval_time: 19m}
+      - alertname: AnabranchGroupUnderReplicated
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: warning}
+            exp_annotations:
+              summary: "Under-replicated groups in anabranch: 2."
+              runbook: docs/operations/runbook.md#anabranchgroupunderreplicated
+
+  - name: a small replica lag is normal
+    interval: 1m
+    input_series:
+      - series: anabranch_cluster_replica_lag_entries{job="anabranch", instance="a"}
+        values: 300x19 20000x20
+    alert_rule_test:
+      - {alertname: AnabranchReplicaLagging, eval_time: 34m}
+      - alertname: AnabranchReplicaLagging
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: warning}
+            exp_annotations:
+              summary: A replica in anabranch is 20000 log entries behind.
+              runbook: docs/operations/runbook.md#anabranchreplicalagging
+
+  - name: server errors count, and client errors do not
+    interval: 1m
+    input_series:
+      - series: anabranch_aws_requests_total{job="anabranch", instance="a", code="ok"}
+        values: 0+60x40
+      - series: anabranch_aws_requests_total{job="anabranch", instance="a", code="ResourceNotFoundException"}
+        values: 0+30x40
+      - series: anabranch_aws_requests_total{job="anabranch", instance="a", code="ServiceUnavailable"}
+        values: 0x19 0+10x20
+    alert_rule_test:
+      - {alertname: AnabranchRequestsFailing, eval_time: 29m}
+      - alertname: AnabranchRequestsFailing
+        eval_time: 38m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: critical}
+            exp_annotations:
+              summary: 10% of the requests to anabranch fail with a server error.
+              runbook: docs/operations/runbook.md#anabranchrequestsfailing
+
+  - name: a full disk is reported for its node
+    interval: 1m
+    input_series:
+      - series: anabranch_disk_puts_refused{job="anabranch", instance="a"}
+        values: 0x4 1x5
+      - series: anabranch_disk_puts_refused{job="anabranch", instance="b"}
+        values: 0x10
+    alert_rule_test:
+      - {alertname: AnabranchDiskFull, eval_time: 5m}
+      - alertname: AnabranchDiskFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, severity: critical}
+            exp_annotations:
+              summary: a rejects puts because its disk is full.
+              runbook: docs/operations/runbook.md#anabranchdiskfull
+
+  - name: a disk that fills slowly is not reported
+    interval: 1m
+    input_series:
+      - series: anabranch_disk_available_bytes{job="anabranch", instance="a"}
+        values: 3000x59 3000-20x120
+      - series: anabranch_disk_available_bytes{job="anabranch", instance="b"}
+        values: 3000-1x180
+    alert_rule_test:
+      - {alertname: AnabranchDiskFillingUp, eval_time: 90m}
+      - alertname: AnabranchDiskFillingUp
+        eval_time: 150m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, severity: warning}
+            exp_annotations:
+              summary: The disk of a will be full within six hours at its current rate.
+              runbook: docs/operations/runbook.md#anabranchdiskfillingup
+
+  - name: slow syncs are reported
+    interval: 1m
+    input_series:
+      - series: anabranch_log_sync_seconds_bucket{job="anabranch", instance="a", le="0.25"}
+        values: 0+100x19 1990+90x20
+      - series: anabranch_log_sync_seconds_bucket{job="anabranch", instance="a", le="1"}
+        values: 0+100x40
+      - series: anabranch_log_sync_seconds_bucket{job="anabranch", instance="a", le="+Inf"}
+        values: 0+100x40
+    alert_rule_test:
+      - {alertname: AnabranchDiskSlow, eval_time: 29m}
+      - alertname: AnabranchDiskSlow
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, severity: warning}
+            exp_annotations:
+              summary: The p99 log sync latency of a is above 500 ms.
+              runbook: docs/operations/runbook.md#anabranchdiskslow
+
+  - name: one burst of rejected requests is not reported
+    interval: 1m
+    input_series:
+      - series: anabranch_memory_refused_total{job="anabranch", instance="a"}
+        values: 0 50x18 51+1x20
+    alert_rule_test:
+      - {alertname: AnabranchMemoryExhausted, eval_time: 12m}
+      - alertname: AnabranchMemoryExhausted
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, severity: warning}
+            exp_annotations:
+              summary: a rejects requests because its memory budget is exhausted.
+              runbook: docs/operations/runbook.md#anabranchmemoryexhausted
+
+  - name: a clock may be off by five seconds
+    interval: 1m
+    input_series:
+      - series: anabranch_metadata_clock_difference_seconds{job="anabranch", instance="a"}
+        values: 5x9 8x10
+    alert_rule_test:
+      - {alertname: AnabranchClockSkew, eval_time: 14m}
+      - alertname: AnabranchClockSkew
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: warning}
+            exp_annotations:
+              summary: A clock in anabranch is off by 8 seconds.
+              runbook: docs/operations/runbook.md#anabranchclockskew
+
+  - name: one corrupt snapshot piece is not reported
+    interval: 1m
+    input_series:
+      - series: anabranch_consensus_snapshot_pieces_refused_total{job="anabranch", instance="a"}
+        values: 0x4 1x4 9x5
+    alert_rule_test:
+      - {alertname: AnabranchSnapshotsCorrupt, eval_time: 9m}
+      - alertname: AnabranchSnapshotsCorrupt
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, severity: warning}
+            exp_annotations:
+              summary: a receives corrupt snapshot data.
+              runbook: docs/operations/runbook.md#anabranchsnapshotscorrupt
+
+  - name: an invalid users file is reported
+    interval: 1m
+    input_series:
+      - series: anabranch_users_file_refused{job="anabranch", instance="a"}
+        values: 0x4 1x10
+    alert_rule_test:
+      - {alertname: AnabranchUsersFileInvalid, eval_time: 9m}
+      - alertname: AnabranchUsersFileInvalid
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, severity: warning}
+            exp_annotations:
+              summary: The users file of a is invalid.
+              runbook: docs/operations/runbook.md#anabranchusersfileinvalid
+
+  - name: a lasting hot key is reported
+    interval: 1m
+    input_series:
+      - series: anabranch_metadata_hot_keys{job="anabranch", instance="a"}
+        values: 0x4 1x20
+    alert_rule_test:
+      - {alertname: AnabranchHotKey, eval_time: 19m}
+      - alertname: AnabranchHotKey
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: warning}
+            exp_annotations:
+              summary: A partition key in anabranch exceeds the limit of a shard.
+              runbook: docs/operations/runbook.md#anabranchhotkey
+
+  - name: consumer lag is reported for its group
+    interval: 1m
+    input_series:
+      - series: anabranch_consumer_group_lag_seconds{job="anabranch", instance="a", stream="orders", group="billing"}
+        values: 60x9 1200x10
+    alert_rule_test:
+      - {alertname: AnabranchConsumerGroupLagging, eval_time: 14m}
+      - alertname: AnabranchConsumerGroupLagging
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: anabranch, stream: orders, group: billing, severity: warning}
+            exp_annotations:
+              summary: Group billing of stream orders is 20m 0s behind.
+              runbook: docs/operations/runbook.md#anabranchconsumergrouplagging

@@ -1,0 +1,1 @@
+../../helm/anabranch/files/alerts.yaml

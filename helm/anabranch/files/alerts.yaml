@@ -1,0 +1,124 @@
+# Prometheus alert rules for the scrape job "anabranch". The Helm chart substitutes the job of its release.
+groups:
+  - name: anabranch
+    rules:
+      - alert: AnabranchClusterUnreachable
+        expr: absent(up{job="anabranch"} == 1)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus reaches no node of the cluster job="anabranch".
+          runbook: docs/operations/runbook.md#anabranchclusterunreachable
+
+      - alert: AnabranchGroupWithoutLeader
+        expr: max by (job, namespace) (anabranch_cluster_groups_without_leader{job="anabranch"}) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Replication groups without a leader in {{ $labels.job }}: {{ $value }}."
+          runbook: docs/operations/runbook.md#anabranchgroupwithoutleader
+
+      - alert: AnabranchNodeDown
+        expr: max by (job, namespace) (anabranch_cluster_nodes_down{job="anabranch"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Nodes down in {{ $labels.job }}: {{ $value }}."
+          runbook: docs/operations/runbook.md#anabranchnodedown
+
+      - alert: AnabranchGroupUnderReplicated
+        expr: max by (job, namespace) (anabranch_cluster_groups_under_replicated{job="anabranch"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Under-replicated groups in {{ $labels.job }}: {{ $value }}."
+          runbook: docs/operations/runbook.md#anabranchgroupunderreplicated
+
+      - alert: AnabranchReplicaLagging
+        expr: max by (job, namespace) (anabranch_cluster_replica_lag_entries{job="anabranch"}) > 10000
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A replica in {{ $labels.job }} is {{ $value }} log entries behind.
+          runbook: docs/operations/runbook.md#anabranchreplicalagging
+
+      - alert: AnabranchRequestsFailing
+        expr: |
+          sum by (job, namespace) (rate(anabranch_aws_requests_total{job="anabranch", code=~"Internal.*|ServiceUnavailable.*"}[5m]))
+            / sum by (job, namespace) (rate(anabranch_aws_requests_total{job="anabranch"}[5m])) > 0.05
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.job }} fail with a server error."
+          runbook: docs/operations/runbook.md#anabranchrequestsfailing
+
+      - alert: AnabranchDiskFull
+        expr: anabranch_disk_puts_refused{job="anabranch"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} rejects puts because its disk is full."
+          runbook: docs/operations/runbook.md#anabranchdiskfull
+
+      - alert: AnabranchDiskFillingUp
+        expr: predict_linear(anabranch_disk_available_bytes{job="anabranch"}[1h], 6 * 3600) < 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of {{ $labels.instance }} will be full within six hours at its current rate.
+          runbook: docs/operations/runbook.md#anabranchdiskfillingup
+
+      - alert: AnabranchDiskSlow
+        expr: histogram_quantile(0.99, rate(anabranch_log_sync_seconds_bucket{job="anabranch"}[5m])) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The p99 log sync latency of {{ $labels.instance }} is above 500 ms.
+          runbook: docs/operations/runbook.md#anabranchdiskslow
+
+      - alert: AnabranchMemoryExhausted
+        expr: rate(anabranch_memory_refused_total{job="anabranch"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} rejects requests because its memory budget is exhausted."
+          runbook: docs/operations/runbook.md#anabranchmemoryexhausted
+
+      - alert: AnabranchClockSkew
+        expr: max by (job, namespace) (anabranch_metadata_clock_difference_seconds{job="anabranch"}) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A clock in {{ $labels.job }} is off by {{ $value }} seconds.
+          runbook: docs/operations/runbook.md#anabranchclockskew
+
+      - alert: AnabranchSnapshotsCorrupt
+        expr: increase(anabranch_consensus_snapshot_pieces_refused_total{job="anabranch"}[1h]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} receives corrupt snapshot data."
+          runbook: docs/operations/runbook.md#anabranchsnapshotscorrupt
+
+      - alert: AnabranchUsersFileInvalid
+        expr: anabranch_users_file_refused{job="anabranch"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The users file of {{ $labels.instance }} is invalid.
+          runbook: docs/operations/runbook.md#anabranchusersfileinvalid
+
+      - alert: AnabranchHotKey
+        expr: max by (job, namespace) (anabranch_metadata_hot_keys{job="anabranch"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A partition key in {{ $labels.job }} exceeds the limit of a shard.
+          runbook: docs/operations/runbook.md#anabranchhotkey
+
+      - alert: AnabranchConsumerGroupLagging
+        expr: max by (job, namespace, stream, group) (anabranch_consumer_group_lag_seconds{job="anabranch"}) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Group {{ $labels.group }} of stream {{ $labels.stream }} is {{ $value | humanizeDuration }} behind.
+          runbook: docs/operations/runbook.md#anabranchconsumergrouplagging

@@ -1,0 +1,148 @@
+{{/* Selects the nodes of one component. Takes `root` and `component`. */}}
+{{- define "anabranch.componentSelector" -}}
+{{ include "anabranch.selector" .root }}
+app.kubernetes.io/component: {{ .component }}
+{{- end -}}
+
+{{/* The pod template of a node. Takes `root`, `component` (node, gateway, metadata or storage) and `values`. */}}
+{{- define "anabranch.nodeTemplate" -}}
+{{- $root := .root -}}
+{{- $selector := include "anabranch.componentSelector" . | fromYaml -}}
+{{- $isGateway := eq .component "gateway" -}}
+{{- $checksum := dict "checksum/config" (include "anabranch.config" $root | sha256sum) -}}
+metadata:
+  labels: {{- toYaml $selector | nindent 4 }}
+  annotations: {{- merge $checksum $root.Values.podAnnotations | toYaml | nindent 4 }}
+spec:
+  {{- include "anabranch.podDefaults" $root | nindent 2 }}
+  terminationGracePeriodSeconds: {{ add 15 ($root.Values.config.drain_timeout_seconds | default 30) }}
+  topologySpreadConstraints:
+    - topologyKey: topology.kubernetes.io/zone
+      maxSkew: 1
+      whenUnsatisfiable: ScheduleAnyway
+      labelSelector: {matchLabels: {{ toJson $selector }}}
+  affinity:
+    podAntiAffinity:
+      {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $selector) }}
+      {{- /* A gateway's replacement starts before it stops, and must not need a free Kubernetes node. */}}
+      {{- if and (eq $root.Values.antiAffinity "required") (not $isGateway) }}
+      requiredDuringSchedulingIgnoredDuringExecution:
+        - {{ toJson $term }}
+      {{- else }}
+      preferredDuringSchedulingIgnoredDuringExecution:
+        - weight: 100
+          podAffinityTerm: {{ toJson $term }}
+      {{- end }}
+  containers:
+    - name: anabranch
+      {{- include "anabranch.containerDefaults" $root | nindent 6 }}
+      args:
+        - server
+        - --config=/etc/anabranch/config/node.toml
+        {{- if ne .component "node" }}
+        - --roles={{ .component }}
+        {{- end }}
+      env:
+        {{- include "anabranch.operatorEnv" $root | nindent 8 }}
+        - name: ANABRANCH_SERVER_ACCESS_KEY
+          value: $(AWS_ACCESS_KEY_ID)
+        - name: ANABRANCH_SERVER_SECRET_KEY
+          value: $(AWS_SECRET_ACCESS_KEY)
+        {{- if $isGateway }}
+        - name: POD_IP
+          valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        - name: ANABRANCH_SERVER_CLUSTER_ADVERTISE_PEER
+          value: $(POD_IP):4569
+        {{- else }}
+        - name: POD_NAME
+          valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        - name: ANABRANCH_SERVER_CLUSTER_ADVERTISE_PEER
+          value: $(POD_NAME).{{ include "anabranch.nodeDomain" $root }}:4569
+        {{- end }}
+        {{- /* Empty unless Kubernetes copies the zone label from its node to the pod. */}}
+        - name: ANABRANCH_SERVER_CLUSTER_ZONE
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        {{- with $root.Values.extraEnv }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      ports:
+        - {name: api, containerPort: 4567}
+        - {name: tls, containerPort: 4568}
+        - {name: peer, containerPort: 4569}
+      {{- /* A node replays its log at startup, and a new cluster waits for all its first nodes: allow 30 minutes. */}}
+      startupProbe:
+        httpGet: {path: /health/startup, port: api}
+        periodSeconds: 2
+        timeoutSeconds: 2
+        failureThreshold: 900
+      readinessProbe:
+        httpGet: {path: /health/ready, port: api}
+        periodSeconds: 2
+        timeoutSeconds: 5
+        failureThreshold: 2
+      livenessProbe:
+        httpGet: {path: /health/live, port: api}
+        periodSeconds: 10
+        timeoutSeconds: 5
+        failureThreshold: 6
+      {{- if has .component (list "node" "gateway") }}
+      {{- /* Keep serving until every proxy has removed the pod from the Service. */}}
+      lifecycle:
+        preStop: {sleep: {seconds: 5}}
+      {{- end }}
+      resources: {{- toYaml .values.resources | nindent 8 }}
+      volumeMounts:
+        - {name: data, mountPath: /var/lib/anabranch}
+        - {name: config, mountPath: /etc/anabranch/config, readOnly: true}
+        - {name: secrets, mountPath: /etc/anabranch/secrets, readOnly: true}
+        - {name: tls, mountPath: /etc/anabranch/tls, readOnly: true}
+        {{- if $root.Values.usersSecret }}
+        - {name: users, mountPath: /etc/anabranch/users, readOnly: true}
+        {{- end }}
+  volumes:
+    {{- if $isGateway }}
+    - name: data
+      emptyDir: {}
+    {{- end }}
+    - name: config
+      configMap: {name: {{ include "anabranch.name" $root }}}
+    - name: secrets
+      secret:
+        secretName: {{ include "anabranch.secretName" $root | quote }}
+        defaultMode: 0440
+        items:
+          - {key: cluster-secret, path: cluster-secret}
+          - {key: master-keys, path: master-keys}
+    - name: tls
+      secret:
+        secretName: {{ include "anabranch.tlsSecretName" $root | quote }}
+        defaultMode: 0440
+        items:
+          - {key: tls.crt, path: tls.crt}
+          - {key: tls.key, path: tls.key}
+          {{- if ne $root.Values.tls.peerMode "disabled" }}
+          - {key: ca.crt, path: ca.crt}
+          {{- end }}
+    {{- with $root.Values.usersSecret }}
+    - name: users
+      secret:
+        secretName: {{ quote . }}
+        defaultMode: 0440
+        items:
+          - {key: users.toml, path: users.toml}
+    {{- end }}
+{{- end -}}
+
+{{/* Lets evictions stop one node of a component at a time. Takes `root`, `component` and `name`. */}}
+{{- define "anabranch.disruptionBudget" -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .name }}
+  namespace: {{ .root.Release.Namespace | quote }}
+  labels: {{- include "anabranch.labels" .root | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "anabranch.componentSelector" . | nindent 6 }}
+{{- end -}}

@@ -1,0 +1,81 @@
+# README.md describes every value.
+
+image:
+  repository: anabranch
+  # Defaults to the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# "combined": every node has all roles. "separate": gateways, metadata nodes and storage nodes.
+# An installed release cannot change it.
+topology: combined
+
+# The nodes that store records: 1, or at least 3.
+replicas: 3
+resources:
+  requests: {cpu: 250m, memory: 1Gi}
+  limits: {memory: 1Gi}
+volume:
+  size: 50Gi
+  storageClass: ""
+scaleInTimeoutSeconds: 3600
+
+# The three metadata nodes of the separate topology.
+metadata:
+  resources:
+    requests: {cpu: 100m, memory: 1Gi}
+    limits: {memory: 1Gi}
+  volume:
+    size: 20Gi
+    storageClass: ""
+
+# The gateways of the separate topology.
+gateway:
+  replicas: 2
+  # A value above 0 adds a HorizontalPodAutoscaler, with `replicas` as its minimum.
+  maxReplicas: 0
+  targetCPUPercent: 70
+  resources:
+    requests: {cpu: 250m, memory: 1Gi}
+    limits: {memory: 1Gi}
+
+# Keys of the configuration file, such as {limits: "off", telemetry: {log_format: json}}.
+config: {}
+extraEnv: []
+
+# A Secret with access-key, secret-key, cluster-secret and master-keys. By default, the chart generates one.
+existingSecret: ""
+# A Secret with users.toml.
+usersSecret: ""
+
+# By default, the chart generates a certificate authority and a certificate.
+tls:
+  existingSecret: ""
+  # A cert-manager issuer, such as {kind: ClusterIssuer, name: internal}.
+  issuerRef: {}
+  extraNames: []
+  # TLS between nodes: disabled, accept, prefer or require.
+  peerMode: require
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+networkPolicy:
+  enabled: true
+  # Who may reach the API ports, as NetworkPolicy peers. An empty list allows everyone.
+  from: []
+
+monitoring:
+  serviceMonitor: false
+  prometheusRule: false
+  dashboards: false
+  labels: {}
+
+# Whether pods of one role run on different Kubernetes nodes: preferred or required.
+antiAffinity: preferred
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+clusterDomain: cluster.local

@@ -1,0 +1,77 @@
+"""Helm and Prometheus for the deployment tests: from the PATH, or else installed below the target directory."""
+
+import fcntl
+import functools
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+CHART = ROOT / "helm/anabranch"
+HELM_VERSION = "4.2.0"
+# Only ends a hung test.
+SECONDS_MAX = 600
+
+
+def run(*command, check=True, **options):
+    """The finished process. With `check`, a failure fails the test and shows the output."""
+    words = [str(word) for word in command]
+    done = subprocess.run(words, capture_output=True, text=True, timeout=SECONDS_MAX, check=False, **options)
+    assert not check or done.returncode == 0, (
+        f"{' '.join(words)}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
+    )
+    return done
+
+
+def setting(name, meaning):
+    """The value of a variable that the test needs. Skips the test without it."""
+    return os.environ.get(name) or pytest.skip(f"set {name} to {meaning}")
+
+
+def helm():
+    return _find("helm", f"kubernetes-helm-{HELM_VERSION}", "bin", "micromamba", _install_helm)
+
+
+def prometheus():
+    return _find("prometheus", "prometheus", "usr/bin", "apt-get", _install_prometheus)
+
+
+def promtool():
+    return _find("promtool", "prometheus", "usr/bin", "apt-get", _install_prometheus)
+
+
+@functools.cache
+def _find(name, folder, bin_folder, installer, install):
+    if path := shutil.which(name):
+        return path
+    tools = Path(os.environ.get("CARGO_TARGET_DIR") or Path.home() / ".cache/anabranch/target") / "tools"
+    tools.mkdir(parents=True, exist_ok=True)
+    path = tools / folder / bin_folder / name
+    # Tests run in several processes.
+    with (tools / f"{folder}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not path.is_file():
+            if not shutil.which(installer):
+                pytest.skip(f"neither {name} nor {installer} is on the PATH")
+            install(tools / folder)
+    return str(path)
+
+
+def _install_helm(prefix):
+    package = f"kubernetes-helm={HELM_VERSION}"
+    run("micromamba", "create", "--quiet", "--yes", "--channel", "conda-forge", "--prefix", prefix, package)
+
+
+def _install_prometheus(prefix):
+    """Unpacks the distribution's packages, which starts no service. conda-forge's package lacks promtool."""
+    prefix.mkdir(exist_ok=True)
+    for package in ("prometheus", "promtool"):
+        # Older distributions have both programs in the first package.
+        if not (prefix / "usr/bin" / package).is_file():
+            run("apt-get", "download", package, cwd=prefix)
+            [archive] = prefix.glob("*.deb")
+            run("dpkg", "--extract", archive, prefix)
+            archive.unlink()
