@@ -1,0 +1,56 @@
+"""A cluster of the last release upgrades node by node under load, as docs/operations/upgrades.md describes."""
+
+import re
+
+import clients
+import cluster as clusters
+import node as nodes
+import programs
+import servers
+import traffic
+from balancer import Balancer
+
+KEYS = (clients.ACCESS_KEY, clients.SECRET_KEY)
+STREAM = "orders"
+
+
+def a_release_upgrades_under_load_and_rolls_back_until_its_last_node_is_upgraded(make_cluster):
+    release = programs.setting("ANABRANCH_TEST_RELEASE_BIN", "the binary of the last release")
+    cluster = make_cluster()
+    addresses = {number: (clusters.free_address(), clusters.free_address(), []) for number in (1, 2, 3)}
+    first, second, last = members = list(servers.of_one_list(cluster, addresses).values())
+    for member in members:
+        member.start_command[0] = release
+    servers.start(cluster, members)
+    cluster.wait_settled()
+    client = traffic.default_client(first.api, KEYS)
+    client.create_stream(StreamName=STREAM, ShardCount=6)
+
+    with Balancer(cluster.apis()) as balancer, traffic.Writers(balancer.endpoint, KEYS, STREAM) as writers:
+
+        def restart(member, binary):
+            member.stop()
+            member.start_command[0] = binary
+            member.start()
+            cluster.wait_settled()
+            assert not writers.take_errors(), f"after node {member.id} started {binary}"
+
+        assert not writers.take_errors()
+        for member in (first, second):
+            restart(member, nodes.binary())
+        # One node still runs the release, so the others can return to it.
+        for member in (second, first):
+            restart(member, release)
+        writers.assert_stored(client)
+        for member in (first, second, last):
+            restart(member, nodes.binary())
+
+        first.stop()
+        rollback = programs.run(release, *first.start_command[1:], check=False, env=nodes.clean_environment())
+        first.start()
+        # The cluster rejects its level, or it finds a catalog entry that it cannot decode.
+        assert rollback.returncode == 1, rollback
+        assert re.search("feature level|kind|version", rollback.stderr.splitlines()[-1]), rollback.stderr
+        cluster.wait_settled()
+        assert not writers.take_errors()
+    writers.assert_stored(client)
