@@ -11,7 +11,7 @@ use anabranch_types::{KmsKeyId, StreamUid, WrappedKey};
 use futures::future::BoxFuture;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,12 +36,12 @@ pub struct KeyFile {
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
     /// The file cannot be read or created.
-    #[error("{}: {source}", path.display())]
+    #[error("{}: {cause}", path.display())]
     Unreadable {
         /// Its path.
         path: PathBuf,
         /// The I/O error.
-        source: io::Error,
+        cause: io::Error,
     },
     /// A line is invalid.
     #[error("line {line}: {rule}")]
@@ -51,6 +51,25 @@ pub enum KeyFileError {
         /// The rule that it violates.
         rule: &'static str,
     },
+    /// The ID or an alias of a new key is invalid or in use.
+    #[error("cannot name a key {name:?}: {rule}")]
+    Name {
+        /// The ID or alias.
+        name: String,
+        /// The rule that it violates.
+        rule: &'static str,
+    },
+}
+
+impl MasterKeys {
+    /// Reads and parses the key file at `path`.
+    ///
+    /// # Errors
+    /// [`KeyFileError`].
+    pub fn read(path: &Path) -> Result<Self, KeyFileError> {
+        let text = File::open(path).and_then(|file| read_text(&file));
+        MasterKeys::parse(&text.map_err(|cause| KeyFileError::Unreadable { path: path.to_owned(), cause })?)
+    }
 }
 
 impl KeyFile {
@@ -69,10 +88,37 @@ impl KeyFile {
     /// # Errors
     /// [`KeyFileError`].
     pub fn read(&self) -> Result<MasterKeys, KeyFileError> {
-        let mut text = String::new();
-        let read = File::open(&self.path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_string(&mut text));
-        read.map_err(|source| KeyFileError::Unreadable { path: self.path.clone(), source })?;
-        MasterKeys::parse(&text)
+        MasterKeys::read(&self.path)
+    }
+
+    /// Appends a new key, and returns its ID, which is random unless `id` is set. A missing or empty file gets mode
+    /// 0600. Appending keeps the existing keys, the owner and the mode, and concurrent callers take turns.
+    ///
+    /// # Errors
+    /// [`KeyFileError`]. The file has the same keys as before.
+    pub fn add_key(&self, id: Option<&str>, aliases: &[String]) -> Result<String, KeyFileError> {
+        let failed = |cause| KeyFileError::Unreadable { path: self.path.clone(), cause };
+        // Check the names before a file is created.
+        MasterKeys::addition("", id, aliases, &*self.random)?;
+        let file = OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(&self.path);
+        let mut file = file.map_err(failed)?;
+        let text = file.lock().and_then(|()| read_text(&file)).map_err(failed)?;
+        let (id, addition) = MasterKeys::addition(&text, id, aliases, &*self.random)?;
+        if text.is_empty() {
+            file.set_permissions(fs::Permissions::from_mode(0o600)).map_err(failed)?;
+        }
+        if let Err(error) = file.write_all(addition.as_bytes()) {
+            // Part of a line would make the whole file invalid.
+            file.set_len(text.len() as u64).map_err(failed)?;
+            return Err(failed(error));
+        }
+        file.sync_all().and_then(|()| self.sync_directory()).map_err(failed)?;
+        Ok(id)
+    }
+
+    fn sync_directory(&self) -> io::Result<()> {
+        let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        File::open(directory)?.sync_all()
     }
 
     /// Creates the file with one new key and mode 0600, unless it exists. If several callers race, exactly one creates
@@ -90,9 +136,8 @@ impl KeyFile {
             }
         });
         let removed = fs::remove_file(&temporary);
-        let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        let created = created.and(removed).and_then(|()| File::open(directory)?.sync_all());
-        created.map_err(|source| KeyFileError::Unreadable { path: self.path.clone(), source })
+        let created = created.and(removed).and_then(|()| self.sync_directory());
+        created.map_err(|cause| KeyFileError::Unreadable { path: self.path.clone(), cause })
     }
 
     /// Reads the file and runs `action` on the result, on the blocking pool and with a timeout.
@@ -116,6 +161,15 @@ impl KeyFile {
             Err(_) => unavailable(format!("reading {} timed out after {READ_WITHIN:?}", self.path.display())),
         }
     }
+}
+
+fn read_text(file: &File) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(io::Error::other(format!("the file is larger than {FILE_BYTES_MAX} bytes")));
+    }
+    String::from_utf8(bytes).map_err(|_| io::Error::other("the file has another encoding: save it as UTF-8"))
 }
 
 /// Sets the mode at creation, so that other users can never read the file.
@@ -157,7 +211,6 @@ impl Kms for KeyFile {
 mod tests {
     use super::*;
     use anabranch_runtime::SeededRandom;
-    use std::os::unix::fs::PermissionsExt;
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::sync::mpsc;
 

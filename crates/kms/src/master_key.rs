@@ -21,6 +21,12 @@ use std::fmt;
 
 /// The first line of a key file.
 const HEAD: &str = "anabranch-keys 1";
+/// The comment in a new key file.
+const COMMENT: &str = "# Master keys. Encrypted streams cannot be read without this file. Keep a copy apart from the data,\n\
+                       # and give every node of the cluster the same file. Each key is one line:\n\
+                       # key ID enabled|disabled SECRET ALIAS ...\n";
+/// The alias of the key that AWS manages for Kinesis.
+const SERVICE_ALIAS: &str = "alias/aws/kinesis";
 const WRAPPED_VERSION: u8 = 1;
 /// Domain separation from anything else that a master key might encrypt.
 const PURPOSE: &[u8] = b"anabranch data key";
@@ -54,14 +60,14 @@ impl MasterKeys {
         let mut keys = Vec::new();
         let mut names = BTreeSet::new();
         let mut has_head = false;
-        for (index, line) in text.lines().enumerate() {
+        for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
             let broken = |rule| KeyFileError::Line { line: index + 1, rule };
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
             if !has_head {
-                if line != HEAD {
+                if !line.split_whitespace().eq(HEAD.split(' ')) {
                     return Err(broken("the first line must be `anabranch-keys 1`"));
                 }
                 has_head = true;
@@ -81,15 +87,43 @@ impl MasterKeys {
 
     /// The text of a file with one new key, aliased as `alias/aws/kinesis`.
     pub(crate) fn new_text(random: &dyn Random) -> String {
-        let secret = base64_simd::STANDARD.encode_to_string(DataKey::random(random).bytes());
-        let id = new_id(random);
-        format!(
-            "{HEAD}\n\
-             # Master keys. Encrypted streams cannot be read without this file: keep a copy of it, away from the data,\n\
-             # and give all nodes of the cluster the same. One line for each key:\n\
-             # key ID enabled|disabled SECRET ALIAS ...\n\
-             key {id} enabled {secret} alias/aws/kinesis\n"
-        )
+        let line = new_line(&new_id(random), &[SERVICE_ALIAS], random);
+        format!("{HEAD}\n{COMMENT}{line}")
+    }
+
+    /// Returns the ID of a new key, and the text that adds it to the key file `text`. An empty file also gets its first
+    /// line, and its first key gets the alias `alias/aws/kinesis`.
+    pub(crate) fn addition(
+        text: &str,
+        id: Option<&str>,
+        aliases: &[String],
+        random: &dyn Random,
+    ) -> Result<(String, String), KeyFileError> {
+        let id = id.map_or_else(|| new_id(random), str::to_owned);
+        let mut aliases: BTreeSet<&str> = aliases.iter().map(String::as_str).collect();
+        let rejected = |name: &str, rule| Err(KeyFileError::Name { name: name.chars().take(200).collect(), rule });
+        if !is_id(&id) {
+            return rejected(&id, "an id must have 1 to 64 characters of [A-Za-z0-9-]");
+        }
+        if let Some(alias) = aliases.iter().find(|alias| !is_alias(alias) || alias.contains(char::is_whitespace)) {
+            return rejected(alias, "an alias must start with `alias/` and contain no spaces");
+        }
+        let before = if text.is_empty() {
+            aliases.insert(SERVICE_ALIAS);
+            format!("{HEAD}\n{COMMENT}")
+        } else {
+            let keys = MasterKeys::parse(text)?;
+            if let Some(name) = aliases.iter().chain([&id.as_str()]).find(|name| keys.named(name).is_some()) {
+                return rejected(name, "the file already has a key of this name");
+            }
+            if text.ends_with('\n') { String::new() } else { "\n".to_owned() }
+        };
+        let line = new_line(&id, &Vec::from_iter(aliases), random);
+        Ok((id, before + &line))
+    }
+
+    fn named(&self, name: &str) -> Option<&MasterKey> {
+        self.0.iter().find(|key| key.id.as_str() == name || key.aliases.iter().any(|own| own == name))
     }
 
     /// Whether a master key has this id.
@@ -104,9 +138,7 @@ impl MasterKeys {
         stream: StreamUid,
         random: &dyn Random,
     ) -> Result<WrappedKey, KmsError> {
-        let called = local_name(name.as_str());
-        let named = self.0.iter().find(|key| key.id.as_str() == called || key.aliases.iter().any(|own| own == called));
-        let Some(key) = named else {
+        let Some(key) = self.named(local_name(name.as_str())) else {
             return Err(KmsError::NotFound { key: name.clone(), reason: "it is not in the key file".to_owned() });
         };
         if !key.is_enabled {
@@ -135,7 +167,7 @@ impl MasterKeys {
 
 impl MasterKey {
     fn parse(line: &str) -> Result<Self, &'static str> {
-        let mut words = line.split_whitespace();
+        let mut words = line.split_whitespace().take_while(|word| !word.starts_with('#'));
         if words.next() != Some("key") {
             return Err("a line must be `key ID enabled|disabled SECRET ALIAS ...`");
         }
@@ -148,7 +180,7 @@ impl MasterKey {
         let secret = words.next().and_then(|text| base64_simd::STANDARD.decode_to_vec(text).ok());
         let secret = secret.and_then(|bytes| bytes.try_into().ok()).ok_or("a secret must be 32 bytes in base64")?;
         let aliases: Vec<String> = words.map(str::to_owned).collect();
-        if !aliases.iter().all(|alias| alias.len() > "alias/".len() && alias.starts_with("alias/")) {
+        if !aliases.iter().all(|alias| is_alias(alias)) {
             return Err("an alias must start with `alias/`");
         }
         Ok(MasterKey { id: KmsKeyId::new(id).expect("1 to 64 characters"), is_enabled, secret, aliases })
@@ -184,6 +216,16 @@ impl MasterKey {
     fn associated(&self, stream: StreamUid) -> Vec<u8> {
         [PURPOSE, &stream.0.to_be_bytes(), self.id.as_str().as_bytes()].concat()
     }
+}
+
+/// The line of an enabled key with a new secret.
+fn new_line(id: &str, aliases: &[&str], random: &dyn Random) -> String {
+    let secret = base64_simd::STANDARD.encode_to_string(DataKey::random(random).bytes());
+    [&["key", id, "enabled", &secret], aliases].concat().join(" ") + "\n"
+}
+
+fn is_alias(text: &str) -> bool {
+    text.len() > "alias/".len() && text.starts_with("alias/")
 }
 
 fn is_id(text: &str) -> bool {
