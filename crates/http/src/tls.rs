@@ -11,7 +11,7 @@ pub use error::TlsError;
 
 use arc_swap::ArcSwap;
 use rustls::crypto::aws_lc_rs::default_provider;
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{RootCertStore, ServerConfig};
@@ -94,8 +94,16 @@ impl fmt::Debug for TlsIdentity {
     }
 }
 
+/// Reads a PEM file without byte order marks and indentation. The parser would skip a section that starts with either.
+/// A chain that was concatenated from several files can have a mark before each section.
+fn read_pem(path: &Path) -> Result<Vec<u8>, pem::Error> {
+    let bytes = std::fs::read(path).map_err(pem::Error::Io)?;
+    let text = String::from_utf8_lossy(&bytes).replace('\u{feff}', "").replace("----------", "-----\n-----");
+    Ok(text.split(['\n', '\r']).flat_map(|line| line.trim().bytes().chain([b'\n'])).collect())
+}
+
 fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
+    let read = read_pem(path).and_then(|text| CertificateDer::pem_slice_iter(&text).collect());
     read.map_err(|cause| TlsError::UnreadablePem { path: path.to_owned(), cause })
 }
 
@@ -106,7 +114,7 @@ fn load(
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let chain = read_certificates(certificates)?;
     let unreadable = |cause| TlsError::UnreadablePem { path: key.to_owned(), cause };
-    let key = PrivateKeyDer::from_pem_file(key).map_err(unreadable)?;
+    let key = read_pem(key).and_then(|text| PrivateKeyDer::from_pem_slice(&text)).map_err(unreadable)?;
     let provider = Arc::new(default_provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions()?;
     let builder = match client_authority {
