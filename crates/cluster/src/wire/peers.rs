@@ -4,6 +4,7 @@ use crate::view::ViewWatch;
 use anabranch_types::{Incarnation, NodeId};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 /// Maximum announcements kept for nodes that the catalog does not know yet.
 const ANNOUNCED_MAX: usize = 64;
@@ -28,6 +29,10 @@ pub trait Peers: Send + Sync + 'static {
 
     /// Records the address that an authenticated caller announced.
     fn record_address(&self, _node: NodeId, _at: PeerAddress) {}
+
+    /// Records that a member of another cluster called from `origin` with the right secret. For a node without a
+    /// cluster, that is a member of any cluster.
+    fn record_foreign_call(&self, _origin: IpAddr) {}
 
     /// The address to connect to: the last one announced, or else that of [`Peers::peer`].
     fn dial_address(&self, node: NodeId) -> Option<PeerAddress> {

@@ -72,6 +72,10 @@ impl PeerServer {
                 tokio::time::timeout(self.options.drain_max, connection).await.unwrap_or(Ok(()))
             }
         };
+        // A joining node accepts any responder. A member hangs up when a node without an ID responds to its greeting.
+        if slot.has_only_greeted() && self.identification.this.is_joining() {
+            self.peers.record_foreign_call(origin.ip());
+        }
         if let Err(error) = ended {
             tracing::debug!(%origin, %error, "connection broke");
         }

@@ -42,7 +42,10 @@ impl PeerServer {
         let (headers, identification) = (request.headers(), &self.identification);
         let checked = match service_of(&request) {
             GREETING => match identification.respond_to_greeting(headers, nonce) {
-                Ok(response) => return response,
+                Ok(response) => {
+                    slot.mark_greeted();
+                    return response;
+                }
                 Err(rejection) => Err(rejection),
             },
             JOINING => identification.check_joiner(headers, origin, nonce, &*self.peers),
@@ -55,6 +58,9 @@ impl PeerServer {
         let caller = match checked.and_then(|caller| self.slots.authenticate(slot).map(|()| caller)) {
             Ok(caller) => caller,
             Err(rejection) => {
+                if rejection.field == RejectedField::Cluster {
+                    self.peers.record_foreign_call(origin);
+                }
                 slot.count_rejection(&rejection);
                 self.log_rejection(&rejection, origin);
                 return rejection.into_status().into_http();

@@ -6,7 +6,7 @@
 use crate::wire::rejection::{RejectedField, Rejection};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -25,6 +25,8 @@ pub(super) struct Slots {
 #[derive(Default)]
 pub(super) struct Slot {
     permit: OnceLock<OwnedSemaphorePermit>,
+    /// Whether the caller has proved in a greeting that it knows the secret.
+    greeted: AtomicBool,
     /// Calls that failed authentication.
     unauthenticated_calls: AtomicU32,
     /// Cancelled on eviction or after too many unauthenticated calls. An authenticated connection ignores it.
@@ -34,6 +36,15 @@ pub(super) struct Slot {
 impl Slot {
     pub fn is_authenticated(&self) -> bool {
         self.permit.get().is_some()
+    }
+
+    pub fn mark_greeted(&self) {
+        self.greeted.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the caller greeted and made no call, as it does when it expected another node.
+    pub fn has_only_greeted(&self) -> bool {
+        self.greeted.load(Ordering::Relaxed) && !self.is_authenticated()
     }
 
     /// Counts a rejected call on this connection.
