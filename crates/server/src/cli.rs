@@ -3,26 +3,31 @@
 //! Every option can also be set by the environment variable `ANABRANCH_<OPTION>`. A flag overrides the variable.
 
 mod endpoint;
+mod key;
 mod operator;
 mod start;
+mod variables;
 
 pub use endpoint::{Endpoint, InvalidEndpoint};
+pub use key::KeyCommand;
 pub use operator::{GroupCommand, HealthArgs, MoveArgs, NodeArgs, NodeCommand, ScaleInArgs, ShardCommand};
 pub use start::StartArgs;
+pub use variables::unused_variables;
 
 use crate::config::{
     Access, CallLimits, ClusterStart, ConfigError, ConfigOverrides, DATA_DIR_DEFAULT, DRAIN_TIMEOUT_DEFAULT,
-    DataDirChoice, GROUPS_DEFAULT, HostPort, InvalidPeerSecret, KeyFileChoice, LISTEN_DEFAULT, LOG_FILTER_DEFAULT,
-    LogConfig, MemoryConfig, NodeConfig, PeerSecret, QuotaConfig, SECRET_VARIABLE, ShardLimits, StreamSpec,
-    TLS_LISTEN_DEFAULT, TelemetryConfig, default_name, parse_roles,
+    DataDirChoice, Environment, GROUPS_DEFAULT, HostPort, InvalidPeerSecret, KeyFileChoice, LISTEN_DEFAULT,
+    LOG_FILTER_DEFAULT, LogConfig, MemoryConfig, NodeConfig, PeerSecret, QuotaConfig, SECRET_VARIABLE, ShardLimits,
+    StreamSpec, TLS_LISTEN_DEFAULT, TelemetryConfig, default_name, expand_home, parse_roles,
 };
 use anabranch_catalog::{FEATURE_LEVEL, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint};
 use anabranch_types::AccountId;
-use clap::builder::BoolishValueParser;
+use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum, value_parser};
 use std::borrow::Cow;
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -40,7 +45,7 @@ pub struct Cli {
 pub enum Command {
     /// Run a development node that needs no configuration and accepts any credentials.
     Dev(Box<DevArgs>),
-    /// Run a node from a configuration file. Clients must authenticate.
+    /// Run a node from a configuration file or ANABRANCH_SERVER_* variables. Clients must authenticate.
     Server(ServerArgs),
     /// Show a node's status, its replication groups and shard placement.
     Status(ClientArgs),
@@ -58,20 +63,25 @@ pub enum Command {
     /// Work with the server's configuration file.
     #[command(subcommand)]
     Config(ConfigCommand),
+    /// Create master keys for encrypted streams.
+    #[command(subcommand)]
+    Key(KeyCommand),
 }
 
 /// The subcommands of `anabranch config`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Subcommand)]
+#[derive(Debug, Clone, Subcommand)]
 pub enum ConfigCommand {
-    /// Print a complete, working example configuration.
+    /// Print a complete example configuration.
     Example,
+    /// Validate the configuration and the files that it names, without starting a node or writing anything.
+    Check(ServerArgs),
 }
 
 /// Flags of `anabranch dev`.
 #[derive(Debug, Clone, Args)]
 pub struct DevArgs {
     /// Data directory.
-    #[arg(long, env = "ANABRANCH_DATA_DIR", value_name = "DIR", default_value = DATA_DIR_DEFAULT)]
+    #[arg(long, env = "ANABRANCH_DATA_DIR", value_name = "DIR", default_value = DATA_DIR_DEFAULT, value_parser = typed_path())]
     pub data_dir: PathBuf,
     /// Address for client connections. Port 0 picks a free port.
     #[arg(long, env = "ANABRANCH_LISTEN", value_name = "ADDRESS", default_value_t = LISTEN_DEFAULT)]
@@ -92,7 +102,8 @@ pub struct DevArgs {
     #[arg(long = "stream", env = "ANABRANCH_STREAM", value_name = "NAME:SHARDS", value_delimiter = ',')]
     pub streams: Vec<StreamSpec>,
     /// Allow browser requests (CORS) from this origin, in addition to localhost. Repeatable.
-    #[arg(long = "allow-origin", env = "ANABRANCH_ALLOW_ORIGIN", value_name = "ORIGIN", value_delimiter = ',')]
+    #[arg(long = "allow-origin", env = "ANABRANCH_ALLOW_ORIGIN", value_name = "ORIGIN", value_delimiter = ',',
+          value_parser = origin)]
     pub allowed_origins: Vec<String>,
     /// The 12-digit ID of the account that owns all streams.
     #[arg(long, env = "ANABRANCH_ACCOUNT", value_name = "DIGITS", default_value_t = AccountId::DEFAULT, value_parser = account)]
@@ -128,11 +139,11 @@ pub struct ClusterArgs {
     #[arg(long, env = "ANABRANCH_JOIN", value_name = "HOST:PORT", value_delimiter = ',', requires = "peer_listen")]
     pub join: Vec<HostPort>,
     /// File containing the shared cluster secret (16 to 4,096 random bytes).
-    #[arg(long, env = "ANABRANCH_SECRET_FILE", value_name = "FILE")]
+    #[arg(long, env = "ANABRANCH_SECRET_FILE", value_name = "FILE", value_parser = typed_path())]
     pub secret_file: Option<PathBuf>,
     /// File containing the master keys of encrypted streams. Must be the same on all nodes [default: master-keys in
     /// --data-dir, created on the first start].
-    #[arg(long, env = "ANABRANCH_KEY_FILE", value_name = "FILE")]
+    #[arg(long, env = "ANABRANCH_KEY_FILE", value_name = "FILE", value_parser = typed_path())]
     pub key_file: Option<PathBuf>,
     /// Failure domain of this node, such as a rack or an availability zone.
     #[arg(long, env = "ANABRANCH_ZONE", value_name = "NAME", default_value = "", hide_default_value = true)]
@@ -156,9 +167,10 @@ pub struct TelemetryArgs {
 /// Flags of `anabranch server`.
 #[derive(Debug, Clone, Args)]
 pub struct ServerArgs {
-    /// Configuration file. `anabranch config example` prints an example.
-    #[arg(long, env = "ANABRANCH_CONFIG", value_name = "FILE")]
-    pub config: PathBuf,
+    /// Configuration file. `anabranch config example` prints an example. Variables such as
+    /// ANABRANCH_SERVER_DATA_DIR override its keys, and can replace it.
+    #[arg(long, env = "ANABRANCH_CONFIG", value_name = "FILE", value_parser = typed_path())]
+    pub config: Option<PathBuf>,
     /// What this node does, separated by commas. Overrides the file [default: gateway,metadata,storage].
     #[arg(long, env = "ANABRANCH_ROLES", value_name = "ROLES", value_parser = parse_roles)]
     pub roles: Option<NodeRoles>,
@@ -193,6 +205,14 @@ impl DevArgs {
     /// # Errors
     /// [`ConfigError::Invalid`] if a value is out of range or conflicts with another.
     pub fn config(self) -> Result<NodeConfig, ConfigError> {
+        self.config_within(None)
+    }
+
+    /// Like [`DevArgs::config`], for a process that may use `memory_limit` bytes.
+    ///
+    /// # Errors
+    /// As [`DevArgs::config`].
+    pub fn config_within(self, memory_limit: Option<u64>) -> Result<NodeConfig, ConfigError> {
         let data_dir = if self.ephemeral { DataDirChoice::Ephemeral } else { DataDirChoice::Kept(self.data_dir) };
         let config = NodeConfig {
             data_dir,
@@ -223,7 +243,7 @@ impl DevArgs {
             groups: self.groups,
             streams: self.streams,
             log: LogConfig::default(),
-            memory: MemoryConfig::default(),
+            memory: MemoryConfig::default_within(memory_limit),
             telemetry: TelemetryConfig {
                 log_filter: self.telemetry.log_filter,
                 log_format: self.telemetry.log_format,
@@ -246,15 +266,32 @@ impl ClusterArgs {
 }
 
 impl ServerArgs {
-    /// Reads the configuration file and applies the command line's overrides.
+    /// Reads the configuration file, and applies the variables and the command line's overrides.
     ///
     /// # Errors
     /// [`ConfigError`].
-    pub fn config(self) -> Result<NodeConfig, ConfigError> {
-        let overrides =
-            ConfigOverrides { start: self.cluster.start, roles: self.roles, secret: secret_from_environment()? };
-        NodeConfig::from_file(&self.config, overrides)
+    pub fn config(self, environment: Environment) -> Result<NodeConfig, ConfigError> {
+        let overrides = ConfigOverrides {
+            start: self.cluster.start,
+            roles: self.roles,
+            secret: secret_from_environment()?,
+            environment,
+        };
+        match &self.config {
+            Some(path) => NodeConfig::from_file(path, overrides),
+            None => NodeConfig::from_variables(overrides),
+        }
     }
+}
+
+/// Parses a path and expands `~`, which a shell leaves alone in `--flag=~/x` and in quotes.
+fn typed_path() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().map(expand_home)
+}
+
+/// Removes spaces and a trailing slash, which no browser's `Origin` header has.
+fn origin(text: &str) -> Result<String, Infallible> {
+    Ok(text.trim().trim_end_matches('/').to_owned())
 }
 
 /// Returns the port after `listen`, on loopback, so that a second node on this machine only needs `--listen`.

@@ -1,9 +1,11 @@
 //! The implementations of the commands, one file each.
 
 mod client;
+pub mod config;
 pub mod dev_cluster;
 pub mod group;
 pub mod health;
+pub mod key;
 pub mod node;
 mod scale_in;
 pub mod serve;
@@ -12,6 +14,15 @@ pub mod status;
 mod waiting;
 
 pub use client::CallError;
+
+use std::io::Write;
+
+/// Prints `warnings` to stderr, where no log filter can hide them. A full or closed pipe drops them.
+fn warn(warnings: impl IntoIterator<Item = String>) {
+    for warning in warnings.into_iter().take_while(|_| anabranch_telemetry::stderr_is_writable()) {
+        let _written = writeln!(std::io::stderr(), "WARNING: {warning}");
+    }
+}
 
 /// Serializes `value` as a JSON document with a trailing newline.
 fn json(value: &impl serde::Serialize) -> String {

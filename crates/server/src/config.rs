@@ -1,26 +1,35 @@
 //! A node's configuration, validated before anything starts.
 //!
-//! `dev` builds a [`NodeConfig`] from flags (`cli.rs`), and `server` reads one from TOML (`file.rs`). The rest of the
-//! crate sees only the result.
+//! `dev` builds a [`NodeConfig`] from flags (`cli.rs`), and `server` reads one from TOML and variables (`file.rs`).
+//! The rest of the crate sees only the result.
 
+mod cgroup;
 mod cluster;
 mod cluster_file;
+mod credentials;
+mod document;
+mod environment;
 mod error;
 mod example;
 mod file;
 mod host_port;
 mod key_file;
+mod memory;
 mod peer_secret;
 mod quotas;
 mod roles;
+mod schema;
 mod secret;
 mod stream_spec;
+mod typed_files;
 mod users;
+mod warnings;
 
 pub use cluster::{ClusterStart, STATIC_NODES_MAX, StaticNode};
+pub use environment::Environment;
 pub use error::ConfigError;
 pub use example::EXAMPLE;
-pub use file::ConfigOverrides;
+pub use file::{ConfigOverrides, server_variables};
 pub use host_port::{HostPort, InvalidHostPort};
 pub use key_file::{KEY_FILE_DEFAULT, KeyFileChoice};
 pub use peer_secret::{InvalidPeerSecret, PeerSecret, SECRET_VARIABLE};
@@ -28,7 +37,9 @@ pub use quotas::QuotaConfig;
 pub use roles::{default_name, parse_roles};
 pub use secret::Secret;
 pub use stream_spec::{InvalidStreamSpec, StreamSpec};
+pub use typed_files::expand_home;
 pub use users::{User, UsersFile};
+pub use warnings::key_file_mode_warning;
 
 use anabranch_catalog::{NodeName, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
@@ -56,6 +67,8 @@ pub const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 pub const LOG_FILTER_DEFAULT: &str = "info,openraft=error";
 
 const MIB: u64 = 1024 * 1024;
+const NO_CREDENTIALS: &str = "must list at least one, unless credentials_file, users_file or \
+                              ANABRANCH_SERVER_ACCESS_KEY and ANABRANCH_SERVER_SECRET_KEY provide one";
 
 /// A node's complete configuration. [`NodeConfig::from_file`] and `DevArgs::config` build and validate it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -166,7 +179,7 @@ pub enum CallLimits {
 pub enum Access {
     /// Any well-formed signature is accepted. Only `dev` uses this.
     Anyone,
-    /// Requests must be signed with one of these credentials. Never empty.
+    /// Requests must be signed with one of these credentials or with a user's key. Empty only with a users file.
     Credentials(Vec<Credential>),
 }
 
@@ -197,8 +210,7 @@ pub struct LogConfig {
 }
 
 /// Memory budgets (D16). `memtable_bytes <= budget_bytes / 4`.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemoryConfig {
     /// The limit for all memory that grows with traffic: memtables, the log's cache and write queue, client requests
     /// and responses, and peer RPCs. At least 176 MiB.
@@ -284,7 +296,7 @@ impl NodeConfig {
             ("groups", (1..=GROUPS_MAX).contains(&self.groups), "must be from 1 to 1024"),
             ("tls", self.tls.is_none() || self.tls_listen.is_some(), "needs tls_listen"),
             ("tls_listen", !self.shares_a_port(), "must not be the same as listen"),
-            ("credentials", self.has_callers(), "must list at least one"),
+            ("credentials", self.has_callers(), NO_CREDENTIALS),
             (
                 "credentials.access_key",
                 invalid_access_key.is_none(),
@@ -296,7 +308,7 @@ impl NodeConfig {
                 (48 * MIB..=1024 * MIB).contains(&self.log.segment_bytes),
                 "must be from 50331648 to 1073741824",
             ),
-            ("memory.budget_bytes", self.memory.budget_bytes >= 176 * MIB, "must be at least 184549376"),
+            ("memory.budget_bytes", self.memory.budget_bytes >= memory::BUDGET_BYTES_MIN, "must be at least 184549376"),
             ("memory.memtable_bytes", self.memory.memtable_bytes >= 8 * MIB, "must be at least 8388608"),
             (
                 "memory.memtable_bytes",
@@ -318,7 +330,7 @@ impl NodeConfig {
     fn has_callers(&self) -> bool {
         match &self.access {
             Access::Anyone => true,
-            Access::Credentials(credentials) => !credentials.is_empty(),
+            Access::Credentials(credentials) => !credentials.is_empty() || self.users_file.is_some(),
         }
     }
 
@@ -332,3 +344,5 @@ impl NodeConfig {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod variable_tests;

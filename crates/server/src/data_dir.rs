@@ -246,6 +246,25 @@ impl Drop for LockedDir {
     }
 }
 
+/// Reads the identity of the directory at `path` without creating, locking or changing it. Returns `None` if it is
+/// empty or missing.
+///
+/// # Errors
+/// [`DataDirError`] if a node could not start on it.
+pub(crate) fn inspect(path: &Path) -> Result<Option<Identity>, DataDirError> {
+    let identity = identity::read(path)?;
+    if identity.is_none() && path.exists() {
+        reject_existing_data(path)?;
+    }
+    Ok(identity)
+}
+
+/// Whether this process may write to the directory at `path`, or create it.
+pub(crate) fn is_writable(path: &Path) -> bool {
+    let existing = path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
+    rustix::fs::access(existing, rustix::fs::Access::WRITE_OK).is_ok()
+}
+
 /// Creates the directory and its missing parents, and syncs each new entry. Only the owner gets access, because the
 /// directory will hold keys and records.
 pub(crate) fn create_durably(path: &Path) -> std::io::Result<()> {

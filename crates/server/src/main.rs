@@ -3,7 +3,6 @@
 use anabranch_server::cli::{Cli, Command, ConfigCommand};
 use anabranch_server::config::{ConfigError, EXAMPLE};
 use anabranch_server::{commands, parent};
-use clap::Parser;
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -21,8 +20,7 @@ const FAILED: u8 = 1;
 const WRONG_USAGE: u8 = 2;
 
 fn main() -> ExitCode {
-    // On an invalid command line, clap prints the usage and exits with code 2.
-    let cli = Cli::parse();
+    let cli = Cli::of_process();
     match execute(cli.command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -38,16 +36,18 @@ fn execute(command: Command) -> anyhow::Result<()> {
             Some(nodes) => commands::dev_cluster::run(&args, nodes),
             None => {
                 parent::end_with_parent()?;
-                commands::serve::serve(&args.config()?)
+                commands::serve::serve(&commands::config::of_dev(*args)?)
             }
         },
-        Command::Server(args) => commands::serve::serve(&args.config()?),
+        Command::Server(args) => commands::serve::serve(&commands::config::of_server(args)?),
         Command::Status(args) => print(&commands::status::status(&args)?),
         Command::Health(args) => commands::health::health(&args),
         Command::Node(command) => print(&commands::node::node(&command)?),
         Command::Group(command) => print(&commands::group::group(&command)?),
         Command::Shard(command) => print(&commands::shard::shard(&command)?),
         Command::Config(ConfigCommand::Example) => print(EXAMPLE),
+        Command::Config(ConfigCommand::Check(args)) => print(&commands::config::check(args)?),
+        Command::Key(command) => print(&commands::key::key(&command)?),
     }
 }
 

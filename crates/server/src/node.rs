@@ -17,14 +17,17 @@ mod monitor;
 mod peers;
 mod rejoin;
 mod roles;
+mod second_cluster;
 mod streams;
 
 pub use error::StartError;
 pub use frontends::Listeners;
+pub(crate) use frontends::check_certificates;
 pub(crate) use join::join_or_bootstrap;
 pub(crate) use log::QUOTA_BYTES_MAX;
 pub(crate) use peers::serve_without_cluster;
 pub(crate) use rejoin::reset_if_removed;
+pub(crate) use second_cluster::MemberCalls;
 
 use crate::config::{CallLimits, NodeConfig, ShardLimits};
 use crate::data_dir::{DataDir, Identity};

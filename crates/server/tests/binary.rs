@@ -96,7 +96,8 @@ fn an_invalid_configuration_is_a_usage_error_with_its_line() {
             .expect("the binary starts");
         assert_eq!(output.status.code(), Some(2), "{line}");
         let stderr = text(&output.stderr);
-        assert!(stderr.starts_with(&format!("error: node.toml:{number}: {message}")), "{stderr}");
+        let last = stderr.lines().last().unwrap_or_default();
+        assert!(last.starts_with(&format!("error: node.toml:{number}: {message}")), "{stderr}");
         assert!(!scratch.path().join("anabranch-data").exists(), "{line}");
     }
 }

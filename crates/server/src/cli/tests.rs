@@ -142,9 +142,19 @@ fn conflicting_flags_are_rejected() {
 }
 
 #[test]
-fn server_needs_a_configuration_file() {
-    let error = AllCommands::try_parse_from(["anabranch", "server"]).expect_err("no file");
-    assert_eq!((error.kind(), error.exit_code()), (ErrorKind::MissingRequiredArgument, 2));
+fn server_needs_a_configuration_file_or_variables() {
+    let Ok(AllCommands::Server(args)) = AllCommands::try_parse_from(["anabranch", "server"]) else { panic!("valid") };
+    let message = args.config(Environment::default()).expect_err("no settings").to_string();
+    assert!(message.starts_with("there is no configuration: pass --config FILE"), "{message}");
+}
+
+#[test]
+fn the_items_of_a_list_may_have_spaces_around_them() {
+    let args = dev(&["--stream", "a:1, b:2 ", "--allow-origin", "http://a:1, http://b:2/"]).expect("two lists");
+    assert_eq!(args.streams.iter().map(ToString::to_string).collect::<Vec<_>>(), ["a:1", "b:2"]);
+    assert_eq!(args.allowed_origins, ["http://a:1", "http://b:2"]);
+    let args = dev(&["--peer-listen", "127.0.0.1:1", "--join", "a:1, b:2"]).expect("a list");
+    assert_eq!(args.cluster.join[1].as_str(), "b:2");
 }
 
 #[test]

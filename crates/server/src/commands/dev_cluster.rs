@@ -36,7 +36,7 @@ const OUTPUT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 pub fn run(args: &DevArgs, nodes: u8) -> anyhow::Result<()> {
     // Report invalid flags once, before anything is created. The plan validates the ports.
     let any_port = Some(SocketAddr::new(args.listen.ip(), 0));
-    let config = DevArgs { tls_listen: any_port, ..args.clone() }.config()?;
+    let config = super::config::of_dev(DevArgs { tls_listen: any_port, ..args.clone() })?;
     // Children must be spawned on this thread, because it exits last (see `Child::spawn`).
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let env = Env::system();

@@ -4,7 +4,7 @@ use crate::config::{DataDirChoice, NodeConfig};
 use crate::data_dir::{DataDir, Opened};
 use crate::health::Health;
 use crate::listeners;
-use crate::node::{Listeners, Node, join_or_bootstrap, reset_if_removed, serve_without_cluster};
+use crate::node::{Listeners, MemberCalls, Node, join_or_bootstrap, reset_if_removed, serve_without_cluster};
 use crate::open_files;
 use crate::run::{Signals, drain_unless_signalled, run_until_stopped, start_unless_stopped};
 use crate::workers;
@@ -77,6 +77,7 @@ async fn run_in(
 ) -> anyhow::Result<()> {
     open_files::raise_limit();
     listeners::warn_of_exposure(config);
+    tracing::info!(budget_bytes = config.memory.budget_bytes, "set the memory budget");
     let health = Health::new();
     if opened.identity().is_none() {
         health.unready("cluster", "the directory is empty and the node has not joined a cluster yet");
@@ -131,7 +132,9 @@ async fn ensure_identity(
     };
     let waiting = env.in_group("waiting");
     if let Some(listener) = listeners.clone_peer_listener()? {
-        serve_without_cluster(config, &empty, listener, &waiting)?;
+        let member_calls = MemberCalls::default();
+        serve_without_cluster(config, &empty, listener, member_calls.clone(), &waiting)?;
+        member_calls.check(config, empty.path(), env).await?;
     }
     let joined = join_or_bootstrap(config, empty, listeners.bound()?, env).await;
     if let Err(left) = waiting.tasks.shutdown(JOIN_SERVER_SHUTDOWN_TIMEOUT).await {

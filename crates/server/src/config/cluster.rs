@@ -122,7 +122,7 @@ impl NodeConfig {
         let Some(own) = self.cluster.own_entry() else {
             return violation("cluster.node_id", 0, "must be the id of an entry in nodes");
         };
-        if self.advertise_peer.as_ref().is_some_and(|advertised| *advertised != own.peer) {
+        if self.advertise_peer.as_ref().is_some_and(|advertised| !advertised.is_same(&own.peer)) {
             return violation("cluster.advertise_peer", 0, "must match this node's entry in nodes");
         }
         None

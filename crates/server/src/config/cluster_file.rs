@@ -4,7 +4,10 @@ use super::{ClusterStart, HostPort, PeerSecret, StaticNode, Violation};
 use anabranch_catalog::NodeName;
 use anabranch_types::NodeId;
 use serde::Deserialize;
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use std::borrow::Cow;
+use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -25,11 +28,42 @@ pub(super) struct ClusterFile {
     nodes: Vec<StaticNodeFile>,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+/// An entry of `nodes`: `"HOST:PORT"`, or `{ id = 1, peer = "HOST:PORT" }`.
 struct StaticNodeFile {
-    id: u64,
+    /// Defaults to the position in the list, from 1.
+    id: Option<u64>,
     peer: HostPort,
+}
+
+impl<'de> Deserialize<'de> for StaticNodeFile {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(StaticNodeVisitor)
+    }
+}
+
+struct StaticNodeVisitor;
+
+impl<'de> Visitor<'de> for StaticNodeVisitor {
+    type Value = StaticNodeFile;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("HOST:PORT, or a table with id and peer")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<StaticNodeFile, E> {
+        Ok(StaticNodeFile { id: None, peer: text.parse().map_err(E::custom)? })
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, table: A) -> Result<StaticNodeFile, A::Error> {
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct Entry {
+            id: u64,
+            peer: HostPort,
+        }
+        let Entry { id, peer } = Entry::deserialize(MapAccessDeserializer::new(table))?;
+        Ok(StaticNodeFile { id: Some(id), peer })
+    }
 }
 
 impl ClusterFile {
@@ -37,22 +71,53 @@ impl ClusterFile {
     ///
     /// # Errors
     /// The keys conflict or are incomplete.
-    pub(super) fn start(&self) -> Result<ClusterStart, Violation> {
+    pub(super) fn start(&self, host_name: &str) -> Result<ClusterStart, Violation> {
         let violation = |key, rule| Err(Violation { key, element: 0, rule: Cow::Borrowed(rule) });
         match (self.bootstrap, self.join.as_slice(), self.nodes.as_slice(), self.node_id) {
             (true, [_, ..], _, _) => violation("cluster.join", "cannot be used with bootstrap"),
             (true, _, [_, ..], _) => violation("cluster.nodes", "cannot be used with bootstrap"),
             (_, [_, ..], [_, ..], _) => violation("cluster.nodes", "cannot be used with join"),
             (_, _, [], Some(_)) => violation("cluster.node_id", "needs nodes"),
-            (_, _, [_, ..], None) => violation("cluster.nodes", "needs node_id"),
             (true, [], [], None) => Ok(ClusterStart::Bootstrap),
             (false, [], [], None) => Ok(ClusterStart::Existing),
             (false, join, [], None) => Ok(ClusterStart::Join(join.to_vec())),
-            (false, [], nodes, Some(own)) => {
-                let node = |node: &StaticNodeFile| StaticNode { id: NodeId(node.id), peer: node.peer.clone() };
-                Ok(ClusterStart::Static { own: NodeId(own), nodes: nodes.iter().map(node).collect() })
-            }
+            (false, [], _, _) => self.start_from_list(host_name),
         }
+    }
+
+    /// Finds this node in `nodes`: by `node_id`, else by `advertise_peer`, else by its host name or `peer_listen`.
+    fn start_from_list(&self, host_name: &str) -> Result<ClusterStart, Violation> {
+        let node = |(position, node): (u64, &StaticNodeFile)| StaticNode {
+            id: NodeId(node.id.unwrap_or(position)),
+            peer: node.peer.clone(),
+        };
+        let nodes: Vec<_> = (1..).zip(&self.nodes).map(node).collect();
+        let own = match (self.node_id, &self.advertise_peer) {
+            (Some(own), _) => NodeId(own),
+            (None, Some(advertised)) => match nodes.iter().find(|node| node.peer.is_same(advertised)) {
+                Some(own) => own.id,
+                None => return Ok(ClusterStart::Join(nodes.into_iter().map(|node| node.peer).collect())),
+            },
+            (None, None) => self.entry_of_host(&nodes, host_name)?,
+        };
+        Ok(ClusterStart::Static { own, nodes })
+    }
+
+    fn entry_of_host(&self, nodes: &[StaticNode], host_name: &str) -> Result<NodeId, Violation> {
+        let is_listener = |peer: &HostPort| self.peer_listen.is_some_and(|own| peer.as_str().parse() == Ok(own));
+        let mut found: Vec<_> =
+            nodes.iter().filter(|node| node.peer.names_host(host_name) || is_listener(&node.peer)).collect();
+        let count = if found.is_empty() { "no entry" } else { "several entries" };
+        // Several nodes can run on one host.
+        if found.len() > 1 {
+            found.retain(|node| self.peer_listen.is_some_and(|own| own.port() == node.peer.port()));
+        }
+        let [own] = found[..] else {
+            let rule =
+                format!("has {count} for the host name {host_name:?}: set advertise_peer to this node's address");
+            return Err(Violation { key: "cluster.nodes", element: 0, rule: Cow::Owned(rule) });
+        };
+        Ok(own.id)
     }
 
     /// Reads `secret_file` if it is set.

@@ -31,6 +31,17 @@ pub enum ConfigError {
         /// What is wrong. Never contains a secret.
         message: String,
     },
+    /// A variable has an invalid value.
+    #[error("{variable}: {message}")]
+    InVariable {
+        /// The variable. It ends with `*` if the error concerns a table that only variables set.
+        variable: String,
+        /// What is wrong. Never contains a secret.
+        message: String,
+    },
+    /// Something that the settings refer to is missing or unusable.
+    #[error("{0}")]
+    Unusable(String),
     /// The flags are out of range or conflict with each other.
     #[error("{key} {rule}")]
     Invalid {
@@ -42,6 +53,10 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
+    pub(super) fn in_variable(variable: &str, message: impl AsRef<str>) -> Self {
+        ConfigError::InVariable { variable: variable.to_owned(), message: message.as_ref().replace('\n', " ") }
+    }
+
     /// Locates a parse error in the file's `text`.
     pub(super) fn from_parse_error(path: &Path, text: &str, error: &toml::de::Error) -> Self {
         let (line, key) = place(text, error.span().unwrap_or(0..0));
@@ -60,7 +75,7 @@ impl ConfigError {
 
 /// Removes the offending value from a type error, because it may be a misplaced secret. Source: serde's
 /// `de::Error::invalid_type` prints the type, the quoted value and what was expected.
-fn without_value(message: &str) -> Cow<'_, str> {
+pub(super) fn without_value(message: &str) -> Cow<'_, str> {
     let repeats = message.starts_with("invalid type: ") || message.starts_with("invalid value: ");
     match message.rsplit_once(", expected ") {
         Some((found, expected)) if repeats => {
@@ -72,7 +87,7 @@ fn without_value(message: &str) -> Cow<'_, str> {
 }
 
 /// Returns the span of the violation's key, or of the innermost table on its path.
-fn span_of(document: &DeTable<'_>, violation: &Violation) -> Range<usize> {
+pub(super) fn span_of(document: &DeTable<'_>, violation: &Violation) -> Range<usize> {
     let (mut table, mut span) = (document, 0..0);
     for name in violation.key.split('.') {
         let Some((key, value)) = table.iter().find(|(key, _)| key.get_ref() == name) else { break };

@@ -1,7 +1,13 @@
 //! The configuration file that `anabranch config example` prints.
 
-/// A complete, working configuration. Commented-out keys are optional and show an example value.
+/// A complete configuration. Commented-out keys are optional and show an example value.
 pub const EXAMPLE: &str = r#"# Configuration of `anabranch server`. An unknown key is an error.
+#
+# Create the cluster once:    anabranch server --config FILE --bootstrap
+# Start it from then on:      anabranch server --config FILE
+# Check this file:            anabranch config check --config FILE
+#
+# A variable overrides each key, such as ANABRANCH_SERVER_DATA_DIR or ANABRANCH_SERVER_CLUSTER_ZONE.
 
 # The data directory. It gets its identity on the first start. Never copy it to another node or
 # share it between nodes.
@@ -38,6 +44,9 @@ drain_timeout_seconds = 30
 # See docs/reference/access.md.
 # users_file = "/etc/anabranch/users.toml"
 
+# A file with more [[credentials]]. With it, this file needs none.
+# credentials_file = "/etc/anabranch/credentials.toml"
+
 # Credentials with full access. Clients sign their requests with AWS Signature Version 4.
 # Replace this pair before you expose the port.
 [[credentials]]
@@ -53,9 +62,6 @@ secret_key = "replace-this-secret"
 # client_authority = "/etc/anabranch/clients.crt"
 
 [cluster]
-# Create a new cluster if the data directory is empty. Remove this once the cluster exists, so that
-# a node that loses its directory does not create a second one.
-bootstrap = true
 # The address for other nodes. Omit it for a standalone node. A non-loopback address requires a
 # cluster secret.
 # peer_listen = "127.0.0.1:4569"
@@ -71,12 +77,14 @@ bootstrap = true
 # name = "node-1"
 # If the cluster has removed this node and it holds no records, join as a new node at the next start.
 # rejoin_when_removed = false
-# Instead of bootstrap: join an existing cluster through these peer addresses, tried in order.
-# join = ["node-1.example:4569", "node-2.example:4569"]
-# Instead of bootstrap or join: form a cluster from a list that is the same on every node. The node
-# with the lowest id bootstraps it. node_id selects this node's entry.
+# The peer addresses of the first nodes, the same on every node. They form a cluster without
+# --bootstrap, and a node that loses its disk rejoins. A node finds its entry by advertise_peer or
+# by its host name. A node that is not listed needs advertise_peer, and joins through the list.
+# nodes = ["node-1.example:4569", "node-2.example:4569", "node-3.example:4569"]
+# This node's position in nodes, from 1, if neither of those identifies it.
 # node_id = 1
-# nodes = [{ id = 1, peer = "node-1.example:4569" }, { id = 2, peer = "node-2.example:4569" }]
+# Instead of nodes: join an existing cluster through these peer addresses, tried in order.
+# join = ["node-1.example:4569", "node-2.example:4569"]
 
 [quotas]
 # Open shards across all streams. Use the same quotas on every node.
@@ -104,7 +112,7 @@ DescribeStream = 10
 
 [encryption]
 # The master keys of encrypted streams. Use the same file on all nodes, restrict it to its owner,
-# and back it up. Omit it if no stream is encrypted.
+# and back it up. `anabranch key new` creates it. Omit it if no stream is encrypted.
 # key_file = "/etc/anabranch/master-keys"
 
 [log]
@@ -113,9 +121,10 @@ segment_bytes = 67108864
 
 [memory]
 # The limit for all memory that grows with traffic. Clients are throttled when it is reached.
-budget_bytes = 402653184
+# By default it follows the container's memory limit, and is 384 MiB without one.
+# budget_bytes = 402653184
 # The part of the budget for unflushed state, at most a quarter.
-memtable_bytes = 100663296
+# memtable_bytes = 100663296
 # The RocksDB block cache, in addition to the budget.
 block_cache_bytes = 67108864
 

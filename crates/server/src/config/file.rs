@@ -1,23 +1,29 @@
 //! The TOML configuration file of `anabranch server`. Unknown keys are errors.
+//!
+//! Every key of these types also has a variable (`document.rs`).
 
 use super::cluster_file::ClusterFile;
+use super::document::{Document, variables_of};
+use super::memory::MemoryFile;
+use super::typed_files::read_text;
 use super::{
-    Access, CallLimits, ClusterStart, ConfigError, Credential, DRAIN_TIMEOUT_DEFAULT, DataDirChoice, GROUPS_DEFAULT,
-    KeyFileChoice, LogConfig, MemoryConfig, NodeConfig, PeerSecret, QuotaConfig, ShardLimits, TelemetryConfig,
-    TlsFiles, UsersFile, Violation,
+    Access, CallLimits, ClusterStart, ConfigError, Credential, DRAIN_TIMEOUT_DEFAULT, DataDirChoice, Environment,
+    GROUPS_DEFAULT, KeyFileChoice, LogConfig, NO_CREDENTIALS, NodeConfig, PeerSecret, QuotaConfig, ShardLimits,
+    TelemetryConfig, TlsFiles, UsersFile, Violation, credentials, schema,
 };
+use anabranch_api::Operation;
 use anabranch_catalog::{FEATURE_LEVEL, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint};
 use anabranch_types::AccountId;
 use serde::Deserialize;
-use serde::de::{Deserializer, Error};
-use std::collections::BTreeMap;
-use std::fmt::Display;
+use serde::de::{Deserializer, Error, MapAccess, Visitor};
+use std::fmt::{self, Display};
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// The file as it is deserialized.
@@ -43,12 +49,14 @@ struct FileConfig {
     groups: u32,
     #[serde(default = "default_drain_timeout_seconds")]
     drain_timeout_seconds: u32,
+    #[serde(default)]
     credentials: Vec<Credential>,
+    credentials_file: Option<PathBuf>,
     users_file: Option<PathBuf>,
     #[serde(default)]
     log: LogConfig,
     #[serde(default)]
-    memory: MemoryConfig,
+    memory: MemoryFile,
     #[serde(default)]
     telemetry: TelemetryFile,
     #[serde(default)]
@@ -66,6 +74,8 @@ pub struct ConfigOverrides {
     pub roles: Option<NodeRoles>,
     /// Used if the file sets no `secret_file`.
     pub secret: Option<PeerSecret>,
+    /// The variables that override keys, the host name and the memory limit.
+    pub environment: Environment,
 }
 
 #[derive(Deserialize, Default)]
@@ -91,9 +101,21 @@ impl NodeConfig {
     /// # Errors
     /// [`ConfigError`], with the line and key if they are known.
     pub fn from_file(path: &Path, overrides: ConfigOverrides) -> Result<Self, ConfigError> {
-        let text = std::fs::read_to_string(path)
-            .map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        NodeConfig::from_toml_with_overrides(path, &text, overrides)
+        let text = read_text(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
+        NodeConfig::from_sources(Some((path, &text)), overrides)
+    }
+
+    /// Reads all keys from variables.
+    ///
+    /// # Errors
+    /// [`ConfigError`], with the variable if it is known.
+    pub fn from_variables(overrides: ConfigOverrides) -> Result<Self, ConfigError> {
+        if !server_variables().iter().any(|variable| overrides.environment.variables.contains_key(variable)) {
+            let message = "there is no configuration: pass --config FILE, or set ANABRANCH_SERVER_* variables. \
+                           `anabranch config example` prints a file";
+            return Err(ConfigError::Unusable(message.to_owned()));
+        }
+        NodeConfig::from_sources(None, overrides)
     }
 
     /// Parses `text`, the contents of the file at `path`, without overrides.
@@ -101,28 +123,40 @@ impl NodeConfig {
     /// # Errors
     /// As [`NodeConfig::from_file`].
     pub fn from_toml(path: &Path, text: &str) -> Result<Self, ConfigError> {
-        NodeConfig::from_toml_with_overrides(path, text, ConfigOverrides::default())
+        NodeConfig::from_sources(Some((path, text)), ConfigOverrides::default())
     }
 
-    fn from_toml_with_overrides(path: &Path, text: &str, overrides: ConfigOverrides) -> Result<Self, ConfigError> {
-        let file: FileConfig =
-            toml::from_str(text).map_err(|error| ConfigError::from_parse_error(path, text, &error))?;
-        let to_error = |violation: Violation| ConfigError::from_violation(path, text, &violation);
-        let config = file.into_node_config(overrides).map_err(to_error)?;
-        if let Some(violation) = config.first_violation() {
-            return Err(to_error(violation));
+    pub(super) fn from_sources(file: Option<(&Path, &str)>, overrides: ConfigOverrides) -> Result<Self, ConfigError> {
+        let environment = overrides.environment.clone();
+        let document = Document::new(file, &schema::keys::<FileConfig>(), &environment)?;
+        let mut file: FileConfig = document.deserialize()?;
+        if let Some(path) = &file.credentials_file {
+            credentials::add_from_file(&mut file.credentials, path)?;
         }
-        config.check_users()?;
+        credentials::add_from_variables(&mut file.credentials, &environment)?;
+        let config = file.into_node_config(overrides).map_err(|violation| document.error(&violation))?;
+        if let Some(violation) = config.first_violation() {
+            return Err(document.error(&violation));
+        }
+        if !config.read_users()? {
+            return Err(document.error(&Violation { key: "credentials", element: 0, rule: NO_CREDENTIALS.into() }));
+        }
         Ok(config)
+    }
+
+    /// Reads the users file once, so that an invalid one is reported before anything starts. Returns false if it
+    /// should provide the only access keys and has none.
+    fn read_users(&self) -> Result<bool, ConfigError> {
+        let (Access::Credentials(own), Some(path)) = (&self.access, &self.users_file) else { return Ok(true) };
+        let users = UsersFile::new(path, own).poll().transpose()?.unwrap_or_default();
+        Ok(!own.is_empty() || users.iter().any(|user| !user.keys.is_empty()))
     }
 }
 
-impl NodeConfig {
-    /// Reads the users file once, so that an invalid one is reported before anything starts.
-    fn check_users(&self) -> Result<(), ConfigError> {
-        let (Access::Credentials(own), Some(path)) = (&self.access, &self.users_file) else { return Ok(()) };
-        UsersFile::new(path, own).poll().transpose().map(drop)
-    }
+/// Returns all `ANABRANCH_SERVER_*` variables.
+pub fn server_variables() -> Vec<String> {
+    let keys = schema::keys::<FileConfig>();
+    keys.iter().flat_map(variables_of).chain(credentials::VARIABLES.map(str::to_owned)).collect()
 }
 
 impl FileConfig {
@@ -135,7 +169,7 @@ impl FileConfig {
             tls: self.tls,
             peer_listen: self.cluster.peer_listen,
             advertise_peer: self.cluster.advertise_peer.clone(),
-            cluster: overrides.start.map_or_else(|| self.cluster.start(), Ok)?,
+            cluster: overrides.start.map_or_else(|| self.cluster.start(&overrides.environment.host_name), Ok)?,
             secret: self.cluster.secret()?.or(overrides.secret),
             key_file: self.encryption.key_file.map_or(KeyFileChoice::None, KeyFileChoice::Given),
             zone: self.cluster.zone,
@@ -158,7 +192,7 @@ impl FileConfig {
             groups: self.groups,
             streams: Vec::new(),
             log: self.log,
-            memory: self.memory,
+            memory: self.memory.resolve(overrides.environment.memory_limit_bytes)?,
             telemetry: TelemetryConfig {
                 log_filter: self.telemetry.log_filter.unwrap_or(defaults.log_filter),
                 log_format: self.telemetry.log_format.unwrap_or(defaults.log_format),
@@ -188,11 +222,30 @@ fn account<'de, D: Deserializer<'de>>(deserializer: D) -> Result<AccountId, D::E
 
 /// Deserializes rates by operation. Omitted operations keep the AWS rate.
 fn calls_per_second<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CallsPerSecond, D::Error> {
-    let mut rates = CallsPerSecond::default();
-    for (operation, per_second) in BTreeMap::<String, NonZeroU32>::deserialize(deserializer)? {
-        rates.set(&operation, per_second).map_err(D::Error::custom)?;
+    // As the fields of a struct, the operations get variables.
+    static OPERATIONS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+        let limited = Operation::ALL.iter().filter(|operation| operation.default_calls_per_second().is_some());
+        limited.map(|operation| operation.name()).collect()
+    });
+    deserializer.deserialize_struct("CallsPerSecond", &OPERATIONS, RatesVisitor)
+}
+
+struct RatesVisitor;
+
+impl<'de> Visitor<'de> for RatesVisitor {
+    type Value = CallsPerSecond;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a table of rates")
     }
-    Ok(rates)
+
+    fn visit_map<A: MapAccess<'de>>(self, mut table: A) -> Result<CallsPerSecond, A::Error> {
+        let mut rates = CallsPerSecond::default();
+        while let Some((operation, per_second)) = table.next_entry::<String, NonZeroU32>()? {
+            rates.set(&operation, per_second).map_err(A::Error::custom)?;
+        }
+        Ok(rates)
+    }
 }
 
 /// Deserializes a string through `FromStr`.

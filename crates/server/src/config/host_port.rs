@@ -3,6 +3,7 @@
 use anabranch_catalog::limits::ADDRESS_BYTES_MAX;
 use serde::de::{Deserializer, Error};
 use std::fmt;
+use std::net::Ipv4Addr;
 use std::str::FromStr;
 
 /// A host name or IP address, and a non-zero port. The name is resolved on each connection.
@@ -19,12 +20,32 @@ impl HostPort {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    /// Whether both are the same address. Host names ignore case.
+    pub(super) fn is_same(&self, other: &HostPort) -> bool {
+        self.0.eq_ignore_ascii_case(&other.0)
+    }
+
+    pub(super) fn port(&self) -> u16 {
+        self.0.rsplit(':').next().and_then(|port| port.parse().ok()).expect("the port was validated")
+    }
+
+    /// Whether the host is `host_name`. Either of them may omit the domain.
+    pub(super) fn names_host(&self, host_name: &str) -> bool {
+        let host = self.0.rsplit_once(':').map_or("", |(host, _)| host).trim_end_matches('.');
+        let is_short_for = |short: &str, long: &str| {
+            long.parse::<Ipv4Addr>().is_err()
+                && long.split_once('.').is_some_and(|(label, _)| label.eq_ignore_ascii_case(short))
+        };
+        host.eq_ignore_ascii_case(host_name) || is_short_for(host_name, host) || is_short_for(host, host_name)
+    }
 }
 
 impl FromStr for HostPort {
     type Err = InvalidHostPort;
 
     fn from_str(text: &str) -> Result<Self, InvalidHostPort> {
+        let text = text.trim();
         let invalid = || InvalidHostPort(text.chars().take(200).collect());
         let (host, port) = text.rsplit_once(':').ok_or_else(invalid)?;
         let number = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));

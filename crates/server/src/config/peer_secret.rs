@@ -15,6 +15,8 @@ const SECRET_BYTES_MAX: usize = 4_096;
 const FILE_BYTES_MAX: u64 = 16_384;
 /// The line that separates secrets. A newline alone cannot: random bytes and wrapped base64 contain newlines.
 const SEPARATOR: &[u8] = b"---";
+/// The byte order mark that some editors put at the start of a UTF-8 file.
+const BOM: &[u8] = b"\xEF\xBB\xBF";
 
 /// The shared cluster secret (D14), 16 to 4,096 bytes. During a rotation there are several: the node authenticates with
 /// the first and accepts any of them from its peers.
@@ -66,8 +68,31 @@ impl PeerSecret {
 
     /// Returns the secret in the form that peer authentication uses.
     pub fn shared(&self) -> SharedSecret {
-        let secrets = self.0.iter().map(|secret| SharedSecret::new(secret).expect("its length was checked"));
-        secrets.reduce(SharedSecret::or).expect("there is at least one secret")
+        let secrets = self.accepted().filter_map(|secret| SharedSecret::new(&secret).ok());
+        secrets.reduce(SharedSecret::or).expect("the length of the first secret was checked")
+    }
+
+    /// Returns each secret as written, and then with its byte order mark added or removed.
+    ///
+    /// A node must sign with the secret as written, because nodes below feature level 10 count the mark as part of it.
+    /// Accepting both forms makes the mark irrelevant among newer nodes.
+    fn accepted(&self) -> impl Iterator<Item = Vec<u8>> {
+        let toggled = |secret: &[u8]| secret.strip_prefix(BOM).map_or_else(|| [BOM, secret].concat(), <[u8]>::to_vec);
+        self.0.iter().flat_map(move |secret| [secret.clone(), toggled(secret)])
+    }
+
+    /// Returns a warning if a secret is text with invisible characters that copies on other nodes may lack.
+    pub(super) fn warning(&self) -> Option<&'static str> {
+        self.0.iter().find_map(|secret| {
+            if secret.starts_with(b"\xFF\xFE") && secret.get(3) == Some(&0) {
+                return Some("the cluster secret is saved as UTF-16, so it differs from the same text in UTF-8");
+            }
+            let text = str::from_utf8(secret.strip_prefix(BOM).unwrap_or(secret)).ok()?;
+            if text.lines().any(|line| line.trim().as_bytes() == SEPARATOR) {
+                return Some("the cluster secret has white space on its --- line, so that line separates nothing");
+            }
+            (text != text.trim()).then_some("the cluster secret starts or ends with white space, which is part of it")
+        })
     }
 }
 
@@ -117,6 +142,25 @@ mod tests {
         }
         let one_is_missing = [SIXTEEN, b"\n---\n"].concat();
         assert!(matches!(PeerSecret::new(&one_is_missing), Err(InvalidPeerSecret::Length(0))));
+    }
+
+    #[test]
+    fn a_node_signs_with_the_secret_as_written_and_accepts_it_with_and_without_a_bom() {
+        let marked = [BOM, SIXTEEN].concat();
+        let accepted = |bytes: &[u8]| PeerSecret::new(bytes).expect("a secret").accepted().collect::<Vec<_>>();
+        assert_eq!(accepted(&marked), [&marked[..], SIXTEEN]);
+        assert_eq!(accepted(SIXTEEN), [SIXTEEN, &marked[..]]);
+    }
+
+    #[test]
+    fn invisible_characters_in_a_text_secret_get_a_warning() {
+        let warning = |end: &[u8]| PeerSecret::new(&[SIXTEEN, end].concat()).expect("a secret").warning();
+        for end in [&b" \n"[..], b"\n\n", b"\n--- \nanother secret of 16 bytes"] {
+            assert!(warning(end).is_some(), "{end:?}");
+        }
+        for end in [&b"\r\n"[..], b"\xFF "] {
+            assert_eq!(warning(end), None);
+        }
     }
 
     #[test]

@@ -34,7 +34,7 @@ impl FromStr for StreamSpec {
 
     fn from_str(text: &str) -> Result<Self, InvalidStreamSpec> {
         let shortened = |text: &str| text.chars().take(200).collect::<String>();
-        let (name, shards) = text.split_once(':').ok_or_else(|| InvalidStreamSpec::NoColon(shortened(text)))?;
+        let (name, shards) = text.trim().split_once(':').ok_or_else(|| InvalidStreamSpec::NoColon(shortened(text)))?;
         let name = StreamName::new(name)?;
         let count = shards.parse().ok().filter(|count: &NonZeroU32| count.get() <= SHARDS_PER_ACCOUNT_MAX);
         let shards = count.ok_or_else(|| InvalidStreamSpec::Shards(shortened(shards)))?;

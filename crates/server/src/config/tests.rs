@@ -61,11 +61,11 @@ fn the_optional_keys_of_the_example_are_valid() {
     assert_eq!((config.advertise_peer, config.zone.as_str()), (Some(host("node-1.example:4569")), "rack-1"));
 }
 
-/// Returns the example without `bootstrap`, and with the lines that begin with one of `starts` uncommented.
+/// Returns the example with the lines that begin with one of `starts` uncommented.
 fn example_uncommenting(starts: &[&str]) -> String {
     let uncomment = |line: &str| {
         let bare = line.strip_prefix("# ").filter(|bare| starts.iter().any(|start| bare.starts_with(start)));
-        bare.unwrap_or(line).replace("bootstrap = true", "")
+        bare.unwrap_or(line).to_owned()
     };
     EXAMPLE.lines().map(uncomment).collect::<Vec<_>>().join("\n")
 }
@@ -76,7 +76,7 @@ fn the_examples_alternatives_to_bootstrap_are_valid() {
     assert_eq!(config.cluster, ClusterStart::Join(vec![host("node-1.example:4569"), host("node-2.example:4569")]));
     let config = parse(&example_uncommenting(&["peer_listen =", "node_id =", "nodes ="])).expect("a list");
     let ClusterStart::Static { own, nodes } = config.cluster else { panic!("{:?}", config.cluster) };
-    assert_eq!((own, nodes.len()), (NodeId(1), 2));
+    assert_eq!((own, nodes.len()), (NodeId(1), 3));
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn an_invalid_value_is_reported_with_its_line_key_and_rule() {
         "HERE drain_timeout_seconds: must be at least 1"
     );
     assert_eq!(
-        rejection("memtable_bytes", "memtable_bytes = 100663297"),
+        rejection("# memtable_bytes", "memtable_bytes = 100663297"),
         "HERE memory.memtable_bytes: must be at most a quarter of memory.budget_bytes"
     );
     assert_eq!(
@@ -191,8 +191,10 @@ fn a_violation_is_located_in_any_toml_key_syntax() {
 fn a_violation_of_an_omitted_key_is_located_at_its_table() {
     let message = rejection_of("\n[memory]\nbudget_bytes = 67108864\n[tls]\ncertificate = \"c\"\nkey = \"k\"");
     assert_eq!(message, "node.toml:7: tls: needs tls_listen");
-    let message = rejection_of("\n[memory]\nbudget_bytes = 268435456");
-    assert_eq!(message, "node.toml:5: memory.memtable_bytes: must be at most a quarter of memory.budget_bytes");
+    let text = with_cluster("zone = \"a\"");
+    let overrides = ConfigOverrides { start: Some(ClusterStart::Join(vec![host("a:1")])), ..Default::default() };
+    let error = NodeConfig::from_sources(Some((Path::new("node.toml"), &text)), overrides).expect_err("no listener");
+    assert_eq!(error.to_string(), "node.toml:4: cluster.join: needs peer_listen");
 }
 
 #[test]
@@ -200,7 +202,7 @@ fn a_server_without_credentials_is_rejected() {
     let incomplete = "data_dir = \"d\"\nlisten = \"[::1]:0\"\ncredentials = []";
     assert_eq!(
         parse(incomplete).expect_err("no credentials").to_string(),
-        "node.toml:3: credentials: must list at least one"
+        format!("node.toml:3: credentials: {NO_CREDENTIALS}")
     );
 }
 
@@ -257,9 +259,9 @@ fn a_missing_file_is_named() {
 }
 
 #[test]
-fn the_example_bootstraps_a_standalone_node() {
+fn the_example_is_a_standalone_node_that_never_bootstraps_by_itself() {
     let config = parse(EXAMPLE).expect("the example");
-    assert_eq!((config.cluster, config.peer_listen, config.zone.as_str()), (ClusterStart::Bootstrap, None, ""));
+    assert_eq!((config.cluster, config.peer_listen, config.zone.as_str()), (ClusterStart::Existing, None, ""));
 }
 
 #[test]
@@ -325,7 +327,7 @@ fn an_invalid_static_list_is_reported_at_the_offending_entry() {
     let odd = static_list(7).replace("c:1", "c");
     assert_eq!(rejection(&odd), "node.toml:8: an address must have the form HOST:PORT (got \"c\")");
     let incomplete = static_list(7).replace("node_id = 7", "");
-    assert_eq!(rejection(&incomplete), "node.toml:8: cluster.nodes: needs node_id");
+    assert!(rejection(&incomplete).starts_with("node.toml:8: cluster.nodes: has no entry for the host name"));
     let elsewhere = format!("{}\nadvertise_peer = \"c:1\"", static_list(7));
     assert_eq!(rejection(&elsewhere), "node.toml:11: cluster.advertise_peer: must match this node's entry in nodes");
 }
@@ -369,7 +371,7 @@ fn the_command_line_overrides_how_the_file_starts_a_cluster() {
     let file = scratch.path().join("node.toml");
     std::fs::write(&file, static_list(7)).expect("written");
     let start = Some(ClusterStart::Join(vec![host("z:1")]));
-    let config = NodeConfig::from_file(&file, ConfigOverrides { start: start.clone(), ..ConfigOverrides::default() })
-        .expect("read");
+    let overrides = ConfigOverrides { start: start.clone(), ..ConfigOverrides::default() };
+    let config = NodeConfig::from_file(&file, overrides).expect("read");
     assert_eq!(Some(config.cluster), start);
 }

@@ -3,19 +3,16 @@
 //! It is separate from the configuration because the node reloads it while running. If a new version is invalid, the
 //! node keeps the last valid one.
 
+use super::typed_files::read_text;
 use super::{ConfigError, Credential, Violation};
 use crate::file_watch::ChangeDetector;
 use anabranch_policy::Policy;
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-/// The file size limit, enough for thousands of users with their own policies.
-const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// A user in the users file.
 #[derive(Debug, Clone)]
@@ -64,7 +61,7 @@ impl UsersFile {
 
     /// Returns the users on the first poll, and whenever two consecutive polls find the same changed contents.
     pub fn poll(&mut self) -> Option<Result<Vec<User>, ConfigError>> {
-        let read = read(&self.path);
+        let read = read_text(&self.path);
         if !self.seen.is_new(read.as_ref().map(String::clone).map_err(io::Error::kind)) {
             return None;
         }
@@ -73,15 +70,6 @@ impl UsersFile {
             Err(source) => Err(ConfigError::Unreadable { path: self.path.clone(), source }),
         })
     }
-}
-
-fn read(path: &Path) -> io::Result<String> {
-    let mut text = String::new();
-    File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_string(&mut text)?;
-    if text.len() as u64 > FILE_BYTES_MAX {
-        return Err(io::Error::new(ErrorKind::FileTooLarge, format!("the file is larger than {FILE_BYTES_MAX} bytes")));
-    }
-    Ok(text)
 }
 
 /// Parses `text`, the contents of the file at `path`.

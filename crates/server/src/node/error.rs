@@ -55,6 +55,18 @@ pub enum StartError {
         /// The data directory.
         dir: PathBuf,
     },
+    /// The directory is empty, and members of an existing cluster call the node's peer address.
+    #[error(
+        "{dir} is empty, but a member of an existing cluster is calling this node from {caller}, so no new cluster was \
+         created. To rejoin, start with --join HOST:PORT and another node's peer address instead of bootstrap. To \
+         create a new cluster, stop the old nodes first"
+    )]
+    ClusterExists {
+        /// The data directory.
+        dir: PathBuf,
+        /// The address of a member.
+        caller: std::net::IpAddr,
+    },
     /// The cluster rejected the node.
     #[error("the cluster rejected this node: {reason}")]
     Rejected {

@@ -70,6 +70,12 @@ impl Listeners {
     }
 }
 
+/// Loads the configured certificates as a start does.
+pub(crate) fn check_certificates(config: &NodeConfig) -> anyhow::Result<()> {
+    config.tls.as_ref().map(Certificate::open).transpose()?;
+    Ok(())
+}
+
 fn clone_listener(listener: &TcpListener) -> std::io::Result<TcpListener> {
     TcpListener::from_std(listener.as_fd().try_clone_to_owned()?.into())
 }

@@ -7,7 +7,6 @@ use anabranch_kms::{KeyFile, Kms, NoKeys};
 use anabranch_runtime::Env;
 use anabranch_types::KmsKeyId;
 use std::collections::BTreeSet;
-use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 
 /// Returns the gateway's KMS. Missing keys are logged but do not fail the start, because the node can still serve
@@ -37,7 +36,6 @@ pub(super) fn open(config: &NodeConfig, directory: &DataDir, view: &ClusterView,
         Ok(keys) => {
             let missing: BTreeSet<_> = needed.into_iter().filter(|id| !keys.has(id)).collect();
             warn_of_missing_keys(&missing, "the key file does not contain these keys");
-            warn_if_readable_by_others(&file);
         }
         Err(error) if needed.is_empty() => tracing::info!(%error, "encryption is unavailable on this node"),
         Err(error) => warn_of_missing_keys(&needed, &error.to_string()),
@@ -58,12 +56,5 @@ fn warn_of_missing_keys(missing: &BTreeSet<KmsKeyId>, reason: &str) {
             reason,
             "encrypted streams cannot be read or written through this node: copy the key file from another node"
         );
-    }
-}
-
-fn warn_if_readable_by_others(file: &KeyFile) {
-    let mode = file.path().metadata().map(|metadata| metadata.permissions().mode());
-    if mode.is_ok_and(|mode| mode & 0o077 != 0) {
-        tracing::warn!(path = %file.path().display(), "other users can access the key file: run chmod 600 on it");
     }
 }

@@ -1,6 +1,7 @@
 //! The node's peer network: its listener, its connections to other nodes, and the services that it offers them.
 
 use super::error::StartError;
+use super::second_cluster::MemberCalls;
 use crate::config::{NodeConfig, PeerSecret};
 use crate::data_dir::{DataDir, EmptyDir, Identity};
 use anabranch_cluster::{
@@ -10,6 +11,7 @@ use anabranch_cluster::{
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
 use anabranch_types::NodeId;
 use futures::future::{BoxFuture, ready};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -74,13 +76,14 @@ pub(crate) fn serve_without_cluster(
     config: &NodeConfig,
     directory: &EmptyDir,
     listener: TcpListener,
+    member_calls: MemberCalls,
     env: &Env,
 ) -> Result<(), StartError> {
     let incarnation = directory.incarnation(&*env.random)?;
     let no_cluster: Arc<dyn JoinNode> = Arc::new(NoCluster);
     let served = PeerServices { joining: Role::of(no_cluster), ..PeerServices::default() };
     let this = NodeIdentity::joining(incarnation);
-    let server = PeerServer::new(this, served, Arc::new(NoCluster), peer_options(config), env.clone());
+    let server = PeerServer::new(this, served, Arc::new(member_calls), peer_options(config), env.clone());
     env.tasks.spawn("peer_listener", OnFailure::ShutDown, Arc::new(server).serve(listener));
     Ok(())
 }
@@ -94,12 +97,16 @@ impl JoinNode for NoCluster {
     }
 }
 
-impl Peers for NoCluster {
+impl Peers for MemberCalls {
     fn peer(&self, _: NodeId) -> Option<PeerAddress> {
         None
     }
 
     fn may_be_new(&self, _: NodeId) -> bool {
         false
+    }
+
+    fn record_foreign_call(&self, origin: IpAddr) {
+        self.record(origin);
     }
 }

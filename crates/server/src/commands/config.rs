@@ -1,0 +1,97 @@
+//! Loads a node's configuration and reports warnings, for a start and for `anabranch config check`.
+
+use super::warn;
+use crate::cli::{DevArgs, ServerArgs, unused_variables};
+use crate::config::{Access, ClusterStart, ConfigError, DataDirChoice, Environment, NodeConfig};
+use crate::data_dir;
+use crate::listeners::exposure_warning;
+use crate::node::check_certificates;
+use std::path::Path;
+
+/// Returns the configuration of `anabranch dev`, and prints its warnings.
+///
+/// # Errors
+/// [`ConfigError`].
+pub fn of_dev(args: DevArgs) -> Result<NodeConfig, ConfigError> {
+    let environment = Environment::of_process();
+    warn(unused_variables("dev", &environment));
+    let config = args.config_within(environment.memory_limit_bytes)?;
+    warn(config.warnings(&environment));
+    Ok(config)
+}
+
+/// Returns the configuration of `anabranch server`, and prints its warnings.
+///
+/// # Errors
+/// [`ConfigError`].
+pub fn of_server(args: ServerArgs) -> Result<NodeConfig, ConfigError> {
+    let (config, warnings) = load_server(args)?;
+    warn(warnings);
+    Ok(config)
+}
+
+fn load_server(args: ServerArgs) -> Result<(NodeConfig, Vec<String>), ConfigError> {
+    let environment = Environment::of_process();
+    // This comes first, because a misspelled variable may explain an error.
+    warn(unused_variables("server", &environment));
+    let config = args.config(environment.clone())?;
+    let warnings = config.warnings(&environment);
+    Ok((config, warnings))
+}
+
+/// Checks everything that a start reads, and returns a summary. It writes nothing and binds no port.
+///
+/// # Errors
+/// [`ConfigError`] if the node would not start, or its key file is unusable.
+pub fn check(args: ServerArgs) -> Result<String, ConfigError> {
+    let (config, warnings) = load_server(args)?;
+    let key_file_error = config.key_file_error();
+    warn(warnings.into_iter().filter(|warning| Some(warning) != key_file_error.as_ref()));
+    warn(exposure_warning(&config));
+    check_certificates(&config).map_err(|error| unusable("a certificate", error))?;
+    if let Some(error) = key_file_error {
+        return Err(ConfigError::Unusable(error));
+    }
+    let data_dir = match &config.data_dir {
+        DataDirChoice::Kept(path) => describe_data_dir(path, &config.cluster)?,
+        DataDirChoice::Ephemeral => "temporary".to_owned(),
+    };
+    let credentials = match &config.access {
+        Access::Anyone => 0,
+        Access::Credentials(credentials) => credentials.len(),
+    };
+    let peer = config.peer_listen.map_or_else(|| "none".to_owned(), |address| config.advertised_peer(address));
+    Ok(format!(
+        "The configuration is valid.\n\
+         data directory  {data_dir}\n\
+         listen          {}\n\
+         peer address    {peer}\n\
+         credentials     {credentials}\n\
+         memory budget   {} MiB\n",
+        config.listen,
+        config.memory.budget_bytes >> 20,
+    ))
+}
+
+/// Returns the path, and what a start would do with the directory.
+fn describe_data_dir(path: &Path, start: &ClusterStart) -> Result<String, ConfigError> {
+    let identity = data_dir::inspect(path).map_err(|error| unusable("the data directory", error))?;
+    if !data_dir::is_writable(path) {
+        warn([format!("this user cannot write to the data directory {path:?}")]);
+    }
+    let state = match (identity, start) {
+        (Some(identity), _) => format!("node {} of cluster {}", identity.node, identity.cluster),
+        (None, ClusterStart::Alone | ClusterStart::Bootstrap) => "empty; the node creates a cluster".to_owned(),
+        (None, ClusterStart::Join(_)) => "empty; the node joins a cluster".to_owned(),
+        (None, ClusterStart::Static { own, nodes }) => format!("empty; the node is entry {own} of {}", nodes.len()),
+        (None, ClusterStart::Existing) => {
+            warn(["the data directory is empty, so the first start needs --bootstrap or --join".to_owned()]);
+            "empty".to_owned()
+        }
+    };
+    Ok(format!("{} ({state})", path.display()))
+}
+
+fn unusable(what: &str, error: impl Into<anyhow::Error>) -> ConfigError {
+    ConfigError::Unusable(format!("{what} is unusable: {:#}", error.into()))
+}
