@@ -2,12 +2,14 @@
 //!
 //! Every option can also be set by the environment variable `ANABRANCH_<OPTION>`. A flag overrides the variable.
 
+mod agent;
 mod endpoint;
 mod key;
 mod operator;
 mod start;
 mod variables;
 
+pub use agent::AgentArgs;
 pub use endpoint::{Endpoint, InvalidEndpoint};
 pub use key::KeyCommand;
 pub use operator::{GroupCommand, HealthArgs, MoveArgs, NodeArgs, NodeCommand, ScaleInArgs, ShardCommand};
@@ -47,6 +49,8 @@ pub enum Command {
     Dev(Box<DevArgs>),
     /// Run a node from a configuration file or ANABRANCH_SERVER_* variables. Clients must authenticate.
     Server(ServerArgs),
+    /// Ship the lines of log files to streams, configured like the Kinesis Agent.
+    Agent(AgentArgs),
     /// Show a node's status, its replication groups and shard placement.
     Status(ClientArgs),
     /// Check that every node is up and every group has a leader and all its replicas. Exits with 1 if not.

@@ -1,5 +1,6 @@
 //! The implementations of the commands, one file each.
 
+pub mod agent;
 mod client;
 pub mod config;
 pub mod dev_cluster;

@@ -25,7 +25,8 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             report(&error);
-            ExitCode::from(if error.is::<ConfigError>() { WRONG_USAGE } else { FAILED })
+            let invalid = error.is::<ConfigError>() || error.is::<anabranch_agent::ConfigError>();
+            ExitCode::from(if invalid { WRONG_USAGE } else { FAILED })
         }
     }
 }
@@ -40,6 +41,7 @@ fn execute(command: Command) -> anyhow::Result<()> {
             }
         },
         Command::Server(args) => commands::serve::serve(&commands::config::of_server(args)?),
+        Command::Agent(args) => commands::agent::run(args),
         Command::Status(args) => print(&commands::status::status(&args)?),
         Command::Health(args) => commands::health::health(&args),
         Command::Node(command) => print(&commands::node::node(&command)?),

@@ -14,6 +14,7 @@ usage: cargo xtask <command>
   bench compare         compare three replicas and one durable node with other brokers (30 minutes)
   bench full            measure speed and cost by shards, record size, replicas and protocol (30 minutes)
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
+  bench agent           measure the agent's memory with 100 files (1 minute)
   show [NAME]           run one long-running test, or list them
   sim [--seeds A..B]    simulate whole clusters; --seed N runs one and keeps its trace
   chaos [--minutes M]   kill, pause and replace real nodes under load; --seed N repeats a run
@@ -31,6 +32,7 @@ pub enum Command {
     Build { release: bool },
     Bench { what: bench::Suite, options: bench::Options },
     BenchConsumers,
+    BenchAgent,
     Show { name: Option<String> },
     Sim { words: Vec<String> },
     Chaos { words: Vec<String> },
@@ -65,6 +67,7 @@ impl Command {
             }
             ["build"] => Ok(Command::Build { release: false }),
             ["build", "--release"] => Ok(Command::Build { release: true }),
+            ["bench", "agent"] => Ok(Command::BenchAgent),
             ["bench", "consumers"] => Ok(Command::BenchConsumers),
             ["bench", what, options @ ..] => {
                 Ok(Command::Bench { what: bench::Suite::parse(what)?, options: bench::Options::parse(options)? })
@@ -90,6 +93,9 @@ impl Command {
             Command::Test { part, full } => test::test(workspace, part, full),
             Command::Build { release } => build::build(workspace, release),
             Command::Bench { what, options } => bench::bench(workspace, what, options),
+            Command::BenchAgent => {
+                python::pytest(workspace, build::Profile::Release, &["tests/aws/bench_agent.py", "-s"], &[])
+            }
             Command::BenchConsumers => {
                 python::pytest(workspace, build::Profile::Release, &["tests/aws/bench_consumers.py", "-s"], &[])
             }

@@ -1,0 +1,145 @@
+//! Runs all flows and saves their checkpoints.
+
+use crate::checkpoints::{CheckpointError, Checkpoints};
+use crate::config::Config;
+use crate::flow::Flow;
+use crate::metrics;
+use anabranch_client::{Client, Producer, ProducerConfig, Retry};
+use anabranch_runtime::blocking;
+use parking_lot::Mutex;
+use std::collections::{HashMap, HashSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+/// A crash repeats the records that were acknowledged within about this time.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(500);
+/// The memory for unacknowledged records. The streams get equal shares.
+const BUFFER_BYTES: usize = 4 << 20;
+const STREAM_BUFFER_BYTES_MIN: usize = 256 << 10;
+
+/// Why the agent failed. Its checkpoints remain valid.
+#[derive(Debug, thiserror::Error)]
+pub enum AgentError {
+    /// The checkpoint file cannot be used.
+    #[error(transparent)]
+    Checkpoints(#[from] CheckpointError),
+    /// The cluster rejected a record as invalid. Every other error is retried.
+    #[error("the cluster rejected a record of the flow {flow}: {error}")]
+    Rejected {
+        /// The stream and the file pattern.
+        flow: String,
+        /// The cluster's error.
+        error: anabranch_client::Error,
+    },
+    /// A task panicked.
+    #[error("a task of the agent failed: {0}")]
+    Task(#[from] JoinError),
+}
+
+/// An agent that has found its files and holds the lock on its checkpoint file.
+pub struct Agent {
+    flows: Vec<Arc<Flow>>,
+    checkpoints: Mutex<Checkpoints>,
+    shutdown_timeout: Duration,
+}
+
+impl Agent {
+    /// Locks the checkpoint file, scans the directories and saves the initial positions. It needs no connection to
+    /// the cluster. Every line that is written after it returns will be sent.
+    ///
+    /// # Errors
+    /// The checkpoint file is locked, invalid or not writable.
+    pub async fn open(config: Config) -> Result<Self, AgentError> {
+        blocking(move || {
+            let checkpoints = Checkpoints::open(&config.checkpoint_file)?;
+            let producers = producers(&config.client, config.flows.iter().map(|flow| flow.stream.as_str()).collect());
+            let flows = config.flows.into_iter().map(|flow| {
+                let (stored, producer) = (checkpoints.get(&flow.id()), producers[flow.stream.as_str()].clone());
+                Arc::new(Flow::open(flow, stored, producer))
+            });
+            let flows = flows.collect();
+            let agent =
+                Agent { flows, checkpoints: Mutex::new(checkpoints), shutdown_timeout: config.shutdown_timeout };
+            agent.save()?;
+            Ok(agent)
+        })
+        .await?
+    }
+
+    /// Ships records until `stop` resolves. Then waits for the records in flight, and saves the checkpoints.
+    ///
+    /// # Errors
+    /// [`AgentError`].
+    pub async fn run(self, stop: impl Future<Output = ()>) -> Result<(), AgentError> {
+        let (agent, stopping, mut tasks) = (Arc::new(self), CancellationToken::new(), JoinSet::new());
+        for flow in &agent.flows {
+            tasks.spawn(Arc::clone(flow).run(stopping.clone()));
+        }
+        let flows = async {
+            tokio::select! {
+                () = stop => stopping.cancel(),
+                failed = join_all(&mut tasks) => return failed,
+            }
+            timeout(agent.shutdown_timeout, join_all(&mut tasks)).await.unwrap_or_else(|_| {
+                tracing::warn!("some records were not acknowledged in time; the next start sends them again");
+                Ok(())
+            })
+        };
+        let result = tokio::select! {
+            result = flows => result,
+            Err(error) = agent.save_periodically() => Err(error.into()),
+        };
+        tasks.shutdown().await;
+        let saved = blocking(move || agent.save()).await?;
+        result.and(saved.map_err(AgentError::from))
+    }
+
+    /// A failed save does not stop the flows. It only causes more duplicates after a restart.
+    async fn save_periodically(self: &Arc<Self>) -> Result<Infallible, JoinError> {
+        let mut failing = false;
+        loop {
+            metrics::checkpoints_failing(failing);
+            sleep(CHECKPOINT_INTERVAL).await;
+            let agent = Arc::clone(self);
+            let result = blocking(move || agent.save()).await?;
+            match (&result, failing) {
+                (Err(error), false) => tracing::error!(%error, "cannot save the checkpoints; retrying"),
+                (Ok(()), true) => tracing::info!("saved the checkpoints again"),
+                _ => {}
+            }
+            failing = result.is_err();
+        }
+    }
+
+    fn save(&self) -> Result<(), CheckpointError> {
+        let mut checkpoints = self.checkpoints.lock();
+        for flow in &self.flows {
+            if let Some(files) = flow.checkpoint() {
+                checkpoints.set(&flow.id, files);
+            }
+        }
+        checkpoints.save()
+    }
+}
+
+fn producers(client: &Client, streams: HashSet<&str>) -> HashMap<String, Producer> {
+    let producer = |stream: &&str| {
+        let mut config = ProducerConfig::new(*stream);
+        config.max_buffer_bytes = (BUFFER_BYTES / streams.len()).max(STREAM_BUFFER_BYTES_MIN);
+        config.retry = Retry::Forever;
+        ((*stream).to_owned(), Producer::new(client, config))
+    };
+    streams.iter().map(producer).collect()
+}
+
+/// Waits for all flows, or for the first that fails.
+async fn join_all(tasks: &mut JoinSet<Result<(), AgentError>>) -> Result<(), AgentError> {
+    while let Some(result) = tasks.join_next().await {
+        result??;
+    }
+    Ok(())
+}

@@ -1,0 +1,146 @@
+//! The checkpoint file: one JSON document, replaced atomically and locked against other agents.
+
+use crate::tracker::FileCheckpoint;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::{self, File, TryLockError};
+use std::io::{self, BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
+
+const VERSION: u32 = 1;
+
+/// The checkpoint file cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum CheckpointError {
+    /// Another process holds the lock.
+    #[error("another agent is using the checkpoint file {0}; stop it, or set a different checkpointFile")]
+    Locked(PathBuf),
+    /// The file has other content.
+    #[error("cannot read the checkpoint file {path}: {reason}; set a different checkpointFile to start afresh")]
+    Invalid {
+        /// The checkpoint file.
+        path: PathBuf,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// A file operation failed.
+    #[error("cannot use the checkpoint file {path}: {error}; set checkpointFile to a writable location")]
+    Io {
+        /// The checkpoint file.
+        path: PathBuf,
+        /// The operating system's error.
+        error: io::Error,
+    },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Document {
+    version: u32,
+    /// By flow ID. Flows that are no longer configured are kept, so that they resume if they return.
+    flows: BTreeMap<String, Vec<FileCheckpoint>>,
+}
+
+/// The locked checkpoint file.
+#[derive(Debug)]
+pub(crate) struct Checkpoints {
+    path: PathBuf,
+    document: Document,
+    dirty: bool,
+    /// A separate file, because each save replaces the checkpoint file.
+    _lock: File,
+}
+
+impl Checkpoints {
+    /// Locks and reads the file at the absolute `path`. Creates its directory if necessary.
+    pub fn open(path: &Path) -> Result<Self, CheckpointError> {
+        let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+        let failed = |error| CheckpointError::Io { path: path.clone(), error };
+        let invalid = |reason| CheckpointError::Invalid { path: path.clone(), reason };
+        fs::create_dir_all(directory(&path)).map_err(failed)?;
+        let lock = File::create(path.with_added_extension("lock")).map_err(failed)?;
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => CheckpointError::Locked(path.clone()),
+            TryLockError::Error(error) => failed(error),
+        })?;
+        let document = match File::open(&path).map(BufReader::new) {
+            Ok(mut reader) => {
+                if reader.fill_buf().map_err(failed)?.starts_with(b"SQLite format") {
+                    return Err(invalid("it is a database of AWS's Kinesis Agent".to_owned()));
+                }
+                serde_json::from_reader(reader).map_err(|error| invalid(error.to_string()))?
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Document { version: VERSION, flows: BTreeMap::new() }
+            }
+            Err(error) => return Err(failed(error)),
+        };
+        if document.version != VERSION {
+            return Err(invalid(format!("it has version {}, and this agent reads {VERSION}", document.version)));
+        }
+        Ok(Checkpoints { path, document, dirty: true, _lock: lock })
+    }
+
+    pub fn get(&self, flow: &str) -> Option<Vec<FileCheckpoint>> {
+        self.document.flows.get(flow).cloned()
+    }
+
+    pub fn set(&mut self, flow: &str, files: Vec<FileCheckpoint>) {
+        if self.document.flows.get(flow) != Some(&files) {
+            self.document.flows.insert(flow.to_owned(), files);
+            self.dirty = true;
+        }
+    }
+
+    /// Writes and syncs the file if anything changed.
+    pub fn save(&mut self) -> Result<(), CheckpointError> {
+        if self.dirty {
+            self.replace().map_err(|error| CheckpointError::Io { path: self.path.clone(), error })?;
+            self.dirty = false;
+        }
+        Ok(())
+    }
+
+    fn replace(&self) -> io::Result<()> {
+        let temporary = self.path.with_added_extension("tmp");
+        let mut file = File::create(&temporary)?;
+        file.write_all(&serde_json::to_vec(&self.document)?)?;
+        file.sync_all()?;
+        fs::rename(&temporary, &self.path)?;
+        File::open(directory(&self.path))?.sync_all()
+    }
+}
+
+fn directory(path: &Path) -> &Path {
+    path.parent().unwrap_or(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flow_without_files_is_remembered_and_the_file_has_one_user_at_a_time() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("state/checkpoints");
+        let mut first = Checkpoints::open(&path).unwrap();
+        first.set("flow", Vec::new());
+        first.save().unwrap();
+        assert!(matches!(Checkpoints::open(&path), Err(CheckpointError::Locked(_))));
+        drop(first);
+        let second = Checkpoints::open(&path).unwrap();
+        assert_eq!((second.get("flow"), second.get("other")), (Some(Vec::new()), None));
+    }
+
+    #[test]
+    fn a_foreign_or_corrupt_file_is_rejected_and_left_alone() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("checkpoints");
+        let cases =
+            [("SQLite format 3\0", "Kinesis Agent"), ("{\"ver", "EOF"), (r#"{"version":2,"flows":{}}"#, "version 2")];
+        for (content, cause) in cases {
+            fs::write(&path, content).unwrap();
+            assert!(Checkpoints::open(&path).unwrap_err().to_string().contains(cause), "{cause}");
+            assert_eq!(fs::read_to_string(&path).unwrap(), content);
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! Reads the Kinesis Agent's `agent.json`, and the flows in the `agent.d` directory next to it.
+
+mod flow;
+mod section;
+
+pub(crate) use flow::{FlowConfig, PartitionKeys};
+
+use crate::splitter::BOM;
+use anabranch_client::{Client, ClientConfig, Credentials};
+use regex::bytes::{Captures, Regex, RegexBuilder};
+use section::Section;
+use serde_json::Value;
+use std::collections::HashSet;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+use std::time::Duration;
+
+const CHECKPOINT_FILE_DEFAULT: &str = "/var/lib/anabranch-agent/checkpoints.json";
+const FILE_BYTES_MAX: u64 = 1 << 20;
+/// Domains of AWS's service endpoints.
+const AWS_DOMAINS: [&str; 3] = [".amazonaws.com", ".amazonaws.com.cn", ".api.aws"];
+
+const STATIC_CREDENTIALS: &str = "the agent uses awsAccessKeyId and awsSecretAccessKey, or the AWS_* variables";
+const AUTOMATIC: &str = "the agent manages batches, connections and retries itself";
+/// The prefixes of the Kinesis Agent's top-level options that have no effect here, and why.
+const UNSUPPORTED: &[(&str, &str)] = &[
+    ("cloudwatch.", "the agent does not call CloudWatch; use --metrics-listen"),
+    ("firehose.", "the agent does not send to Firehose"),
+    ("assumeRole", STATIC_CREDENTIALS),
+    ("sts.", STATIC_CREDENTIALS),
+    ("userDefinedCredentialsProvider", STATIC_CREDENTIALS),
+    ("log.", "the agent logs to stderr; use --log-filter and --log-format"),
+    ("checkpointTimeToLiveDays", "a checkpoint is kept as long as its file exists"),
+    ("maxSendingThreads", AUTOMATIC),
+    ("sendingThreads", AUTOMATIC),
+    ("maxConnections", AUTOMATIC),
+    ("connectionT", AUTOMATIC),
+    ("socketTimeoutMillis", AUTOMATIC),
+    ("useTcpKeepAlive", AUTOMATIC),
+    ("useHttpGzip", AUTOMATIC),
+];
+
+/// The configuration cannot be read or is invalid.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {reason}", file.display())]
+pub struct ConfigError {
+    file: PathBuf,
+    reason: String,
+}
+
+/// Command-line values that replace those of the file.
+#[derive(Debug, Clone, Default)]
+pub struct Overrides {
+    /// Replaces `kinesis.endpoint`.
+    pub endpoint: Option<String>,
+    /// Replaces `checkpointFile`.
+    pub checkpoint_file: Option<PathBuf>,
+}
+
+/// A validated configuration.
+pub struct Config {
+    pub(crate) client: Client,
+    pub(crate) checkpoint_file: PathBuf,
+    pub(crate) shutdown_timeout: Duration,
+    pub(crate) flows: Vec<FlowConfig>,
+    warnings: Vec<String>,
+}
+
+impl Config {
+    /// Reads and validates the configuration. It does not touch the network, the flows' files or the checkpoints.
+    ///
+    /// # Errors
+    /// [`ConfigError`] names the file and the option.
+    pub fn load(path: &Path, overrides: &Overrides) -> Result<Self, ConfigError> {
+        let in_file = |file: &Path| {
+            let file = file.to_owned();
+            move |reason| ConfigError { file, reason }
+        };
+        let mut config = read_json(path).and_then(|json| Config::parse(json, overrides)).map_err(in_file(path))?;
+        let directory = path.with_file_name("agent.d");
+        for file in json_files(&directory).map_err(|error| error.to_string()).map_err(in_file(&directory))? {
+            config.add_flows_of(&file).map_err(in_file(&file))?;
+        }
+        config.check_flows().map_err(in_file(path))?;
+        Ok(config)
+    }
+
+    /// One message for each option that is ignored.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    /// One line for each flow, with its pattern and its stream.
+    pub fn summary(&self) -> String {
+        self.flows.iter().map(|flow| format!("{} -> {}\n", flow.path.display(), flow.stream.as_str())).collect()
+    }
+
+    fn parse(json: Value, overrides: &Overrides) -> Result<Self, String> {
+        let mut top = Section::new(String::new(), json)?;
+        let checkpoint_file = overrides.checkpoint_file.clone().or(top.text("checkpointFile")?.map(PathBuf::from));
+        let checkpoint_file = checkpoint_file.unwrap_or_else(|| CHECKPOINT_FILE_DEFAULT.into());
+        let mut config = Config {
+            client: client(&mut top, overrides)?,
+            checkpoint_file: std::path::absolute(checkpoint_file)
+                .map_err(|error| format!("checkpointFile: {error}"))?,
+            shutdown_timeout: top.millis("shutdownTimeoutMillis", 0)?.unwrap_or(Duration::from_secs(10)),
+            flows: Vec::new(),
+            warnings: Vec::new(),
+        };
+        config.add_flows(&mut top)?;
+        top.finish(UNSUPPORTED, &mut config.warnings);
+        Ok(config)
+    }
+
+    fn add_flows_of(&mut self, file: &Path) -> Result<(), String> {
+        let known = self.warnings.len();
+        let mut top = Section::new(String::new(), read_json(file)?)?;
+        self.add_flows(&mut top)?;
+        top.finish(&[("", "files in agent.d can only add flows")], &mut self.warnings);
+        for warning in &mut self.warnings[known..] {
+            *warning = format!("{}: {warning}", file.display());
+        }
+        Ok(())
+    }
+
+    fn add_flows(&mut self, top: &mut Section) -> Result<(), String> {
+        for section in top.sections("flows")? {
+            self.flows.extend(FlowConfig::parse(section, &mut self.warnings)?);
+        }
+        Ok(())
+    }
+
+    fn check_flows(&self) -> Result<(), String> {
+        if self.flows.is_empty() {
+            let rule = "flows must have an entry with filePattern and kinesisStream";
+            return Err([rule]
+                .into_iter()
+                .chain(self.warnings.iter().map(String::as_str))
+                .collect::<Vec<_>>()
+                .join("\n"));
+        }
+        let name = self.checkpoint_file.file_name().unwrap_or_default().to_string_lossy();
+        let mut ids = HashSet::new();
+        for flow in &self.flows {
+            let (pattern, stream) = (flow.path.display(), flow.stream.as_str());
+            if !ids.insert(flow.id()) {
+                return Err(format!("two flows send {pattern} to {stream}; remove one"));
+            }
+            let matches = ["", ".tmp"].iter().any(|suffix| flow.pattern.matches(&format!("{name}{suffix}")));
+            if matches && self.checkpoint_file.parent() == Some(&flow.pattern.directory) {
+                return Err(format!("the filePattern {pattern} matches the checkpointFile; move that elsewhere"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn client(top: &mut Section, overrides: &Overrides) -> Result<Client, String> {
+    let endpoint = overrides.endpoint.clone().or(top.text("kinesis.endpoint")?);
+    let endpoint = endpoint.ok_or("kinesis.endpoint is required: set it or --endpoint to the URL of a node")?;
+    let urls: Vec<_> = endpoint.split(',').map(endpoint_url).collect::<Result<_, _>>()?;
+    let mut config = ClientConfig::from_env(urls).map_err(|error| error.to_string())?;
+    config.region = top.text("kinesis.region")?.unwrap_or(config.region);
+    match (top.text("awsAccessKeyId")?, top.text("awsSecretAccessKey")?) {
+        (Some(id), Some(secret)) => config.credentials = Some(Credentials::new(id, secret)),
+        (None, None) => {}
+        _ => return Err("awsAccessKeyId and awsSecretAccessKey must be set together".to_owned()),
+    }
+    Client::new(config).map_err(|error| error.to_string())
+}
+
+fn json_files(directory: &Path) -> std::io::Result<Vec<PathBuf>> {
+    if !directory.is_dir() {
+        return Ok(Vec::new());
+    }
+    let mut files = directory.read_dir()?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>()?;
+    files.retain(|file| file.extension().is_some_and(|extension| extension == "json"));
+    files.sort();
+    Ok(files)
+}
+
+fn read_json(path: &Path) -> Result<Value, String> {
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    if read.map_err(|error| format!("cannot read the file: {error}"))? as u64 > FILE_BYTES_MAX {
+        return Err("the file exceeds 1 MiB".to_owned());
+    }
+    parse_json(&bytes)
+}
+
+/// Parses JSON with an optional BOM and comments. Comments become spaces, which preserves the positions in errors.
+fn parse_json(bytes: &[u8]) -> Result<Value, String> {
+    static TOKEN: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r#"(?s-u)"(?:[^"\\]|\\.)*"|(//[^\r\n]*|/\*.*?\*/)"#).expect("valid"));
+    if bytes.contains(&0) {
+        return Err("the file contains NUL bytes; save it as UTF-8".to_owned());
+    }
+    let blank = |token: &Captures<'_>| -> Vec<u8> {
+        token[0].iter().map(|byte| if token.get(1).is_none() || *byte == b'\n' { *byte } else { b' ' }).collect()
+    };
+    let json = TOKEN.replace_all(bytes.strip_prefix(BOM).unwrap_or(bytes), blank);
+    serde_json::from_slice(&json).map_err(|error| format!("invalid JSON: {error}"))
+}
+
+/// As in the Kinesis Agent, an endpoint without a scheme uses TLS.
+fn endpoint_url(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    let url = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
+    let uri = url.parse::<http::Uri>().ok().filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
+    let Some(host) = uri.as_ref().and_then(http::Uri::host).map(|host| host.trim_end_matches('.').to_lowercase())
+    else {
+        return Err(format!("kinesis.endpoint must be a URL such as http://127.0.0.1:4567, not {text:?}"));
+    };
+    // Nodes may run on EC2 or behind its load balancers, so only the Kinesis service itself is rejected.
+    let is_service = host.split('.').any(|label| label.starts_with("kinesis")) && !host.contains(".elb.");
+    if (is_service && AWS_DOMAINS.iter().any(|domain| host.ends_with(domain))) || host == "169.254.169.254" {
+        return Err(format!("kinesis.endpoint {text:?} belongs to AWS; set it or --endpoint to the URL of a node"));
+    }
+    Ok(url)
+}
+
+/// Compiles a pattern that was written for Java, between the given anchors.
+pub(crate) fn java_regex(start: &str, pattern: &str, end: &str) -> Result<Regex, String> {
+    // `\<` and `\>` are literals in Java, and word boundaries here.
+    let (mut translated, mut escaped) = (String::new(), false);
+    for character in pattern.chars() {
+        if escaped && matches!(character, '<' | '>') {
+            translated.pop();
+        }
+        translated.push(character);
+        escaped = !escaped && character == '\\';
+    }
+    // Java's classes, such as `\w`, are ASCII. Unicode mode is needed only for other characters in a class.
+    let build = |pattern: &str| RegexBuilder::new(pattern).unicode(false).build().or_else(|_| Regex::new(pattern));
+    let anchored = build(&translated).and_then(|_| build(&format!("{start}(?:{translated}){end}")));
+    anchored.map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,48 @@
+//! The agent's metrics, listed in docs/reference/metrics.md. Their labels come from the configuration only.
+
+use crate::convert::Problem;
+use ::metrics::{Label, counter, gauge};
+
+/// The metrics of one flow.
+pub(crate) struct FlowMetrics(Vec<Label>);
+
+impl FlowMetrics {
+    pub fn new(stream: &str, pattern: &str) -> Self {
+        let metrics =
+            FlowMetrics(vec![Label::new("stream", stream.to_owned()), Label::new("pattern", pattern.to_owned())]);
+        metrics.sent(0, 0);
+        metrics
+    }
+
+    pub fn sent(&self, records: usize, bytes: usize) {
+        counter!("anabranch_agent_records_sent_total", self.0.clone()).increment(records as u64);
+        counter!("anabranch_agent_bytes_sent_total", self.0.clone()).increment(bytes as u64);
+    }
+
+    pub fn skipped(&self, problem: Problem) {
+        counter!("anabranch_agent_records_skipped_total", self.with_reason(problem)).increment(1);
+    }
+
+    pub fn altered(&self, problem: Problem) {
+        counter!("anabranch_agent_records_altered_total", self.with_reason(problem)).increment(1);
+    }
+
+    pub fn files(&self, open: usize, backlog_bytes: u64, lost: u64) {
+        gauge!("anabranch_agent_files_open", self.0.clone()).set(open as f64);
+        gauge!("anabranch_agent_backlog_bytes", self.0.clone()).set(backlog_bytes as f64);
+        counter!("anabranch_agent_files_lost_total", self.0.clone()).absolute(lost);
+    }
+
+    pub fn writes_failing(&self, failing: bool) {
+        gauge!("anabranch_agent_writes_failing", self.0.clone()).set(u8::from(failing));
+    }
+
+    fn with_reason(&self, problem: Problem) -> Vec<Label> {
+        self.0.iter().cloned().chain([Label::new("reason", problem.label())]).collect()
+    }
+}
+
+/// Records whether the last attempt to save the checkpoints failed.
+pub(crate) fn checkpoints_failing(failing: bool) {
+    gauge!("anabranch_agent_checkpoints_failing").set(u8::from(failing));
+}

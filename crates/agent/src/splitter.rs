@@ -1,0 +1,211 @@
+//! Splits the bytes of a file into records.
+//!
+//! The splitter buffers nothing. Its whole state is a [`Cursor`], so a checkpoint resumes it exactly, and an unfinished
+//! record stays in the file instead of in memory.
+
+use crate::convert::{Quotes, quotes, without_line_end};
+use regex::bytes::Regex;
+use serde::{Deserialize, Serialize};
+
+/// The UTF-8 byte order mark.
+pub(crate) const BOM: &[u8] = b"\xef\xbb\xbf";
+/// A CSV row with more lines than this is treated as a line with a stray quote.
+const CSV_ROW_LINES_MAX: usize = 1_000;
+
+/// What ends a record.
+#[derive(Debug, Clone)]
+pub(crate) enum Framing {
+    /// A newline.
+    Lines,
+    /// The next line that matches this pattern.
+    StartPattern(Regex),
+    /// A newline outside quotes, in CSV with this delimiter.
+    Csv(u8),
+}
+
+/// What follows the input.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum End {
+    /// More bytes may follow.
+    Open,
+    /// The writer has paused. This ends a multi-line record, but not a line.
+    Paused,
+    /// Nothing follows.
+    Final,
+}
+
+/// A position in a file.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Cursor {
+    pub offset: u64,
+    /// The number of newlines before `offset`.
+    pub lines: u64,
+    pub state: State,
+}
+
+/// How the bytes at a cursor are treated.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum State {
+    /// A record starts here.
+    #[default]
+    Record,
+    /// The rest of an oversized line is skipped.
+    SkipLine,
+    /// The remaining lines of an oversized multi-line record are skipped.
+    SkipRecord,
+    /// The rest of the file is skipped.
+    Finished,
+}
+
+/// One record of a file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Record {
+    /// The number of its first line, from 1.
+    pub line: u64,
+    pub data: Vec<u8>,
+    /// Whether `data` is only the start of an oversized record.
+    pub truncated: bool,
+}
+
+/// The rules that split the files of one flow.
+#[derive(Debug, Clone)]
+pub(crate) struct Splitter {
+    pub framing: Framing,
+    pub header_lines: u64,
+    pub footer: Option<Regex>,
+    /// An input of more than twice this size always advances the cursor.
+    pub record_bytes_max: usize,
+}
+
+/// The length of a line or a record, and whether it was cut at the size limit.
+#[derive(Clone, Copy)]
+struct Span {
+    len: usize,
+    cut: bool,
+}
+
+enum Step {
+    Skip(usize, State),
+    Emit(Span),
+}
+
+impl Splitter {
+    /// Returns the next record of `input`, which starts at `cursor`. The cursor also advances past skipped bytes when
+    /// no complete record follows them.
+    pub fn next(&self, cursor: &mut Cursor, mut input: &[u8], end: End) -> Option<Record> {
+        loop {
+            let (len, state, record) = match self.step(cursor, input, end)? {
+                Step::Skip(len, state) => (len, state, None),
+                Step::Emit(Span { len, cut }) => {
+                    let state = match (cut, input[..len].ends_with(b"\n")) {
+                        (false, _) => State::Record,
+                        (true, false) => State::SkipLine,
+                        (true, true) => State::SkipRecord,
+                    };
+                    let line = cursor.lines.saturating_add(1);
+                    (len, state, Some(Record { line, data: input[..len].to_vec(), truncated: cut }))
+                }
+            };
+            let (consumed, rest) = input.split_at(len);
+            let lines = cursor.lines.saturating_add(count_lines(consumed));
+            *cursor = Cursor { offset: cursor.offset + len as u64, lines, state };
+            if record.is_some() {
+                return record;
+            }
+            input = rest;
+        }
+    }
+
+    fn step(&self, cursor: &Cursor, input: &[u8], end: End) -> Option<Step> {
+        let first = *input.first()?;
+        let in_header = cursor.lines < self.header_lines;
+        Some(match cursor.state {
+            State::Finished => return None,
+            State::SkipLine => match memchr::memchr(b'\n', input) {
+                None => Step::Skip(input.len(), State::SkipLine),
+                Some(at) => Step::Skip(at + 1, if in_header { State::Record } else { State::SkipRecord }),
+            },
+            State::SkipRecord if !matches!(self.framing, Framing::StartPattern(_)) => Step::Skip(0, State::Record),
+            State::SkipRecord => match self.line(input, end)? {
+                line if self.ends_record(&input[..line.len]) => Step::Skip(0, State::Record),
+                line => Step::Skip(line.len, if line.cut { State::SkipLine } else { State::SkipRecord }),
+            },
+            State::Record if cursor.offset == 0 && input.starts_with(BOM) => Step::Skip(BOM.len(), State::Record),
+            // After a truncation, a writer without O_APPEND leaves a hole at the start of the file.
+            State::Record if cursor.lines == 0 && first == 0 => {
+                Step::Skip(input.iter().take_while(|byte| **byte == 0).count(), State::Record)
+            }
+            State::Record => match self.line(input, end)? {
+                line if in_header => Step::Skip(line.len, if line.cut { State::SkipLine } else { State::Record }),
+                line if self.is_footer(&input[..line.len]) => Step::Skip(line.len, State::Finished),
+                line if line.cut => Step::Emit(line),
+                line => Step::Emit(match self.framing {
+                    Framing::Lines => line,
+                    Framing::StartPattern(_) => self.multi_line(line, input, end)?,
+                    Framing::Csv(delimiter) => self.csv_row(line, input, end, delimiter)?,
+                }),
+            },
+        })
+    }
+
+    fn line(&self, input: &[u8], end: End) -> Option<Span> {
+        let max = self.record_bytes_max;
+        match memchr::memchr(b'\n', &input[..input.len().min(max)]) {
+            Some(at) => Some(Span { len: at + 1, cut: false }),
+            None if input.len() > max => Some(Span { len: max, cut: true }),
+            None if end == End::Final && !input.is_empty() => Some(Span { len: input.len(), cut: false }),
+            None => None,
+        }
+    }
+
+    fn multi_line(&self, first: Span, input: &[u8], end: End) -> Option<Span> {
+        let mut len = first.len;
+        while len < input.len() || end == End::Open {
+            let line = self.line(&input[len..], end)?;
+            if self.ends_record(&input[len..len + line.len]) {
+                break;
+            }
+            len += line.len;
+            if len > self.record_bytes_max {
+                return Some(Span { len: self.record_bytes_max, cut: true });
+            }
+        }
+        Some(Span { len, cut: false })
+    }
+
+    /// Extends `first` over the newlines in its quoted fields. If its quote is never closed properly, returns `first`
+    /// alone, so that one bad line does not take the following rows with it.
+    fn csv_row(&self, first: Span, input: &[u8], end: End, delimiter: u8) -> Option<Span> {
+        let mut len = first.len;
+        let mut state = quotes(&input[..len], delimiter, false);
+        for _ in 1..CSV_ROW_LINES_MAX {
+            if state != Quotes::Open || (len == input.len() && end == End::Final) {
+                break;
+            }
+            let line = self.line(&input[len..], end)?;
+            if len + line.len > self.record_bytes_max {
+                break;
+            }
+            state = quotes(&input[len..len + line.len], delimiter, true);
+            len += line.len;
+        }
+        Some(if state == Quotes::Closed { Span { len, cut: false } } else { first })
+    }
+
+    fn ends_record(&self, line: &[u8]) -> bool {
+        matches!(&self.framing, Framing::StartPattern(start) if start.is_match(line)) || self.is_footer(line)
+    }
+
+    fn is_footer(&self, line: &[u8]) -> bool {
+        self.footer.as_ref().is_some_and(|footer| footer.is_match(without_line_end(line)))
+    }
+}
+
+/// The number of newlines in `bytes`.
+pub(crate) fn count_lines(bytes: &[u8]) -> u64 {
+    memchr::memchr_iter(b'\n', bytes).count() as u64
+}
+
+#[cfg(test)]
+mod tests;

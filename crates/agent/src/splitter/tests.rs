@@ -1,0 +1,91 @@
+use super::*;
+use crate::seeded;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+use std::sync::LazyLock;
+
+const MAX: usize = 16;
+static START: LazyLock<Regex> = LazyLock::new(|| Regex::new("^>").unwrap());
+
+fn splitter(framing: Framing) -> Splitter {
+    Splitter { framing, header_lines: 0, footer: None, record_bytes_max: MAX }
+}
+
+fn multi_line() -> Splitter {
+    splitter(Framing::StartPattern(START.clone()))
+}
+
+fn drain(splitter: &Splitter, cursor: &mut Cursor, file: &[u8], end: End) -> Vec<Record> {
+    std::iter::from_fn(|| {
+        let input = &file[cursor.offset as usize..];
+        splitter.next(cursor, input, end)
+    })
+    .collect()
+}
+
+fn texts(splitter: &Splitter, file: &str, end: End) -> Vec<String> {
+    let records = drain(splitter, &mut Cursor::default(), file.as_bytes(), end);
+    records.into_iter().map(|record| String::from_utf8(record.data).unwrap()).collect()
+}
+
+fn any_file() -> impl Strategy<Value = Vec<u8>> {
+    let pieces = vec!["a", "bcdefgh", ">", "\n", "\n>", "\r\n", "\"", ",", "\0", "\u{feff}"];
+    vec(select(pieces), 0..60).prop_map(|pieces| pieces.concat().into_bytes())
+}
+
+proptest! {
+    #![proptest_config(seeded(500))]
+
+    #[test]
+    fn records_do_not_depend_on_how_the_file_grew_and_little_input_is_ever_pending(
+        file in any_file(), steps in vec(1..12usize, 0..60), kind in 0..3usize, header_lines in 0..3u64,
+    ) {
+        let framing = [Framing::Lines, multi_line().framing, Framing::Csv(b',')][kind].clone();
+        let splitter = Splitter { header_lines, ..splitter(framing) };
+        let (mut cursor, mut len, mut records) = (Cursor::default(), 0, Vec::new());
+        for step in steps {
+            len = file.len().min(len + step);
+            records.extend(drain(&splitter, &mut cursor, &file[..len], End::Open));
+            prop_assert!(len - cursor.offset as usize <= 2 * MAX);
+        }
+        records.extend(drain(&splitter, &mut cursor, &file, End::Final));
+        prop_assert_eq!(cursor.offset, file.len() as u64);
+        prop_assert_eq!(records, drain(&splitter, &mut Cursor::default(), &file, End::Final));
+    }
+
+    #[test]
+    fn each_group_of_lines_becomes_one_record_cut_at_the_limit(groups in vec(vec(0..20usize, 1..4), 0..8)) {
+        let (mut file, mut expected) = (Vec::new(), Vec::new());
+        for group in groups {
+            let text = format!(">{}", group.iter().map(|len| "x".repeat(*len) + "\n").collect::<String>());
+            let data = text.as_bytes()[..text.len().min(MAX)].to_vec();
+            expected.push(Record { line: count_lines(&file) + 1, data, truncated: text.len() > MAX });
+            file.extend(text.bytes());
+        }
+        prop_assert_eq!(drain(&multi_line(), &mut Cursor::default(), &file, End::Paused), expected);
+    }
+}
+
+#[test]
+fn a_pause_ends_a_multi_line_record_but_not_a_line() {
+    assert_eq!(texts(&multi_line(), ">a\nb\n>c\nd\n", End::Open), [">a\nb\n"]);
+    assert_eq!(texts(&multi_line(), ">a\nb\n>c\nd\n", End::Paused), [">a\nb\n", ">c\nd\n"]);
+    assert_eq!(texts(&splitter(Framing::Lines), "a\nb", End::Paused), ["a\n"]);
+    assert_eq!(texts(&splitter(Framing::Lines), "a\nb", End::Final), ["a\n", "b"]);
+}
+
+#[test]
+fn a_bom_a_hole_headers_and_everything_from_the_footer_on_are_skipped() {
+    let rules = Splitter { header_lines: 1, footer: Regex::new("^END$").ok(), ..splitter(Framing::Lines) };
+    assert_eq!(texts(&rules, "a header longer than the limit\na\nEND\r\nb\n", End::Final), ["a\n"]);
+    assert_eq!(texts(&splitter(Framing::Lines), "\u{feff}a\n", End::Open), ["a\n"]);
+    assert_eq!(texts(&splitter(Framing::Lines), &("\0".repeat(99) + "a\n"), End::Open), ["a\n"]);
+}
+
+#[test]
+fn a_quoted_newline_stays_in_its_csv_row_and_a_stray_quote_affects_one_line() {
+    let csv = splitter(Framing::Csv(b','));
+    assert_eq!(texts(&csv, "1,\"a\nb\"\n2,5\" c\n", End::Open), ["1,\"a\nb\"\n", "2,5\" c\n"]);
+    assert_eq!(texts(&csv, "1,\"a\n2,b\n3,\"c\"\n", End::Open), ["1,\"a\n", "2,b\n", "3,\"c\"\n"]);
+}
