@@ -104,6 +104,7 @@ fn read_pem(path: &Path) -> Result<Vec<u8>, pem::Error> {
 
 fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let read = read_pem(path).and_then(|text| CertificateDer::pem_slice_iter(&text).collect());
+    let read = read.and_then(|all: Vec<_>| if all.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(all) });
     read.map_err(|cause| TlsError::UnreadablePem { path: path.to_owned(), cause })
 }
 

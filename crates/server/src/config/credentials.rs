@@ -13,7 +13,6 @@ const ACCESS_KEY_RULE: &str = "must be 1 to 128 characters of [A-Za-z0-9_], and 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CredentialsFile {
-    #[serde(default)]
     credentials: Vec<Credential>,
 }
 

@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+/// Characters from documents and web pages that look like the quotes and spaces of TOML.
+const PASTED: [char; 5] = ['\u{a0}', '\u{2018}', '\u{2019}', '\u{201c}', '\u{201d}'];
+
 /// The configuration is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
@@ -60,7 +63,10 @@ impl ConfigError {
     /// Locates a parse error in the file's `text`.
     pub(super) fn from_parse_error(path: &Path, text: &str, error: &toml::de::Error) -> Self {
         let (line, key) = place(text, error.span().unwrap_or(0..0));
-        let message = without_value(error.message()).replace('\n', " ");
+        let mut message = without_value(error.message()).replace('\n', " ");
+        if text.lines().nth(line - 1).is_some_and(|line| line.contains(PASTED)) {
+            message.push_str(" (the line has a typographic quote or a non-breaking space)");
+        }
         ConfigError::InFile { path: path.to_owned(), line, key, message }
     }
 

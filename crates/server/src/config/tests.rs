@@ -131,6 +131,13 @@ fn a_value_of_the_wrong_type_is_reported_with_its_line_and_key() {
 }
 
 #[test]
+fn a_syntax_error_points_out_pasted_characters() {
+    for line in ["limits =\u{a0}'aws'", "limits = \u{201c}aws\u{201d}"] {
+        assert!(rejection("limits", line).ends_with("a typographic quote or a non-breaking space)"), "{line}");
+    }
+}
+
+#[test]
 fn a_missing_key_is_named() {
     let message = rejection("data_dir", "");
     assert!(message.contains("missing field `data_dir`"), "{message}");
