@@ -22,6 +22,7 @@ use crate::machine::Machine;
 use crate::machine::adapter::MachineAdapter;
 use crate::network::Network;
 use crate::raft_types::{Command, Member, RaftTypes};
+use crate::slow_disk::{EarlyHeartbeats, VoteSyncs};
 use crate::snapshot::{Incoming, Outgoing, clear};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use anabranch_walog::{GroupLog, LogError};
@@ -53,6 +54,8 @@ pub struct Group<M: Machine> {
     guard: StartGuard,
     confirmations: Confirmations,
     pending_purge: PendingPurge,
+    vote_syncs: Arc<VoteSyncs>,
+    heartbeats: EarlyHeartbeats,
     /// How long a read barrier waits for confirmation by a majority.
     lease: Duration,
     stopping: Arc<watch::Sender<bool>>,
@@ -72,6 +75,8 @@ impl<M: Machine> Clone for Group<M> {
             guard: self.guard,
             confirmations: self.confirmations.clone(),
             pending_purge: self.pending_purge.clone(),
+            vote_syncs: Arc::clone(&self.vote_syncs),
+            heartbeats: self.heartbeats.clone(),
             lease: self.lease,
             stopping: Arc::clone(&self.stopping),
             outgoing: self.outgoing.clone(),
@@ -115,38 +120,40 @@ impl<M: Machine> Group<M> {
         }
         let confirmations = Confirmations::new();
         let pending_purge = PendingPurge::new(options.purge_wait_max, options.kept_entries);
+        let (stopping, stopped) = watch::channel(false);
+        let vote_syncs = VoteSyncs::new(id, replica, options, guard, stopped.clone());
         let network = Network {
             group: id,
             replica,
             confirmations: confirmations.clone(),
             transport: Arc::clone(&options.transport),
             guard,
+            vote_syncs: Arc::clone(&vote_syncs),
             append_timeout: options.append_timeout,
             pending_purge: pending_purge.clone(),
             outgoing: outgoing.clone(),
         };
-        let (stopping, stopped) = watch::channel(false);
-        let storage = LogStorage::new(log.clone(), stopped);
+        let storage = LogStorage::new(log.clone(), stopped, Arc::clone(&vote_syncs));
         let raft = Raft::new(replica.0, config, network, storage, machine.with_outgoing(outgoing.clone()));
         let raft = raft.await.map_err(|error| unreadable(error.to_string()))?;
+        vote_syncs.set_metrics(raft.server_metrics());
         if let Some(outgoing) = &outgoing {
             let metrics = raft.metrics();
             outgoing.set_leads(Box::new(move || metrics.borrow_watched().state == ServerState::Leader));
         }
-        let in_flight = options.in_flight.clone();
-        let stopping = Arc::new(stopping);
-        let lease = options.election_max;
         Ok(Group {
             id,
             replica,
             raft,
             log,
-            in_flight,
+            in_flight: options.in_flight.clone(),
             guard,
             confirmations,
             pending_purge,
-            lease,
-            stopping,
+            vote_syncs,
+            heartbeats: EarlyHeartbeats::default(),
+            lease: options.election_max,
+            stopping: Arc::new(stopping),
             outgoing,
             incoming,
         })
@@ -327,6 +334,14 @@ impl<M: Machine> Group<M> {
 
     pub(crate) fn confirmations(&self) -> &Confirmations {
         &self.confirmations
+    }
+
+    pub(crate) fn vote_syncs(&self) -> &VoteSyncs {
+        &self.vote_syncs
+    }
+
+    pub(crate) fn heartbeats(&self) -> &EarlyHeartbeats {
+        &self.heartbeats
     }
 
     pub(crate) fn lease(&self) -> Duration {

@@ -19,6 +19,7 @@ pub mod metrics;
 mod network;
 mod raft_types;
 mod replica;
+mod slow_disk;
 mod snapshot;
 mod transport;
 

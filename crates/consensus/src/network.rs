@@ -15,6 +15,8 @@ use crate::message::{Envelope, KIND_APPEND, append_request, transfer_request, vo
 use crate::network::append_stream::{StreamState, read_responses};
 use crate::network::commit_delay::delay_commits;
 use crate::raft_types::{Member, RaftTypes, RaftVote};
+use crate::replica::ReplicaError;
+use crate::slow_disk::VoteSyncs;
 use crate::snapshot::{Outgoing, SendError};
 use crate::transport::{MessageKind, Peer, Transport, TransportError};
 use anabranch_types::{GroupId, ReplicaId};
@@ -49,6 +51,7 @@ pub(crate) struct Network {
     pub replica: ReplicaId,
     pub transport: Arc<dyn Transport>,
     pub guard: StartGuard,
+    pub vote_syncs: Arc<VoteSyncs>,
     pub confirmations: Confirmations,
     /// How long to wait for the response to an append.
     pub append_timeout: Duration,
@@ -64,6 +67,7 @@ impl Network {
             replica: self.replica,
             transport: Arc::clone(&self.transport),
             guard: self.guard,
+            vote_syncs: Arc::clone(&self.vote_syncs),
             confirmations: self.confirmations.clone(),
             append_timeout: self.append_timeout,
             pending_purge: self.pending_purge.clone(),
@@ -91,6 +95,7 @@ pub(crate) struct Client {
     replica: ReplicaId,
     transport: Arc<dyn Transport>,
     guard: StartGuard,
+    vote_syncs: Arc<VoteSyncs>,
     confirmations: Confirmations,
     append_timeout: Duration,
     pending_purge: PendingPurge,
@@ -183,6 +188,9 @@ impl NetVote<RaftTypes> for Client {
         request: VoteRequest<RaftTypes>,
         option: RPCOption,
     ) -> Result<VoteResponse<RaftTypes>, RpcError> {
+        if self.vote_syncs.pauses_pre_votes() {
+            return Err(unreachable(ReplicaError::ElectionInProgress));
+        }
         self.request_vote(MessageKind::PreVote, request, option).await
     }
 }

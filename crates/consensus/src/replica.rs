@@ -41,6 +41,9 @@ pub enum ReplicaError {
         /// The remaining time.
         left: Duration,
     },
+    /// The replica voted too recently, relative to the speed of its disk, to grant pre-votes.
+    #[error("this replica is waiting for the result of an election")]
+    ElectionInProgress,
     /// The node is not configured to transfer snapshots.
     #[error("snapshot transfer is not enabled on this node")]
     NoSnapshots,
@@ -114,7 +117,12 @@ impl<M: Machine> Group<M> {
                     return Err(ReplicaError::JustStarted { left });
                 }
                 let response = if kind == MessageKind::Vote {
-                    self.raft().vote(request).await
+                    match self.vote_syncs().reject_rival(&request) {
+                        Some(rejection) => Ok(rejection),
+                        None => self.raft().vote(request).await,
+                    }
+                } else if self.vote_syncs().pauses_pre_votes() {
+                    return Err(ReplicaError::ElectionInProgress);
                 } else {
                     self.raft().pre_vote(request).await
                 };
@@ -124,7 +132,7 @@ impl<M: Machine> Group<M> {
                 let (envelope, request) = decode_append_request(body, kind.code())?;
                 self.check_envelope(envelope)?;
                 let before = request.prev_log_id;
-                let response = self.raft().append_entries(request).await.map_err(stopped)?;
+                let response = self.heartbeats().handle(self.raft(), request).await.map_err(stopped)?;
                 // openraft unwraps `before` on a conflict. That is safe because a request without it cannot conflict.
                 Ok(append_response(kind.code(), &response.into_stream_result(before, before)))
             }

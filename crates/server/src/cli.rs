@@ -235,6 +235,7 @@ impl DevArgs {
             roles: NodeRoles::ALL,
             name: default_name(),
             rejoin_when_removed: false,
+            election_timeout: anabranch_consensus::GroupOptions::ELECTION_TIMEOUT,
             account: self.account,
             limits: if self.no_limits { ShardLimits::Off } else { ShardLimits::Aws },
             call_limits: if self.call_limits { CallLimits::Aws } else { CallLimits::Off },

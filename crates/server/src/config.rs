@@ -99,6 +99,8 @@ pub struct NodeConfig {
     pub name: NodeName,
     /// Whether a node that the cluster has removed joins again as a new node when it starts.
     pub rejoin_when_removed: bool,
+    /// The Raft election timeout of all groups, from 200 ms to 5 s. The heartbeat interval derives from it.
+    pub election_timeout: Duration,
     /// The account that owns all streams.
     pub account: AccountId,
     /// Whether shards have the limits of AWS.

@@ -10,6 +10,9 @@ use std::time::Duration;
 /// The default segment size of the log.
 const SEGMENT_BYTES: u64 = 64 << 20;
 
+/// Longer gaps between heartbeats would make a healthy follower look unresponsive ([`crate::Progress::is_responsive`]).
+const HEARTBEAT_MAX: Duration = Duration::from_millis(150);
+
 /// Options of a group. The defaults come from measurements (docs/internals/adr/0003-consensus.md).
 #[derive(Debug, Clone)]
 pub struct GroupOptions {
@@ -41,22 +44,30 @@ pub struct GroupOptions {
 
 impl Default for GroupOptions {
     fn default() -> Self {
+        GroupOptions::with_election_timeout(GroupOptions::ELECTION_TIMEOUT)
+    }
+}
+
+impl GroupOptions {
+    /// The default of `election_max`.
+    pub const ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
+
+    /// The default options, with `timeout` as `election_max` and the other Raft timing derived from it.
+    pub fn with_election_timeout(timeout: Duration) -> Self {
         GroupOptions {
-            heartbeat: Duration::from_millis(50),
-            election_min: Duration::from_millis(250),
-            election_max: Duration::from_millis(400),
+            heartbeat: (timeout / 8).min(HEARTBEAT_MAX),
+            election_min: timeout * 5 / 8,
+            election_max: timeout,
             payload_entries_max: 64,
             kept_entries: 0,
-            append_timeout: Duration::from_secs(1),
+            append_timeout: timeout * 5 / 2,
             purge_wait_max: Duration::from_secs(10),
             transport: Arc::new(NoPeers),
             in_flight: InFlight::new(InFlight::bytes_for_segments(SEGMENT_BYTES)),
             snapshots: None,
         }
     }
-}
 
-impl GroupOptions {
     /// The number of entries that a group keeps for its followers.
     ///
     /// A busy group appends 50 to 250 entries a second, so a follower can restart (at most a minute) without needing a
@@ -99,6 +110,14 @@ mod tests {
     #[test]
     fn the_default_options_are_valid() {
         assert!(GroupOptions::default().raft_config("test").is_ok());
+    }
+
+    #[test]
+    fn the_timing_derived_from_any_election_timeout_is_valid() {
+        for millis in 100..=10_000 {
+            let options = GroupOptions::with_election_timeout(Duration::from_millis(millis));
+            assert!(options.raft_config("test").is_ok(), "{millis} ms");
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use crate::log::codec::{decode_entry, decode_vote, encode_entry, encode_vote, from_raft_log_id, to_raft_log_id};
 use crate::log::in_flight::Admission;
 use crate::raft_types::{RaftEntry, RaftLogId, RaftTypes, RaftVote};
+use crate::slow_disk::VoteSyncs;
 use anabranch_walog::{Done, Entry, GroupLog, LogError};
 use futures::Stream;
 use openraft::alias::LogIdOf;
@@ -28,11 +29,20 @@ pub(crate) struct LogStorage {
     log: GroupLog,
     /// Becomes true when the group is stopping, which ends all waits for space.
     stopping: watch::Receiver<bool>,
+    vote_syncs: Arc<VoteSyncs>,
+}
+
+/// When a request to the log returns.
+#[derive(Clone, Copy)]
+enum Until {
+    /// The log has accepted it. It becomes durable before any later request does.
+    Queued,
+    Durable,
 }
 
 impl LogStorage {
-    pub(crate) fn new(log: GroupLog, stopping: watch::Receiver<bool>) -> Self {
-        LogStorage { log, stopping }
+    pub(crate) fn new(log: GroupLog, stopping: watch::Receiver<bool>, vote_syncs: Arc<VoteSyncs>) -> Self {
+        LogStorage { log, stopping, vote_syncs }
     }
 
     /// Waits before a retry on a full log. Returns true if the group is stopping.
@@ -49,13 +59,22 @@ impl LogStorage {
     /// Repeats `request` while the log is full.
     ///
     /// Always runs on the blocking pool: these requests are rare, and one may have to create a segment.
-    async fn retry_while_full(&mut self, request: impl Fn(&GroupLog, Done) + Clone + Send + 'static) -> io::Result<()> {
+    async fn retry_while_full(
+        &mut self,
+        until: Until,
+        request: impl Fn(&GroupLog, Done) + Clone + Send + 'static,
+    ) -> io::Result<()> {
         loop {
-            let (done, outcome) = oneshot::channel();
+            let (done, mut outcome) = oneshot::channel();
             let (log, request) = (self.log.clone(), request.clone());
             let submit = move || request(&log, Box::new(move |result| drop(done.send(result))));
             anabranch_runtime::blocking(submit).await.map_err(io::Error::other)?;
-            match outcome.await.map_err(io::Error::other)? {
+            let outcome = match until {
+                // The log reports a rejection before the request returns. A later failure poisons the whole log.
+                Until::Queued => outcome.try_recv().unwrap_or(Ok(())),
+                Until::Durable => outcome.await.map_err(io::Error::other)?,
+            };
+            match outcome {
                 Err(LogError::Full(reason)) if !self.wait_for_space_or_stop(&reason).await => {}
                 response => return response.map_err(log_failed),
             }
@@ -171,8 +190,10 @@ impl RaftLogStorage<RaftTypes> for LogStorage {
     }
 
     async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), io::Error> {
-        let vote = encode_vote(vote);
-        self.retry_while_full(move |log, done| log.save_vote(vote.clone(), done)).await
+        let (vote_syncs, encoded) = (Arc::clone(&self.vote_syncs), encode_vote(vote));
+        let last = self.get_log_state().await?.last_log_id;
+        let sync = self.retry_while_full(Until::Durable, move |log, done| log.save_vote(encoded.clone(), done));
+        vote_syncs.save(*vote, last, sync).await
     }
 
     async fn save_committed(&mut self, committed: Option<RaftLogId>) -> Result<(), io::Error> {
@@ -216,12 +237,14 @@ impl RaftLogStorage<RaftTypes> for LogStorage {
 
     async fn truncate_after(&mut self, last_kept: Option<LogIdOf<RaftTypes>>) -> Result<(), io::Error> {
         let last_kept = last_kept.as_ref().map(from_raft_log_id);
-        self.retry_while_full(move |log, done| log.truncate_after(last_kept, done)).await
+        self.retry_while_full(Until::Durable, move |log, done| log.truncate_after(last_kept, done)).await
     }
 
+    /// Does not wait for the sync, because openraft neither sends nor handles heartbeats during this call. A purge that
+    /// a crash undoes only leaves entries that the flushed state already covers.
     async fn purge(&mut self, upto: LogIdOf<RaftTypes>) -> Result<(), io::Error> {
         let upto = from_raft_log_id(&upto);
-        self.retry_while_full(move |log, done| log.purge(upto, done)).await
+        self.retry_while_full(Until::Queued, move |log, done| log.purge(upto, done)).await
     }
 }
 
@@ -266,16 +289,24 @@ fn is_purged(error: &io::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::group::config::GroupOptions;
+    use crate::group::start_guard::StartGuard;
     use crate::log::codec::KIND_COMMAND;
     use anabranch_runtime::BlockingInPlace;
     use anabranch_runtime::fs::StdFs;
-    use anabranch_types::GroupId;
+    use anabranch_types::{GroupId, ReplicaId};
     use anabranch_walog::{LogId, Options, Walog};
     use futures::FutureExt;
     use std::path::Path;
 
     fn id(index: u64) -> LogId {
         LogId { term: 1, index }
+    }
+
+    fn storage_of(walog: &Walog, stopped: watch::Receiver<bool>) -> LogStorage {
+        let (group, options) = (GroupId(1), GroupOptions::default());
+        let vote_syncs = VoteSyncs::new(group, ReplicaId(1), &options, StartGuard::none(), stopped.clone());
+        LogStorage::new(walog.group(group), stopped, vote_syncs)
     }
 
     /// Opens a log with entries 0 and 1 of group 1. Only entry 1 is cached.
@@ -295,7 +326,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         let walog = log_of_two(dir.path()).await;
         let (_stopping, stopped) = watch::channel(false);
-        let mut storage = LogStorage::new(walog.group(GroupId(1)), stopped);
+        let mut storage = storage_of(&walog, stopped);
         storage.purge(to_raft_log_id(id(0))).await.expect("purge");
         assert_eq!(storage.limited_get_log_entries(0, 2).await.expect("no error").len(), 0);
         assert_eq!(storage.limited_get_log_entries(1, 2).await.expect("read").len(), 1);
@@ -310,7 +341,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         let walog = log_of_two(dir.path()).await;
         let (_stopping, stopped) = watch::channel(false);
-        let mut storage = LogStorage::new(walog.group(GroupId(1)), stopped);
+        let mut storage = storage_of(&walog, stopped);
         let newest = storage.limited_get_log_entries(1, 2).now_or_never().expect("it is in memory");
         assert_eq!(newest.expect("read").len(), 1);
         let mut both = Box::pin(storage.limited_get_log_entries(0, 2));

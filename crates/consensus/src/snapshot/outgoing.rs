@@ -219,6 +219,7 @@ mod tests {
     use crate::log::pending_purge::PendingPurge;
     use crate::network::Network;
     use crate::raft_types::{Member, RaftMembership, RaftStoredMembership, RaftTypes, RaftVote};
+    use crate::slow_disk::VoteSyncs;
     use crate::snapshot::SnapshotOptions;
     use crate::snapshot::message::{OfferResponse, offer_response};
     use crate::transport::{AppendMessage, AppendResponses, MessageKind, NoPeers, Peer, Transport, TransportError};
@@ -307,11 +308,13 @@ mod tests {
         outgoing: &Arc<Outgoing>,
         transport: impl Transport,
     ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
+        let (options, stopping) = (crate::GroupOptions::default(), tokio::sync::watch::channel(false).1);
         let mut network = Network {
             group: GroupId(1),
             replica: ReplicaId(1),
             transport: Arc::new(transport),
             guard: StartGuard::none(),
+            vote_syncs: VoteSyncs::new(GroupId(1), ReplicaId(1), &options, StartGuard::none(), stopping),
             confirmations: Confirmations::new(),
             append_timeout: Duration::ZERO,
             pending_purge: PendingPurge::new(Duration::ZERO, 0),

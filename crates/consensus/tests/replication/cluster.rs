@@ -5,13 +5,15 @@ pub mod wires;
 use crate::memory::{Disk, Memory, log_options, open_log};
 use anabranch_consensus::{Group, GroupOptions, GroupStatus, InFlight, ProposeError, Role, SnapshotOptions, Snapshots};
 use anabranch_runtime::Env;
+use anabranch_runtime::fs::StdFs;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use anabranch_walog::{Options, Walog};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{join_all, select_all};
+use parking_lot::Mutex;
 use std::future::Future;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -49,6 +51,8 @@ pub struct Cluster {
     pub in_flight_bytes: u32,
     /// The options of each node, except for `dir`.
     pub snapshots: SnapshotOptions,
+    /// How long each node's syncs take in the runtime's time. `None` if the logs run on their own threads.
+    sync_times: Option<Arc<Mutex<[Duration; 3]>>>,
 }
 
 pub fn replica(at: usize) -> ReplicaId {
@@ -62,6 +66,43 @@ impl Cluster {
     }
 
     pub async fn start_with(options: GroupOptions, log_options: Options) -> Self {
+        Self::assemble(options, log_options, None).await
+    }
+
+    /// Starts three members whose logs run as tasks, for tests with paused time.
+    pub async fn start_driven() -> Self {
+        Self::assemble(GroupOptions::default(), log_options(), Some(Arc::default())).await
+    }
+
+    /// Sets how long each sync of a driven node takes from now on.
+    pub fn set_sync_time(&self, at: usize, time: Duration) {
+        self.sync_times.as_ref().expect("the logs are driven").lock()[at] = time;
+    }
+
+    fn open_log(&self, at: usize, dir: &Path) -> Walog {
+        let Some(sync_times) = self.sync_times.clone() else { return open_log(dir, self.log_options.clone()) };
+        let (log, mut driver) = Walog::open_driven(Arc::new(StdFs), dir, self.log_options.clone()).unwrap();
+        let watched = log.clone();
+        tokio::spawn(async move {
+            let mut waited = Duration::ZERO;
+            loop {
+                let step = Duration::from_millis(1);
+                tokio::time::sleep(step).await;
+                waited = if watched.stats().queued_bytes > 0 { waited + step } else { Duration::ZERO };
+                if waited > sync_times.lock()[at] {
+                    driver.step();
+                    waited = Duration::ZERO;
+                }
+            }
+        });
+        log
+    }
+
+    async fn assemble(
+        options: GroupOptions,
+        log_options: Options,
+        sync_times: Option<Arc<Mutex<[Duration; 3]>>>,
+    ) -> Self {
         let witness = Disk::default().witness;
         let disks = (0..3).map(|_| Disk { witness: Arc::clone(&witness), ..Disk::default() }).collect();
         let dir = tempfile::tempdir().unwrap();
@@ -71,7 +112,8 @@ impl Cluster {
             ..SnapshotOptions::in_dir(dir.path().to_owned())
         };
         let (wires, in_flight_bytes) = (Arc::default(), 32 << 20);
-        let mut cluster = Cluster { dir, wires, disks, nodes, options, log_options, in_flight_bytes, snapshots };
+        let mut cluster =
+            Cluster { dir, wires, disks, nodes, options, log_options, in_flight_bytes, snapshots, sync_times };
         for at in 0..3 {
             cluster.boot(at).await;
         }
@@ -98,7 +140,7 @@ impl Cluster {
     async fn boot_in(&mut self, at: usize, id: ReplicaId, dir: &str) {
         let snapshots = SnapshotOptions { dir: self.snapshots_dir(dir), ..self.snapshots.clone() };
         let dir = self.dir.path().join(dir);
-        let log = open_log(&dir, self.log_options.clone());
+        let log = self.open_log(at, &dir);
         let env = Env::system();
         let snapshots = Some(Snapshots::new(snapshots, env.clone()));
         self.disks[at] = self.disks[at].after_crash();

@@ -6,4 +6,5 @@ mod cluster;
 mod groups;
 mod memory;
 mod replicas;
+mod slow_disks;
 mod snapshots;

@@ -98,6 +98,11 @@ impl NodeConfig {
                 "needs metadata or storage on the node that creates the cluster: a gateway can only join",
             ),
             ("cluster.zone", zone_fits(&self.zone), "must be at most 64 characters of [A-Za-z0-9._-]"),
+            (
+                "cluster.election_timeout_ms",
+                (200..=5_000).contains(&self.election_timeout.as_millis()),
+                "must be from 200 to 5000",
+            ),
         ];
         let violation = rules.into_iter().find(|(_, holds, _)| !holds);
         let violation = violation.map(|(key, _, rule)| Violation { key, element: 0, rule: Cow::Borrowed(rule) });

@@ -2,6 +2,7 @@
 
 use super::{ClusterStart, HostPort, PeerSecret, StaticNode, Violation};
 use anabranch_catalog::NodeName;
+use anabranch_consensus::GroupOptions;
 use anabranch_types::NodeId;
 use serde::Deserialize;
 use serde::de::value::MapAccessDeserializer;
@@ -10,6 +11,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// The table as it is deserialized.
 #[derive(Deserialize, Default)]
@@ -22,6 +24,7 @@ pub(super) struct ClusterFile {
     pub(super) name: Option<NodeName>,
     pub(super) rejoin_when_removed: bool,
     secret_file: Option<PathBuf>,
+    election_timeout_ms: Option<u64>,
     bootstrap: bool,
     join: Vec<HostPort>,
     node_id: Option<u64>,
@@ -118,6 +121,11 @@ impl ClusterFile {
             return Err(Violation { key: "cluster.nodes", element: 0, rule: Cow::Owned(rule) });
         };
         Ok(own.id)
+    }
+
+    /// `election_timeout_ms`, or its default.
+    pub(super) fn election_timeout(&self) -> Duration {
+        self.election_timeout_ms.map_or(GroupOptions::ELECTION_TIMEOUT, Duration::from_millis)
     }
 
     /// Reads `secret_file` if it is set.

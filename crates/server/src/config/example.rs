@@ -77,6 +77,9 @@ secret_key = "replace-this-secret"
 # name = "node-1"
 # If the cluster has removed this node and it holds no records, join as a new node at the next start.
 # rejoin_when_removed = false
+# The Raft election timeout, from 200 to 5000. A failover takes about twice as long. Use the same
+# value on every node.
+election_timeout_ms = 400
 # The peer addresses of the first nodes, the same on every node. They form a cluster without
 # --bootstrap, and a node that loses its disk rejoins. A node finds its entry by advertise_peer or
 # by its host name. A node that is not listed needs advertise_peer, and joins through the list.

@@ -172,6 +172,7 @@ impl FileConfig {
             cluster: overrides.start.map_or_else(|| self.cluster.start(&overrides.environment.host_name), Ok)?,
             secret: self.cluster.secret()?.or(overrides.secret),
             key_file: self.encryption.key_file.map_or(KeyFileChoice::None, KeyFileChoice::Given),
+            election_timeout: self.cluster.election_timeout(),
             zone: self.cluster.zone,
             roles: overrides.roles.unwrap_or(self.roles),
             name: self.cluster.name.unwrap_or_else(super::default_name),

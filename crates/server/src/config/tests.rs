@@ -347,6 +347,8 @@ fn conflicting_cluster_keys_are_reported_with_line_and_rule() {
         ("peer_listen = \"[::1]:1\"", "5: cluster.peer_listen: must not be the same as listen or tls_listen"),
         ("advertise_peer = \"a:1\"", "5: cluster.advertise_peer: needs peer_listen"),
         ("join = [\"a:1\"]", "5: cluster.join: needs peer_listen"),
+        ("election_timeout_ms = 199", "5: cluster.election_timeout_ms: must be from 200 to 5000"),
+        ("election_timeout_ms = 5001", "5: cluster.election_timeout_ms: must be from 200 to 5000"),
         ("zone = \"a b\"", "5: cluster.zone: must be at most 64 characters of [A-Za-z0-9._-]"),
         ("bootstrap = true\njoin = [\"a:1\"]", "6: cluster.join: cannot be used with bootstrap"),
         (&format!("bootstrap = true\n{list}"), "6: cluster.nodes: cannot be used with bootstrap"),

@@ -50,7 +50,10 @@ impl Stores {
             data_dir: directory.path().to_owned(),
             options: StoreOptions { flush_after_bytes, ..StoreOptions::default() },
             shared: Arc::new(SharedResources::new(&shared).map_err(StartError::SharedStore)?),
-            group_options: GroupOptions { in_flight: memory.in_flight.clone(), ..GroupOptions::default() },
+            group_options: GroupOptions {
+                in_flight: memory.in_flight.clone(),
+                ..GroupOptions::with_election_timeout(config.election_timeout)
+            },
         })
     }
 

@@ -24,6 +24,8 @@ pub struct Wires {
     rejections: Mutex<Vec<String>>,
     /// Pre-votes sent by each replica, delivered or not.
     pre_votes: Mutex<HashMap<ReplicaId, u64>>,
+    /// Holds back the response to a pre-vote until there is a second one. Each waiting response holds a clone.
+    pre_vote_pair: Mutex<Option<Arc<tokio::sync::Notify>>>,
     pieces: Mutex<Pieces>,
     /// The newest offer to each replica.
     offers: Mutex<HashMap<ReplicaId, (Peer, Bytes)>>,
@@ -138,6 +140,21 @@ impl Wires {
         self.pre_votes.lock().get(&candidate).copied().unwrap_or(0)
     }
 
+    /// Causes a split vote: the next two pre-votes that are pending together are granted at the same moment.
+    pub fn pair_pre_votes(&self) {
+        *self.pre_vote_pair.lock() = Some(Arc::default());
+    }
+
+    async fn wait_for_pair(&self) {
+        let Some(pair) = self.pre_vote_pair.lock().clone() else { return };
+        if Arc::strong_count(&pair) > 2 {
+            *self.pre_vote_pair.lock() = None;
+            pair.notify_waiters();
+        } else {
+            pair.notified().await;
+        }
+    }
+
     /// The number of snapshot pieces delivered so far.
     pub fn pieces_carried(&self) -> u64 {
         self.pieces.lock().carried
@@ -245,6 +262,9 @@ impl Transport for Wire {
             wires.pass(from, to.replica, there).await;
             let response = wires.replica(to)?.handle(kind, body).await.map_err(|error| wires.rejected(to, &error));
             wires.pass(to.replica, from, back).await;
+            if kind == MessageKind::PreVote {
+                wires.wait_for_pair().await;
+            }
             response
         }
         .boxed()
