@@ -1,8 +1,10 @@
-//! Metrics for the cluster, the disk, the users file and the shared log. The log crate only keeps plain counters.
+//! Metrics for the cluster, the disk, the users file and the shared log. The log crate only keeps plain counters and
+//! calls hooks.
 
 use crate::operations::ClusterHealth;
 use anabranch_walog::Counters;
-use metrics::{counter, describe_gauge, gauge};
+use metrics::{counter, describe_gauge, gauge, histogram};
+use std::time::Duration;
 
 /// Records the shared log's totals since it was opened.
 pub(crate) fn log_counters(counters: Counters) {
@@ -24,6 +26,11 @@ pub(crate) fn cluster(health: &ClusterHealth, groups_without_leader: usize) {
     set("anabranch_cluster_groups_under_replicated", "groups with too few healthy replicas", short);
     let lag = health.replica_lag_entries as f64;
     set("anabranch_cluster_replica_lag_entries", "most log entries that a voter of a data group lacks", lag);
+}
+
+/// Records the duration of one sync of the shared log.
+pub(crate) fn log_synced(took: Duration) {
+    histogram!("anabranch_log_sync_seconds").record(took);
 }
 
 /// Records the available space on the data directory's file system.

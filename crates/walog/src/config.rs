@@ -4,6 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_runtime::Clock;
+
 use crate::error::OpenError;
 use crate::format::layout::{BLOCK_BYTES, SEGMENT_START};
 
@@ -26,6 +28,15 @@ impl fmt::Debug for OnPoison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("OnPoison")
     }
+}
+
+/// A hook that is called with the duration of each batch's sync.
+#[derive(Debug, Clone)]
+pub struct OnSync {
+    /// Measures the duration.
+    pub clock: Arc<dyn Clock>,
+    /// Runs on the writer's thread. It must not block or call the log.
+    pub hook: fn(Duration),
 }
 
 /// Sizes and limits of a log. The defaults suit a server's data disk.
@@ -70,6 +81,8 @@ pub struct Options {
     pub salt: u64,
     /// Called when the log is poisoned.
     pub on_poison: Option<OnPoison>,
+    /// Called after each successful sync of a batch.
+    pub on_sync: Option<OnSync>,
     /// A deliberate bug for the simulation to find.
     #[cfg(feature = "planted-bugs")]
     pub planted: Option<crate::planted::Bug>,
@@ -93,6 +106,7 @@ impl Default for Options {
             witness_after: Duration::from_millis(50),
             salt: 0,
             on_poison: None,
+            on_sync: None,
             #[cfg(feature = "planted-bugs")]
             planted: None,
         }

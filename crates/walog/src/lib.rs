@@ -31,7 +31,7 @@ mod stats;
 mod walog;
 mod writer;
 
-pub use config::{OnPoison, Options};
+pub use config::{OnPoison, OnSync, Options};
 pub use entry::{Done, Entry, GroupLogState, LogId, Quarantine};
 pub use error::{LogError, OpenError};
 pub use group_log::{GroupLog, VOTE_BYTES_MAX};

@@ -99,7 +99,11 @@ impl Driver {
                 done(Ok(()));
             }
         }
+        let timer = self.shared.options.on_sync.as_ref().map(|on_sync| (on_sync, on_sync.clock.monotonic()));
         disk.sync(batch, &*file)?;
+        if let Some((on_sync, began)) = timer {
+            (on_sync.hook)(on_sync.clock.monotonic().saturating_sub(began));
+        }
         drop(span);
         if let Some(batch) = in_progress.batches.pop_front() {
             in_progress.completions = self.shared.finish(batch, file).into();

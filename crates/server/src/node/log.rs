@@ -6,7 +6,7 @@ use super::memory::MemoryShares;
 use crate::config::NodeConfig;
 use crate::data_dir::DataDir;
 use anabranch_runtime::Env;
-use anabranch_walog::{OnPoison, Options, Walog};
+use anabranch_walog::{OnPoison, OnSync, Options, Walog};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -37,6 +37,7 @@ pub(super) async fn open(
             anabranch_telemetry::end_logs();
             std::process::exit(1);
         })),
+        on_sync: Some(OnSync { clock: Arc::clone(&env.clock), hook: crate::metrics::log_synced }),
         ..Options::default()
     };
     let (path, fs) = (dir.clone(), Arc::clone(&env.fs));
