@@ -12,6 +12,7 @@ mod options;
 mod otlp_endpoint;
 mod panics;
 mod process;
+mod raft_errors;
 mod traces;
 
 pub use log_filter::{InvalidLogFilter, LogFilter};

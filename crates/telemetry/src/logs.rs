@@ -2,7 +2,7 @@
 //!
 //! A dedicated thread writes the lines, so a slow reader blocks no other thread.
 
-use crate::{InvalidLogFilter, LogFormat, TelemetryOptions};
+use crate::{InvalidLogFilter, LogFormat, TelemetryOptions, raft_errors};
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
@@ -13,6 +13,7 @@ use std::time::Duration;
 use tracing::Subscriber;
 use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::Layer;
+use tracing_subscriber::filter::{FilterExt, filter_fn};
 use tracing_subscriber::registry::LookupSpan;
 
 /// The size of the line queue, about 4 MiB at a few hundred bytes per line. Further lines are dropped.
@@ -91,7 +92,7 @@ pub(crate) fn layer<S>(
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
-    let filter = options.log_filter.to_directives()?;
+    let filter = options.log_filter.to_directives()?.and(filter_fn(raft_errors::is_logged));
     let lines = tracing_subscriber::fmt::layer().with_writer(lines);
     Ok(match options.log_format {
         LogFormat::Text => lines.with_ansi(stderr_takes_colour()).with_filter(filter).boxed(),
