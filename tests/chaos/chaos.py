@@ -67,6 +67,7 @@ EVENTS = [
 # What lasts for a while, alone or while one of the above happens.
 FAULTS = [
     Kind("disk slow", 4, places.SYNCS),
+    Kind("disks slow", 4, places.SYNCS, single=False),
     Kind("cut off", 3, places.PROXY),
     Kind("cut off one way", 3, places.PROXY),
     Kind("two of three apart", 3, places.PROXY, single=False),

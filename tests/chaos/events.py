@@ -27,6 +27,8 @@ FULL_SECONDS = 2, 6
 FLAPS = 3, 9
 FLAP_SECONDS_MAX = 1.5
 SLOW_SYNC_MS = 20, 300
+# For several nodes at once. The upper part is longer than an election timeout.
+SLOW_SYNCS_MS = 100, 1000
 DELAY_MS = 1, 200
 NARROW_BYTES = 20_000, 2_000_000
 RESETS = 1, 6
@@ -216,6 +218,16 @@ class Events:
         syncs = member.place.syncs
         told = f"syncs of {_named([member])} take {milliseconds} ms more"
         return Fault(told, lambda: syncs.take(milliseconds), lambda: syncs.take(0))
+
+    def disks_slow(self):
+        members = self.rng.sample(self._all(), self.rng.randint(2, len(self._all())))
+        delays = [(member.place.syncs, self.rng.randint(*SLOW_SYNCS_MS)) for member in members]
+        told = f"syncs of {_named(members)} take {', '.join(str(delay) for _, delay in delays)} ms more"
+        return Fault(
+            told,
+            lambda: [syncs.take(delay) for syncs, delay in delays],
+            lambda: [syncs.take(0) for syncs, _ in delays],
+        )
 
     # ---- the network
 

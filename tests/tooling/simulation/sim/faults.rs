@@ -95,6 +95,20 @@ impl Fault {
         drawn
     }
 
+    /// Extends each slow disk in `drawn` to some of the other nodes, at the same time and with the same latency.
+    pub fn with_more_slow_disks(rng: &mut StdRng, nodes: usize, drawn: Vec<Fault>) -> Vec<Fault> {
+        let mut all = Vec::new();
+        for fault in drawn {
+            if let Kind::SlowDisk { node: first, latency } = fault.kind {
+                for node in (1..=nodes).filter(|node| *node != first && rng.random_bool(0.5)) {
+                    all.push(Fault { from: fault.from, to: fault.to, kind: Kind::SlowDisk { node, latency } });
+                }
+            }
+            all.push(fault);
+        }
+        all
+    }
+
     /// Draws a sequence of faults that do not overlap.
     fn draw_sequence(rng: &mut StdRng, span: Duration, draw: impl Fn(&mut StdRng) -> Kind) -> Vec<Fault> {
         let mut row = Vec::new();

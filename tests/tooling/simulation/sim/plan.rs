@@ -89,7 +89,7 @@ impl Plan {
         let faults = Fault::draw_all(&mut rng, nodes, safety);
         let joiners = joiners(&faults);
         let broken_per_million = if rng.random_bool(0.3) { rng.random_range(10..=300) } else { 0 };
-        Plan {
+        let mut plan = Plan {
             seed,
             nodes,
             joiners,
@@ -117,7 +117,9 @@ impl Plan {
             broken_per_million,
             faults,
             crashes: None,
-        }
+        };
+        plan.faults = Fault::with_more_slow_disks(&mut plan.random_for("slow disks"), nodes, plan.faults);
+        plan
     }
 
     /// Removes all faults.
