@@ -39,6 +39,16 @@ macro_rules! service_traits {
             /// no I/O.
             fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64>;
 
+            /// The write load of a stream's open shards, as far as it is known. Test doubles know none.
+            fn shard_loads(
+                &self,
+                context: &RequestContext,
+                stream: StreamSelector,
+            ) -> impl Future<Output = Result<Vec<ShardWriteLoad>, ApiError>> + Send {
+                let _ = (context, stream);
+                ready(Ok(Vec::new()))
+            }
+
             /// The consumer groups of the streams. Test doubles have none.
             fn consumer_groups(&self) -> Option<&dyn ConsumerGroups> {
                 None

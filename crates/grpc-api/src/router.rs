@@ -64,6 +64,7 @@ const METHODS: &[&str] = &[
     "anabranch.v1.Streams/DescribeStreamSummary",
     "anabranch.v1.Streams/ListStreams",
     "anabranch.v1.Streams/ListShards",
+    "anabranch.v1.Streams/MeasureShardLoad",
     "anabranch.v1.Streams/SplitShard",
     "anabranch.v1.Streams/MergeShards",
     "anabranch.v1.Streams/UpdateShardCount",

@@ -98,6 +98,15 @@ impl Kinesis for AuthorizedGateway {
         self.gateway.record_bytes_max(context, stream)
     }
 
+    async fn shard_loads(
+        &self,
+        context: &RequestContext,
+        stream: StreamSelector,
+    ) -> Result<Vec<ShardWriteLoad>, ApiError> {
+        self.authorize(context, Operation::ListShards, Target::Stream(&stream)).await?;
+        crate::shard_load::measure(&self.gateway, context, &stream).await
+    }
+
     fn consumer_groups(&self) -> Option<&dyn ConsumerGroups> {
         Some(self)
     }

@@ -14,12 +14,12 @@ use anabranch_proto::v1::{
     DescribeStreamResponse, DescribeStreamSummaryRequest, DescribeStreamSummaryResponse,
     DisableEnhancedMonitoringRequest, DisableEnhancedMonitoringResponse, EnableEnhancedMonitoringRequest,
     EnableEnhancedMonitoringResponse, IncreaseStreamRetentionPeriodRequest, IncreaseStreamRetentionPeriodResponse,
-    ListShardsRequest, ListShardsResponse, ListStreamsRequest, ListStreamsResponse, MergeShardsRequest,
-    MergeShardsResponse, SplitShardRequest, SplitShardResponse, StartStreamEncryptionRequest,
-    StartStreamEncryptionResponse, StopStreamEncryptionRequest, StopStreamEncryptionResponse,
-    UpdateMaxRecordSizeRequest, UpdateMaxRecordSizeResponse, UpdateShardCountRequest, UpdateShardCountResponse,
-    UpdateStreamModeRequest, UpdateStreamModeResponse, UpdateStreamWarmThroughputRequest,
-    UpdateStreamWarmThroughputResponse,
+    ListShardsRequest, ListShardsResponse, ListStreamsRequest, ListStreamsResponse, MeasureShardLoadRequest,
+    MeasureShardLoadResponse, MergeShardsRequest, MergeShardsResponse, SplitShardRequest, SplitShardResponse,
+    StartStreamEncryptionRequest, StartStreamEncryptionResponse, StopStreamEncryptionRequest,
+    StopStreamEncryptionResponse, UpdateMaxRecordSizeRequest, UpdateMaxRecordSizeResponse, UpdateShardCountRequest,
+    UpdateShardCountResponse, UpdateStreamModeRequest, UpdateStreamModeResponse, UpdateStreamWarmThroughputRequest,
+    UpdateStreamWarmThroughputResponse, measure_shard_load_response,
 };
 use anabranch_types::{HashKey, ShardId, StreamMode};
 use std::num::NonZeroU32;
@@ -194,6 +194,24 @@ impl<S: Kinesis> Streams for Call<S> {
 
     async fn list_shards(&self, request: Request<ListShardsRequest>) -> Result<Response<ListShardsResponse>, Status> {
         into_response(self.shards(request.into_inner()).await)
+    }
+
+    async fn measure_shard_load(
+        &self,
+        request: Request<MeasureShardLoadRequest>,
+    ) -> Result<Response<MeasureShardLoadResponse>, Status> {
+        let load_out = |load: anabranch_api::ShardWriteLoad| measure_shard_load_response::ShardLoad {
+            shard_id: load.shard.to_string(),
+            bytes_per_second: load.bytes_per_second,
+            records_per_second: load.records_per_second,
+            throttled_per_second: load.throttled_per_second,
+        };
+        let measured = async {
+            let stream = wire::stream_in(request.into_inner().stream)?;
+            let loads = self.service.shard_loads(&self.context(), stream).await?;
+            Ok(MeasureShardLoadResponse { shards: loads.into_iter().map(load_out).collect() })
+        };
+        into_response(measured.await)
     }
 
     async fn split_shard(&self, request: Request<SplitShardRequest>) -> Result<Response<SplitShardResponse>, Status> {
