@@ -9,12 +9,15 @@ use crate::proto::resources_client::ResourcesClient;
 use crate::proto::streams_client::StreamsClient;
 use crate::{ClientConfig, Error, ErrorKind};
 use anabranch_sigv4::{Signer, UNSIGNED_PAYLOAD};
+use bytes::Bytes;
 use http::{HeaderValue, Request, Response, Uri};
+use std::convert::Infallible;
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime};
+use tonic::Status;
 use tonic::body::Body;
 use tonic::transport::channel::ResponseFuture;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
@@ -30,7 +33,7 @@ const CA_FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// A connection to one endpoint, from [`Client::connect`](crate::Client::connect). Clones share it.
 ///
-/// Its methods return the generated stubs. It is also a `tower` service for raw gRPC requests.
+/// Its methods return the generated stubs.
 #[derive(Debug, Clone)]
 pub struct Connection {
     channel: Channel,
@@ -81,6 +84,20 @@ impl Connection {
     /// The stub of `anabranch.v1.Account`.
     pub fn account(&self) -> AccountClient<Self> {
         AccountClient::new(self.clone())
+    }
+
+    /// Sends a request whose gRPC headers and framing are the caller's, and returns the raw response.
+    ///
+    /// # Errors
+    /// If the connection fails. The call's status is in the response.
+    pub async fn send<B>(&self, request: Request<B>) -> Result<Response<Body>, Error>
+    where
+        B: tonic::codegen::Body<Data = Bytes, Error = Infallible> + Send + 'static,
+    {
+        let failed = |error: tonic::transport::Error| Error::from(Status::from_error(error.into()));
+        let mut connection = self.clone();
+        std::future::poll_fn(|context| connection.poll_ready(context)).await.map_err(failed)?;
+        connection.call(request.map(Body::new)).await.map_err(failed)
     }
 
     fn sign(&self, request: &mut Request<Body>) {

@@ -7,7 +7,7 @@
 //! | [`Consumer`] | Reads as a worker of a consumer group, with one [`Lease`] per shard |
 //! | [`Reader`] | Reads all shards without a group |
 //!
-//! Nothing connects until it is needed:
+//! The directory `examples` has a complete program for each. Nothing connects until it is needed:
 //!
 //! ```
 //! use anabranch_client::{Client, ClientConfig, Credentials};
@@ -43,3 +43,5 @@ pub use producer::{Producer, ProducerConfig, ProducerMetrics, Receipt, Retry, St
 pub use reader::Reader;
 pub use record::{Batch, Position, Record, Start};
 pub use streams::{group_ref, stream_ref};
+/// The body of a response from [`Connection::send`].
+pub use tonic::body::Body;

@@ -19,6 +19,7 @@ pub use sign::{Post, RequestSigner, SignedHeaders};
 
 use crate::dates::format_basic;
 use anabranch_api::{ApiError, AuthMethod};
+use anabranch_sigv4::hex;
 use anabranch_types::{Region, Timestamp};
 use authorization::{Authorization, Location};
 use aws_lc_rs::digest::{SHA256, digest};
@@ -240,12 +241,6 @@ fn check_signed_headers(parts: &Parts, authorization: &Authorization) -> Result<
     }
     let unsigned = parts.headers.keys().find(|name| name.as_str().starts_with("x-amz-") && !is_signed(name.as_str()));
     unsigned.map_or(Ok(()), |name| must(name.as_str()))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let digits = bytes.iter().flat_map(|byte| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]]);
-    digits.map(char::from).collect()
 }
 
 /// Parses the 64 lower-case hex digits of a signature.

@@ -6,7 +6,7 @@
 use super::credentials::SecretKey;
 use super::scope::Scope;
 use anabranch_types::Region;
-use aws_lc_rs::hmac::{HMAC_SHA256, Key, sign};
+use aws_lc_rs::hmac::Key;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 
@@ -64,16 +64,14 @@ fn cache_key(scope: &Scope) -> CacheKey {
     CacheKey { access_key: scope.access_key.clone(), region: scope.region.clone(), service: scope.service }
 }
 
-/// Source: AWS Signature Version 4, deriving the signing key.
 pub(super) fn derive(secret: &SecretKey, scope: &Scope) -> Key {
-    let start = Key::new(HMAC_SHA256, &[b"AWS4", secret.as_bytes()].concat());
-    let parts = [scope.day.as_str(), scope.region.as_str(), scope.service, "aws4_request"];
-    parts.iter().fold(start, |key, part| Key::new(HMAC_SHA256, sign(&key, part.as_bytes()).as_ref()))
+    anabranch_sigv4::derive_key(secret.as_bytes(), &scope.day, scope.region.as_str(), scope.service)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use aws_lc_rs::hmac::{HMAC_SHA256, sign};
 
     fn scope(access_key: &str, day: &str) -> Scope {
         let date = format!("{day}T000000Z");

@@ -1,20 +1,11 @@
 //! Signs the admin requests of this program's own command line.
 
-use super::canonical::canonical_request;
+use super::OWN_SIGNING_NAME;
 use super::credentials::SecretKey;
-use super::keys::derive;
-use super::query::Query;
-use super::scope::Scope;
-use super::{OWN_SIGNING_NAME, hex, string_to_sign};
-use crate::dates::format_basic;
+use anabranch_sigv4::{Signer, sha256_hex};
 use anabranch_types::{Region, Timestamp};
-use aws_lc_rs::digest::{SHA256, digest};
-use aws_lc_rs::hmac;
-use http::header::{CONTENT_TYPE, HOST};
-use http::{HeaderValue, Request};
-
-/// Sorted, as the specification requires.
-const SIGNED_HEADERS: &str = "content-type;host;x-amz-date";
+use http::HeaderValue;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// Signs requests with one access key for one region.
 #[derive(Debug, Clone)]
@@ -54,23 +45,14 @@ impl RequestSigner {
 
     /// Signs `post` at `now`. Returns `None` if its path or a header value is not valid HTTP.
     pub fn sign(&self, post: &Post<'_>, now: Timestamp) -> Option<SignedHeaders> {
-        let date = format_basic(now);
-        let request = Request::post(post.path)
-            .header(CONTENT_TYPE, post.content_type)
-            .header(HOST, post.host)
-            .header("x-amz-date", HeaderValue::try_from(&date).ok()?);
-        let (parts, ()) = request.body(()).ok()?.into_parts();
-        let body_hash = hex(digest(&SHA256, post.body).as_ref());
-        let canonical = canonical_request(&parts, &Query::read(""), SIGNED_HEADERS, &body_hash)?;
-        let day = date.get(..8)?.to_owned();
-        let scope =
-            Scope { access_key: self.access_key.clone(), day, region: self.region.clone(), service: OWN_SIGNING_NAME };
-        let key = derive(&self.secret, &scope);
-        let signature = hex(hmac::sign(&key, string_to_sign(now, &scope, &canonical).as_bytes()).as_ref());
-        let credential = format!("{}/{}", scope.access_key, scope.text());
-        let authorization =
-            format!("AWS4-HMAC-SHA256 Credential={credential}, SignedHeaders={SIGNED_HEADERS}, Signature={signature}");
-        Some(SignedHeaders { date, authorization })
+        [post.host, post.path, post.content_type]
+            .into_iter()
+            .try_for_each(|text| HeaderValue::try_from(text).ok().map(drop))?;
+        let now = UNIX_EPOCH + Duration::from_secs(now.as_secs());
+        let signer = Signer::new(&self.access_key, self.secret.as_bytes(), self.region.as_str(), OWN_SIGNING_NAME, now);
+        let headers = [("content-type", post.content_type), ("host", post.host), ("x-amz-date", signer.date())];
+        let authorization = signer.authorization(post.path, &headers, &sha256_hex(post.body));
+        Some(SignedHeaders { date: signer.date().to_owned(), authorization })
     }
 }
 

@@ -1,19 +1,18 @@
 //! One gRPC call on its own HTTP/2 connection.
 //!
-//! It follows the "gRPC over HTTP2" specification and does not use tonic, so that it cannot share the server's bugs.
+//! The connection is the client library's. Messages are framed here, so that a load sends prepared bytes and measures
+//! raw calls.
 
+use anabranch_client::{Body, Client, ClientConfig};
 use anyhow::{Context, bail, ensure};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::stream;
 use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, StreamBody};
-use hyper::body::{Frame, Incoming};
-use hyper::client::conn::http2::Builder;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper::body::Frame;
 use prost::Message;
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
 /// A message's prefix: the compression flag and a big-endian four-byte length.
@@ -22,7 +21,6 @@ const PREFIX_BYTES: usize = 5;
 const WAITING_MESSAGES: usize = 4;
 /// The receive window.
 const WINDOW_BYTES: u32 = 4 << 20;
-const SEND_BUFFER_BYTES: usize = 1 << 20;
 
 /// Both sides of the call.
 pub struct Link {
@@ -34,7 +32,7 @@ pub struct Link {
 
 /// The server's side.
 pub struct Responses {
-    body: Incoming,
+    body: Body,
     frames: Frames,
 }
 
@@ -58,16 +56,9 @@ impl Responses {
     }
 
     async fn of_call(address: SocketAddr, path: &str, requests_rx: mpsc::Receiver<Bytes>) -> anyhow::Result<Responses> {
-        let socket = TcpStream::connect(address).await.with_context(|| format!("connect to {address}"))?;
-        socket.set_nodelay(true)?;
-        let (mut sender, connection) = Builder::new(TokioExecutor::new())
-            .initial_stream_window_size(WINDOW_BYTES)
-            .initial_connection_window_size(WINDOW_BYTES)
-            .max_send_buf_size(SEND_BUFFER_BYTES)
-            .handshake(TokioIo::new(socket))
-            .await?;
-        // A connection error also fails the call, which reports it.
-        tokio::spawn(connection);
+        let mut config = ClientConfig::new([format!("http://{address}")]);
+        config.window_bytes = WINDOW_BYTES;
+        let connection = Client::new(config)?.connect().await?;
         let frames = stream::unfold(requests_rx, |mut requests_rx| async {
             requests_rx.recv().await.map(|message| (Ok::<_, Infallible>(Frame::data(message)), requests_rx))
         });
@@ -75,7 +66,7 @@ impl Responses {
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(StreamBody::new(Box::pin(frames)))?;
-        let response = sender.send_request(request).await.context("the call")?;
+        let response = connection.send(request).await.context("the call")?;
         ensure!(response.status() == 200, "the call returned {}", response.status());
         check(response.headers())?;
         Ok(Responses { body: response.into_body(), frames: Frames::default() })

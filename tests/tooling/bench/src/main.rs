@@ -21,7 +21,6 @@
 
 mod args;
 mod catch_up;
-mod date;
 mod follow;
 mod http;
 mod jetstream;

@@ -1,11 +1,7 @@
-//! Signature Version 4 for a POST to `/`.
-//!
-//! It follows the AWS General Reference and shares no code with the server, so that it cannot share the server's bugs.
+//! Prepares signed HTTP/1.1 requests to `/`.
 
-use crate::date;
-use aws_lc_rs::{digest, hmac};
-use std::fmt::Write;
-use std::time::{Duration, Instant};
+use anabranch_sigv4::sha256_hex;
+use std::time::{Duration, Instant, SystemTime};
 
 /// The access key of all benchmark requests.
 pub const ACCESS_KEY: &str = "benchaccesskey";
@@ -14,7 +10,6 @@ pub const SECRET_KEY: &str = "bench-secret-key";
 
 const REGION: &str = "us-east-1";
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
-const SIGNED_HEADERS: &str = "content-type;host;x-amz-date;x-amz-target";
 
 /// Servers accept a signature for five minutes.
 const RENEWED_AFTER: Duration = Duration::from_secs(200);
@@ -22,24 +17,19 @@ const RENEWED_AFTER: Duration = Duration::from_secs(200);
 /// Signs requests for one host, with one timestamp.
 pub struct Signer {
     host: String,
-    /// The timestamp, as `YYYYMMDDTHHMMSSZ`.
-    date: String,
-    key: hmac::Key,
+    key: anabranch_sigv4::Signer,
     created_at: Instant,
 }
 
 impl Signer {
     /// A signer with the current time.
     pub fn new(host: impl ToString) -> Signer {
-        Signer::at(host.to_string(), date::now())
+        Signer::at(host.to_string(), SystemTime::now())
     }
 
-    fn at(host: String, date: String) -> Signer {
-        let mut key = hmac_sha256(&hmac_key(format!("AWS4{SECRET_KEY}").as_bytes()), &date[..8]);
-        for part in [REGION, "kinesis", "aws4_request"] {
-            key = hmac_sha256(&hmac_key(&key), part);
-        }
-        Signer { host, date, key: hmac_key(&key), created_at: Instant::now() }
+    fn at(host: String, now: SystemTime) -> Signer {
+        let key = anabranch_sigv4::Signer::new(ACCESS_KEY, SECRET_KEY.as_bytes(), REGION, "kinesis", now);
+        Signer { host, key, created_at: Instant::now() }
     }
 
     /// Updates the timestamp if it is about to expire. Returns whether it did.
@@ -53,18 +43,14 @@ impl Signer {
 
     /// Replaces `request` with the complete signed request for `operation` and `body`.
     pub fn sign(&self, operation: &str, body: &[u8], request: &mut Vec<u8>) {
-        let (host, date) = (&self.host, &self.date);
+        let (host, date) = (self.host.as_str(), self.key.date());
         let target = format!("Kinesis_20131202.{operation}");
-        let hash = hex(digest::digest(&digest::SHA256, body).as_ref());
-        let headers = format!("content-type:{CONTENT_TYPE}\nhost:{host}\nx-amz-date:{date}\nx-amz-target:{target}\n");
-        let canonical = format!("POST\n/\n\n{headers}\n{SIGNED_HEADERS}\n{hash}");
-        let scope = format!("{}/{REGION}/kinesis/aws4_request", &date[..8]);
-        let canonical_hash = hex(digest::digest(&digest::SHA256, canonical.as_bytes()).as_ref());
-        let signature = hex(&hmac_sha256(&self.key, &format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{canonical_hash}")));
+        let headers =
+            [("content-type", CONTENT_TYPE), ("host", host), ("x-amz-date", date), ("x-amz-target", target.as_str())];
+        let authorization = self.key.authorization("/", &headers, &sha256_hex(body));
         let head = format!(
             "POST / HTTP/1.1\r\nHost: {host}\r\nContent-Type: {CONTENT_TYPE}\r\nX-Amz-Date: {date}\r\n\
-             X-Amz-Target: {target}\r\nAuthorization: AWS4-HMAC-SHA256 Credential={ACCESS_KEY}/{scope}, \
-             SignedHeaders={SIGNED_HEADERS}, Signature={signature}\r\nContent-Length: {}\r\n\r\n",
+             X-Amz-Target: {target}\r\nAuthorization: {authorization}\r\nContent-Length: {}\r\n\r\n",
             body.len()
         );
         request.clear();
@@ -73,38 +59,28 @@ impl Signer {
     }
 }
 
-fn hmac_key(bytes: &[u8]) -> hmac::Key {
-    hmac::Key::new(hmac::HMAC_SHA256, bytes)
-}
-
-fn hmac_sha256(key: &hmac::Key, text: &str) -> Vec<u8> {
-    hmac::sign(key, text.as_bytes()).as_ref().to_vec()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("writing to a String cannot fail");
-        text
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// 2026-01-02T03:04:05Z.
+    fn signed_at() -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_secs(1_767_323_045)
+    }
+
     #[test]
     fn a_signature_is_renewed_before_servers_reject_it() {
-        let mut signer = Signer::at("127.0.0.1:4567".to_owned(), "20260102T030405Z".to_owned());
+        let mut signer = Signer::at("127.0.0.1:4567".to_owned(), signed_at());
         assert!(!signer.renew());
         signer.created_at -= RENEWED_AFTER + Duration::from_secs(1);
         assert!(signer.renew());
-        assert_ne!(signer.date, "20260102T030405Z");
+        assert_ne!(signer.key.date(), "20260102T030405Z");
         assert!(!signer.renew());
     }
 
     #[test]
     fn a_request_carries_date_target_and_a_signature_of_its_body() {
-        let signer = Signer::at("127.0.0.1:4567".to_owned(), "20260102T030405Z".to_owned());
+        let signer = Signer::at("127.0.0.1:4567".to_owned(), signed_at());
         let sign = |body: &[u8]| {
             let mut request = Vec::new();
             signer.sign("ListStreams", body, &mut request);
