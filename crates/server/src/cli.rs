@@ -49,6 +49,14 @@ pub enum Command {
     Dev(Box<DevArgs>),
     /// Run a node from a configuration file or ANABRANCH_SERVER_* variables. Clients must authenticate.
     Server(ServerArgs),
+    /// Manage, write and read streams.
+    #[command(flatten)]
+    Data(anabranch_cli::Command),
+    /// Print a completion script for a shell.
+    Completions {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
     /// Ship the lines of log files to streams, configured like the Kinesis Agent.
     Agent(AgentArgs),
     /// Show a node's status, its replication groups and shard placement.

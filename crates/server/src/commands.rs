@@ -2,6 +2,7 @@
 
 pub mod agent;
 mod client;
+pub mod completions;
 pub mod config;
 pub mod dev_cluster;
 pub mod group;

@@ -25,6 +25,9 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             report(&error);
+            if let Some(failure) = error.downcast_ref::<anabranch_cli::Failure>() {
+                return ExitCode::from(failure.exit_code);
+            }
             let invalid = error.is::<ConfigError>() || error.is::<anabranch_agent::ConfigError>();
             ExitCode::from(if invalid { WRONG_USAGE } else { FAILED })
         }
@@ -42,6 +45,8 @@ fn execute(command: Command) -> anyhow::Result<()> {
         },
         Command::Server(args) => commands::serve::serve(&commands::config::of_server(args)?),
         Command::Agent(args) => commands::agent::run(args),
+        Command::Data(command) => Ok(anabranch_cli::run(command)?),
+        Command::Completions { shell } => commands::completions::completions(shell),
         Command::Status(args) => print(&commands::status::status(&args)?),
         Command::Health(args) => commands::health::health(&args),
         Command::Node(command) => print(&commands::node::node(&command)?),

@@ -1,1 +1,260 @@
-//! Tests.
+//! The batcher against a model of the server, with seeded faults and reshards.
+
+use super::batcher::Batcher;
+use super::*;
+use crate::proto::{self, ProduceBatch, ProduceCredits, ProduceFailed, ProduceResponse, ProduceStored, PutEntry};
+use crate::{aggregation, record};
+use anabranch_runtime::{Random, SeededRandom};
+use anabranch_types::{HashKey, HashKeyRange};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+
+const CREDITS: ProduceCredits = ProduceCredits { records: 40, bytes: 6_000 };
+
+/// Keeps only the promises of the Produce call: order per outer partition key, blocking, and credits.
+#[derive(Default)]
+struct Server {
+    /// Each shard's range, and whether it is open.
+    shards: Vec<(HashKeyRange, bool)>,
+    /// The shard of each written record. The index is its sequence number.
+    log: Vec<(usize, proto::Record)>,
+    waiting: BTreeMap<String, VecDeque<(u64, PutEntry)>>,
+    blocked: HashMap<String, u64>,
+    outstanding: (u64, u64),
+}
+
+fn cost(entry: &PutEntry) -> u64 {
+    (entry.partition_key.len() + entry.data.len()) as u64
+}
+
+fn error(code: &str) -> proto::Error {
+    proto::Error { code: code.to_owned(), message: code.to_owned(), ..Default::default() }
+}
+
+fn grant() -> ProduceResponse {
+    ProduceResponse { credits: Some(CREDITS), ..Default::default() }
+}
+
+impl Server {
+    fn reshard(&mut self, count: u128) {
+        self.shards.iter_mut().for_each(|(_, is_open)| *is_open = false);
+        for at in 0..count {
+            let end = if at + 1 == count { u128::MAX } else { u128::MAX / count * (at + 1) - 1 };
+            self.shards
+                .push((HashKeyRange::new(HashKey(u128::MAX / count * at), HashKey(end)).expect("a range"), true));
+        }
+    }
+
+    fn listing(&self) -> Vec<proto::Shard> {
+        let shard = |(id, (range, is_open)): (usize, &(HashKeyRange, bool))| proto::Shard {
+            shard_id: id.to_string(),
+            hash_key_range: Some(proto::HashKeyRange {
+                start: range.start().to_string(),
+                end: range.end().to_string(),
+            }),
+            ending_sequence_number: (!is_open).then(String::new),
+            ..Default::default()
+        };
+        self.shards.iter().enumerate().map(shard).collect()
+    }
+
+    fn accept(&mut self, batch: ProduceBatch) {
+        let was_idle = self.outstanding.1 == 0;
+        for record in batch.records {
+            let entry = record.entry.expect("an entry");
+            self.outstanding = (self.outstanding.0 + 1, self.outstanding.1 + cost(&entry));
+            self.waiting.entry(entry.partition_key.clone()).or_default().push_back((record.number, entry));
+        }
+        assert!(self.outstanding.0 <= CREDITS.records && (was_idle || self.outstanding.1 <= CREDITS.bytes));
+    }
+
+    /// Handles the next entry of a random key. With `fault`, it fails, and `InternalFailure` may write it anyway.
+    fn step(&mut self, draw: u64, fault: Option<&str>) -> Option<ProduceResponse> {
+        let key = self.waiting.keys().nth(draw as usize % self.waiting.len().max(1))?.clone();
+        let mut queue = self.waiting.remove(&key)?;
+        let mut response = ProduceResponse::default();
+        let mut refund = ProduceCredits::default();
+        while let Some((number, entry)) = queue.pop_front() {
+            refund = ProduceCredits { records: refund.records + 1, bytes: refund.bytes + cost(&entry) };
+            if let Some(by) = self.blocked.get(&key) {
+                response.failed.push(ProduceFailed { number, error: None, blocked_by: Some(*by) });
+            } else if let Some(code) = fault {
+                if code == "InternalFailure" && draw.is_multiple_of(2) {
+                    self.write(number, entry);
+                }
+                self.blocked.insert(key.clone(), number);
+                response.failed.push(ProduceFailed { number, error: Some(error(code)), blocked_by: None });
+            } else {
+                response.stored.push(self.write(number, entry));
+                break;
+            }
+        }
+        self.waiting.extend((!queue.is_empty()).then_some((key, queue)));
+        self.outstanding = (self.outstanding.0 - refund.records, self.outstanding.1 - refund.bytes);
+        Some(ProduceResponse { credits: Some(refund), ..response })
+    }
+
+    fn write(&mut self, number: u64, entry: PutEntry) -> ProduceStored {
+        let explicit = entry.explicit_hash_key.map(|key| HashKey::parse(&key).expect("a hash key"));
+        let hash = explicit.unwrap_or_else(|| aggregation::hash_key(&entry.partition_key));
+        let shard = self.shards.iter().position(|(range, is_open)| *is_open && range.contains(hash)).expect("a shard");
+        let sequence_number = self.log.len().to_string();
+        let (partition_key, data) = (entry.partition_key, entry.data);
+        self.log.push((
+            shard,
+            proto::Record { sequence_number: sequence_number.clone(), arrival: None, partition_key, data },
+        ));
+        ProduceStored { number, shard_id: shard.to_string(), sequence_number }
+    }
+
+    /// What a consumer sees: each record's key, number and location.
+    fn read(&self) -> Vec<(Arc<str>, u32, Stored)> {
+        let unpack = |(shard, stored): &(usize, proto::Record)| {
+            let shard_id: Arc<str> = shard.to_string().into();
+            record::unpack(vec![stored.clone()], self.shards[*shard].0).into_iter().map(move |record| {
+                let number = u32::from_be_bytes(*record.data.first_chunk().expect("a number"));
+                let (sequence_number, sub_sequence_number) = (record.sequence_number, record.sub_sequence_number);
+                (
+                    record.partition_key,
+                    number,
+                    Stored { shard_id: shard_id.clone(), sequence_number, sub_sequence_number },
+                )
+            })
+        };
+        self.log.iter().flat_map(unpack).collect()
+    }
+}
+
+fn user_record(number: u32, key: u64, bytes: usize) -> UserRecord {
+    let record = UserRecord::new(format!("key-{key}"), [&number.to_be_bytes()[..], &vec![0; bytes]].concat());
+    UserRecord { explicit_hash_key: key.is_multiple_of(5).then(|| u128::MAX / 61 * u128::from(key)), ..record }
+}
+
+/// Writes `count` records. With `is_lossy`, some outcomes are unknown, which can duplicate records.
+fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
+    let random = SeededRandom::new(seed);
+    let below = |end: u64| random.u64() % end;
+    let (aggregate, keys) = (!seed.is_multiple_of(4), 1 + below(60));
+    let config =
+        ProducerConfig { aggregate, max_aggregate_bytes: 2_500, retry: Retry::Forever, ..ProducerConfig::new("s") };
+    let (mut batcher, mut server) = (Batcher::new(config), Server::default());
+    server.reshard(2);
+    batcher.receive(grant());
+    let (mut put, mut now, mut listing) = (0, Duration::ZERO, None);
+    while put < count || batcher.metrics.records_pending > 0 {
+        assert!(now < Duration::from_secs(3_000), "seed {seed} makes no progress");
+        now += Duration::from_millis(below(20));
+        match below(100) {
+            0..10 => (put..count).take(below(30) as usize).for_each(|number| {
+                let bytes = [10, 10, 10, 10, 100, 100, 1_400, 7_000]
+                    [below(if seed.is_multiple_of(3) { 8 } else { 6 }) as usize];
+                batcher.push(user_record(number, below(keys), bytes), number, now);
+                put += 1;
+            }),
+            10..13 => server.reshard(1 + u128::from(below(5))),
+            // A listing can be outdated when it arrives.
+            13..40 if batcher.needs_shards() => match listing.take() {
+                Some(shards) => batcher.set_shards(shards),
+                None => listing = Some(server.listing()),
+            },
+            40 if is_lossy => {
+                (0..below(4)).for_each(|_| drop(server.step(random.u64(), None)));
+                server = Server { shards: server.shards, log: server.log, ..Server::default() };
+                batcher.disconnect(&error("ServiceUnavailable").into());
+                batcher.receive(grant());
+            }
+            draw => {
+                let code = if is_lossy { "InternalFailure" } else { "ProvisionedThroughputExceededException" };
+                let response = server.step(random.u64(), (draw > 95).then_some(code));
+                for number in response.map(|response| batcher.receive(response)).unwrap_or_default() {
+                    server.blocked.retain(|_, by| *by != number);
+                }
+            }
+        }
+        batcher.advance(now);
+        while let Some(batch) = batcher.take(now) {
+            server.accept(batch);
+        }
+        assert!(batcher.wakes_at().is_none_or(|at| at > now), "seed {seed} would spin");
+    }
+    (server, batcher)
+}
+
+#[test]
+fn every_record_is_read_in_the_order_of_its_key_at_the_reported_place() {
+    let mut misrouted = 0;
+    for seed in 0..120 {
+        let is_lossy = seed % 5 < 2;
+        let (server, batcher) = run(seed, 200, is_lossy);
+        let (read, mut seen, mut last) = (server.read(), HashSet::new(), HashMap::new());
+        for (key, number, _) in read.iter().filter(|(_, number, _)| seen.insert(*number)) {
+            assert!(last.insert(key, number) < Some(number), "seed {seed}: record {number} was overtaken");
+        }
+        assert!(seen.len() == 200 && (is_lossy || read.len() == 200), "seed {seed}: {} of {}", seen.len(), read.len());
+        assert_eq!(batcher.results.len(), 200, "seed {seed}");
+        for (number, result) in &batcher.results {
+            assert!(read.iter().any(|(_, other, at)| other == number && result.as_ref() == Ok(at)), "seed {seed}");
+        }
+        misrouted += batcher.metrics.aggregates_misrouted;
+    }
+    assert!(misrouted > 50, "the reshards misrouted only {misrouted} aggregates");
+}
+
+/// A connected batcher with records 0 and 1 on one key, and its server.
+fn two_records() -> (Batcher<u32>, Server) {
+    let (mut batcher, mut server) = (Batcher::new(ProducerConfig::new("s")), Server::default());
+    server.reshard(1);
+    batcher.receive(grant());
+    (0..2).for_each(|number| batcher.push(user_record(number, 1, 10), number, Duration::ZERO));
+    (batcher, server)
+}
+
+#[test]
+fn records_wait_for_the_buffer_time_unless_they_are_flushed() {
+    let (mut batcher, mut server) = two_records();
+    assert_eq!((batcher.take(Duration::ZERO), batcher.wakes_at()), (None, Some(Duration::from_millis(20))));
+    let mark = batcher.flush();
+    server.accept(batcher.take(Duration::ZERO).expect("a batch"));
+    batcher.push(user_record(2, 1, 10), 2, Duration::ZERO);
+    while let Some(response) = server.step(0, None) {
+        assert!(!batcher.is_flushed(mark));
+        batcher.receive(response);
+        batcher.advance(Duration::ZERO);
+    }
+    assert!(batcher.is_flushed(mark) && batcher.metrics.records_pending == 1);
+}
+
+#[test]
+fn an_invalid_record_fails_alone() {
+    let ((mut batcher, mut server), now) = (two_records(), Duration::from_secs(1));
+    for fault in [Some("ValidationException"), None] {
+        server.accept(batcher.take(now).expect("a batch"));
+        batcher.receive(server.step(0, fault).expect("a response"));
+        server.blocked.clear();
+        batcher.advance(now);
+    }
+    let kinds: Vec<_> =
+        batcher.results.iter().map(|(id, result)| (*id, result.as_ref().err().map(Error::kind))).collect();
+    assert_eq!(kinds, [(0, Some(ErrorKind::InvalidArgument)), (1, None)]);
+}
+
+#[test]
+fn records_time_out_with_the_last_error() {
+    let ((mut batcher, _), sent_at) = (two_records(), Duration::from_secs(1));
+    batcher.take(sent_at).expect("a batch");
+    batcher.disconnect(&error("ServiceUnavailable").into());
+    batcher.advance(sent_at);
+    assert_eq!((batcher.results.len(), batcher.wakes_at()), (0, Some(Duration::from_secs(31))));
+    batcher.advance(Duration::from_secs(31));
+    let errors: Vec<_> = batcher.results.iter().filter_map(|(_, result)| result.clone().err()).collect();
+    assert_eq!(errors, vec![Error::new(ErrorKind::TimedOut, "the record's retries timed out: ServiceUnavailable"); 2]);
+}
+
+#[tokio::test]
+async fn a_full_buffer_makes_put_wait() {
+    use futures::FutureExt;
+    // The test never yields, so the producer's task never runs and nothing connects.
+    let client = Client::new(crate::ClientConfig::new(["http://127.0.0.1:0"])).expect("a client");
+    let producer = Producer::new(&client, ProducerConfig { max_buffer_bytes: 3_000, ..ProducerConfig::new("s") });
+    let accepted = [0, 1, 2].map(|number| producer.put(user_record(number, 1, 1_000)).now_or_never().is_some());
+    assert_eq!(accepted, [true, true, false]);
+}

@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "tests have real time, and only to end what hangs")]
 
 mod certificate;
+mod client;
 mod cluster;
 mod dev_cluster;
 mod draining;

@@ -1,0 +1,179 @@
+//! `anabranch consumer`: inspects and manages consumer groups.
+
+use crate::Connection;
+use crate::args::{FROM, Listing, start};
+use crate::output::{self, cell, escape, print, table};
+use anabranch_client::proto::*;
+use anabranch_client::{Client, Error, ErrorKind, Start, group_ref, stream_ref};
+use clap::{Args, Subcommand};
+use futures::future::join_all;
+use serde::Serialize;
+use std::time::Duration;
+
+/// Flags of `anabranch consumer`.
+#[derive(Debug, Args)]
+pub struct ConsumerArgs {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List the consumer groups of a stream, with their lag.
+    #[command(alias = "list")]
+    Ls {
+        /// Name or ARN of the stream.
+        stream: String,
+        #[command(flatten)]
+        listing: Listing,
+    },
+    /// Show the owner, checkpoint and lag of each shard, for a group or a KCL application.
+    Describe {
+        #[command(flatten)]
+        group: GroupName,
+        /// Show the KCL application even if a group has the same name.
+        #[arg(long)]
+        kcl: bool,
+        #[command(flatten)]
+        listing: Listing,
+    },
+    /// Drop a group's checkpoints and restart it at a new position. Its running workers follow.
+    Reset {
+        #[command(flatten)]
+        group: GroupName,
+        /// Where the group restarts, as for `tail`.
+        #[arg(long, alias = "to", value_name = FROM, value_parser = start)]
+        from: Start,
+    },
+    /// Delete a group with its checkpoints. Its running workers stop.
+    Delete(GroupName),
+}
+
+#[derive(Debug, Args)]
+struct GroupName {
+    /// Name or ARN of the stream.
+    stream: String,
+    /// Name of the group.
+    #[arg(value_name = "GROUP", required_unless_present = "flag")]
+    name: Option<String>,
+    /// The same as GROUP, spelled as for `consume`.
+    #[arg(long = "group", value_name = "NAME", conflicts_with = "name", hide = true)]
+    flag: Option<String>,
+}
+
+impl GroupName {
+    fn name(&self) -> &str {
+        self.name.as_deref().or(self.flag.as_deref()).unwrap_or_default()
+    }
+}
+
+#[derive(Serialize)]
+struct Groups {
+    groups: Vec<Group>,
+}
+
+#[derive(Serialize)]
+struct Group {
+    name: String,
+    kind: &'static str,
+    generation: Option<u64>,
+    workers: Vec<String>,
+    /// The largest lag of a shard. `None` if any is unknown.
+    lag_millis: Option<u64>,
+    shards: Vec<Progress>,
+}
+
+#[derive(Serialize)]
+struct Progress {
+    shard_id: String,
+    owner: Option<String>,
+    sequence_number: Option<String>,
+    sub_sequence_number: Option<u64>,
+    lag_millis: Option<u64>,
+}
+
+pub(crate) async fn run(args: ConsumerArgs) -> anyhow::Result<()> {
+    let client = &args.connection.open().await?;
+    match args.command {
+        Command::Ls { stream, listing } => list(client, &stream, listing).await,
+        Command::Describe { group, kcl, listing } => {
+            let described = match describe(client, &group.stream, group.name(), kcl).await {
+                Err(error) if error.kind() == ErrorKind::NotFound && !kcl => {
+                    describe(client, &group.stream, group.name(), true).await.map_err(|_| error)
+                }
+                described => described,
+            };
+            output::list(listing, &described?, to_text)
+        }
+        Command::Reset { group, from } => {
+            let request =
+                ResetConsumerGroupRequest { group: group_ref(&group.stream, group.name()), start: Some(from.into()) };
+            client
+                .call_once(request, |c, request| async move { c.groups().reset_consumer_group(request).await })
+                .await?;
+            print(&format!("reset group {} of {}", group.name(), group.stream))
+        }
+        Command::Delete(group) => {
+            let request = DeleteConsumerGroupRequest { group: group_ref(&group.stream, group.name()) };
+            client
+                .call_once(request, |c, request| async move { c.groups().delete_consumer_group(request).await })
+                .await?;
+            print(&format!("deleted group {} of {}", group.name(), group.stream))
+        }
+    }
+}
+
+async fn list(client: &Client, stream: &str, listing: Listing) -> anyhow::Result<()> {
+    let request = ListConsumerGroupsRequest { stream: stream_ref(stream) };
+    let listed =
+        client.call(request, |c, request| async move { c.groups().list_consumer_groups(request).await }).await?;
+    let mut groups = join_all(listed.groups.iter().map(|group| describe(client, stream, &group.name, false))).await;
+    // A group can be deleted after the listing.
+    groups.retain(|group| !matches!(group, Err(error) if error.kind() == ErrorKind::NotFound));
+    output::list(listing, &Groups { groups: groups.into_iter().collect::<Result<_, _>>()? }, |Groups { groups }| {
+        let row = |group: &Group| [group.name.clone(), group.workers.len().to_string(), lag(group.lag_millis)];
+        table(["GROUP", "WORKERS", "LAG"], groups.iter().map(row))
+    })
+}
+
+async fn describe(client: &Client, stream: &str, name: &str, kcl: bool) -> Result<Group, Error> {
+    let request = DescribeConsumerGroupRequest { group: group_ref(stream, name), kcl };
+    let group =
+        client.call(request, |c, request| async move { c.groups().describe_consumer_group(request).await }).await?;
+    let shards = group.shards.into_iter().map(|shard| Progress {
+        shard_id: shard.shard_id,
+        owner: shard.owner,
+        sub_sequence_number: shard.checkpoint.as_ref().and_then(|at| at.sub_sequence_number),
+        sequence_number: shard.checkpoint.map(|at| at.sequence_number),
+        lag_millis: shard.lag.and_then(|lag| Duration::try_from(lag).ok()).map(|lag| lag.as_millis() as u64),
+    });
+    let shards: Vec<_> = shards.collect();
+    Ok(Group {
+        name: name.to_owned(),
+        kind: if kcl { "kcl" } else { "native" },
+        generation: (!kcl).then_some(group.generation),
+        workers: group.workers,
+        lag_millis: shards.iter().try_fold(0, |largest: u64, shard| Some(largest.max(shard.lag_millis?))),
+        shards,
+    })
+}
+
+/// Rounds up to seconds, so that only a group without unprocessed records shows `0s`.
+fn lag(millis: Option<u64>) -> String {
+    cell(millis.map(|millis| humantime::format_duration(Duration::from_secs(millis.div_ceil(1_000)))))
+}
+
+fn to_text(group: &Group) -> String {
+    let kind =
+        group.generation.map_or("KCL application".to_owned(), |number| format!("consumer group, generation {number}"));
+    let workers = cell((!group.workers.is_empty()).then(|| escape(group.workers.join(", ").as_bytes())));
+    let row = |shard: &Progress| {
+        let part = shard.sub_sequence_number.map(|part| format!("/{part}")).unwrap_or_default();
+        let checkpoint = shard.sequence_number.as_ref().map(|number| format!("{number}{part}"));
+        [shard.shard_id.clone(), cell(shard.owner.as_ref()), lag(shard.lag_millis), cell(checkpoint)]
+    };
+    let shards = table(["SHARD", "OWNER", "LAG", "CHECKPOINT"], group.shards.iter().map(row));
+    format!("name     {}\nkind     {kind}\nworkers  {workers}\n\n{shards}", group.name)
+}

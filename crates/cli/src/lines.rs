@@ -1,0 +1,129 @@
+//! Splits a file into lines in bounded memory, so that the same text gives the same lines however it was saved.
+
+use std::collections::VecDeque;
+use std::io::{self, BufRead, Read};
+
+const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
+/// A line's byte order mark and line ending.
+const FRAMING_BYTES: usize = 5;
+
+/// The lines of one input, without line endings and byte order marks. UTF-16 with a byte order mark becomes UTF-8.
+pub(crate) struct Lines<R> {
+    input: io::Chain<io::Cursor<Vec<u8>>, R>,
+    /// Decodes a code unit, if the input is UTF-16.
+    utf16: Option<fn([u8; 2]) -> u16>,
+    bytes_max: usize,
+    is_first: bool,
+    /// The remaining lines of an input that ends its lines with CR alone.
+    split: VecDeque<Vec<u8>>,
+}
+
+fn invalid(message: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, message.into())
+}
+
+impl<R: BufRead> Lines<R> {
+    /// Reads the first bytes to find the encoding.
+    pub fn new(mut input: R, bytes_max: usize) -> io::Result<Self> {
+        let mut head = Vec::new();
+        input.by_ref().take(2).read_until(b'\n', &mut head)?;
+        let utf16: Option<fn([u8; 2]) -> u16> = match head[..] {
+            [0xff, 0xfe] => Some(u16::from_le_bytes),
+            [0xfe, 0xff] => Some(u16::from_be_bytes),
+            [0x1f, 0x8b] => return Err(invalid("this is a gzip file; pipe it through zcat")),
+            _ => None,
+        };
+        Ok(Lines {
+            input: io::Cursor::new(head).chain(input),
+            utf16,
+            bytes_max,
+            is_first: true,
+            split: VecDeque::new(),
+        })
+    }
+
+    /// The next line, or `None` at the end.
+    pub fn read(&mut self) -> io::Result<Option<Vec<u8>>> {
+        if let Some(line) = self.split.pop_front() {
+            return Ok(Some(line));
+        }
+        let (mut line, limit) = (Vec::new(), self.bytes_max + FRAMING_BYTES + 1);
+        match self.utf16 {
+            Some(decode) => line = self.read_utf16(decode, limit)?,
+            None => drop(self.input.by_ref().take(limit as u64).read_until(b'\n', &mut line)?),
+        }
+        if line.is_empty() {
+            return Ok(None);
+        }
+        let (is_cut, has_line_feed) = (line.len() >= limit, line.pop_if(|last| *last == b'\n').is_some());
+        line.pop_if(|last| *last == b'\r');
+        // Concatenated files have a mark at the start of a later line.
+        if line.starts_with(UTF8_BOM) {
+            line.drain(..UTF8_BOM.len());
+        }
+        if is_cut || line.len() > self.bytes_max {
+            let limit = self.bytes_max;
+            return Err(invalid(format!("the line is longer than the stream's maximum record size of {limit} bytes")));
+        }
+        if std::mem::take(&mut self.is_first) && !has_line_feed {
+            self.split = line.split(|byte| *byte == b'\r').map(<[u8]>::to_vec).collect();
+            return Ok(self.split.pop_front());
+        }
+        Ok(Some(line))
+    }
+
+    fn read_utf16(&mut self, decode: fn([u8; 2]) -> u16, limit: usize) -> io::Result<Vec<u8>> {
+        let malformed = || invalid("the file starts like UTF-16, but is not valid UTF-16");
+        let mut units = Vec::new();
+        while units.last() != Some(&0x0a) && units.len() < limit && !self.input.fill_buf()?.is_empty() {
+            let mut unit = [0; 2];
+            self.input.read_exact(&mut unit).map_err(|_| malformed())?;
+            units.push(decode(unit));
+        }
+        if units.len() == limit {
+            // The limit may have cut a surrogate pair. The line is too long in any case.
+            return Ok(String::from_utf16_lossy(&units).into_bytes());
+        }
+        String::from_utf16(&units).map(String::into_bytes).map_err(|_| malformed())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use anabranch_runtime::{Random, SeededRandom};
+
+    fn all(input: impl Read, bytes_max: usize) -> io::Result<Vec<Vec<u8>>> {
+        let mut lines = Lines::new(io::BufReader::with_capacity(3, input), bytes_max)?;
+        std::iter::from_fn(|| lines.read().transpose()).collect()
+    }
+
+    #[test]
+    fn every_encoding_and_line_ending_gives_the_same_lines() {
+        for seed in 0..300 {
+            let random = SeededRandom::new(seed);
+            let pick = |count: u64| (random.u64() % count) as usize;
+            let line = |_| (0..=pick(5)).map(|_| ["a", " ", "é", "🌊", "\u{a0a}"][pick(5)]).collect::<String>();
+            let lines: Vec<String> = (0..=pick(6)).map(line).collect();
+            let ending = ["\n", "\r\n", "\r"][pick(3)];
+            let text = lines.join(ending) + ["", ending][pick(2)];
+            let marked = format!("\u{feff}{text}");
+            let bytes = match pick(4) {
+                0 => text.into_bytes(),
+                1 => marked.into_bytes(),
+                2 => marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+                _ => marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            };
+            let expected: Vec<_> = lines.into_iter().map(String::into_bytes).collect();
+            assert_eq!(all(&bytes[..], 1_000).expect("valid text"), expected, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn the_limit_applies_to_the_content_and_ends_an_endless_line() {
+        assert_eq!(all(&b"\xef\xbb\xbfabcd\r\n"[..], 4).expect("it fits"), [b"abcd"]);
+        assert!(all(&b"abcde\n"[..], 4).is_err());
+        assert!(all(io::repeat(b'x'), 4).is_err());
+        assert!(all(b"\xff\xfe".chain(io::repeat(b'x')), 4).is_err());
+    }
+}

@@ -1,0 +1,146 @@
+//! Prints records, and knows exactly which ones standard output has accepted.
+
+use crate::output::{escape, escape_json, timestamp};
+use anabranch_client::{Batch, Record};
+use clap::{Args, ValueEnum, value_parser};
+use serde::Serialize;
+use std::fs::File;
+use std::io::{self, IsTerminal, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::FileTypeExt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+use tokio::io::Interest;
+use tokio::net::unix::pipe;
+use tokio_util::sync::CancellationToken;
+
+/// A pipe accepts a write of this size entirely or not at all. Source: pipe(7).
+const ATOMIC_WRITE_BYTES: usize = 4_096;
+/// How long a stop waits for a blocked write.
+const WRITE_GRACE: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Args)]
+pub(crate) struct PrintArgs {
+    /// Exit after this many records [default: run until interrupted].
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
+    count: Option<u64>,
+    /// Output format.
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = Format::Data)]
+    output: Format,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Format {
+    /// Each record's data on a line. On a terminal, control characters are escaped.
+    Data,
+    /// One JSON object per line, with the shard, sequence number, partition key and arrival time.
+    Json,
+}
+
+#[derive(Serialize)]
+struct JsonRecord<'a> {
+    shard_id: &'a str,
+    sequence_number: &'a str,
+    sub_sequence_number: u64,
+    partition_key: &'a str,
+    arrival: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data_base64: Option<String>,
+}
+
+/// Standard output, without a buffer.
+pub(crate) struct Printer {
+    stdout: Arc<File>,
+    format: Format,
+    remaining: u64,
+    /// Cancelled when the count is reached or the output fails.
+    stop: CancellationToken,
+    error: Option<io::Error>,
+}
+
+impl Printer {
+    pub fn new(args: &PrintArgs, stop: &CancellationToken) -> io::Result<Self> {
+        let stdout = Arc::new(File::from(io::stdout().as_fd().try_clone_to_owned()?));
+        if stdout.metadata()?.file_type().is_fifo() {
+            // Otherwise `| head` on an idle stream would wait for the next record. The pipe stays in blocking mode.
+            let (pipe, stop) = (pipe::Sender::from_file_unchecked(stdout.try_clone()?)?, stop.clone());
+            tokio::spawn(async move {
+                drop(pipe.ready(Interest::ERROR).await);
+                stop.cancel();
+            });
+        }
+        let remaining = args.count.unwrap_or(u64::MAX);
+        Ok(Printer { stdout, format: args.output, remaining, stop: stop.clone(), error: None })
+    }
+
+    /// Returns the last record that was printed completely. It prints nothing after a stop.
+    pub async fn print<'a>(&mut self, batch: &'a Batch) -> Option<&'a Record> {
+        let records = batch.records.iter().take(self.remaining.try_into().unwrap_or(usize::MAX));
+        let is_terminal = self.stdout.is_terminal();
+        let lines: Vec<_> = records.map(|record| self.line(&batch.shard_id, record, is_terminal)).collect();
+        let (stdout, stop, printed) = (Arc::clone(&self.stdout), self.stop.clone(), Arc::new(AtomicUsize::new(0)));
+        let progress = Arc::clone(&printed);
+        let writing = tokio::task::spawn_blocking(move || write(&stdout, &lines, &stop, &progress));
+        let result = tokio::select! {
+            result = writing => result.unwrap_or_else(|error| Err(error.into())),
+            () = async { self.stop.cancelled().await; tokio::time::sleep(WRITE_GRACE).await } => Ok(()),
+        };
+        let printed = printed.load(Ordering::Acquire);
+        self.remaining -= printed as u64;
+        if self.remaining == 0 || result.is_err() {
+            self.stop.cancel();
+        }
+        self.error = self.error.take().or(result.err().filter(|error| error.kind() != io::ErrorKind::BrokenPipe));
+        batch.records[..printed].last()
+    }
+
+    /// Reports a failed write. A closed pipe is no failure.
+    pub fn result(&mut self) -> anyhow::Result<()> {
+        self.error
+            .take()
+            .map_or(Ok(()), |error| Err(anyhow::Error::new(error).context("cannot write to standard output")))
+    }
+
+    fn line(&self, shard_id: &str, record: &Record, is_terminal: bool) -> Vec<u8> {
+        // Log shippers end each record with a line feed.
+        let data = record.data.strip_suffix(b"\n").unwrap_or(&record.data);
+        let mut line = match self.format {
+            Format::Data if is_terminal => escape(data).into_bytes(),
+            Format::Data => return [data, b"\n"].concat(),
+            Format::Json => {
+                let data = std::str::from_utf8(&record.data).ok();
+                let json = serde_json::to_string(&JsonRecord {
+                    shard_id,
+                    sequence_number: &record.sequence_number,
+                    sub_sequence_number: record.sub_sequence_number,
+                    partition_key: &record.partition_key,
+                    arrival: timestamp(record.arrival),
+                    data,
+                    data_base64: data.is_none().then(|| base64_simd::STANDARD.encode_to_string(&record.data)),
+                });
+                escape_json(json.expect("strings and numbers serialize")).into_bytes()
+            }
+        };
+        line.push(b'\n');
+        line
+    }
+}
+
+/// Writes whole lines until the stop, and counts them in `printed`.
+fn write(mut stdout: &File, mut lines: &[Vec<u8>], stop: &CancellationToken, printed: &AtomicUsize) -> io::Result<()> {
+    while !lines.is_empty() && !stop.is_cancelled() {
+        let mut bytes = 0;
+        let fitting = lines.iter().take_while(|line| {
+            bytes += line.len();
+            bytes <= ATOMIC_WRITE_BYTES
+        });
+        let (chunk, rest) = lines.split_at(fitting.count().max(1));
+        stdout.write_all(&chunk.concat())?;
+        printed.fetch_add(chunk.len(), Ordering::Release);
+        lines = rest;
+    }
+    Ok(())
+}

@@ -1,0 +1,269 @@
+//! `anabranch put`: one record per line.
+
+use crate::lines::Lines;
+use crate::output::{counted, note, progress};
+use crate::{Connection, Interrupted, stop_on_signal};
+use anabranch_client::{Client, Producer, ProducerConfig, Receipt, UserRecord};
+use anabranch_types::{InvalidPartitionKey, PartitionKey};
+use anyhow::{Context, anyhow, bail};
+use clap::Args;
+use indicatif::ProgressBar;
+use serde_json::value::RawValue;
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{self, BufReader, IsTerminal, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fmt, thread};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+/// The lines that are read ahead of the producer.
+const READ_AHEAD_LINES: usize = 4_096;
+/// Their bytes. It exceeds the largest record.
+const READ_AHEAD_BYTES: usize = 12 << 20;
+/// More receipts than the producer's buffer has records.
+const RECEIPTS_MAX: usize = 1 << 17;
+
+/// Flags of `anabranch put`.
+#[derive(Debug, Args)]
+pub struct PutArgs {
+    /// Name or ARN of the stream.
+    stream: String,
+    /// Files to read, in order. `-` is standard input.
+    #[arg(value_name = "FILE", default_value = "-")]
+    files: Vec<PathBuf>,
+    /// Partition key of all records [default: the lines go to the shards in turn].
+    #[arg(long, value_name = "KEY", value_parser = key, conflicts_with = "key_field")]
+    key: Option<String>,
+    /// Read each line as a JSON object, and use this field as its partition key. `a.b` is a nested field.
+    #[arg(long, value_name = "FIELD")]
+    key_field: Option<String>,
+    /// Pack small records in the format of the Kinesis Producer Library. Consumers must de-aggregate them.
+    #[arg(long)]
+    aggregate: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+fn key(text: &str) -> Result<String, InvalidPartitionKey> {
+    PartitionKey::new(text.to_owned()).map(|_| text.to_owned())
+}
+
+/// Chooses the partition key of each line.
+enum Keys {
+    Fixed(String),
+    Field(String),
+    /// A hash key in each shard, and the next one to use. One key per shard keeps the lines of a shard in order.
+    InTurn(Vec<u128>, usize),
+}
+
+impl Keys {
+    async fn in_turn(client: &Client, stream: &str) -> anyhow::Result<Self> {
+        let shards = client.list_shards(stream).await?;
+        let open = shards.iter().filter(|shard| shard.ending_sequence_number.is_none());
+        let hash_keys = open.map(crate::stream::middle).collect::<anyhow::Result<Vec<_>>>()?;
+        anyhow::ensure!(!hash_keys.is_empty(), "stream {stream} has no open shard");
+        Ok(Keys::InTurn(hash_keys, 0))
+    }
+
+    fn record(&mut self, line: Vec<u8>) -> anyhow::Result<UserRecord> {
+        Ok(match self {
+            Keys::Fixed(key) => UserRecord::new(key.clone(), line),
+            Keys::Field(field) => UserRecord::new(field_of(&line, field)?, line),
+            Keys::InTurn(hash_keys, next) => {
+                let at = std::mem::replace(next, (*next + 1) % hash_keys.len());
+                UserRecord { explicit_hash_key: Some(hash_keys[at]), ..UserRecord::new(at.to_string(), line) }
+            }
+        })
+    }
+}
+
+/// The text of a string, or a number or boolean as it is written.
+fn field_of(line: &[u8], field: &str) -> anyhow::Result<String> {
+    type Object<'a> = HashMap<String, &'a RawValue>;
+    let parsed = serde_json::from_slice::<Object>(line);
+    let mut object = parsed.map_err(|error| anyhow!("--key-field needs one JSON object per line: {error}"))?;
+    let mut path = field;
+    let value = loop {
+        if let Some(value) = object.get(path) {
+            break value.get();
+        }
+        let nested = path.split_once('.').and_then(|(head, rest)| Some((object.get(head)?.get(), rest)));
+        let nested = nested.and_then(|(json, rest)| Some((serde_json::from_str(json).ok()?, rest)));
+        (object, path) = nested.with_context(|| format!("the line has no field {field:?}"))?;
+    };
+    match value.as_bytes().first() {
+        Some(b'"') => Ok(serde_json::from_str(value)?),
+        Some(b'{' | b'[' | b'n') => bail!("the field {field:?} must be a string, a number or a boolean"),
+        _ => Ok(value.to_owned()),
+    }
+}
+
+/// A line of an input.
+#[derive(Clone)]
+struct Place(Arc<str>, u64);
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, line {}", self.0, self.1)
+    }
+}
+
+type Line = anyhow::Result<(Place, UserRecord, OwnedSemaphorePermit)>;
+
+/// Reads the files on a thread of its own.
+struct Input {
+    keys: Keys,
+    bytes_max: usize,
+    bar: ProgressBar,
+    memory: Arc<Semaphore>,
+    lines: mpsc::Sender<Line>,
+}
+
+impl Input {
+    fn read(&mut self, path: &Path) -> anyhow::Result<()> {
+        let (name, input): (Arc<str>, Box<dyn Read>) = if is_stdin(path) {
+            ("standard input".into(), Box::new(io::stdin()))
+        } else {
+            (path.to_string_lossy().into(), Box::new(File::open(path).with_context(|| path.display().to_string())?))
+        };
+        let input = BufReader::with_capacity(64 << 10, self.bar.wrap_read(input));
+        let mut lines = Lines::new(input, self.bytes_max).with_context(|| name.to_string())?;
+        for number in 1.. {
+            let place = Place(Arc::clone(&name), number);
+            let Some(line) = lines.read().with_context(|| place.to_string())? else { break };
+            if line.is_empty() || (matches!(self.keys, Keys::Field(_)) && line.trim_ascii().is_empty()) {
+                continue;
+            }
+            let memory = Arc::clone(&self.memory).acquire_many_owned(line.len().min(READ_AHEAD_BYTES) as u32);
+            let record = self.keys.record(line).with_context(|| place.to_string())?;
+            let line = Ok((place, record, wait(memory)?));
+            self.lines.blocking_send(line).map_err(|_| Interrupted)?;
+        }
+        Ok(())
+    }
+}
+
+fn wait<T>(future: impl Future<Output = T>) -> T {
+    tokio::runtime::Handle::current().block_on(future)
+}
+
+fn is_stdin(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}
+
+/// Checks the files before anything is written. Returns their total size, if it is known.
+fn check_files(files: &[PathBuf]) -> anyhow::Result<Option<u64>> {
+    let size = |path: &PathBuf| {
+        if is_stdin(path) {
+            return Ok(None);
+        }
+        let unreadable = || format!("cannot read {}", path.display());
+        let metadata = path.metadata().with_context(unreadable)?;
+        anyhow::ensure!(!metadata.is_dir(), "{} is a directory; name the files in it", path.display());
+        // Opening a named pipe would consume it.
+        metadata.is_file().then(|| File::open(path).map(|_| metadata.len())).transpose().with_context(unreadable)
+    };
+    Ok(files.iter().map(size).collect::<anyhow::Result<Vec<_>>>()?.into_iter().sum())
+}
+
+pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
+    let PutArgs { stream, files, key, key_field, aggregate, connection } = args;
+    let size = check_files(&files)?;
+    let client = connection.open().await?;
+    let bytes_max = client.describe_stream(&stream).await?.max_record_bytes as usize;
+    let keys = match key.map(Keys::Fixed).or(key_field.map(Keys::Field)) {
+        Some(keys) => keys,
+        None => Keys::in_turn(&client, &stream).await?,
+    };
+    let bar = match size {
+        _ if io::stdin().is_terminal() && files.iter().any(|path| is_stdin(path)) => {
+            note("Type one record per line. Ctrl-D ends the input.");
+            ProgressBar::hidden()
+        }
+        Some(_) => progress("{wide_bar} {bytes}/{total_bytes}, {msg} written, {eta} left", size),
+        None => progress("{spinner} {bytes} read, {msg} written", None),
+    };
+    let (sender, lines) = mpsc::channel(READ_AHEAD_LINES);
+    let memory = Arc::new(Semaphore::new(READ_AHEAD_BYTES));
+    let mut input = Input { keys, bytes_max, bar: bar.clone(), memory, lines: sender };
+    let runtime = tokio::runtime::Handle::current();
+    thread::spawn(move || {
+        let _runtime = runtime.enter();
+        if let Err(error) = files.iter().try_for_each(|path| input.read(path)) {
+            drop(input.lines.blocking_send(Err(error)));
+        }
+    });
+    let mut config = ProducerConfig::new(&stream);
+    config.aggregate = aggregate;
+    let producer = Producer::new(&client, config);
+    let result = write(&producer, lines, &bar).await;
+    bar.finish_and_clear();
+    let metrics = producer.metrics();
+    let failures = match metrics.records_failed {
+        0 => String::new(),
+        failed => format!("; {failed} failed"),
+    };
+    note(&format!("put {} to {stream}{failures}", counted(metrics.records_stored, "record")));
+    result
+}
+
+/// Writes lines until the input ends, a line fails or a signal arrives. It then waits for the buffered records.
+async fn write(producer: &Producer, mut lines: mpsc::Receiver<Line>, bar: &ProgressBar) -> anyhow::Result<()> {
+    let stop = stop_on_signal()?;
+    let (issued, mut receipts) = mpsc::channel::<(Place, Receipt)>(RECEIPTS_MAX);
+    let feed = async {
+        let (issued, mut last) = (issued, None);
+        let all = async {
+            while let Some(line) = lines.recv().await {
+                let (place, record, _memory) = line?;
+                let slot = issued.reserve().await?;
+                slot.send((place.clone(), producer.put(record).await.with_context(|| place.to_string())?));
+                last = Some(place);
+            }
+            anyhow::Ok(())
+        };
+        let result = stop.run_until_cancelled(all).await;
+        producer.flush().await;
+        let interrupted = anyhow::Error::new(Interrupted);
+        result.unwrap_or_else(|| match last {
+            Some(place) => Err(interrupted.context(format!("stopped after {place}"))),
+            None => Err(interrupted),
+        })
+    };
+    let confirm = async {
+        let (mut first_failure, mut written) = (Ok(()), 0_u64);
+        bar.set_message(counted(written, "record"));
+        while let Some((place, receipt)) = receipts.recv().await {
+            if let Err(error) = receipt.await {
+                stop.cancel();
+                first_failure = first_failure.and_then(|()| Err(error).context(place));
+                continue;
+            }
+            written += 1;
+            if written.is_multiple_of(256) || receipts.is_empty() {
+                bar.set_message(counted(written, "record"));
+            }
+        }
+        first_failure
+    };
+    let (fed, confirmed) = tokio::join!(feed, confirm);
+    confirmed.and(fed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_field_is_a_scalar_at_a_name_or_a_path() {
+        let line =
+            br#"{"s":"\u00e9", "n": 12345678901234567890123 , "a.b":true, "a":{"b":1,"c":{"d":1.50}}, "z":null}"#;
+        for (field, key) in [("s", "é"), ("n", "12345678901234567890123"), ("a.b", "true"), ("a.c.d", "1.50")] {
+            assert_eq!(field_of(line, field).expect("a scalar"), key);
+        }
+        for field in ["", "S", "a", "z", "s.x", "a.x"] {
+            assert!(field_of(line, field).is_err(), "{field}");
+        }
+    }
+}

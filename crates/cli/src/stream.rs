@@ -1,0 +1,223 @@
+//! `anabranch stream`: creates, reshards and deletes streams.
+
+mod describe;
+
+use crate::Connection;
+use crate::args::{self, Listing};
+use crate::output::{counted, print, progress};
+use anabranch_client::proto::*;
+use anabranch_client::{Client, ErrorKind, stream_ref};
+use anyhow::Context;
+use clap::{Args, Subcommand, value_parser};
+use std::time::Duration;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const HOUR_SECONDS: u64 = 3_600;
+
+/// Flags of `anabranch stream`.
+#[derive(Debug, Args)]
+pub struct StreamArgs {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Create a stream.
+    Create {
+        /// Name of the stream.
+        name: String,
+        /// Number of shards.
+        #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u32).range(1..))]
+        shards: u32,
+        /// Let the number of shards follow the traffic.
+        #[arg(long, conflicts_with = "shards")]
+        on_demand: bool,
+    },
+    /// List the streams.
+    #[command(alias = "list")]
+    Ls(Listing),
+    /// Show a stream's settings, and its shards with their parents, hash keys and write load.
+    Describe {
+        /// Name or ARN of the stream.
+        stream: String,
+        #[command(flatten)]
+        listing: Listing,
+    },
+    /// Change the number of shards, and wait until that is done.
+    Scale {
+        /// Name or ARN of the stream.
+        stream: String,
+        /// New number of open shards. By default, the server allows half to twice the current number.
+        #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
+        shards: u32,
+    },
+    /// Split a shard in two, and wait until that is done.
+    Split {
+        /// Name or ARN of the stream.
+        stream: String,
+        /// ID or number of the shard.
+        #[arg(value_parser = args::shard)]
+        shard: String,
+        /// First hash key of the upper child, in decimal [default: the middle of the shard].
+        #[arg(long, value_name = "HASH_KEY")]
+        at: Option<u128>,
+    },
+    /// Merge two adjacent shards, and wait until that is done.
+    Merge {
+        /// Name or ARN of the stream.
+        stream: String,
+        /// ID or number of a shard.
+        #[arg(value_parser = args::shard)]
+        shard: String,
+        /// ID or number of its neighbour.
+        #[arg(value_parser = args::shard)]
+        adjacent_shard: String,
+    },
+    /// Show or change how long a stream keeps its records.
+    Retention {
+        /// Name or ARN of the stream.
+        stream: String,
+        /// New retention period in whole hours, from 24h to 365d. A shorter period deletes older records at once.
+        #[arg(value_name = "DURATION", value_parser = retention_hours)]
+        hours: Option<u64>,
+    },
+    /// Delete a stream with its records and consumer groups.
+    Delete {
+        /// Name or ARN of the stream.
+        stream: String,
+        /// Also deregister its enhanced fan-out consumers.
+        #[arg(long)]
+        force: bool,
+    },
+}
+
+fn retention_hours(text: &str) -> Result<u64, &'static str> {
+    let period = humantime::parse_duration(text).map_err(|_| "use a number with a unit, such as 48h or 7d")?;
+    let hours = period.as_secs() / HOUR_SECONDS;
+    let is_valid = period == Duration::from_secs(hours * HOUR_SECONDS) && (24..=8_760).contains(&hours);
+    if is_valid { Ok(hours) } else { Err("the retention period must be whole hours, from 24h to 365d") }
+}
+
+pub(crate) async fn run(args: StreamArgs) -> anyhow::Result<()> {
+    let client = &args.connection.open().await?;
+    match args.command {
+        Command::Create { name, shards, on_demand } => create(client, &name, shards, on_demand).await,
+        Command::Ls(listing) => describe::list(client, listing).await,
+        Command::Describe { stream, listing } => describe::describe(client, &stream, listing).await,
+        Command::Scale { stream, shards } => scale(client, &stream, shards).await,
+        Command::Split { stream, shard, at } => split(client, &stream, shard, at).await,
+        Command::Merge { stream, shard, adjacent_shard } => {
+            let request =
+                MergeShardsRequest { stream: stream_ref(&stream), shard_id: shard, adjacent_shard_id: adjacent_shard };
+            client.call_once(request, |c, request| async move { c.streams().merge_shards(request).await }).await?;
+            finish_reshard(client, &stream).await
+        }
+        Command::Retention { stream, hours } => retention(client, &stream, hours).await,
+        Command::Delete { stream, force } => delete(client, &stream, force).await,
+    }
+}
+
+async fn create(client: &Client, name: &str, shard_count: u32, on_demand: bool) -> anyhow::Result<()> {
+    let mode = if on_demand { StreamMode::OnDemand } else { StreamMode::Provisioned }.into();
+    let request = CreateStreamRequest { name: name.to_owned(), shard_count, mode, ..Default::default() };
+    let spinner = progress("{spinner} creating the shards, {elapsed}", None);
+    client.call_once(request, |c, request| async move { c.streams().create_stream(request).await }).await?;
+    spinner.finish_and_clear();
+    let shards = if on_demand { "on-demand capacity".to_owned() } else { counted(shard_count.into(), "shard") };
+    print(&format!("created {name} with {shards}"))
+}
+
+async fn scale(client: &Client, stream: &str, target: u32) -> anyhow::Result<()> {
+    let current = client.describe_stream(stream).await?.open_shard_count;
+    if current != target {
+        let request = UpdateShardCountRequest { stream: stream_ref(stream), target_shard_count: target };
+        let result =
+            client.call_once(request, |c, request| async move { c.streams().update_shard_count(request).await });
+        let step = target.clamp(current.div_ceil(2), current.saturating_mul(2));
+        match result.await {
+            Err(error) if step != target && matches!(error.kind(), ErrorKind::InvalidArgument | ErrorKind::Other) => {
+                Err(error)
+                    .context(format!("cannot scale from {current} to {target} shards; try `--shards {step}` first"))?
+            }
+            result => result?,
+        };
+    }
+    finish_reshard(client, stream).await
+}
+
+/// The first and the last hash key of a shard.
+fn range(shard: &Shard) -> anyhow::Result<(u128, u128)> {
+    let range = shard.hash_key_range.as_ref().and_then(|range| range.start.parse().ok().zip(range.end.parse().ok()));
+    range.filter(|(start, end)| start <= end).with_context(|| format!("{} has no valid hash key range", shard.shard_id))
+}
+
+/// The first hash key of a shard's upper half.
+pub(crate) fn middle(shard: &Shard) -> anyhow::Result<u128> {
+    range(shard).map(|(start, end)| start + (end - start).div_ceil(2))
+}
+
+async fn split(client: &Client, stream: &str, shard_id: String, at: Option<u128>) -> anyhow::Result<()> {
+    let shards = client.list_shards(stream).await?;
+    let missing = || format!("{stream} has no {shard_id}; `anabranch stream describe {stream}` lists its shards");
+    let shard = shards.iter().find(|shard| shard.shard_id == shard_id).with_context(missing)?;
+    let new_starting_hash_key = at.unwrap_or(middle(shard)?).to_string();
+    let request = SplitShardRequest { stream: stream_ref(stream), shard_id, new_starting_hash_key };
+    client.call_once(request, |c, request| async move { c.streams().split_shard(request).await }).await?;
+    finish_reshard(client, stream).await
+}
+
+async fn finish_reshard(client: &Client, stream: &str) -> anyhow::Result<()> {
+    let summary = wait_until_active(client, stream).await?;
+    print(&format!("{} has {}", summary.name, counted(summary.open_shard_count.into(), "open shard")))
+}
+
+/// The change continues on the server if this is interrupted.
+async fn wait_until_active(client: &Client, stream: &str) -> anyhow::Result<DescribeStreamSummaryResponse> {
+    let spinner = progress("{spinner} updating, {msg}, {elapsed}", None);
+    loop {
+        let summary = client.describe_stream(stream).await?;
+        if summary.status() == StreamStatus::Active {
+            return Ok(summary);
+        }
+        spinner.set_message(counted(summary.open_shard_count.into(), "open shard"));
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn retention_of(summary: &DescribeStreamSummaryResponse) -> u64 {
+    summary.retention.map_or(0, |period| period.seconds.unsigned_abs() / HOUR_SECONDS)
+}
+
+async fn retention(client: &Client, name: &str, hours: Option<u64>) -> anyhow::Result<()> {
+    let mut summary = client.describe_stream(name).await?;
+    if let Some(hours) = hours.filter(|hours| *hours != retention_of(&summary)) {
+        let (stream, retention) = (stream_ref(name), Duration::from_secs(hours * HOUR_SECONDS).try_into().ok());
+        if hours > retention_of(&summary) {
+            let request = IncreaseStreamRetentionPeriodRequest { stream, retention };
+            client
+                .call(request, |c, request| async move { c.streams().increase_stream_retention_period(request).await })
+                .await?;
+        } else {
+            let request = DecreaseStreamRetentionPeriodRequest { stream, retention };
+            client
+                .call(request, |c, request| async move { c.streams().decrease_stream_retention_period(request).await })
+                .await?;
+        }
+        summary = wait_until_active(client, name).await?;
+    }
+    print(&format!("{} keeps records for {} hours", summary.name, retention_of(&summary)))
+}
+
+async fn delete(client: &Client, stream: &str, force: bool) -> anyhow::Result<()> {
+    let request = DeleteStreamRequest { stream: stream_ref(stream), enforce_consumer_deletion: force };
+    match client.call_once(request, |c, request| async move { c.streams().delete_stream(request).await }).await {
+        Err(error) if error.kind() == ErrorKind::InUse && client.describe_stream(stream).await?.consumer_count > 0 => {
+            anyhow::bail!("{stream} has enhanced fan-out consumers; `--force` deregisters them")
+        }
+        result => result?,
+    };
+    print(&format!("deleted {stream}"))
+}

@@ -1,0 +1,164 @@
+//! `anabranch stream ls` and `anabranch stream describe`.
+
+use super::{range, retention_of};
+use crate::args::Listing;
+use crate::output::{self, cell, escape, table, timestamp};
+use anabranch_client::proto::{self, MeasureShardLoadRequest, StreamMode, StreamStatus};
+use anabranch_client::{Client, stream_ref};
+use anabranch_types::limits::{SHARD_WRITE_BYTES_PER_SECOND, SHARD_WRITE_RECORDS_PER_SECOND};
+use serde::Serialize;
+use std::collections::HashMap;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+#[derive(Serialize)]
+struct Streams {
+    streams: Vec<Summary>,
+}
+
+#[derive(Serialize)]
+struct Summary {
+    name: String,
+    arn: String,
+    status: &'static str,
+    mode: &'static str,
+    created: String,
+}
+
+#[derive(Serialize)]
+struct Description {
+    #[serde(flatten)]
+    summary: Summary,
+    retention_hours: u64,
+    max_record_bytes: u64,
+    encryption_key_id: Option<String>,
+    open_shard_count: u32,
+    shards: Vec<Shard>,
+}
+
+#[derive(Serialize)]
+struct Shard {
+    shard_id: String,
+    open: bool,
+    parents: Vec<String>,
+    starting_hash_key: String,
+    ending_hash_key: String,
+    /// The range as shares of the hash key space.
+    #[serde(skip)]
+    percent_range: String,
+    load: Option<Load>,
+}
+
+#[derive(Serialize, Clone, Copy)]
+struct Load {
+    bytes_per_second: u64,
+    records_per_second: u64,
+    throttled_per_second: u64,
+}
+
+impl Summary {
+    fn new(
+        name: String,
+        arn: String,
+        status: StreamStatus,
+        mode: StreamMode,
+        created: Option<impl TryInto<SystemTime>>,
+    ) -> Self {
+        Summary {
+            name,
+            arn,
+            status: status.as_str_name().trim_start_matches("STREAM_STATUS_"),
+            mode: mode.as_str_name().trim_start_matches("STREAM_MODE_"),
+            created: timestamp(created.and_then(|time| time.try_into().ok()).unwrap_or(UNIX_EPOCH)),
+        }
+    }
+}
+
+pub(super) async fn list(client: &Client, listing: Listing) -> anyhow::Result<()> {
+    let summary = |stream: proto::StreamSummary| {
+        let (status, mode) = (stream.status(), stream.mode());
+        Summary::new(stream.name, stream.arn, status, mode, stream.created)
+    };
+    let streams = Streams { streams: client.list_streams().await?.into_iter().map(summary).collect() };
+    output::list(listing, &streams, |Streams { streams }| {
+        let row = |stream: &Summary| {
+            [stream.name.as_str(), stream.status, stream.mode, stream.created.as_str()].map(str::to_owned)
+        };
+        table(["NAME", "STATUS", "MODE", "CREATED"], streams.iter().map(row))
+    })
+}
+
+pub(super) async fn describe(client: &Client, name: &str, listing: Listing) -> anyhow::Result<()> {
+    let mut loads = loads(client, name).await;
+    let (stream, shards) = (client.describe_stream(name).await?, client.list_shards(name).await?);
+    let shard = |shard: proto::Shard| {
+        let ((start, end), percent) = (range(&shard)?, |key: u128| key as f64 / u128::MAX as f64 * 100.0);
+        Ok(Shard {
+            open: shard.ending_sequence_number.is_none(),
+            parents: shard.parent_shard_id.into_iter().chain(shard.adjacent_parent_shard_id).collect(),
+            starting_hash_key: start.to_string(),
+            ending_hash_key: end.to_string(),
+            percent_range: format!("{:.2}-{:.2}%", percent(start), percent(end)),
+            load: loads.remove(&shard.shard_id),
+            shard_id: shard.shard_id,
+        })
+    };
+    let description = Description {
+        summary: Summary::new(stream.name.clone(), stream.arn.clone(), stream.status(), stream.mode(), stream.created),
+        retention_hours: retention_of(&stream),
+        max_record_bytes: stream.max_record_bytes,
+        encryption_key_id: stream.encryption_key_id,
+        open_shard_count: stream.open_shard_count,
+        shards: shards.into_iter().map(shard).collect::<anyhow::Result<_>>()?,
+    };
+    output::list(listing, &description, to_text)
+}
+
+/// Empty if the call fails. An older server does not have it, and the other calls report any other cause.
+async fn loads(client: &Client, stream: &str) -> HashMap<String, Load> {
+    let Ok(connection) = client.connect().await else { return HashMap::new() };
+    let measured =
+        connection.streams().measure_shard_load(MeasureShardLoadRequest { stream: stream_ref(stream) }).await;
+    let loads = measured.into_iter().flat_map(|response| response.into_inner().shards).map(|load| {
+        let proto::measure_shard_load_response::ShardLoad {
+            shard_id,
+            bytes_per_second,
+            records_per_second,
+            throttled_per_second,
+        } = load;
+        (shard_id, Load { bytes_per_second, records_per_second, throttled_per_second })
+    });
+    loads.collect()
+}
+
+fn to_text(stream: &Description) -> String {
+    let Summary { name, arn, status, mode, created } = &stream.summary;
+    let settings = [
+        ("name", name.clone()),
+        ("arn", arn.clone()),
+        ("status", (*status).to_owned()),
+        ("mode", (*mode).to_owned()),
+        ("created", created.clone()),
+        ("retention", format!("{} hours", stream.retention_hours)),
+        ("max record", format!("{} KiB", stream.max_record_bytes / 1_024)),
+        ("encryption", cell(stream.encryption_key_id.as_ref())),
+        ("open shards", stream.open_shard_count.to_string()),
+    ];
+    let settings = settings.map(|(label, value)| format!("{label:<12} {}\n", escape(value.as_bytes()))).concat();
+    let percent = |load: Load| {
+        let by_bytes = load.bytes_per_second.saturating_mul(100) / SHARD_WRITE_BYTES_PER_SECOND;
+        format!("{}%", by_bytes.max(load.records_per_second.saturating_mul(100) / SHARD_WRITE_RECORDS_PER_SECOND))
+    };
+    let row = |shard: &Shard| {
+        [
+            shard.shard_id.clone(),
+            if shard.open { "open" } else { "closed" }.to_owned(),
+            shard.percent_range.clone(),
+            cell(shard.load.map(|load| load.records_per_second)),
+            cell(shard.load.map(|load| load.bytes_per_second / 1_024)),
+            cell(shard.load.map(percent)),
+            cell((!shard.parents.is_empty()).then(|| shard.parents.join(", "))),
+        ]
+    };
+    let head = ["SHARD", "STATE", "HASH KEYS", "RECORDS/S", "KIB/S", "LOAD", "PARENTS"];
+    format!("{settings}\n{}", table(head, stream.shards.iter().map(row)))
+}
