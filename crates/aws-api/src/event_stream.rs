@@ -3,7 +3,6 @@
 //! The body fetches the next event only after the connection has accepted the previous one. A client that does not
 //! read therefore stalls only its own subscription.
 
-mod crc32;
 mod message;
 
 use crate::encoding::Encoding;

@@ -3,15 +3,13 @@
 //! Source: IAM user guide, date condition operators.
 
 use anabranch_types::Timestamp;
-
-const SECONDS_PER_DAY: i64 = 86_400;
+use time::{Date, Month, UtcDateTime};
 
 /// `2026-12-18T01:07:00Z`, with the fraction of the second left out.
 pub(crate) fn print(instant: Timestamp) -> String {
-    let seconds = instant.as_secs();
-    let (days, of_day) = (seconds / SECONDS_PER_DAY as u64, seconds % SECONDS_PER_DAY as u64);
-    let (year, month, day) = date_of(days as i64);
-    format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z", of_day / 3600, of_day / 60 % 60, of_day % 60)
+    let at = UtcDateTime::from_unix_timestamp(instant.as_secs().cast_signed()).unwrap_or(UtcDateTime::MAX);
+    let ((year, month, day), (hour, minute, second)) = (at.to_calendar_date(), at.as_hms());
+    format!("{year:04}-{:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z", u8::from(month))
 }
 
 /// Parses `2026-12-18`, `2026-12-18T01:07Z`, `2026-12-18T01:07:00.5+01:00` or `1797556020` into Unix seconds. Fractions
@@ -22,10 +20,9 @@ pub(crate) fn parse(text: &str) -> Option<i64> {
     }
     let (date, time) = text.split_once('T').map_or((text, None), |(date, time)| (date, Some(time)));
     let [year, month, day] = numbers(date, '-', [4, 2, 2])?;
-    if !(1..=12).contains(&month) || !(1..=days_in(year, month)).contains(&day) {
-        return None;
-    }
-    Some(days_until(year, month, day) * SECONDS_PER_DAY + time.map_or(Some(0), read_time)?)
+    let month = Month::try_from(u8::try_from(month).ok()?).ok()?;
+    let date = Date::from_calendar_date(year.try_into().ok()?, month, day.try_into().ok()?).ok()?;
+    Some(date.midnight().as_utc().unix_timestamp() + time.map_or(Some(0), read_time)?)
 }
 
 /// Parses a time and its zone into seconds after midnight UTC.
@@ -60,39 +57,6 @@ fn numbers<const N: usize>(text: &str, separator: char, digits: [usize; N]) -> O
     parts.next().is_none().then_some(numbers)
 }
 
-fn is_leap(year: i64) -> bool {
-    year % 4 == 0 && year % 100 != 0 || year % 400 == 0
-}
-
-fn days_in(year: i64, month: i64) -> i64 {
-    match month {
-        2 if is_leap(year) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-/// Days since 1970-01-01, for a year from 0 on. Years start in March here, so that a leap day is the last day.
-fn days_until(year: i64, month: i64, day: i64) -> i64 {
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    year * 365 + leap_days + (month * 153 + 2) / 5 + day - 719_469
-}
-
-/// The year, month and day that lie `days` after 1970-01-01.
-fn date_of(days: i64) -> (i64, i64, i64) {
-    let mut year = 1970 + days / 366;
-    while days_until(year + 1, 1, 1) <= days {
-        year += 1;
-    }
-    let mut month = 1;
-    while month < 12 && days_until(year, month + 1, 1) <= days {
-        month += 1;
-    }
-    (year, month, days - days_until(year, month, 1) + 1)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -112,7 +76,7 @@ mod tests {
             assert_eq!(parse(text), Some(at), "{text}");
         }
         assert_eq!(parse("2024-02-29"), Some(1_709_164_800));
-        assert_eq!((parse("1970-01-01"), parse("1969-12-31")), (Some(0), Some(-SECONDS_PER_DAY)));
+        assert_eq!((parse("1970-01-01"), parse("1969-12-31")), (Some(0), Some(-86_400)));
     }
 
     #[test]

@@ -1,62 +1,35 @@
 //! The date formats in AWS's messages.
 
 use anabranch_types::Timestamp;
+use std::time::Duration;
+use time::UtcDateTime;
+
+/// Dates and weekdays repeat every 400 years.
+const CYCLE_SECONDS: u64 = 146_097 * 86_400;
 
 /// `Thu Jan 22 01:22:02 UTC 2015`, as Java's `Date` prints.
 pub(super) fn java_date(at: Timestamp) -> String {
-    const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-    const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let (seconds, days) = (at.as_secs() % 86_400, at.as_secs() / 86_400);
-    let (year, month, day) = civil_from_days(days);
-    format!(
-        "{} {} {day:02} {:02}:{:02}:{:02} UTC {year}",
-        DAYS[(days % 7) as usize],
-        MONTHS[month - 1],
-        seconds / 3600,
-        seconds / 60 % 60,
-        seconds % 60
-    )
+    let (year, date) = year_and_date(at);
+    let (weekday, month, (hour, minute, second)) =
+        (date.weekday().to_string(), date.month().to_string(), date.as_hms());
+    format!("{weekday:.3} {month:.3} {:02} {hour:02}:{minute:02}:{second:02} UTC {year}", date.day())
 }
 
 /// `2015-01-22T01:22:02Z`, as Java's `Instant` prints: with milliseconds where there are any.
 pub(super) fn iso_date(at: Timestamp) -> String {
-    let (seconds, (year, month, day)) = (at.as_secs() % 86_400, civil_from_days(at.as_secs() / 86_400));
-    let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-    let date = format!("{year}-{month:02}-{day:02}T{hours:02}:{minutes:02}:{seconds:02}");
+    let (year, date) = year_and_date(at);
+    let (month, day, (hour, minute, second)) = (u8::from(date.month()), date.day(), date.as_hms());
+    let date = format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
     match at.as_millis() % 1000 {
         0 => format!("{date}Z"),
         millis => format!("{date}.{millis:03}Z"),
     }
 }
 
-/// Year, month (from 1) and day (from 1) of the day `days` after 1970-01-01.
-fn civil_from_days(mut days: u64) -> (u64, usize, u64) {
-    // The calendar repeats every 400 years. Skip whole cycles, since clients can send any year.
-    let mut year = 1970 + days / 146_097 * 400;
-    days %= 146_097;
-    loop {
-        let length = if is_leap(year) { 366 } else { 365 };
-        if days < length {
-            break;
-        }
-        days -= length;
-        year += 1;
-    }
-    let february = if is_leap(year) { 29 } else { 28 };
-    let lengths = [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-    let mut month = 1;
-    for length in lengths {
-        if days < length {
-            break;
-        }
-        days -= length;
-        month += 1;
-    }
-    (year, month, days + 1)
-}
-
-const fn is_leap(year: u64) -> bool {
-    year.is_multiple_of(4) && !year.is_multiple_of(100) || year.is_multiple_of(400)
+/// The year, and the same date and time in the first 400 years. Clients can send any year, but `time` ends at 9999.
+fn year_and_date(at: Timestamp) -> (u64, UtcDateTime) {
+    let date = UtcDateTime::UNIX_EPOCH + Duration::from_secs(at.as_secs() % CYCLE_SECONDS);
+    (u64::from(date.year().unsigned_abs()) + at.as_secs() / CYCLE_SECONDS * 400, date)
 }
 
 #[cfg(test)]

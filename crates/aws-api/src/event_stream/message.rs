@@ -7,8 +7,8 @@
 //! ```
 //! All integers are big-endian. Source: the event stream encoding that AWS publishes.
 
-use super::crc32::crc32;
 use bytes::Bytes;
+use crc32fast::hash as crc32;
 
 /// Bytes of the two lengths and their checksum.
 const PRELUDE_BYTES: usize = 12;
