@@ -4,6 +4,7 @@
 //! request never waits for a collector or for the reader of stderr. This crate renders metrics but does not serve them.
 //! Start with [`init`].
 
+mod escaping;
 pub mod fields;
 mod log_filter;
 mod logs;

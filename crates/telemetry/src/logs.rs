@@ -3,6 +3,7 @@
 //! A dedicated thread writes the lines, so a slow reader blocks no other thread.
 
 use crate::{InvalidLogFilter, LogFormat, TelemetryOptions, raft_errors};
+use crate::escaping::{EscapedFields, EscapedJson};
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
@@ -14,6 +15,7 @@ use tracing::Subscriber;
 use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::{FilterExt, filter_fn};
+use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::registry::LookupSpan;
 
 /// The size of the line queue, about 4 MiB at a few hundred bytes per line. Further lines are dropped.
@@ -93,11 +95,20 @@ where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
     let filter = options.log_filter.to_directives()?.and(filter_fn(raft_errors::is_logged));
+    Ok(formatter(options.log_format, stderr_takes_colour(), lines).with_filter(filter).boxed())
+}
+
+/// Writes each event as exactly one line, whatever its fields contain.
+fn formatter<S, W>(format: LogFormat, has_colour: bool, lines: W) -> Box<dyn Layer<S> + Send + Sync>
+where
+    S: Subscriber + for<'span> LookupSpan<'span>,
+    W: for<'writer> MakeWriter<'writer> + Send + Sync + 'static,
+{
     let lines = tracing_subscriber::fmt::layer().with_writer(lines);
-    Ok(match options.log_format {
-        LogFormat::Text => lines.with_ansi(stderr_takes_colour()).with_filter(filter).boxed(),
-        LogFormat::Json => lines.json().with_filter(filter).boxed(),
-    })
+    match format {
+        LogFormat::Text => lines.with_ansi(has_colour).fmt_fields(EscapedFields).boxed(),
+        LogFormat::Json => lines.json().map_event_format(EscapedJson).boxed(),
+    }
 }
 
 /// Use colour only on a terminal, and only if `NO_COLOR` is not set. Source: no-color.org.
@@ -109,7 +120,55 @@ fn stderr_takes_colour() -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::sync::Arc;
     use std::sync::mpsc::Receiver;
+    use tracing_subscriber::layer::SubscriberExt;
+
+    #[derive(Clone, Default)]
+    struct Captured(Arc<Mutex<Vec<u8>>>);
+
+    impl Write for Captured {
+        fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+            self.0.lock().write(bytes)
+        }
+
+        fn flush(&mut self) -> std::io::Result<()> {
+            Ok(())
+        }
+    }
+
+    /// Logs one event that contains `text` five times: in each place that a log statement can put it.
+    fn logged(format: LogFormat, text: &str) -> String {
+        let captured = Captured::default();
+        let output = captured.clone();
+        let subscriber = tracing_subscriber::registry().with(formatter(format, false, move || output.clone()));
+        tracing::subscriber::with_default(subscriber, || {
+            let span = tracing::info_span!("call", early = %text, late = tracing::field::Empty).entered();
+            span.record("late", tracing::field::display(text));
+            let error = std::io::Error::other(text);
+            tracing::warn!(key = %text, error = &error as &dyn std::error::Error, "no key {text}");
+        });
+        String::from_utf8(captured.0.lock().clone()).expect("logs are UTF-8")
+    }
+
+    #[test]
+    fn a_callers_text_cannot_start_a_line_or_control_a_terminal() {
+        for format in [LogFormat::Text, LogFormat::Json] {
+            for c in ('\0'..' ').chain('\x7f'..='\u{9f}').chain(['\u{2028}', '\u{2029}', '\u{202e}']) {
+                let log = logged(format, &format!("a{c}ERROR forged"));
+                let line = log.strip_suffix('\n').expect("an event ends with a newline");
+                assert!(!line.contains(c), "{line:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn escaped_text_stays_readable() {
+        let text = logged(LogFormat::Text, "ä\nb\u{2028}");
+        assert_eq!(text.matches(r"ä\nb\u{2028}").count(), 5, "{text}");
+        let json = logged(LogFormat::Json, "ä\nb\u{2028}");
+        assert!(json.contains(r#""key":"ä\nb\u2028""#), "{json}");
+    }
 
     /// Blocks every write until the sender is dropped.
     struct StalledWriter(Receiver<()>);
