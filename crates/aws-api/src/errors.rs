@@ -31,7 +31,11 @@ impl WireError {
     pub(crate) fn into_reply(self) -> Reply {
         match self {
             WireError::Api(error, encoding) => {
-                encoded(status_of(error.code), error.code.name(), &error.message, encoding)
+                let reply = encoded(status_of(error.code), error.code.name(), &error.message, encoding);
+                match error.retry_after {
+                    Some(wait) => reply.with_retry_after(wait),
+                    None => reply,
+                }
             }
             WireError::Server(error, encoding) => encoded(error.status(), error.code(), error.message(), encoding),
             WireError::PlainJson(code) => plain_json(code),

@@ -8,7 +8,7 @@ mod put_metric_data;
 
 use crate::fault::Fault;
 use crate::input::Input;
-use crate::protocol::Protocol;
+use crate::protocol::{BODY_BYTES_MAX, Protocol};
 use anabranch_api::MetricService;
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
 use anabranch_types::RequestId;
@@ -69,6 +69,10 @@ impl<S: MetricService> Service for CloudWatchService<S> {
 
     fn is_ready(&self) -> bool {
         self.backend.is_ready()
+    }
+
+    fn body_bytes_max(&self) -> usize {
+        BODY_BYTES_MAX
     }
 
     fn operation(&self, head: &Parts) -> OperationInfo {

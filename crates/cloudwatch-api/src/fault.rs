@@ -64,6 +64,7 @@ impl From<ApiError> for Fault {
             ErrorCode::IncompleteSignature => ("IncompleteSignature", 400),
             ErrorCode::LimitExceeded => ("LimitExceeded", 400),
             ErrorCode::RequestEntityTooLarge => ("RequestEntityTooLarge", 413),
+            ErrorCode::Serialization => ("MalformedInput", 400),
             other => (other.name(), other.http_status()),
         };
         let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

@@ -7,15 +7,12 @@ mod query;
 use crate::fault::Fault;
 use crate::value::Value;
 use anabranch_api::{ApiError, ErrorCode};
-use anabranch_http::{Call, Reply};
+use anabranch_http::{Call, Reply, is_gzip};
 use anabranch_runtime::Charge;
 use anabranch_types::RequestId;
-use flate2::read::MultiGzDecoder;
 use http::header::CONTENT_ENCODING;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue};
-use std::borrow::Cow;
-use std::io::Read;
 
 /// The largest body, after decompression. Source: AWS PutMetricData API reference.
 pub(crate) const BODY_BYTES_MAX: usize = 1 << 20;
@@ -45,11 +42,11 @@ impl Protocol {
         cbor.or_else(|| Some((Protocol::Json, target?.strip_prefix(JSON_TARGET)?)))
     }
 
-    /// Decompresses and decodes the body. The charge covers the result.
+    /// Decodes the body. The charge covers the result.
     pub fn read(self, call: &Call<'_>) -> Result<(Value, Charge), Fault> {
-        let body = decompress(call.head, &call.body)?;
-        let charge = charge(call, body.len() * TREE_BYTES_PER_BYTE)?;
-        Ok((self.decode(&body)?, charge))
+        check_body(call.head, &call.body)?;
+        let charge = charge(call, call.body.len() * TREE_BYTES_PER_BYTE)?;
+        Ok((self.decode(&call.body)?, charge))
     }
 
     pub fn decode(self, body: &[u8]) -> Result<Value, Fault> {
@@ -125,23 +122,16 @@ fn id(request_id: RequestId) -> Value {
     uuid::Uuid::from_u128(request_id.0).to_string().as_str().into()
 }
 
-pub(crate) fn decompress<'a>(head: &Parts, body: &'a [u8]) -> Result<Cow<'a, [u8]>, Fault> {
-    let body = match head.headers.get(CONTENT_ENCODING).map(|name| name.as_bytes().to_ascii_lowercase()).as_deref() {
-        None | Some(b"identity") => Cow::Borrowed(body),
-        Some(_) if body.len() > BODY_BYTES_MAX => Cow::Borrowed(body),
-        Some(b"gzip") => {
-            let (mut decoder, mut plain) = (MultiGzDecoder::new(body).take(BODY_BYTES_MAX as u64 + 1), Vec::new());
-            decoder.read_to_end(&mut plain).map_err(|cause| Fault::malformed("gzip", cause))?;
-            Cow::Owned(plain)
-        }
-        Some(other) => {
-            let other = String::from_utf8_lossy(other);
-            return Err(Fault::invalid(format_args!("The Content-Encoding {other} is not supported. Use gzip.")));
-        }
-    };
+/// Checks the encoding and the size of a body. The server has already decompressed gzip.
+fn check_body(head: &Parts, body: &[u8]) -> Result<(), Fault> {
     if body.len() > BODY_BYTES_MAX {
-        let message = format!("The request body is larger than {BODY_BYTES_MAX} bytes, before or after decompression.");
+        let message = format!("The request body is larger than {BODY_BYTES_MAX} bytes.");
         return Err(ApiError::new(ErrorCode::RequestEntityTooLarge, message).into());
     }
-    Ok(body)
+    match head.headers.get(CONTENT_ENCODING).map(|name| String::from_utf8_lossy(name.as_bytes())) {
+        Some(name) if !name.eq_ignore_ascii_case("identity") && !is_gzip(&head.headers) => {
+            Err(Fault::invalid(format_args!("The Content-Encoding {name} is not supported. Use gzip.")))
+        }
+        Some(_) | None => Ok(()),
+    }
 }

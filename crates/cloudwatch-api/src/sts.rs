@@ -2,7 +2,7 @@
 
 use crate::fault::Fault;
 use crate::input::Input;
-use crate::protocol::Protocol;
+use crate::protocol::{BODY_BYTES_MAX, Protocol};
 use crate::value::Value;
 use anabranch_api::IdentityService;
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
@@ -45,6 +45,10 @@ impl<S: IdentityService> Service for StsService<S> {
 
     fn is_ready(&self) -> bool {
         self.backend.is_ready()
+    }
+
+    fn body_bytes_max(&self) -> usize {
+        BODY_BYTES_MAX
     }
 
     fn operation(&self, _: &Parts) -> OperationInfo {

@@ -2,12 +2,10 @@
 
 use crate::cloudwatch::QUERY;
 use crate::input::Input;
-use crate::protocol::{BODY_BYTES_MAX, Protocol, decompress};
+use crate::protocol::Protocol;
 use crate::value::Value;
-use flate2::{Compression, write::GzEncoder};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use std::io::Write;
 
 /// Structures whose members are in the order that the query decoder gives them.
 fn structures(leaf: impl Strategy<Value = Value> + 'static) -> impl Strategy<Value = Value> {
@@ -97,19 +95,6 @@ fn deep_nesting_and_huge_announced_lengths_are_malformed() {
     ] {
         assert_eq!(protocol.decode(&body).map_err(|fault| fault.code), Err("MalformedInput"), "{:x?}", &body[..2]);
     }
-}
-
-#[test]
-fn the_size_limit_applies_to_the_decompressed_body() {
-    let head = http::Request::post("/").header("content-encoding", "gzip").body(()).unwrap().into_parts().0;
-    let unpacked = |bytes| {
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        encoder.write_all(&vec![0; bytes]).unwrap();
-        decompress(&head, &encoder.finish().unwrap()).map(|body| body.len()).map_err(|fault| fault.code)
-    };
-    assert_eq!(unpacked(BODY_BYTES_MAX), Ok(BODY_BYTES_MAX));
-    assert_eq!(unpacked(BODY_BYTES_MAX + 1), Err("RequestEntityTooLarge"));
-    assert_eq!(decompress(&head, b"plain").unwrap_err().code, "MalformedInput");
 }
 
 #[test]

@@ -21,7 +21,7 @@ const DISCARD_FACTOR: usize = 4;
 
 /// The memory cost of a body: the body, its records decoded from base64, and the command that carries them to the log.
 /// The last two are each three quarters of the body.
-fn cost(bytes: usize) -> usize {
+pub(crate) fn cost(bytes: usize) -> usize {
     charge_ahead(bytes + bytes / 2 * 3, CHARGE_STEP_BYTES)
 }
 

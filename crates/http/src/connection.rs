@@ -4,10 +4,12 @@
 
 mod activity;
 mod listener;
+mod malformed;
 mod slots;
 mod state;
 
 pub use listener::Listener;
+pub(crate) use malformed::MalformedHeads;
 pub(crate) use slots::ConnectionSlots;
 pub(crate) use state::ConnectionState;
 
@@ -35,6 +37,12 @@ use tracing::debug;
 const READ_BUFFER_BYTES: usize = 64 << 10;
 /// The response bytes buffered for one HTTP/2 stream before its handler waits.
 const SEND_BUFFER_BYTES: usize = 256 << 10;
+/// For each stream that a client may open, how many it may reset before the server has accepted them (CVE-2023-44487).
+/// While the node is paused, a client's calls time out, and so do their retries.
+const PENDING_RESETS_PER_STREAM: usize = 4;
+/// For each stream that a client may open, how many the server resets for errors before it closes the connection. This
+/// count never decreases, and it includes late frames for streams that the server has already rejected.
+const ERROR_RESETS_PER_STREAM: usize = 16;
 
 impl HttpServer {
     /// Serves requests from `io` until it closes.
@@ -59,7 +67,8 @@ impl HttpServer {
         T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let activity = Activity::new();
-        let io = TokioIo::new(TrackedIo { io, activity: activity.clone() });
+        let malformed = self.malformed_heads.of_client(state.origin.address);
+        let io = TokioIo::new(TrackedIo { io, activity: activity.clone(), malformed });
         let service = service_fn(|request: Request<Incoming>| {
             let open = activity.begin_request(request.version() == Version::HTTP_2);
             let (server, state, client_name) = (Arc::clone(&self), state.clone(), client_name.clone());
@@ -146,6 +155,7 @@ impl HttpServer {
 /// Each HTTP/2 stream runs as its own task, so that one cannot block the others. These tasks end with
 /// the connection, because closing it cancels their reads and writes.
 fn builder(limits: &HttpLimits, timeouts: &HttpTimeouts) -> Builder<TokioExecutor> {
+    let streams_max = limits.concurrent_streams_max as usize;
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
@@ -159,8 +169,8 @@ fn builder(limits: &HttpLimits, timeouts: &HttpTimeouts) -> Builder<TokioExecuto
         .max_header_list_size(limits.header_bytes_max)
         .max_frame_size(READ_BUFFER_BYTES as u32)
         .max_concurrent_streams(limits.concurrent_streams_max)
-        .max_pending_accept_reset_streams(limits.pending_reset_streams_max)
-        .max_local_error_reset_streams(limits.pending_reset_streams_max)
+        .max_pending_accept_reset_streams(streams_max * PENDING_RESETS_PER_STREAM)
+        .max_local_error_reset_streams(streams_max * ERROR_RESETS_PER_STREAM)
         .initial_stream_window_size(limits.stream_window_bytes)
         .initial_connection_window_size(limits.connection_window_bytes)
         .max_send_buf_size(SEND_BUFFER_BYTES)

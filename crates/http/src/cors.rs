@@ -1,6 +1,7 @@
 //! CORS, with the headers that AWS sends.
 
 use crate::response::{ResponseBody, full_body};
+use crate::service::RETRY_AFTER;
 use bytes::Bytes;
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
@@ -57,4 +58,7 @@ pub(crate) fn expose(response: &mut Response<ResponseBody>) {
     let headers = response.headers_mut();
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
     headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, EXPOSED);
+    if headers.contains_key(RETRY_AFTER) {
+        headers.append(ACCESS_CONTROL_EXPOSE_HEADERS, RETRY_AFTER.into());
+    }
 }

@@ -1,4 +1,4 @@
-//! Unauthenticated `GET` endpoints for health, status and metrics. The server crate supplies their content.
+//! Unauthenticated `GET` and `HEAD` endpoints for health, status and metrics. The server crate supplies their content.
 
 use crate::connection::ConnectionState;
 use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES, buffered, full_body};
@@ -33,7 +33,7 @@ impl EndpointResponse {
 /// Produces an [`EndpointResponse`]. It runs on the connection's worker, so it must move slow work elsewhere.
 pub type EndpointFuture = Pin<Box<dyn Future<Output = EndpointResponse> + Send>>;
 
-/// Maps the path of a `GET` request to an endpoint. The server checks nothing first, not even a signature.
+/// Maps the path of a `GET` or `HEAD` request to an endpoint. The server checks nothing first, not even a signature.
 #[derive(Clone)]
 pub struct EndpointRoutes(Arc<Find>);
 

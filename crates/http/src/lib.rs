@@ -1,10 +1,10 @@
 //! The HTTP server that all client APIs share.
 //!
 //! It accepts connections, terminates TLS, serves HTTP/1.1 and HTTP/2, enforces the limits on
-//! connections, time and memory, and verifies SigV4. It routes each request to one of:
+//! connections, time and memory, verifies SigV4 and decompresses gzip. It routes each request to one of:
 //!
 //! - an [`Http2Protocol`] such as gRPC, which reads and authenticates its own requests;
-//! - an [`EndpointRoutes`] path: an unauthenticated `GET` for health, status or metrics;
+//! - an [`EndpointRoutes`] path: an unauthenticated `GET` or `HEAD` for health, status or metrics;
 //! - an [`AdminRoutes`] path: an operator's signed `POST`;
 //! - a [`Service`] such as Kinesis, chosen by the service name in the signature.
 //!
@@ -20,6 +20,7 @@ mod connection;
 mod cors;
 mod dates;
 mod endpoints;
+mod gzip;
 mod metrics;
 mod options;
 mod protocol;
@@ -40,6 +41,7 @@ pub use admin::{AdminHandler, AdminRoutes, admin_error};
 pub use backend::Backend;
 pub use connection::Listener;
 pub use endpoints::{EndpointFuture, EndpointResponse, EndpointRoutes};
+pub use gzip::{GzipError, gunzip, is_gzip};
 pub use options::{HttpLimits, HttpOptions, HttpTimeouts};
 pub use protocol::{ConnectionContext, Http2Protocol, ProtocolBody, ProtocolFuture};
 pub use response::{ResponseBody, StreamingBody};
@@ -47,4 +49,4 @@ pub use server::HttpServer;
 pub use service::{Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
 pub use sigv4::{Credentials, Post, RequestSigner, SecretKey, SignedHeaders, Signer, Verification, Verifier};
 pub use text::shortened;
-pub use tls::{TlsError, TlsIdentity};
+pub use tls::{InvalidTlsName, TlsError, TlsIdentity, TlsName};

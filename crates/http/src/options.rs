@@ -54,7 +54,7 @@ impl HttpOptions {
 /// Limits on sizes and counts.
 #[derive(Debug, Clone)]
 pub struct HttpLimits {
-    /// The largest request body. The default of 16 MiB fits 10 MiB of records in base64 and JSON.
+    /// The largest request body, compressed or not. The default of 16 MiB fits 10 MiB of records in JSON.
     pub body_bytes_max: usize,
     /// The largest request head, including its path and query.
     pub header_bytes_max: u32,
@@ -63,8 +63,6 @@ pub struct HttpLimits {
     pub connections_max: usize,
     /// The most open requests on one HTTP/2 connection.
     pub concurrent_streams_max: u32,
-    /// The most streams that a client has reset and the server has not dropped yet (CVE-2023-44487).
-    pub pending_reset_streams_max: usize,
     /// The flow-control window of an HTTP/2 stream.
     pub stream_window_bytes: u32,
     /// The flow-control window of an HTTP/2 connection. At least `stream_window_bytes`.
@@ -78,7 +76,6 @@ impl Default for HttpLimits {
             header_bytes_max: 16 << 10,
             connections_max: 10_000,
             concurrent_streams_max: 256,
-            pending_reset_streams_max: 32,
             stream_window_bytes: 1 << 20,
             connection_window_bytes: 4 << 20,
         }

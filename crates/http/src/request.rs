@@ -2,12 +2,13 @@
 //!
 //! The request continues in [`Service::call`]. `anabranch-aws-api` implements it for Kinesis.
 
-use crate::body::{BodyError, Collected};
+use crate::body::{self, BodyError, Collected};
 use crate::connection::ConnectionState;
+use crate::gzip::{GzipError, gunzip, is_gzip};
 use crate::metrics::{self, GaugeGuard};
 use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES, full_body};
 use crate::server::HttpServer;
-use crate::service::{Call, OperationInfo, Rejection, Reply, Service};
+use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service};
 use crate::sigv4::Signer;
 use crate::unauthenticated::head_bytes;
 use crate::{backend, cors, dates};
@@ -17,7 +18,7 @@ use anabranch_types::RequestId;
 use bytes::Bytes;
 use http::header::{CONNECTION, DATE, EXPECT, ORIGIN};
 use http::request::Parts;
-use http::{HeaderValue, Method, Response, Version};
+use http::{HeaderValue, Method, Response, StatusCode, Version};
 use http_body_util::Either;
 use hyper::body::Body;
 use std::time::Duration;
@@ -26,6 +27,9 @@ use uuid::Uuid;
 
 /// How long the server waits for a service past the request's deadline.
 const DEADLINE_GRACE: Duration = Duration::from_secs(5);
+/// A 503 response tells the client to wait from one to two times this long. The three attempts of an SDK then outlast
+/// an election, and the second after which slow clients lose their memory. The jitter spreads the retries.
+const UNAVAILABLE_RETRY_MILLIS: u64 = 500;
 /// Random bytes in `x-amz-id-2`. Source: recorded AWS responses.
 const ID_2_BYTES: usize = 72;
 
@@ -69,6 +73,10 @@ impl HttpServer {
         let span = info_span!("aws_request", %request_id, operation = operation.name);
         let exchange = Exchange { service, head, connection, request_id: RequestId(request_id.as_u128()), operation };
         let mut response = self.respond(&exchange, body).instrument(span).await;
+        if response.status() == StatusCode::SERVICE_UNAVAILABLE {
+            let millis = UNAVAILABLE_RETRY_MILLIS + self.env.random.u64() % UNAVAILABLE_RETRY_MILLIS;
+            response.headers_mut().entry(RETRY_AFTER).or_insert(millis.into());
+        }
         if head.headers.contains_key(ORIGIN) && head.method != Method::OPTIONS {
             cors::expose(&mut response);
         }
@@ -128,7 +136,7 @@ impl HttpServer {
         } else {
             self.collect_unauthenticated(head, body, connection).await
         };
-        let Collected { bytes, hash, charge } = match collected {
+        let Collected { bytes, hash, mut charge } = match collected {
             Ok(collected) => collected,
             Err(body_error) => {
                 let progress = match body_error {
@@ -146,10 +154,35 @@ impl HttpServer {
         };
         let progress = BodyProgress::Complete { bytes: bytes.len() };
         let reply = match claim.and_then(|claim| self.verifier.verify_claim(head, claim, &hash)) {
-            Ok(signer) => self.call(exchange, signer, bytes, charge).await,
+            Ok(signer) => match self.decompress(exchange, bytes, &mut charge) {
+                Ok(bytes) => self.call(exchange, signer, bytes, charge).await,
+                Err(error) => exchange.reject(Rejection::Other(error)),
+            },
+            // A compressed body would look malformed to the service, and that error could hide this one.
+            Err(error) if is_gzip(&head.headers) => exchange.reject(Rejection::Other(error)),
             Err(error) => exchange.reject(Rejection::Unauthenticated { error, body: bytes }),
         };
         (reply, progress)
+    }
+
+    /// Undoes `Content-Encoding: gzip`. The signature covers the compressed bytes and is verified first, so only
+    /// authenticated clients can cause this work.
+    fn decompress(&self, exchange: &Exchange<'_>, bytes: Bytes, charge: &mut Charge) -> Result<Bytes, ApiError> {
+        if !is_gzip(&exchange.head.headers) {
+            return Ok(bytes);
+        }
+        let bytes_max = self.options.limits.body_bytes_max.min(exchange.service.body_bytes_max());
+        let plain = gunzip(&bytes, bytes_max, |bytes| charge.grow_to(body::cost(bytes)));
+        plain.map(Bytes::from).map_err(|error| match error {
+            GzipError::TooLarge => {
+                let message = format!("The request body is larger than {bytes_max} bytes after decompression.");
+                ApiError::new(ErrorCode::RequestEntityTooLarge, message)
+            }
+            GzipError::NoMemory(_) => ApiError::new(ErrorCode::ServiceUnavailable, NO_MEMORY),
+            GzipError::Invalid(cause) => {
+                ApiError::new(ErrorCode::Serialization, format!("The request body is not valid gzip: {cause}."))
+            }
+        })
     }
 
     /// Runs before the body is read, so that these rejections cost no memory.

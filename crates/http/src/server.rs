@@ -1,10 +1,10 @@
 //! The server's shared state, and the routing of a request by method, path and signature.
 
 use crate::body::BodyReader;
-use crate::connection::{ConnectionSlots, ConnectionState};
+use crate::connection::{ConnectionSlots, ConnectionState, MalformedHeads};
 use crate::options::HttpOptions;
 use crate::protocol::Http2Protocol;
-use crate::response::ResponseBody;
+use crate::response::{ResponseBody, full_body};
 use crate::service::Service;
 use crate::sigv4::{self, Verifier};
 use anabranch_runtime::{Env, MemoryBudget, TaskGroup};
@@ -34,6 +34,7 @@ pub struct HttpServer {
     services: Vec<Box<dyn Service>>,
     pub(crate) protocol: Option<Box<dyn Http2Protocol>>,
     pub(crate) slots: ConnectionSlots,
+    pub(crate) malformed_heads: MalformedHeads,
     pub(crate) verifier: Verifier,
     pub(crate) reader: BodyReader,
     /// Has its own budget, so that clients without credentials take no memory from the others.
@@ -55,6 +56,7 @@ impl HttpServer {
             services: vec![Box::new(default_service)],
             protocol: None,
             slots: ConnectionSlots::new(options.limits.connections_max),
+            malformed_heads: MalformedHeads::default(),
             reader: reader(options.memory.clone(), verifier.needs_body_hash()),
             unauthenticated_reader: reader(MemoryBudget::new(UNAUTHENTICATED_BODY_BYTES), false),
             public_memory: MemoryBudget::new(PUBLIC_BYTES),
@@ -94,13 +96,18 @@ impl HttpServer {
     ) -> Response<ResponseBody> {
         let (head, mut body) = request.into_parts();
         let path = head.uri.path();
-        let endpoint = if head.method == Method::GET { self.options.endpoints.find(path) } else { None };
+        let is_read = head.method == Method::GET || head.method == Method::HEAD;
+        let endpoint = if is_read { self.options.endpoints.find(path) } else { None };
         let admin = if head.method == Method::POST { self.options.admin_routes.find(path) } else { None };
         let mut response = match (endpoint, admin) {
             (Some(endpoint), _) => self.handle_endpoint(endpoint, &head, connection).await,
             (None, Some(handler)) => self.handle_admin(handler, &head, &mut body, connection).await,
             (None, None) => self.handle_aws(self.service_for(&head), &head, &mut body, connection).await,
         };
+        if head.method == Method::HEAD {
+            // hyper omits the body only in HTTP/1.1.
+            *response.body_mut() = full_body(Bytes::new());
+        }
         if connection.opened_during_drain && head.version < Version::HTTP_2 {
             // The client's next connection may reach a node that is not draining.
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));

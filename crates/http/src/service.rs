@@ -11,7 +11,11 @@ use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use http_body_util::Either;
 use std::future::Future;
 use std::pin::Pin;
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+
+/// The milliseconds that an AWS SDK waits before its next attempt, unless its own backoff is longer.
+pub(crate) const RETRY_AFTER: HeaderName = HeaderName::from_static("x-amz-retry-after");
 
 /// The future that [`Service::call`] returns.
 pub type ReplyFuture<'a> = Pin<Box<dyn Future<Output = Reply> + Send + 'a>>;
@@ -36,6 +40,11 @@ pub trait Service: Send + Sync + 'static {
     /// Whether the service accepts calls yet. Until then the server rejects them without buffering their bodies.
     fn is_ready(&self) -> bool {
         true
+    }
+
+    /// The service's own limit on a body. The server stops decompressing at this limit or at its own.
+    fn body_bytes_max(&self) -> usize {
+        usize::MAX
     }
 
     /// The operation that the head names, or [`OperationInfo::UNKNOWN`].
@@ -69,7 +78,7 @@ impl OperationInfo {
 pub struct Call<'a> {
     /// The method, URI and headers.
     pub head: &'a Parts,
-    /// The whole body as received. The server does not undo `Content-Encoding`.
+    /// The whole body. The server has decompressed gzip, and ignores any other `Content-Encoding`.
     pub body: Bytes,
     /// The caller, request id and deadline.
     pub context: RequestContext,
@@ -159,7 +168,11 @@ impl Reply {
 
     /// A successful response of unknown length. Its connection counts as busy until the body ends.
     pub fn streaming(content_type: &'static str, body: StreamingBody) -> Self {
-        let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(content_type))]);
+        let headers = HeaderMap::from_iter([
+            (CONTENT_TYPE, HeaderValue::from_static(content_type)),
+            // Otherwise nginx holds events back until its buffer is full.
+            (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no")),
+        ]);
         Reply { status: StatusCode::OK, headers, body: Either::Right(body), code: "ok", operation: None }
     }
 
@@ -173,6 +186,13 @@ impl Reply {
     pub fn with_header(mut self, name: HeaderName, value: HeaderValue) -> Self {
         self.headers.insert(name, value);
         self
+    }
+
+    /// Sets the time after which a retry can succeed. The server adds a default to every 503 response without one.
+    #[must_use]
+    pub fn with_retry_after(self, wait: Duration) -> Self {
+        let millis = u64::try_from(wait.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
+        self.with_header(RETRY_AFTER, millis.into())
     }
 
     /// Overrides the result of [`Service::operation`].

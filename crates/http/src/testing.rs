@@ -7,9 +7,12 @@ use crate::sigv4::{Credentials, SecretKey};
 use anabranch_types::{RequestId, Timestamp};
 use aws_lc_rs::{digest, hmac};
 use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use http::request::Parts;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
+use std::io::Write;
 
 /// The access key of AWS's published examples.
 pub const ACCESS_KEY: &str = "AKIDEXAMPLE";
@@ -140,6 +143,12 @@ where
 /// The SHA-256 of `bytes` in lower-case hex.
 pub fn sha256_hex(bytes: &[u8]) -> String {
     to_hex(digest::digest(&digest::SHA256, bytes).as_ref())
+}
+
+/// Compresses `plain` as one gzip member.
+pub fn gzip(plain: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(plain).and_then(|()| encoder.finish()).expect("writing to memory succeeds")
 }
 
 fn to_hex(bytes: &[u8]) -> String {

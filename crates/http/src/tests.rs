@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "clients run as tasks of their test, and time is paused")]
 
 mod admin;
+mod compression;
 mod connections;
 mod fake_service;
 mod responses;

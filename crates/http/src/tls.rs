@@ -4,10 +4,12 @@
 
 mod client_name;
 mod error;
+mod name;
 mod self_signed;
 
 pub(crate) use client_name::client_name;
 pub use error::TlsError;
+pub use name::{InvalidTlsName, TlsName};
 
 use arc_swap::ArcSwap;
 use rustls::crypto::aws_lc_rs::default_provider;
@@ -66,7 +68,16 @@ impl TlsIdentity {
     /// # Errors
     /// [`TlsError`] if the files cannot be written or read.
     pub fn self_signed(directory: &Path, names: &[String]) -> Result<Self, TlsError> {
-        let (certificate, key) = self_signed::ensure(directory, names)?;
+        TlsIdentity::self_signed_requiring(directory, names, &[])
+    }
+
+    /// Like [`TlsIdentity::self_signed`], and also valid for `required`. It replaces a certificate that lacks one of
+    /// those. A change of `names` does not replace a certificate that clients already trust.
+    ///
+    /// # Errors
+    /// As [`TlsIdentity::self_signed`].
+    pub fn self_signed_requiring(directory: &Path, names: &[String], required: &[TlsName]) -> Result<Self, TlsError> {
+        let (certificate, key) = self_signed::ensure(directory, names, required)?;
         Self::from_files(&certificate, &key)
     }
 

@@ -24,6 +24,7 @@ use crate::config::{
 };
 use anabranch_catalog::{FEATURE_LEVEL, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
+use anabranch_http::TlsName;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint};
 use anabranch_types::AccountId;
 use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser};
@@ -101,6 +102,9 @@ pub struct DevArgs {
     /// Address for client connections over TLS [default: the port after --listen].
     #[arg(long, env = "ANABRANCH_TLS_LISTEN", value_name = "ADDRESS")]
     pub tls_listen: Option<SocketAddr>,
+    /// Add this host name or IP address to the self-signed certificate. Repeatable.
+    #[arg(long = "tls-name", env = "ANABRANCH_TLS_NAME", value_name = "NAME", value_delimiter = ',')]
+    pub tls_names: Vec<TlsName>,
     /// Disable the AWS per-shard throughput limits and account quotas.
     #[arg(long, env = "ANABRANCH_NO_LIMITS", value_parser = BoolishValueParser::new())]
     pub no_limits: bool,
@@ -231,6 +235,7 @@ impl DevArgs {
             listen: self.listen,
             tls_listen: Some(self.tls_listen.unwrap_or_else(|| default_tls_listen(self.listen))),
             tls: None,
+            tls_names: self.tls_names,
             peer_listen: self.cluster.peer_listen,
             secret: self.cluster.secret()?,
             advertise_peer: self.cluster.advertise_peer,

@@ -43,6 +43,7 @@ pub use warnings::key_file_mode_warning;
 
 use anabranch_catalog::{NodeName, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
+use anabranch_http::TlsName;
 use anabranch_runtime::TASK_SPAN_TARGET;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint, TelemetryOptions};
 use anabranch_types::{AccountId, NodeId};
@@ -81,6 +82,8 @@ pub struct NodeConfig {
     pub tls_listen: Option<SocketAddr>,
     /// The TLS certificate. With `None`, a self-signed one is generated on the first start.
     pub tls: Option<TlsFiles>,
+    /// More names for the self-signed certificate.
+    pub tls_names: Vec<TlsName>,
     /// The address for other nodes. `None` for a standalone node. A non-loopback address requires `secret` (D14).
     pub peer_listen: Option<SocketAddr>,
     /// The address at which other nodes reach this one. See [`NodeConfig::advertised_peer`] for the default.
@@ -297,6 +300,8 @@ impl NodeConfig {
         let rules = [
             ("groups", (1..=GROUPS_MAX).contains(&self.groups), "must be from 1 to 1024"),
             ("tls", self.tls.is_none() || self.tls_listen.is_some(), "needs tls_listen"),
+            ("tls_names", self.tls_names.is_empty() || self.tls_listen.is_some(), "needs tls_listen"),
+            ("tls_names", self.tls_names.is_empty() || self.tls.is_none(), "cannot be used with a [tls] table"),
             ("tls_listen", !self.shares_a_port(), "must not be the same as listen"),
             ("credentials", self.has_callers(), NO_CREDENTIALS),
             (

@@ -3,6 +3,7 @@
 //! hyper's own head timeout cannot be used, because it also closes connections that are waiting for their next
 //! request.
 
+use super::MalformedHeads;
 use crate::protocol::ProtocolBody;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
@@ -110,6 +111,17 @@ impl Drop for OpenRequest {
 pub(super) struct TrackedIo<T> {
     pub(super) io: T,
     pub(super) activity: Activity,
+    pub(super) malformed: MalformedHeads,
+}
+
+impl<T> TrackedIo<T> {
+    /// Records a write of `bytes`, which began with `first`.
+    fn wrote(&self, first: &[u8], bytes: usize) {
+        self.activity.bytes_written(bytes);
+        if self.activity.state.lock().multiplexed.is_none() {
+            self.malformed.inspect(&first[..bytes.min(first.len())]);
+        }
+    }
 }
 
 impl<T: AsyncRead + Unpin> AsyncRead for TrackedIo<T> {
@@ -131,7 +143,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for TrackedIo<T> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<std::io::Result<usize>> {
         let result = Pin::new(&mut self.io).poll_write(cx, bytes);
         if let Poll::Ready(Ok(written)) = result {
-            self.activity.bytes_written(written);
+            self.wrote(bytes, written);
         }
         result
     }
@@ -143,7 +155,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for TrackedIo<T> {
     ) -> Poll<std::io::Result<usize>> {
         let result = Pin::new(&mut self.io).poll_write_vectored(cx, pieces);
         if let Poll::Ready(Ok(written)) = result {
-            self.activity.bytes_written(written);
+            self.wrote(pieces.first().map_or(&[], |piece| piece), written);
         }
         result
     }

@@ -72,3 +72,21 @@ async fn endpoints_need_no_signature_and_other_paths_are_forbidden() {
     assert_eq!(read(server.handle(get("/health/ready")).await).await, (200, "ready\n".to_owned()));
     assert_eq!(server.handle(get("/health")).await.status(), 403);
 }
+
+#[tokio::test]
+async fn only_a_503_gets_a_default_retry_time_and_browsers_may_read_it() {
+    let mut request = signed("ListStreams", "{}");
+    request.headers_mut().insert("origin", "https://page".parse().expect("ASCII"));
+    let memory = anabranch_runtime::MemoryBudget::new(1);
+    let response = server(HttpOptions { memory, ..options() }).handle(request).await;
+    let millis: u64 = response.headers()["x-amz-retry-after"].to_str().expect("ASCII").parse().expect("a number");
+    assert!(response.status() == 503 && (500..1_000).contains(&millis), "{millis}");
+    assert!(response.headers().get_all("access-control-expose-headers").iter().any(|name| name == "x-amz-retry-after"));
+    assert!(!server(options()).handle(unsigned(&[], "{}")).await.headers().contains_key("x-amz-retry-after"));
+}
+
+#[test]
+fn a_retry_time_is_rounded_up_to_milliseconds() {
+    let reply = Reply::ok(JSON, Bytes::new()).with_retry_after(std::time::Duration::from_micros(1_500_001));
+    assert_eq!(reply.headers["x-amz-retry-after"], "1501");
+}

@@ -1,6 +1,6 @@
-//! Generates a self-signed certificate on first start and keeps it afterwards.
+//! Generates a self-signed certificate on first start and keeps it while it has all required names.
 
-use super::{TlsError, TlsIdentity};
+use super::{TlsError, TlsIdentity, TlsName, read_certificates};
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -13,10 +13,20 @@ const CERTIFICATE_MODE: u32 = 0o644;
 
 /// Returns the paths of the certificate and key, and generates both if either is missing. The certificate is written
 /// last, so a key without a certificate has never been used.
-pub(super) fn ensure(directory: &Path, names: &[String]) -> Result<(PathBuf, PathBuf), TlsError> {
+pub(super) fn ensure(directory: &Path, names: &[String], required: &[TlsName]) -> Result<(PathBuf, PathBuf), TlsError> {
     let (certificate, key) = (directory.join(TlsIdentity::SELF_SIGNED_CERTIFICATE), directory.join(KEY));
+    if certificate.exists() && key.exists() {
+        let chain = read_certificates(&certificate)?;
+        if let Some(name) = required.iter().find(|name| !chain.iter().any(|certificate| name.is_in(certificate))) {
+            tracing::warn!(%name, "replacing the self-signed certificate, which lacks a name; clients need the new one");
+            write(&certificate, |path| fs::remove_file(path))?;
+        }
+    }
     if !(certificate.exists() && key.exists()) {
-        let (certificate_pem, key_pem) = generate(names)?;
+        let mut names: Vec<_> = names.iter().cloned().chain(required.iter().map(TlsName::to_string)).collect();
+        names.sort();
+        names.dedup();
+        let (certificate_pem, key_pem) = generate(&names)?;
         write(directory, |path| fs::create_dir_all(path))?;
         write(&key, |path| replace(path, KEY_MODE, &key_pem))?;
         write(&certificate, |path| replace(path, CERTIFICATE_MODE, &certificate_pem))?;

@@ -101,3 +101,27 @@ fn a_failed_replacement_keeps_the_old_certificate() {
     identity.replace(&certificate, &key).expect("a good pair");
     assert!(!Arc::ptr_eq(&before, &identity.config()));
 }
+
+#[test]
+fn only_a_missing_required_name_replaces_the_certificate() {
+    let directory = directory();
+    let start = |host: &str, required: &[&str]| {
+        let required: Vec<TlsName> = required.iter().map(|name| name.parse().expect("a name")).collect();
+        TlsIdentity::self_signed_requiring(directory.path(), &[host.to_owned()], &required).expect("usable");
+        read(&directory, TlsIdentity::SELF_SIGNED_CERTIFICATE)
+    };
+    let first = start("container-1", &["broker"]);
+    assert_eq!(start("container-2", &["broker"]), first);
+    let more = ["broker", " Broker.Example. ", "my_service", "192.0.2.1", "2001:db8::1"];
+    let second = start("container-2", &more);
+    assert_ne!(second, first);
+    assert_eq!((start("container-3", &more), start("container-3", &[])), (second.clone(), second));
+}
+
+#[test]
+fn an_invalid_name_is_rejected_with_its_value() {
+    for text in ["", "broker:4568", "https://broker", "*.example", "[::1]", "a b", "bröker"] {
+        let error = text.parse::<TlsName>().expect_err(text);
+        assert!(error.to_string().starts_with(&format!("{text:?} is not a host name")), "{error}");
+    }
+}

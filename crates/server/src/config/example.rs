@@ -18,6 +18,8 @@ listen = "127.0.0.1:4567"
 
 # The same over TLS, which the Kinesis Producer Library requires. Omit it to disable TLS.
 tls_listen = "127.0.0.1:4568"
+# More host names or IP addresses for the self-signed certificate.
+# tls_names = ["kinesis.example"]
 
 # What this node does. Gateways serve clients, metadata nodes vote on the catalog, and storage nodes
 # hold records. See docs/operations/roles.md.

@@ -14,6 +14,7 @@ use super::{
 use anabranch_api::Operation;
 use anabranch_catalog::{FEATURE_LEVEL, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
+use anabranch_http::TlsName;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint};
 use anabranch_types::AccountId;
 use serde::Deserialize;
@@ -36,6 +37,8 @@ struct FileConfig {
     tls: Option<TlsFiles>,
     #[serde(default, deserialize_with = "super::roles::deserialize")]
     roles: NodeRoles,
+    #[serde(default, deserialize_with = "tls_names")]
+    tls_names: Vec<TlsName>,
     #[serde(default = "default_account", deserialize_with = "account")]
     account: AccountId,
     #[serde(default)]
@@ -167,6 +170,7 @@ impl FileConfig {
             listen: self.listen,
             tls_listen: self.tls_listen,
             tls: self.tls,
+            tls_names: self.tls_names,
             peer_listen: self.cluster.peer_listen,
             advertise_peer: self.cluster.advertise_peer.clone(),
             cluster: overrides.start.map_or_else(|| self.cluster.start(&overrides.environment.host_name), Ok)?,
@@ -219,6 +223,10 @@ fn default_drain_timeout_seconds() -> u32 {
 fn account<'de, D: Deserializer<'de>>(deserializer: D) -> Result<AccountId, D::Error> {
     let text = String::deserialize(deserializer)?;
     AccountId::parse(&text).ok_or_else(|| D::Error::custom("an account ID must be a string of 12 digits"))
+}
+
+fn tls_names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<TlsName>, D::Error> {
+    Vec::<String>::deserialize(deserializer)?.iter().map(|name| name.parse().map_err(D::Error::custom)).collect()
 }
 
 /// Deserializes rates by operation. Omitted operations keep the AWS rate.

@@ -18,7 +18,7 @@ use anabranch_cloudwatch_api::{CloudWatchService, StsService};
 use anabranch_dynamodb_api::DynamoDbService;
 use anabranch_gateway::{AuthorizedGateway, Gateway, Identities};
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
-use anabranch_http::{Backend, HttpOptions, HttpServer, TlsIdentity, Verification};
+use anabranch_http::{Backend, HttpOptions, HttpServer, TlsIdentity, TlsName, Verification};
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
 use auth::AuthConfig;
 use certificate::Certificate;
@@ -127,7 +127,11 @@ impl Frontends {
         listener: TcpListener,
     ) -> Result<(), StartError> {
         let identity = match &config.tls {
-            None => TlsIdentity::self_signed(&directory.path().join("tls"), &tls_names(config))?,
+            None => TlsIdentity::self_signed_requiring(
+                &directory.path().join("tls"),
+                &own_names(config),
+                &config.tls_names,
+            )?,
             Some(files) => {
                 let certificate = Certificate::open(files)?;
                 let identity = certificate.identity();
@@ -201,16 +205,13 @@ fn grpc_options(config: &NodeConfig, verification: Verification, drain: Duration
     options
 }
 
-/// Returns the subject names of the self-signed certificate.
-fn tls_names(config: &NodeConfig) -> Vec<String> {
-    let mut names = vec!["localhost".to_owned(), "127.0.0.1".to_owned(), "::1".to_owned()];
-    if let Some(address) = config.tls_listen.filter(|address| !address.ip().is_unspecified()) {
-        let name = address.ip().to_string();
-        if !names.contains(&name) {
-            names.push(name);
-        }
-    }
-    names
+/// Returns the names that a new self-signed certificate has in addition to `tls_names`.
+fn own_names(config: &NodeConfig) -> Vec<String> {
+    let loopback = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
+    let address = config.tls_listen.map(|address| address.ip()).filter(|ip| !ip.is_unspecified());
+    // The kernel accepts host names that a certificate cannot hold.
+    let host = rustix::system::uname().nodename().to_string_lossy().parse::<TlsName>().ok();
+    loopback.into_iter().chain(address.map(|ip| ip.to_string())).chain(host.map(|name| name.to_string())).collect()
 }
 
 #[cfg(test)]

@@ -37,6 +37,9 @@ impl SharedArgs {
         if args.groups != GROUPS_DEFAULT {
             pass("--groups", args.groups.to_string());
         }
+        for name in &args.tls_names {
+            pass("--tls-name", name.to_string());
+        }
         for origin in &args.allowed_origins {
             pass("--allow-origin", origin.clone());
         }

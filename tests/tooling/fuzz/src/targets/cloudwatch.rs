@@ -46,7 +46,7 @@ impl IdentityService for OneNode {
 }
 
 /// Any body is served or rejected as the client's fault. It leaves no memory charged and adds only whole samples to
-/// `/metrics`. In the first byte, bits 0 and 1 select the protocol, bits 2 and 3 the action, and bit 4 gzip.
+/// `/metrics`. In the first byte, bits 0 and 1 select the protocol, and bits 2 and 3 the action.
 pub fn requests(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let choice = usize::from(input.byte());
@@ -59,7 +59,6 @@ pub fn requests(bytes: &[u8]) {
         2 => http::Request::post(format!("/service/GraniteServiceVersion20100801/operation/{action}")),
         _ => http::Request::post("/"),
     };
-    let request = request.header("content-encoding", if choice & 16 == 0 { "identity" } else { "gzip" });
     let (head, ()) = request.body(()).expect("the head is valid").into_parts();
     let context = RequestContext {
         request_id: RequestId(1),
