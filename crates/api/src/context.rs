@@ -19,7 +19,7 @@ pub struct Principal {
 /// How a client was authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AuthMethod {
-    /// By a SigV4 signature.
+    /// By the secret of an access key: a SigV4 signature, or Basic credentials in gRPC.
     Signature,
     /// By a certificate from a trusted authority.
     Certificate,

@@ -1,4 +1,4 @@
-//! Authenticates a call by its signature or client certificate.
+//! Authenticates a call by its signature, Basic credentials or client certificate.
 //!
 //! The credentials are those of the AWS APIs. The body is not signed, because it may be a stream.
 
@@ -35,8 +35,9 @@ impl Authenticator {
         }
     }
 
-    /// A signature takes precedence, and a wrong one is rejected even if the client has a certificate. Next comes the
-    /// name in the certificate. If any credentials are accepted, a caller with neither is anonymous.
+    /// A signature or Basic credentials take precedence, and wrong ones are rejected even if the client has a
+    /// certificate. Next comes the name in the certificate. If any credentials are accepted, a caller with none is
+    /// anonymous.
     ///
     /// # Errors
     /// A signature error, or MissingAuthenticationToken if the caller has no credentials.
@@ -47,10 +48,13 @@ impl Authenticator {
         origin: Origin,
         now: Timestamp,
     ) -> Result<Caller, ApiError> {
-        let caller = |access_key, auth_method, region| Caller {
+        let caller = |access_key: Arc<str>, auth_method, region| Caller {
             principal: Principal { access_key, auth_method, origin },
             region,
         };
+        if let Some(access_key) = self.verifier.verify_basic(parts, origin.is_tls)? {
+            return Ok(caller(access_key.into(), self.verifier.auth_method(), self.region.clone()));
+        }
         let is_signed = parts.headers.contains_key(AUTHORIZATION) || parts.uri.query().is_some();
         match client {
             Some(client) if !is_signed => Ok(caller(Arc::clone(client), AuthMethod::Certificate, self.region.clone())),

@@ -6,26 +6,26 @@
 //! Bytes that wait for the client can be evicted: an incomplete message or an unread response. Records that Produce
 //! has accepted are being written, and cannot.
 
-use crate::message_lengths::MessageLengths;
 use anabranch_runtime::{BudgetExhausted, Charge, ClientWait, MemoryBudget, charge_ahead};
 use bytes::Bytes;
-use hyper::body::{Body, Frame, Incoming, SizeHint};
+use hyper::body::{Body, Frame, Incoming};
 use parking_lot::Mutex;
-use std::error::Error;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 /// The most that is charged in advance, so that not every small frame locks the budget.
 const CHARGE_STEP_BYTES: usize = 16 << 10;
-/// Response chunks up to this size fit a connection's own buffers and are not charged.
+/// Response chunks and decoded elements up to this size count as part of a call's fixed overhead and are not charged.
 const SMALL_PART_BYTES: usize = 4 << 10;
 
 /// A received byte is held twice: in the request, and in the command that carries its record to the log.
 const COST_PER_BYTE: usize = 2;
+/// The decoded size of a repeated field's element, including the spare capacity of its vector.
+const COST_PER_ELEMENT: usize = 192;
 
 /// The memory charge of one call. Clones share it, and the last one releases it.
 #[derive(Debug, Clone)]
@@ -40,7 +40,12 @@ pub(crate) struct CallMemory {
 struct State {
     charge: Charge,
     held: usize,
-    lengths: MessageLengths,
+    /// The part of `held` that belongs to messages that have not been taken.
+    untaken: usize,
+    /// The part of `untaken` that belongs to the message that was decoded last.
+    message_bytes: usize,
+    /// The charge for the decoded elements of a message, until it is taken.
+    elements: Charge,
     /// Set while a message has begun to arrive but has not been taken. Only this code can see that a message has
     /// stalled.
     wait: Option<ClientWait>,
@@ -56,21 +61,41 @@ impl CallMemory {
         let state = Arc::new(Mutex::new(State {
             charge: memory.open(),
             held: 0,
-            lengths: MessageLengths::default(),
+            untaken: 0,
+            message_bytes: 0,
+            elements: memory.open(),
             wait: None,
         }));
         CallMemory { state, memory, evict }
     }
 
-    fn arrived(&self, bytes: &[u8]) -> Result<(), BudgetExhausted> {
+    /// Charges received bytes. They are evictable until their message is taken or the request is complete.
+    pub fn arrived(&self, bytes: usize) -> Result<(), BudgetExhausted> {
+        self.grow_by(bytes)?;
         let mut state = self.state.lock();
-        let held = state.held + bytes.len();
-        state.charge.grow_to(cost(held))?;
-        state.held = held;
-        state.lengths.pass(bytes);
         let taken = state.charge.bytes();
         state.wait.get_or_insert_with(|| self.wait_for_client(taken)).set_bytes(taken);
         Ok(())
+    }
+
+    /// Charges more bytes for a message that has not been taken.
+    pub fn grow_by(&self, bytes: usize) -> Result<(), BudgetExhausted> {
+        let mut state = self.state.lock();
+        let held = state.held + bytes;
+        state.charge.grow_to(cost(held))?;
+        state.held = held;
+        state.untaken += bytes;
+        if let Some(wait) = &state.wait {
+            wait.set_bytes(state.charge.bytes());
+        }
+        Ok(())
+    }
+
+    /// Charges the elements of the message that is decoded next. `message_bytes` have already been charged for it.
+    pub fn decoding(&self, message_bytes: usize, elements: usize) -> Result<(), BudgetExhausted> {
+        let mut state = self.state.lock();
+        state.message_bytes = message_bytes;
+        state.elements.grow_to((elements * COST_PER_ELEMENT).saturating_sub(SMALL_PART_BYTES))
     }
 
     /// Opens a separate charge for a call's other state. It cannot be evicted.
@@ -78,11 +103,14 @@ impl CallMemory {
         self.memory.open()
     }
 
-    /// Returns the wire size of the next message, including its prefix. Call it once per message, after decoding it.
+    /// Returns the bytes that a message is charged for, including its prefix. Call it once per message, after decoding
+    /// it.
     pub fn take_message_bytes(&self) -> usize {
         let mut state = self.state.lock();
-        let message_bytes = state.lengths.next().unwrap_or_default();
-        let waits_for_next = state.wait.take().is_some() && state.lengths.has_next();
+        let message_bytes = std::mem::take(&mut state.message_bytes);
+        state.untaken = state.untaken.saturating_sub(message_bytes);
+        state.elements.shrink_to(0);
+        let waits_for_next = state.wait.take().is_some() && state.untaken > 0;
         let taken = state.charge.bytes();
         state.wait = waits_for_next.then(|| self.wait_for_client(taken));
         message_bytes
@@ -126,7 +154,8 @@ impl CallMemory {
     /// Takes the charge of a fully processed request, so that a long-lived response does not keep it.
     pub fn take_charge(&self) -> Charge {
         let mut state = self.state.lock();
-        state.held = 0;
+        (state.held, state.untaken) = (0, 0);
+        state.elements.shrink_to(0);
         state.wait = None;
         std::mem::replace(&mut state.charge, self.open_charge())
     }
@@ -157,7 +186,11 @@ impl RequestBody {
         RequestBody(Arc::new(Mutex::new(body)))
     }
 
-    fn poll_frame(&self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    pub fn is_end_stream(&self) -> bool {
+        self.0.lock().is_end_stream()
+    }
+
+    pub fn poll_frame(&self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
         Pin::new(&mut *self.0.lock()).poll_frame(cx)
     }
 
@@ -167,46 +200,6 @@ impl RequestBody {
     pub async fn skip(&self) -> Option<()> {
         let part = poll_fn(|cx| self.poll_frame(cx)).await?;
         part.ok().map(drop)
-    }
-}
-
-/// A request body that is charged as it arrives. It fails with [`no_memory`] when the budget is exhausted.
-pub(crate) struct ChargedBody {
-    pub body: RequestBody,
-    pub bytes: CallMemory,
-}
-
-impl Body for ChargedBody {
-    type Data = Bytes;
-    type Error = Box<dyn Error + Send + Sync>;
-
-    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        let frame = match ready!(self.body.poll_frame(cx)) {
-            None => {
-                self.bytes.complete();
-                return Poll::Ready(None);
-            }
-            Some(Err(error)) => return Poll::Ready(Some(Err(error.into()))),
-            Some(Ok(frame)) => frame,
-        };
-        let data = frame.data_ref().map_or(&[][..], |data| data);
-        Poll::Ready(Some(match self.bytes.arrived(data) {
-            Ok(()) => {
-                if self.is_end_stream() {
-                    self.bytes.complete();
-                }
-                Ok(frame)
-            }
-            Err(BudgetExhausted) => Err(Box::new(no_memory())),
-        }))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.0.lock().is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.0.lock().size_hint()
     }
 }
 
@@ -229,12 +222,12 @@ mod tests {
     async fn received_bytes_are_charged_until_they_are_released() {
         let memory = MemoryBudget::new(100_000);
         let (bytes, _) = call(&memory);
-        bytes.arrived(&[0; 20_000]).expect("it fits");
+        bytes.arrived(20_000).expect("it fits");
         assert_eq!(memory.free_bytes(), 100_000 - 49_152);
-        assert_eq!(bytes.arrived(&[0; 30_000]), Err(BudgetExhausted));
+        assert_eq!(bytes.arrived(30_000), Err(BudgetExhausted));
         bytes.release(15_000);
         assert_eq!(memory.free_bytes(), 100_000 - 16_384);
-        bytes.arrived(&[0; 45_000]).expect_err("the last step is not there");
+        bytes.arrived(45_000).expect_err("the last step is not there");
         drop(bytes);
         assert_eq!(memory.free_bytes(), 100_000);
     }
@@ -243,12 +236,12 @@ mod tests {
     async fn only_an_incomplete_request_is_evicted() {
         let memory = MemoryBudget::new(100_000);
         let ((part, of_part), (whole, of_whole)) = (call(&memory), call(&memory));
-        part.arrived(&[0; 20_000]).expect("it fits");
-        whole.arrived(&[0; 20_000]).expect("it fits");
+        part.arrived(20_000).expect("it fits");
+        whole.arrived(20_000).expect("it fits");
         whole.complete();
         tokio::time::advance(SLOW_AFTER).await;
         let (late, of_late) = call(&memory);
-        assert_eq!(late.arrived(&[0; 20_000]), Err(BudgetExhausted));
+        assert_eq!(late.arrived(20_000), Err(BudgetExhausted));
         assert_eq!((of_part.is_cancelled(), of_whole.is_cancelled(), of_late.is_cancelled()), (true, false, false));
     }
 
@@ -256,23 +249,34 @@ mod tests {
     async fn a_stream_is_evictable_only_while_a_message_is_incomplete() {
         let memory = MemoryBudget::new(100_000);
         let (stream, connection) = call(&memory);
-        let message = [&[0, 0, 0, 0x27, 0x10][..], &[7_u8; 10_000]].concat();
-        stream.arrived(&message).expect("it fits");
-        assert_eq!(stream.take_message_bytes(), message.len());
+        stream.arrived(10_005).expect("it fits");
+        stream.decoding(10_005, 0).expect("it fits");
+        assert_eq!(stream.take_message_bytes(), 10_005);
         tokio::time::advance(SLOW_AFTER).await;
         assert!(memory.charge(90_000).is_err());
         assert!(!connection.is_cancelled(), "the message is accepted and pending");
-        stream.arrived(&message[..5_000]).expect("it fits");
+        stream.arrived(5_000).expect("it fits");
         tokio::time::advance(SLOW_AFTER).await;
         assert!(memory.charge(90_000).is_err());
         assert!(connection.is_cancelled(), "the rest does not come");
     }
 
     #[tokio::test]
+    async fn decoded_elements_are_charged_until_their_message_is_taken() {
+        let memory = MemoryBudget::new(100_000);
+        let (bytes, _) = call(&memory);
+        assert_eq!(bytes.decoding(0, 1_000), Err(BudgetExhausted));
+        bytes.decoding(0, 500).expect("it fits");
+        assert_eq!(memory.free_bytes(), 100_000 - (500 * COST_PER_ELEMENT - SMALL_PART_BYTES));
+        bytes.take_message_bytes();
+        assert_eq!(memory.free_bytes(), 100_000);
+    }
+
+    #[tokio::test]
     async fn a_streaming_call_can_release_its_whole_request() {
         let memory = MemoryBudget::new(100_000);
         let (bytes, _) = call(&memory);
-        bytes.arrived(&[0; 5]).expect("it fits");
+        bytes.arrived(5).expect("it fits");
         bytes.release_all();
         assert_eq!(memory.free_bytes(), 100_000);
     }

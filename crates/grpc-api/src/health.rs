@@ -1,6 +1,8 @@
 //! `grpc.health.v1`: reports whether the node accepts calls.
 
-use crate::router::{ACCOUNT, CONSUMER_GROUPS, CONSUMERS, HEALTH, RECORDS, REFLECTION, RESOURCES, STREAMS};
+use crate::router::{
+    ACCOUNT, CONSUMER_GROUPS, CONSUMERS, HEALTH, RECORDS, REFLECTION, REFLECTION_ALPHA, RESOURCES, STREAMS,
+};
 use anabranch_proto::health::v1::health_check_response::ServingStatus;
 use anabranch_proto::health::v1::health_server::Health;
 use anabranch_proto::health::v1::{HealthCheckRequest, HealthCheckResponse};
@@ -23,7 +25,7 @@ impl HealthService {
                 let serving = self.serving && !self.stopping.is_cancelled();
                 if serving { ServingStatus::Serving } else { ServingStatus::NotServing }
             }
-            HEALTH | REFLECTION => ServingStatus::Serving,
+            HEALTH | REFLECTION | REFLECTION_ALPHA => ServingStatus::Serving,
             _ => ServingStatus::ServiceUnknown,
         }
     }

@@ -35,7 +35,7 @@ impl GrpcOptions {
 /// Limits on sizes and counts.
 #[derive(Debug, Clone)]
 pub struct GrpcLimits {
-    /// The largest message. The default of 12 MiB fits 10 MiB of data in 5,000 records.
+    /// The largest request message, compressed or not. The default of 12 MiB fits 10 MiB of data in 5,000 records.
     pub message_bytes_max: usize,
     /// The most Produce, Follow and SubscribeToShard streams across all connections.
     pub long_streams_max: usize,

@@ -1,6 +1,6 @@
-//! `grpc.reflection.v1`: describes the services and messages.
+//! `grpc.reflection.v1` and `v1alpha`: describe the services and messages. Python's client knows only `v1alpha`.
 
-use crate::charged_body::ChargedBody;
+use crate::request_messages::RequestMessages;
 use anabranch_proto::PUBLIC_DESCRIPTORS;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -12,7 +12,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::body::Body;
+use tonic::codec::CompressionEncoding::Gzip;
 use tonic::codegen::Service;
+use tonic_reflection::pb::{v1, v1alpha};
+use tonic_reflection::server::Builder;
 
 type Serve = dyn Fn(Request<CancellableBody>) -> BoxFuture<'static, Response<Body>> + Send + Sync;
 
@@ -21,17 +24,22 @@ pub(crate) struct Reflection(Box<Serve>);
 
 impl Reflection {
     pub fn new() -> Self {
-        let builder = tonic_reflection::server::Builder::configure();
-        let server = builder.register_encoded_file_descriptor_set(PUBLIC_DESCRIPTORS).build_v1();
-        let server = server.expect("the compiled-in descriptors are valid");
+        let builder = || {
+            let sets = [PUBLIC_DESCRIPTORS, v1::FILE_DESCRIPTOR_SET, v1alpha::FILE_DESCRIPTOR_SET];
+            let builder = Builder::configure().include_reflection_service(false);
+            sets.into_iter().fold(builder, Builder::register_encoded_file_descriptor_set)
+        };
+        let v1 = builder().build_v1().expect("the compiled-in descriptors are valid").accept_compressed(Gzip);
+        let v1alpha = builder().build_v1alpha().expect("the compiled-in descriptors are valid").accept_compressed(Gzip);
         Reflection(Box::new(move |request| {
-            let mut server = server.clone();
-            Box::pin(async move { server.call(request).await.unwrap_or_else(|never| match never {}) })
+            let is_v1alpha = request.uri().path().starts_with("/grpc.reflection.v1alpha.");
+            let response = if is_v1alpha { v1alpha.clone().call(request) } else { v1.clone().call(request) };
+            Box::pin(async move { response.await.unwrap_or_else(|never| match never {}) })
         }))
     }
 
     /// Serves one call, which ends at the latest when `ends` is cancelled.
-    pub async fn call(&self, request: Request<ChargedBody>, ends: CancellationToken) -> Response<Body> {
+    pub async fn call(&self, request: Request<RequestMessages>, ends: CancellationToken) -> Response<Body> {
         (self.0)(request.map(|body| CancellableBody { body, ends: Box::pin(ends.cancelled_owned()) })).await
     }
 }
@@ -39,7 +47,7 @@ impl Reflection {
 /// A request body that ends on cancellation, so that an idle call can neither delay a drain nor keep memory that
 /// others need.
 struct CancellableBody {
-    body: ChargedBody,
+    body: RequestMessages,
     ends: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 

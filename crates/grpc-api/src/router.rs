@@ -2,12 +2,13 @@
 
 use crate::auth::Authenticator;
 use crate::call::{Call, Shared, new_request_id};
-use crate::charged_body::{CallMemory, ChargedBody, RequestBody};
+use crate::charged_body::{CallMemory, RequestBody};
 use crate::errors::CallError;
 use crate::health::HealthService;
 use crate::observed_body::{Observation, ObservedBody};
 use crate::options::GrpcOptions;
 use crate::reflection::Reflection;
+use crate::request_messages::RequestMessages;
 use anabranch_api::{ApiError, Kinesis};
 use anabranch_http::{Backend, ConnectionContext, Http2Protocol, ProtocolFuture};
 use anabranch_proto::health::v1::health_server::HealthServer;
@@ -32,6 +33,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 use tonic::body::Body;
+use tonic::codec::CompressionEncoding::Gzip;
 use tonic::codegen::Service;
 use tracing::{Instrument, info_span};
 use uuid::Uuid;
@@ -45,16 +47,20 @@ pub(crate) const RESOURCES: &str = "anabranch.v1.Resources";
 pub(crate) const ACCOUNT: &str = "anabranch.v1.Account";
 pub(crate) const HEALTH: &str = "grpc.health.v1.Health";
 pub(crate) const REFLECTION: &str = "grpc.reflection.v1.ServerReflection";
+pub(crate) const REFLECTION_ALPHA: &str = "grpc.reflection.v1alpha.ServerReflection";
 
 /// The streaming methods that need no credentials.
 const WATCH: &str = "grpc.health.v1.Health/Watch";
 const REFLECT: &str = "grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
+const REFLECT_ALPHA: &str = "grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo";
 /// The methods whose responses report writes.
 const PUT_RECORD: &str = "anabranch.v1.Records/PutRecord";
 const PUT_RECORDS: &str = "anabranch.v1.Records/PutRecords";
 const PRODUCE: &str = "anabranch.v1.Records/Produce";
 /// The size limit of a health request, which holds only a service name.
 const HEALTH_BYTES_MAX: usize = 1 << 10;
+/// The size limit of a reflection request, which is the default of gRPC.
+const REFLECTION_BYTES_MAX: usize = 4 << 20;
 
 /// The `method` label of every method: its path without the leading slash.
 const METHODS: &[&str] = &[
@@ -108,6 +114,7 @@ const METHODS: &[&str] = &[
     "grpc.health.v1.Health/Check",
     WATCH,
     REFLECT,
+    REFLECT_ALPHA,
 ];
 
 /// The gRPC API. Register it with `HttpServer::with_protocol`.
@@ -143,7 +150,9 @@ impl<S: Kinesis> GrpcApi<S> {
             // After UNIMPLEMENTED a client continues without health checks. After any other status it would stop
             // calling this node. Source: gRFC A17.
             WATCH => Status::unimplemented("This node has reached its limit of health watchers; call Check instead."),
-            REFLECT => Status::resource_exhausted("This node has reached its limit of streaming calls; retry."),
+            REFLECT | REFLECT_ALPHA => {
+                Status::resource_exhausted("This node has reached its limit of streaming calls; retry.")
+            }
             _ => return Ok(None),
         };
         Arc::clone(&self.public_streams).try_acquire_owned().map(Some).map_err(|_| full)
@@ -166,17 +175,23 @@ impl<S: Kinesis> GrpcApi<S> {
                 serving: connection.resolve(&self.backend).is_ok(),
                 stopping: connection.tasks.stopping(),
             };
-            let mut server = HealthServer::new(calls).max_decoding_message_size(HEALTH_BYTES_MAX);
-            let result = server.call(path_only(Request::from_parts(parts, body)));
+            let mut server =
+                HealthServer::new(calls).accept_compressed(Gzip).max_decoding_message_size(HEALTH_BYTES_MAX);
+            let result = server.call(stripped_head(Request::from_parts(parts, body)));
             return within(longest, async { Ok(infallible(result.await)) }).await;
         }
         let shared_body = RequestBody::new(body);
-        let body = ChargedBody { body: shared_body.clone(), bytes: bytes.clone() };
-        match service {
-            REFLECTION => return Ok(self.reflection.call(Request::from_parts(parts, body), bytes.evict).await),
-            STREAMS | RECORDS | CONSUMERS | CONSUMER_GROUPS | RESOURCES | ACCOUNT if parts.method == Method::POST => {}
+        let messages = |bytes_max| RequestMessages::new(&parts, shared_body.clone(), bytes.clone(), bytes_max);
+        let body = match service {
+            REFLECTION | REFLECTION_ALPHA => {
+                let body = messages(REFLECTION_BYTES_MAX);
+                return Ok(self.reflection.call(Request::from_parts(parts, body), bytes.evict).await);
+            }
+            STREAMS | RECORDS | CONSUMERS | CONSUMER_GROUPS | RESOURCES | ACCOUNT if parts.method == Method::POST => {
+                messages(self.shared.options.limits.message_bytes_max)
+            }
             _ => return Err(no_such_service()),
-        }
+        };
         let to_status = |error: ApiError| CallError::from(error).to_status();
         let backend = connection.resolve(&self.backend).map_err(to_status)?;
         let (client, now) = (connection.client_name.as_ref(), self.env.clock.wall());
@@ -215,7 +230,7 @@ impl<S: Kinesis> Http2Protocol for GrpcApi<S> {
             let method = method_of(request.uri().path());
             let mut observation = Observation::begin(method, Arc::clone(&self.env.clock));
             let span = info_span!("grpc_request", request_id = %uuid, method);
-            let bytes = if method == REFLECT {
+            let bytes = if matches!(method, REFLECT | REFLECT_ALPHA) {
                 // An unauthenticated caller may share its connection with authenticated ones, so eviction ends only
                 // this call.
                 CallMemory::new(connection.unauthenticated_memory.clone(), connection.tasks.stopping().child_token())
@@ -236,7 +251,7 @@ impl<S: Kinesis> Http2Protocol for GrpcApi<S> {
             let reports_writes = matches!(method, PUT_RECORD | PUT_RECORDS | PRODUCE);
             // The request is processed, however slowly the client reads the response. Release its charge, or pass it
             // to a response that reports writes.
-            let request_charge = (!matches!(method, PRODUCE | REFLECT)).then(|| bytes.take_charge());
+            let request_charge = (!matches!(method, PRODUCE | REFLECT | REFLECT_ALPHA)).then(|| bytes.take_charge());
             let request_charge = request_charge.filter(|_| reports_writes);
             response.map(|body| {
                 ObservedBody { body, bytes, request_charge, reports_writes, is_out_of_memory: false, observation }
@@ -260,24 +275,35 @@ async fn within(
 async fn serve<S: Kinesis>(
     service: &str,
     call: Call<S>,
-    request: Request<ChargedBody>,
+    request: Request<RequestMessages>,
 ) -> Result<Response<Body>, Status> {
     let bytes_max = call.shared.options.limits.message_bytes_max;
+    // The messages arrive decompressed, but tonic still checks the `grpc-encoding` header.
+    macro_rules! serve_with {
+        ($server:ident) => {
+            $server::new(call).accept_compressed(Gzip).max_decoding_message_size(bytes_max).call(request).await
+        };
+    }
     Ok(infallible(match service {
-        STREAMS => StreamsServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
-        RECORDS => RecordsServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
-        CONSUMERS => ConsumersServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
-        CONSUMER_GROUPS => ConsumerGroupsServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
-        RESOURCES => ResourcesServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
-        ACCOUNT => AccountServer::new(call).max_decoding_message_size(bytes_max).call(request).await,
+        STREAMS => serve_with!(StreamsServer),
+        RECORDS => serve_with!(RecordsServer),
+        CONSUMERS => serve_with!(ConsumersServer),
+        CONSUMER_GROUPS => serve_with!(ConsumerGroupsServer),
+        RESOURCES => serve_with!(ResourcesServer),
+        ACCOUNT => serve_with!(AccountServer),
         _ => return Err(no_such_service()),
     }))
 }
 
-/// Drops all of the head but the path. Anyone can open a health request and stall it, and it is not charged.
-fn path_only<B>(request: Request<B>) -> Request<B> {
+/// Drops all of the head but the path and a gzip encoding. Anyone can open a health request and stall it, and it is not
+/// charged.
+fn stripped_head<B>(request: Request<B>) -> Request<B> {
     let path: Uri = request.uri().path().parse().unwrap_or_default();
+    let is_gzip = request.headers().get("grpc-encoding").is_some_and(|name| name == "gzip");
     let mut stripped = Request::new(request.into_body());
+    if is_gzip {
+        stripped.headers_mut().insert("grpc-encoding", HeaderValue::from_static("gzip"));
+    }
     *stripped.uri_mut() = path;
     stripped
 }
@@ -289,7 +315,8 @@ fn no_such_service() -> Status {
 /// The service that a path names, or an empty string if it is unknown.
 fn service_of(parts: &Parts) -> &'static str {
     let name = parts.uri.path().trim_start_matches('/').split('/').next();
-    let services = [STREAMS, RECORDS, CONSUMERS, CONSUMER_GROUPS, RESOURCES, ACCOUNT, HEALTH, REFLECTION];
+    let services =
+        [STREAMS, RECORDS, CONSUMERS, CONSUMER_GROUPS, RESOURCES, ACCOUNT, HEALTH, REFLECTION, REFLECTION_ALPHA];
     services.into_iter().find(|service| Some(*service) == name).unwrap_or_default()
 }
 
@@ -313,7 +340,7 @@ mod tests {
     #[test]
     fn a_health_request_keeps_only_its_path() {
         let input = Request::post("http://broker/grpc.health.v1.Health/Check?x=y").header("x", "y").body(());
-        let (kept, ()) = path_only(input.expect("well formed")).into_parts();
+        let (kept, ()) = stripped_head(input.expect("well formed")).into_parts();
         assert_eq!((kept.uri.to_string().as_str(), kept.headers.len()), ("/grpc.health.v1.Health/Check", 0));
     }
 
@@ -327,7 +354,7 @@ mod tests {
                 paths.extend(methods.map(|method| format!("{}.{}/{method}", file.package(), service.name())));
             }
         }
-        assert_eq!(paths.len(), METHODS.len() - 1, "all but reflection, which is not ours");
+        assert_eq!(paths.len(), METHODS.len() - 2, "all but reflection, which is not ours");
         for path in paths {
             assert_eq!(method_of(&format!("/{path}")), path);
         }

@@ -3,6 +3,7 @@
 //! The caller passes the time and the body's hash. This module authenticates but does not authorize.
 
 mod authorization;
+mod basic;
 mod canonical;
 mod credentials;
 mod errors;

@@ -17,7 +17,7 @@ pub(super) struct Batch {
     pub pending: usize,
     /// Data and key bytes, as credits count them.
     pub bytes: u64,
-    /// The wire size of its message.
+    /// The bytes that its message is charged for.
     pub message_bytes: usize,
 }
 

@@ -64,6 +64,10 @@ pub(crate) async fn run<S: Kinesis>(
         failures: call.bytes.open_charge(),
         call,
     };
+    // Grant the first credits before reading on, because a batch may follow the open message at once.
+    if responses.send(session.next_response()).await.is_err() {
+        return Ok(());
+    }
     session.serve(&mut inbound, &responses).await.map_err(|end| match end {
         End::Status(status) => status,
         End::Error(error) => to_status(error),

@@ -18,6 +18,10 @@ use anabranch_types::{SequenceNumber, limits};
 use std::time::Duration;
 use tonic::{Request, Response, Status, Streaming};
 
+/// The data and key bytes of a GetRecords response, unless the client requests more. With the metadata of 10,000
+/// records, the message stays under the 4 MiB that a gRPC channel accepts by default.
+const READ_BYTES_DEFAULT: u64 = 3 << 20;
+
 impl<S: Kinesis> Call<S> {
     async fn put_one(&self, request: PutRecordRequest) -> Result<PutRecordResponse, CallError> {
         let stream = wire::stream_in(request.stream)?;
@@ -60,8 +64,13 @@ impl<S: Kinesis> Call<S> {
 
     async fn read(&self, request: GetRecordsRequest) -> Result<GetRecordsResponse, CallError> {
         let limit = wire::limit_in(request.limit, "limit")?;
+        let bytes_max = request.max_bytes.map_or(READ_BYTES_DEFAULT, u64::from);
+        if !(1..=limits::GET_RECORDS_BYTES_MAX).contains(&bytes_max) {
+            return Err(CallError::field("max_bytes", "must be from 1 to 10,485,760"));
+        }
         let iterator = ShardIterator(request.shard_iterator);
-        let input = GetRecords { iterator, limit, stream_arn: None, bytes_max: None, wait_max: Duration::ZERO };
+        let input =
+            GetRecords { iterator, limit, stream_arn: None, bytes_max: Some(bytes_max), wait_max: Duration::ZERO };
         let page = self.service.get_records(&self.context(), input).await?;
         Ok(GetRecordsResponse {
             records: page.records.into_iter().map(wire::record_out).collect(),

@@ -114,6 +114,7 @@ async fn reflection_lists_every_service_and_finds_messages() {
         "anabranch.v1.Streams",
         "grpc.health.v1.Health",
         "grpc.reflection.v1.ServerReflection",
+        "grpc.reflection.v1alpha.ServerReflection",
     ];
     assert_eq!(names, expected);
     let response =
@@ -149,4 +150,20 @@ async fn a_reflection_call_whose_memory_others_need_ends_without_its_connection(
     assert_eq!(harness.server.handle(large).await.status(), 400, "it is not signed");
     assert!(results.message().await.expect("its connection stays open").is_none());
     HealthClient::new(link).check(of("")).await.expect("its connection stays open");
+}
+
+#[tokio::test(start_paused = true)]
+async fn v1alpha_reflection_is_served_without_credentials() {
+    use anabranch_http::testing::OneKey;
+    use tonic_reflection::pb::v1alpha::{self, server_reflection_request, server_reflection_response};
+    let verification = anabranch_http::Verification::Full(std::sync::Arc::new(OneKey));
+    let harness = Harness::with(anabranch_grpc_api::GrpcOptions::new(crate::harness::account(), verification));
+    let symbol = server_reflection_request::MessageRequest::FileContainingSymbol("anabranch.v1.Records".to_owned());
+    let request = v1alpha::ServerReflectionRequest { host: String::new(), message_request: Some(symbol) };
+    let client = v1alpha::server_reflection_client::ServerReflectionClient::new(harness.link().await);
+    let mut client = client.send_compressed(tonic::codec::CompressionEncoding::Gzip);
+    let mut results = client.server_reflection_info(stream::iter([request])).await.expect("sent").into_inner();
+    let response = results.message().await.expect("a response").and_then(|response| response.message_response);
+    let is_file = matches!(response, Some(server_reflection_response::MessageResponse::FileDescriptorResponse(_)));
+    assert!(is_file, "{response:?}");
 }

@@ -9,6 +9,7 @@ mod harness;
 mod health_and_reflection;
 mod identity;
 mod memory;
+mod messages;
 mod net;
 mod produce;
 mod resources;

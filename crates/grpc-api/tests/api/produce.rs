@@ -491,6 +491,20 @@ async fn a_protocol_violation_is_named() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_first_batch_may_follow_the_open_message_at_once() {
+    let harness = Harness::open();
+    let mut client = harness.records().await;
+    // The session chooses at random among the events that are ready.
+    for _ in 0..32 {
+        let messages = stream::iter([opening(), batch(1, &[(1, "a")])]);
+        let responses = client.produce(messages).await.expect("the response head").into_inner();
+        let responses: Vec<_> = responses.map(|response| response.expect("no error")).collect().await;
+        assert_eq!(responses[0].credits, Some(ProduceCredits { records: 10_000, bytes: 4 << 20 }));
+        assert_eq!(responses.iter().map(|response| response.stored.len()).sum::<usize>(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn credits_bound_the_pending_records() {
     let limits = GrpcLimits { produce_records: 10, produce_bytes: 1_000, ..GrpcLimits::default() };
     let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });

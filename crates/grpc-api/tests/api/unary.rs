@@ -145,11 +145,11 @@ async fn records_are_put_and_read() {
         position: Some(StartingPosition { start: Some(start) }),
     };
     let iterator = client.get_shard_iterator(request).await.expect("an iterator").into_inner().shard_iterator;
-    let request = GetRecordsRequest { shard_iterator: iterator.clone(), limit: None };
+    let request = GetRecordsRequest { shard_iterator: iterator.clone(), limit: None, max_bytes: None };
     let slice = client.get_records(request).await.expect("read").into_inner();
     assert_eq!((slice.next_shard_iterator.as_deref(), slice.millis_behind_latest), (Some("BBBB"), 7));
     assert_eq!((&slice.records[0].data[..], slice.records[0].partition_key.as_str()), (&b"hello"[..], "kä"));
-    let request = GetRecordsRequest { shard_iterator: iterator, limit: Some(5) };
+    let request = GetRecordsRequest { shard_iterator: iterator, limit: Some(5), max_bytes: None };
     let end = client.get_records(request).await.expect("read").into_inner();
     assert_eq!((end.next_shard_iterator, end.child_shards.len()), (None, 1));
     let parents = ["shardId-000000000000", "shardId-000000000001"];
