@@ -2,8 +2,8 @@
 //!
 //! A dedicated thread writes the lines, so a slow reader blocks no other thread.
 
-use crate::{InvalidLogFilter, LogFormat, TelemetryOptions, raft_errors};
 use crate::escaping::{EscapedFields, EscapedJson};
+use crate::{InvalidLogFilter, LogFormat, TelemetryOptions, raft_errors};
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
