@@ -144,7 +144,9 @@ def tail_reads_an_aggregate_of_another_producer(anabranch, client, stream):
     message = b"\x0a\x01a\x0a\x01b" + b"\x1a\x07\x08\x01\x1a\x03one" + b"\x1a\x07\x08\x00\x1a\x03two"
     aggregate = b"\xf3\x89\x9a\xc2" + message + hashlib.md5(message).digest()
     client.put_record(StreamName=stream, PartitionKey="outer", Data=aggregate)
-    parts = [(part["sub_sequence_number"], part["partition_key"], part["data"]) for part in anabranch.records(stream, 2)]
+    parts = [
+        (part["sub_sequence_number"], part["partition_key"], part["data"]) for part in anabranch.records(stream, 2)
+    ]
     assert parts == [(0, "b", "one"), (1, "a", "two")]
 
 
@@ -193,7 +195,9 @@ def ctrl_c_with_a_full_pipe_checkpoints_exactly_what_the_pipe_took(anabranch, st
     consume.send_signal(signal.SIGINT)
     assert (consume.wait(SECONDS_MAX), consume.stderr.read()) == (0, b"")
     printed += consume.stdout.read()
-    assert printed + anabranch.output("consume", stream, "--group", "g", "--count", 10_000 - printed.count(b"\n")) == sent
+    assert (
+        printed + anabranch.output("consume", stream, "--group", "g", "--count", 10_000 - printed.count(b"\n")) == sent
+    )
 
 
 def consume_checkpoints_nothing_that_it_cannot_print(anabranch, stream):

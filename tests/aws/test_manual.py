@@ -10,6 +10,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from node import binary
+
 ROOT = Path(__file__).resolve().parents[2]
 # In reading order. The other guides need gRPC stubs or nodes of their own.
 PAGES = [
@@ -41,7 +43,8 @@ def _steps(page):
 def _environment(node):
     """The variables that getting-started.md sets, and none of the user's own AWS settings."""
     return {
-        "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+        "PATH": os.pathsep.join([str(Path(binary()).parent), str(Path(sys.executable).parent), os.environ["PATH"]]),
+        "ANABRANCH_ENDPOINT": node.api,
         "AWS_ENDPOINT_URL_KINESIS": node.api,
         "AWS_ACCESS_KEY_ID": "any",
         "AWS_SECRET_ACCESS_KEY": "any",

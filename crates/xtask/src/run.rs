@@ -5,6 +5,10 @@ use crate::prerequisites::{self, Purpose};
 use crate::workspace::Workspace;
 use anyhow::Context;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
+
+/// The directory that the README puts on the `PATH`. The binary's own directory depends on the machine.
+const LINK_DIRECTORY: &str = "target/bin";
 
 /// Replaces this process with the server, so that signals and the exit code are the server's.
 ///
@@ -13,6 +17,18 @@ use std::os::unix::process::CommandExt;
 pub fn run(workspace: &Workspace, args: &[String]) -> anyhow::Result<()> {
     prerequisites::ensure(workspace, Purpose::Build)?;
     let binary = Builder::new(workspace, Profile::Optimised).server()?;
+    if let Err(error) = link(&binary, &workspace.root().join(LINK_DIRECTORY)) {
+        eprintln!("   cannot link {} into {LINK_DIRECTORY}: {error}", binary.display());
+    }
     let error = std::process::Command::new(&binary).arg("dev").args(args).exec();
     Err(error).with_context(|| format!("start {}", binary.display()))
+}
+
+fn link(binary: &Path, directory: &Path) -> std::io::Result<()> {
+    std::fs::create_dir_all(directory)?;
+    let link = directory.join("anabranch");
+    if link.is_symlink() {
+        std::fs::remove_file(&link)?;
+    }
+    std::os::unix::fs::symlink(binary, link)
 }
