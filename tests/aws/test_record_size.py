@@ -34,7 +34,7 @@ def a_record_of_ten_mebibytes_is_kept_and_a_larger_one_refused(client, stream, s
     assert _code(client.put_record, StreamName=stream, PartitionKey=KEY, Data=largest + b"x") in refused
     # Records that are there stay when the limit is lowered.
     client.update_max_record_size(StreamARN=arn, MaxRecordSizeInKiB=2_048)
-    assert _code(client.put_record, StreamName=stream, PartitionKey=KEY, Data=b"z" * (2 * MIB)) in refused
+    assert _code(client.put_record, StreamName=stream, PartitionKey=KEY, Data=b"z" * (2 * MIB + 1)) in refused
     client.put_record(StreamName=stream, PartitionKey=KEY, Data=b"z" * (2 * MIB - len(KEY)))
     records = reading.shard_to_tip(client, stream, shard)
     assert [len(record["Data"]) for record in records] == [len(largest), 3 * MIB, 2 * MIB - len(KEY)]

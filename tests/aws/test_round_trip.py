@@ -40,7 +40,7 @@ def a_batch_comes_back_in_its_order(client, stream, shard):
 
 def the_largest_record_is_kept_and_a_larger_one_refused(client, stream, shard):
     key = "k" * 256
-    data = b"x" * (1024 * 1024 - len(key))
+    data = b"x" * (1024 * 1024)
     client.put_record(StreamName=stream, PartitionKey=key, Data=data)
     with pytest.raises(ClientError) as refused:
         client.put_record(StreamName=stream, PartitionKey=key, Data=data + b"x")

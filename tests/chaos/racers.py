@@ -31,8 +31,7 @@ CALLS = {
 class Racers:
     """Create, split and delete streams, one name after the other. `won` counts the races in which a call was done.
 
-    No race is one of a creation with a deletion: where an answer between nodes is lost just then, a call may be
-    carried out twice (docs/reference/limitations.md).
+    A creation also races a deletion. Neither may be applied twice if a response between nodes is lost (I12).
     """
 
     def __init__(self, history, cluster, seed):
@@ -51,11 +50,14 @@ class Racers:
         if self.has_failed and not all(map(_reaches_catalog, apis)):
             return
         # A new stream alone is split: a split that is given up leaves its shard to be split again.
-        operation = self.rng.choice(["split" if self.is_new else "create", "delete"])
+        first = "split" if self.is_new else "create"
+        operations = self.rng.choice([[first] * RACERS, ["delete"] * RACERS, ["create", "delete"]])
         with ThreadPoolExecutor(RACERS) as pool:
-            verdicts = list(pool.map(lambda api: self._call(api, operation, self.name), apis))
-        self.won[operation] += "done" in verdicts
-        self.is_new, self.has_failed = operation == "create" and "done" in verdicts, "unknown" in verdicts
+            verdicts = list(pool.map(lambda api, operation: self._call(api, operation, self.name), apis, operations))
+        done = {operation for operation, verdict in zip(operations, verdicts) if verdict == "done"}
+        for operation in done:
+            self.won[operation] += 1
+        self.is_new, self.has_failed = "create" in done and "delete" not in operations, "unknown" in verdicts
         self.unknown += verdicts.count("unknown")
         if self.unknown >= UNKNOWN_MAX:
             self.name, self.unknown, self.is_new = self.name + 1, 0, False

@@ -342,6 +342,12 @@ pub fn unrecognized_client() -> ApiError {
     ApiError::new(ErrorCode::UnrecognizedClient, "The security token included in the request is invalid.")
 }
 
+/// The node serves only the region `served`, and the request names an ARN of another.
+pub fn arn_of_other_region(arn: &StreamArn, served: &Region) -> ApiError {
+    let message = format!("The ARN {arn} is in region {}, but this cluster serves only {served}.", arn.region);
+    ApiError::new(ErrorCode::InvalidArgument, message)
+}
+
 /// The policy is malformed, or invalid for this resource.
 pub fn invalid_policy(reason: impl fmt::Display) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, format!("Policy validation error: {reason}"))
@@ -482,7 +488,7 @@ pub fn shard_filter_in_future(moment: Timestamp, now: Timestamp) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// A record's data and partition key exceed its stream's limit. `path` locates the data member, as in constraint
+/// A record exceeds its stream's size limit. `path` locates the data member, as in constraint
 /// errors.
 pub fn record_too_large(path: &str, limit_bytes: u64) -> ApiError {
     let message = format!(

@@ -17,7 +17,8 @@ use std::num::NonZeroU32;
 ///
 /// - `Name` is the name of the operation, of its IAM action and of its request type.
 /// - `on` is the resource that policies are evaluated for. It is omitted where only a token identifies the resource.
-/// - `rate` is AWS's default quota per account. It is omitted where the API reference states none.
+/// - `rate` is AWS's default quota per account, or per stream if [`Operation::has_rate_per_stream`]. It is omitted where
+///   the API reference states none.
 /// - `subject` is the module of the request type in this crate, and of the handler in the gateway.
 /// - `request` is omitted if the operation has no parameters.
 #[macro_export]
@@ -133,7 +134,7 @@ macro_rules! kinesis_operations {
             UpdateMaxRecordSize [Write, on Stream(request.stream), rate 5]
                 streams::update_max_record_size(request) -> ();
             /// Starts to scale a stream to a number of shards.
-            UpdateShardCount [Write, on Stream(request.stream)]
+            UpdateShardCount [Write, on Stream(request.stream), rate 10]
                 streams::update_shard_count(request) -> UpdateShardCountOutput;
             /// Changes a stream's capacity mode.
             UpdateStreamMode [Write, on Stream(request.stream), rate 5]
@@ -190,7 +191,7 @@ macro_rules! operation_enum {
                 }
             }
 
-            /// AWS's default quota of calls per second and account, if the operation has one.
+            /// AWS's default quota of calls per second, if the operation has one.
             pub const fn default_calls_per_second(self) -> Option<NonZeroU32> {
                 match self {
                     $(Operation::$name => operation_enum!(@rate $($($rate)?)?),)*
@@ -201,6 +202,16 @@ macro_rules! operation_enum {
 }
 
 kinesis_operations!(operation_enum);
+
+impl Operation {
+    /// Whether each stream has its own call rate. Other rates apply to the account. Source: AWS API reference.
+    pub const fn has_rate_per_stream(self) -> bool {
+        matches!(
+            self,
+            Operation::DeregisterStreamConsumer | Operation::DescribeStreamConsumer | Operation::ListStreamConsumers
+        )
+    }
+}
 
 #[cfg(test)]
 mod tests {

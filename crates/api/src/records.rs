@@ -2,6 +2,7 @@
 
 use crate::error::ApiError;
 use crate::stream_selector::StreamSelector;
+use anabranch_types::limits::RECORD_BYTES_MAX;
 use anabranch_types::{HashKey, HashKeyRange, PartitionKey, SequenceNumber, ShardId, StreamArn, Timestamp};
 use bytes::Bytes;
 use std::time::Duration;
@@ -113,7 +114,7 @@ pub struct PutRecordOutput {
     pub is_encrypted: bool,
 }
 
-/// A record to write. Data and key together must fit the stream's maximum record size.
+/// A record to write.
 #[derive(Debug, Clone)]
 pub struct PutEntry {
     /// The record's bytes, decoded.
@@ -122,6 +123,19 @@ pub struct PutEntry {
     pub partition_key: PartitionKey,
     /// Selects the shard instead of the partition key's hash.
     pub explicit_hash_key: Option<HashKey>,
+}
+
+impl PutEntry {
+    /// The bytes of data and partition key, which both count against throughput and request limits.
+    pub fn bytes(&self) -> u64 {
+        (self.data.len() + self.partition_key.as_str().len()) as u64
+    }
+
+    /// Whether a stream with this maximum record size accepts the record. The partition key counts only against the
+    /// limit of 10 MiB. Source: AWS PutRecord API reference; kinesalite.
+    pub fn fits(&self, max_record_bytes: u64) -> bool {
+        self.data.len() as u64 <= max_record_bytes && self.bytes() <= RECORD_BYTES_MAX
+    }
 }
 
 /// Writes 1 to 500 records, of which some may fail. Each shard accepts its records in order. Once it throttles one, it

@@ -5,7 +5,7 @@ use anabranch_types::{ConsumerArn, InvalidArn, StreamArn};
 /// `ResourceARN`
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ResourceArn {
-    /// `arn:aws:kinesis:<region>:<account>:stream/<name>`
+    /// `arn:<partition>:kinesis:<region>:<account>:stream/<name>`
     Stream(StreamArn),
     /// `<arn of the stream>/consumer/<name>:<creation, seconds>`
     Consumer(ConsumerArn),

@@ -168,10 +168,12 @@ impl Catalog {
         let accounts = self.map.accounts().map(|row| (RowKey::Account(row.id).encode(), encode_value(row)));
         let coordination =
             self.map.coordination_group.map(|id| (RowKey::CoordinationGroup.encode(), encode_value(&id)));
+        let deleted =
+            self.map.deleted.iter().map(|(uid, row)| (RowKey::DeletedStream(*uid).encode(), encode_value(row)));
         let before = cluster.chain(counters).chain(keys).chain(nodes).chain(groups).chain(floors);
         let before = before.chain(streams).chain(shards).chain(histories).chain(rounds).chain(tags);
         let before = before.chain(consumers).chain(calls).chain(policies).chain(settings).chain(data_keys);
-        before.chain(capacities).chain(monitorings).chain(accounts).chain(coordination)
+        before.chain(capacities).chain(monitorings).chain(accounts).chain(coordination).chain(deleted)
     }
 
     /// A hash of every row (FNV-1a, 64 bits), for comparing replicas at one log index (I9).

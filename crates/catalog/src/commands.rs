@@ -6,6 +6,7 @@ mod abort_reshard;
 mod activate_stream;
 mod add_replica;
 mod begin_delete_stream;
+mod begin_delete_stream_by_uid;
 mod begin_reshard;
 mod bootstrap;
 mod checks;
@@ -61,6 +62,7 @@ pub use abort_reshard::*;
 pub use activate_stream::*;
 pub use add_replica::*;
 pub use begin_delete_stream::*;
+pub use begin_delete_stream_by_uid::*;
 pub use begin_reshard::*;
 pub use bootstrap::*;
 pub use commit_reshard::*;
@@ -111,8 +113,8 @@ pub use update_stream_mode::*;
 pub use update_warm_throughput::*;
 
 use crate::feature_level::{
-    CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, GROUPS_LEVEL, MEMBERSHIP_LEVEL, PLACEMENT_LEVEL,
-    RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, TAGS_LEVEL,
+    CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, DELETED_STREAMS_LEVEL, GROUPS_LEVEL, MEMBERSHIP_LEVEL,
+    PLACEMENT_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, TAGS_LEVEL,
 };
 
 /// How a command is treated when a node runs out of space.
@@ -216,6 +218,7 @@ commands! {
     RegisterNodeWithRoles = 54, ROLES_LEVEL, Normal;
     LabelNode = 55, ROLES_LEVEL, Normal;
     DemoteReplica = 56, ROLES_LEVEL, Normal;
+    BeginDeleteStreamByUid = 57, DELETED_STREAMS_LEVEL, High;
 }
 
 impl CommandKind {

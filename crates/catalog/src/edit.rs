@@ -7,9 +7,11 @@ use crate::cluster::group::{Group, Replica, ReplicaState};
 use crate::cluster::node::Node;
 use crate::cluster::token_key::TokenKeys;
 use crate::codec::RowValue;
+use crate::limits::DELETED_STREAMS_MAX;
 use crate::recorded::Recorded;
 use crate::rows::{CreatedFloor, RowKey, RowMutation, encode_value};
 use crate::shard_map::ShardMap;
+use crate::stream::deleted::DeletedStream;
 use crate::stream::encryption::EncryptionSetting;
 use crate::stream::shard::Shard;
 use crate::stream::{Stream, StreamMap, StreamStatus};
@@ -163,6 +165,20 @@ impl<'a> Edit<'a> {
     pub fn put_floor(&mut self, account: AccountId, name: StreamName, floor: CreatedFloor) {
         self.put(RowKey::CreatedFloor(account, name.clone()), &floor);
         self.catalog.floors.insert((account, name), floor);
+    }
+
+    /// Records the call that created a stream that is now deleted. At the limit it forgets the oldest stream, whose
+    /// call is the least likely to be retried.
+    pub fn put_deleted_stream(&mut self, stream: &Stream) {
+        let row = DeletedStream { account: stream.account, name: stream.name.clone(), request: stream.request };
+        self.put(RowKey::DeletedStream(stream.uid), &row);
+        let deleted = Arc::make_mut(&mut self.map().deleted);
+        deleted.insert(stream.uid, row);
+        if deleted.len() > DELETED_STREAMS_MAX
+            && let Some((oldest, _)) = deleted.pop_first()
+        {
+            self.delete(RowKey::DeletedStream(oldest));
+        }
     }
 
     /// Adds a new stream.

@@ -38,3 +38,10 @@ pub(crate) const COORDINATION_LEVEL: u16 = 9;
 
 /// Nodes have roles and names.
 pub(crate) const ROLES_LEVEL: u16 = 10;
+
+/// Streams are deleted by uid, and the calls that created deleted streams are still deduplicated.
+pub(crate) const DELETED_STREAMS_LEVEL: u16 = 10;
+/// A stream is updating until its groups know that its encryption has started.
+pub(crate) const ENCRYPTION_FENCE_LEVEL: u16 = 10;
+/// Every gateway accepts a continuation sequence number that lies between two records.
+pub const CONTINUATION_LEVEL: u16 = 10;

@@ -56,6 +56,9 @@ pub const RECENT_ENCRYPTION_CALLS_MAX: usize = 64;
 pub const DATA_KEYS_MAX: u32 = 1_000;
 /// Deduplicated tag calls per stream. Source: as [`RECENT_RESHARD_CALLS_MAX`].
 pub const RECENT_TAG_CALLS_MAX: usize = 64;
+/// Deleted streams whose CreateStream call is still deduplicated. Source: a gateway retries for 30 seconds, and AWS
+/// accepts five deletions per second.
+pub const DELETED_STREAMS_MAX: usize = 1_024;
 
 /// The length of a node's name. Source: the longest DNS name (RFC 1035).
 pub const NODE_NAME_BYTES_MAX: usize = 253;

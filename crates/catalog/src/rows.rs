@@ -12,6 +12,7 @@ use crate::cluster::{Cluster, Counters};
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields};
 use crate::stream::capacity::Capacity;
 use crate::stream::consumer::ConsumerCalls;
+use crate::stream::deleted::DeletedStream;
 use crate::stream::encryption::{EncryptionSetting, StreamKey};
 use crate::stream::monitoring::Monitoring;
 use crate::stream::policy::PolicyRow;
@@ -64,6 +65,7 @@ pub(crate) enum RowKey {
     Encryption(StreamUid),
     DataKey(StreamUid, DataKeyId),
     CoordinationGroup,
+    DeletedStream(StreamUid),
 }
 
 impl RowKey {
@@ -90,6 +92,7 @@ impl RowKey {
             RowKey::Monitoring(uid) => key_of(47, uid),
             RowKey::Account(account) => key_of(48, account),
             RowKey::CoordinationGroup => vec![53],
+            RowKey::DeletedStream(uid) => key_of(96, uid),
         };
         key.into()
     }
@@ -129,6 +132,7 @@ impl RowKey {
             47 => RowKey::Monitoring(StreamUid::read(&mut input)?),
             48 => RowKey::Account(AccountId::read(&mut input)?),
             53 => RowKey::CoordinationGroup,
+            96 => RowKey::DeletedStream(StreamUid::read(&mut input)?),
             _ => return Err(DecodeError::Invalid { what: "kind of catalog row" }),
         };
         input.end()?;
@@ -180,6 +184,7 @@ row_values! {
     PolicyRow = "policy row";
     EncryptionSetting = "encryption row";
     StreamKey = "data key row";
+    DeletedStream = "deleted stream row";
 }
 
 pub(crate) fn encode_value<V: RowValue>(value: &V) -> Bytes {

@@ -8,8 +8,9 @@ use crate::cluster::group::Group;
 use crate::cluster::node::{Node, NodeState};
 use crate::cluster::roles::NodeRole;
 use crate::stream::StreamMap;
+use crate::stream::deleted::DeletedStream;
 use crate::stream::shard::Shard;
-use anabranch_types::{AccountId, GroupId, HashKey, MapVersion, NodeId, StreamMode, StreamName, StreamUid};
+use anabranch_types::{AccountId, GroupId, HashKey, MapVersion, NodeId, RequestId, StreamMode, StreamName, StreamUid};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -21,6 +22,8 @@ pub struct ShardMap {
     pub(crate) next_node: NodeId,
     pub(crate) streams: Arc<BTreeMap<StreamUid, Arc<StreamMap>>>,
     pub(crate) names: Arc<BTreeMap<(AccountId, StreamName), StreamUid>>,
+    /// The deleted streams with the highest uids. At most [`crate::limits::DELETED_STREAMS_MAX`].
+    pub(crate) deleted: Arc<BTreeMap<StreamUid, DeletedStream>>,
     pub(crate) groups: Arc<BTreeMap<GroupId, Group>>,
     pub(crate) coordination_group: Option<GroupId>,
     pub(crate) nodes: Arc<BTreeMap<NodeId, Node>>,
@@ -44,6 +47,7 @@ impl Default for ShardMap {
             next_node: NodeId(1),
             streams: Arc::default(),
             names: Arc::default(),
+            deleted: Arc::default(),
             groups: Arc::default(),
             coordination_group: None,
             nodes: Arc::default(),
@@ -67,6 +71,16 @@ impl ShardMap {
     pub fn stream_named(&self, account: AccountId, name: &StreamName) -> Option<&Arc<StreamMap>> {
         let uid = self.names.get(&(account, name.clone()))?;
         self.streams.get(uid)
+    }
+
+    /// The stream of this name that the call `request` created, even if it has recently been deleted.
+    pub fn created_by(&self, account: AccountId, name: &StreamName, request: RequestId) -> Option<StreamUid> {
+        let live = self.stream_named(account, name).filter(|map| map.stream.request == request);
+        live.map(|map| map.stream.uid).or_else(|| {
+            let is_wanted =
+                |gone: &DeletedStream| gone.request == request && gone.account == account && gone.name == *name;
+            self.deleted.iter().find(|(_, gone)| is_wanted(gone)).map(|(uid, _)| *uid)
+        })
     }
 
     /// Every stream, by uid.

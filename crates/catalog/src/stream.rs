@@ -3,6 +3,7 @@
 pub(crate) mod capacity;
 pub(crate) mod consumer;
 pub(crate) mod daily_quota;
+pub(crate) mod deleted;
 pub(crate) mod encryption;
 pub(crate) mod listing;
 pub(crate) mod monitoring;

@@ -6,6 +6,7 @@ mod codec;
 mod consumer_tags;
 mod consumers;
 mod corruption;
+mod deleted_streams;
 mod encryption;
 mod layout;
 mod leaders;

@@ -58,3 +58,19 @@ pub enum NodeError {
         reason: String,
     },
 }
+
+/// The reason of [`NodeError::plaintext_rejected`]. Peers compare it, so it is part of the peer protocol.
+const PLAINTEXT_REJECTED: &str = "the nodes do not agree yet on whether the stream is encrypted";
+
+impl NodeError {
+    /// A leader rejects plaintext because the stream is encrypted, or may be. The error is a kind of
+    /// [`NodeError::Unavailable`], so that a gateway of any version reports it as retryable.
+    pub fn plaintext_rejected() -> Self {
+        NodeError::Unavailable { reason: PLAINTEXT_REJECTED.to_owned() }
+    }
+
+    /// Whether this is [`NodeError::plaintext_rejected`].
+    pub fn is_plaintext_rejected(&self) -> bool {
+        matches!(self, NodeError::Unavailable { reason } if reason == PLAINTEXT_REJECTED)
+    }
+}

@@ -4,14 +4,14 @@ pub(crate) mod leader_calls;
 
 use crate::call_deadline;
 use crate::error::NodeError;
-use crate::roles::metadata::{CreateStreamReply, MetadataNode};
+use crate::roles::metadata::{CreateStreamReply, MetadataNode, propose};
 use crate::roles::storage::{Attempt, StorageNode};
 use crate::router::leader_calls::{LeaderCalls, Nodes};
 use crate::view::{ClusterView, ViewWatch};
 use crate::wire::PeerLinks;
-use anabranch_catalog::NodeState;
+use anabranch_catalog::{BeginDeleteStreamByUid, BeginDeleteStreamByUidError, Command, NodeState};
 use anabranch_runtime::Env;
-use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, RequestId, StreamName};
+use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, RequestId, StreamName, StreamUid};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use std::collections::BTreeSet;
@@ -133,6 +133,24 @@ impl MetadataRouter {
         let version = self.leaders.call(GroupId::METADATA, deadline, query).await?;
         Ok((version, self.wait_for_view(|view| view.map.version() >= version).await))
     }
+
+    /// Deletes the stream `uid`, and returns whether it existed. `is_newest` is whether the uid comes from a view that
+    /// was current when the call began.
+    async fn delete_by_uid(&self, uid: StreamUid, is_newest: bool, deadline: Duration) -> Result<bool, NodeError> {
+        let delete = |node: Arc<dyn MetadataNode>, attempt: Attempt| async move {
+            Ok((propose(&*node, &BeginDeleteStreamByUid { uid }).await?, attempt))
+        };
+        let existed = match self.leaders.call_with_attempt(GroupId::METADATA, deadline, delete).await? {
+            (Ok(_), _) => true,
+            // An attempt whose reply was lost may have deleted it.
+            (Err(BeginDeleteStreamByUidError::NoStream { .. }), attempt) if is_newest => attempt == Attempt::Retry,
+            // The name may belong to a newer stream that this node does not know.
+            (Err(BeginDeleteStreamByUidError::NoStream { .. }), _) => return Err(view_lags()),
+            (Err(rejection), _) => return Err(NodeError::Unavailable { reason: rejection.to_string() }),
+        };
+        self.wait_for_view(|view| view.map.stream(uid).is_none()).await;
+        Ok(existed)
+    }
 }
 
 fn view_lags() -> NodeError {
@@ -176,6 +194,9 @@ impl MetadataNode for MetadataRouter {
             let (_, is_newest) = self.newest(deadline).await?;
             let named = self.view.load().map.stream_named(account, &name).map(|map| map.stream.uid);
             let Some(uid) = named else { return if is_newest { Ok(false) } else { Err(view_lags()) } };
+            if self.view.load().feature_level >= BeginDeleteStreamByUid::KIND.level() {
+                return self.delete_by_uid(uid, is_newest, deadline).await;
+            }
             let is_gone = move |view: &ClusterView| view.map.stream(uid).is_none();
             let delete = |node: Arc<dyn MetadataNode>, attempt: Attempt| {
                 let name = name.clone();

@@ -18,9 +18,10 @@ pub struct ClusterView {
 }
 
 /// A cell that the metadata role writes and gateways read without locks. Clones share it.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct ViewWatch(Arc<Cell>);
 
+#[derive(Debug)]
 struct Cell {
     view: ArcSwap<ClusterView>,
     changes: watch::Sender<()>,

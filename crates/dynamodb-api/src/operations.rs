@@ -137,7 +137,7 @@ pub struct Scope {
 
 impl Scope {
     fn table_arn(&self, table: &str) -> String {
-        format!("arn:aws:dynamodb:{}:{}:table/{table}", self.region, self.account)
+        format!("arn:{}:dynamodb:{}:{}:table/{table}", self.region.partition(), self.region, self.account)
     }
 
     /// Reads `TableName`.
@@ -145,7 +145,7 @@ impl Scope {
         self.resolve(&params.required::<String>("TableName")?)
     }
 
-    /// Returns the name of a table that is given by name or by ARN. The ARN's region is ignored.
+    /// Returns the name of a table that is given by name or by ARN. The ARN's partition and region are ignored.
     fn resolve(&self, text: &str) -> Result<String> {
         let name = match text.splitn(6, ':').collect::<Vec<_>>()[..] {
             ["arn", _, "dynamodb", _, account, resource] if account == self.account.to_string() => {

@@ -3,6 +3,7 @@
 //! `anabranch-policy` evaluates policies. This module identifies the caller and the resource, and selects the policies
 //! that apply.
 
+mod actions;
 mod authorized_gateway;
 mod cloudwatch;
 mod coordination;
@@ -10,5 +11,6 @@ mod identity;
 mod policy_cache;
 mod service;
 
+pub use actions::served_actions;
 pub use authorized_gateway::AuthorizedGateway;
 pub use identity::{AllowAll, Identities, Identity};

@@ -1,15 +1,17 @@
-//! Per-account rate limits of control-plane operations (LimitExceededException).
+//! Rate limits of control-plane operations, per account or per stream (LimitExceededException).
 //!
 //! Each gateway counts separately, so an account can make N times as many calls through N nodes. The limits exist to
 //! protect a node.
 
 use anabranch_api::Operation;
 use anabranch_limiter::{RateExceeded, TokenBucket};
+use anabranch_types::StreamUid;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::num::{NonZeroU32, NonZeroU64};
 use std::time::Duration;
 
-/// The calls per second that an account may make of each operation. The burst size equals the rate.
+/// The calls per second that are allowed for each operation. The burst size equals the rate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CallsPerSecond {
     /// Indexed by operation. `None` if the operation has no rate limit.
@@ -47,28 +49,46 @@ impl CallsPerSecond {
     }
 }
 
-/// One token bucket per rate-limited operation.
+/// A bucket that is unused for this long has refilled, so it can be dropped.
+const IDLE_MAX: Duration = Duration::from_secs(10);
+
+/// The token buckets of the rate-limited operations.
 pub(crate) struct CallRates {
     /// Indexed by operation. `None` if the operation is not limited.
-    buckets: Vec<Option<Mutex<TokenBucket>>>,
+    operations: Vec<Option<Mutex<Buckets>>>,
+}
+
+/// The buckets of one operation.
+struct Buckets {
+    rate: NonZeroU64,
+    /// Each bucket with the time of its last use. The key `None` is the account.
+    by_stream: BTreeMap<Option<StreamUid>, (TokenBucket, Duration)>,
+    /// When idle buckets were last dropped.
+    swept: Duration,
 }
 
 impl CallRates {
     /// Starts with full buckets at `now` (monotonic time). If not enabled, admits every call.
     pub fn new(is_enabled: bool, per_second: &CallsPerSecond, now: Duration) -> Self {
-        let bucket = |rate: NonZeroU32| Mutex::new(TokenBucket::new(NonZeroU64::from(rate), now));
-        CallRates { buckets: per_second.rates.iter().map(|rate| rate.filter(|_| is_enabled).map(bucket)).collect() }
+        let buckets =
+            |rate: NonZeroU32| Mutex::new(Buckets { rate: rate.into(), by_stream: BTreeMap::new(), swept: now });
+        CallRates { operations: per_second.rates.iter().map(|rate| rate.filter(|_| is_enabled).map(buckets)).collect() }
     }
 
-    /// Admits one call at `now`.
+    /// Admits one call at `now`. It counts against `stream` if one is given, and otherwise against the account.
     ///
     /// # Errors
-    /// [`RateExceeded`] if the operation's bucket is empty.
-    pub fn admit(&self, operation: Operation, now: Duration) -> Result<(), RateExceeded> {
-        match &self.buckets[operation as usize] {
-            Some(bucket) => bucket.lock().admit(1, now),
-            None => Ok(()),
+    /// [`RateExceeded`] if that bucket is empty.
+    pub fn admit(&self, operation: Operation, stream: Option<StreamUid>, now: Duration) -> Result<(), RateExceeded> {
+        let Some(buckets) = &self.operations[operation as usize] else { return Ok(()) };
+        let Buckets { rate, by_stream, swept } = &mut *buckets.lock();
+        if now >= *swept + IDLE_MAX {
+            by_stream.retain(|_, (_, used)| now < *used + IDLE_MAX);
+            *swept = now;
         }
+        let (bucket, used) = by_stream.entry(stream).or_insert_with(|| (TokenBucket::new(*rate, now), now));
+        *used = now;
+        bucket.admit(1, now)
     }
 }
 
@@ -80,12 +100,12 @@ mod tests {
     fn each_operation_has_its_own_rate() {
         let rates = CallRates::new(true, &CallsPerSecond::default(), Duration::ZERO);
         for _ in 0..5 {
-            assert_eq!(rates.admit(Operation::CreateStream, Duration::ZERO), Ok(()));
+            assert_eq!(rates.admit(Operation::CreateStream, None, Duration::ZERO), Ok(()));
         }
-        let rejection = rates.admit(Operation::CreateStream, Duration::ZERO).expect_err("the sixth at once");
-        assert_eq!(rates.admit(Operation::DeleteStream, Duration::ZERO), Ok(()));
-        assert_eq!(rates.admit(Operation::CreateStream, rejection.retry_after), Ok(()));
-        assert!(rates.admit(Operation::CreateStream, rejection.retry_after).is_err());
+        let rejection = rates.admit(Operation::CreateStream, None, Duration::ZERO).expect_err("the sixth at once");
+        assert_eq!(rates.admit(Operation::DeleteStream, None, Duration::ZERO), Ok(()));
+        assert_eq!(rates.admit(Operation::CreateStream, None, rejection.retry_after), Ok(()));
+        assert!(rates.admit(Operation::CreateStream, None, rejection.retry_after).is_err());
     }
 
     #[test]
@@ -95,13 +115,27 @@ mod tests {
         let operation = "PutRecord".to_owned();
         assert_eq!(per_second.set("PutRecord", NonZeroU32::MIN), Err(NoCallRate { operation }));
         let rates = CallRates::new(true, &per_second, Duration::ZERO);
-        let taken = (0..5).filter(|_| rates.admit(Operation::DescribeLimits, Duration::ZERO).is_ok()).count();
+        let taken = (0..5).filter(|_| rates.admit(Operation::DescribeLimits, None, Duration::ZERO).is_ok()).count();
         assert_eq!(taken, 2);
     }
 
     #[test]
     fn every_call_is_admitted_when_rates_are_disabled() {
         let rates = CallRates::new(false, &CallsPerSecond::default(), Duration::ZERO);
-        assert!((0..1_000).all(|_| rates.admit(Operation::DescribeLimits, Duration::ZERO).is_ok()));
+        assert!((0..1_000).all(|_| rates.admit(Operation::DescribeLimits, None, Duration::ZERO).is_ok()));
+    }
+
+    #[test]
+    fn the_buckets_of_idle_streams_are_dropped() {
+        let (rates, operation) =
+            (CallRates::new(true, &CallsPerSecond::default(), Duration::ZERO), Operation::ListStreamConsumers);
+        for uid in 1..=100 {
+            assert_eq!(rates.admit(operation, Some(StreamUid(uid)), Duration::ZERO), Ok(()));
+        }
+        assert_eq!(rates.admit(operation, Some(StreamUid(1)), IDLE_MAX), Ok(()));
+        assert_eq!(
+            rates.operations[operation as usize].as_ref().map(|buckets| buckets.lock().by_stream.len()),
+            Some(1)
+        );
     }
 }

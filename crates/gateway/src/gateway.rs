@@ -15,7 +15,7 @@ use anabranch_cluster::{ClusterView, MetadataNode, Router, ViewWatch};
 use anabranch_kms::{Kms, NoKeys};
 use anabranch_metric_store::{MetricStore, Minute};
 use anabranch_runtime::{Env, MemoryBudget};
-use anabranch_types::{AccountId, MapVersion, StreamName, Timestamp, limits};
+use anabranch_types::{AccountId, MapVersion, Region, StreamName, Timestamp, limits};
 use futures::future::{Either, select};
 use std::pin::pin;
 use std::sync::Arc;
@@ -33,6 +33,8 @@ pub struct GatewayOptions {
     pub read_timeout: Duration,
     /// The record bytes that may be in flight to one stalled group (D16).
     pub group_bytes_max: usize,
+    /// The only region that a request's ARN may name. `None` accepts all regions.
+    pub region: Option<Region>,
     /// Consumers per stream.
     pub consumers_max: u32,
     /// Open shards per account.
@@ -71,6 +73,7 @@ impl Default for GatewayOptions {
             put_timeout: timeout,
             read_timeout: timeout,
             group_bytes_max: usize::MAX,
+            region: None,
             consumers_max: limits::CONSUMERS_PER_STREAM_MAX,
             shards_max: limits::SHARDS_PER_ACCOUNT_MAX,
             on_demand_streams_max: limits::ON_DEMAND_STREAMS_PER_ACCOUNT_MAX,
@@ -160,7 +163,8 @@ impl Gateway {
         self.env.now()
     }
 
-    /// Counts a call against the account's rate for `operation`. `stream` appears only in the error message.
+    /// Counts a call against the rate for `operation`. If the rate applies per stream, calls on unknown streams share one
+    /// bucket.
     ///
     /// # Errors
     /// `LimitExceeded` if the rate is exceeded.
@@ -171,7 +175,9 @@ impl Gateway {
         stream: Option<&StreamName>,
     ) -> Result<(), ApiError> {
         let Some(per_second) = self.options.calls_per_second.of(operation) else { return Ok(()) };
-        self.rates.admit(operation, self.env.clock.monotonic()).map_err(|exceeded| {
+        let uid_of = |name| self.view.load().map.stream_named(context.account, name).map(|map| map.stream.uid);
+        let uid = stream.filter(|_| operation.has_rate_per_stream()).and_then(uid_of);
+        self.rates.admit(operation, uid, self.env.clock.monotonic()).map_err(|exceeded| {
             let per_second = u64::from(per_second.get());
             messages::too_many_calls(operation.name(), stream, context.account, per_second, exceeded.retry_after)
         })

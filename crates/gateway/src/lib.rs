@@ -29,7 +29,7 @@ mod tokens;
 #[cfg(test)]
 mod tests;
 
-pub use authorization::{AllowAll, AuthorizedGateway, Identities, Identity};
+pub use authorization::{AllowAll, AuthorizedGateway, Identities, Identity, served_actions};
 pub use call_rates::{CallsPerSecond, NoCallRate};
 pub use consumers::Subscription;
 pub use gateway::{Gateway, GatewayOptions};

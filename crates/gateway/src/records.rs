@@ -6,6 +6,7 @@ pub(crate) mod failure_log;
 pub(crate) mod get_records;
 pub(crate) mod get_shard_iterator;
 pub(crate) mod parking;
+mod plaintext;
 mod put_record;
 pub(crate) mod put_records;
 pub(crate) mod route;

@@ -12,7 +12,7 @@ mod list_streams;
 mod merge_shards;
 mod record_size;
 mod reshard;
-mod retention;
+pub(crate) mod retention;
 mod split_shard;
 mod update_shard_count;
 mod update_stream_mode;

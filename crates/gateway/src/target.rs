@@ -38,7 +38,7 @@ pub(crate) enum Found<'a> {
 }
 
 impl<'a> Target<'a> {
-    /// The stream to name in a call-rate error.
+    /// The stream whose call rate applies.
     pub fn stream_name(self) -> Option<&'a StreamName> {
         match self {
             Target::Stream(selector) => selector.stream_name(),
@@ -47,6 +47,20 @@ impl<'a> Target<'a> {
             Target::Consumer(selector) => selector.stream_name(),
             Target::ConsumerArn(arn) => Some(&arn.stream.name),
             Target::Account | Target::StreamUid(_) | Target::Resource(_) => None,
+        }
+    }
+
+    /// The ARN of the stream, if the request names the target by an ARN.
+    pub fn stream_arn(self) -> Option<&'a StreamArn> {
+        match self {
+            Target::Stream(selector) => selector.arn.as_ref(),
+            Target::StreamArn(arn) | Target::Resource(ResourceArn::Stream(arn)) => Some(arn),
+            Target::ConsumerArn(arn) | Target::Resource(ResourceArn::Consumer(arn)) => Some(&arn.stream),
+            Target::Consumer(selector) => selector.arn.as_ref().map(|arn| &arn.stream).or(selector.stream.as_ref()),
+            Target::Account
+            | Target::StreamName(_)
+            | Target::StreamUid(_)
+            | Target::Resource(ResourceArn::Other(_)) => None,
         }
     }
 

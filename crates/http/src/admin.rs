@@ -93,8 +93,10 @@ impl HttpServer {
         if !needs_signature && !connection.is_loopback() {
             return Err(access_denied("This node has no credentials, so only this machine may call its admin routes."));
         }
-        // Checked before the body is read, so that a client without credentials takes no memory.
-        let claim = needs_signature.then(|| self.verifier.check_head(head, OWN_SIGNING_NAME, self.env.clock.wall()));
+        // Checked before the body is read, so that a client without credentials takes no memory. Admin routes
+        // belong to no region.
+        let claim =
+            needs_signature.then(|| self.verifier.check_head_in(None, head, OWN_SIGNING_NAME, self.env.clock.wall()));
         let claim = claim.transpose().map_err(|error| signature_error(&error))?;
         let unreadable = |_| admin_error(StatusCode::BAD_REQUEST, "UnreadableBody", "The body cannot be read.");
         let collected = self.reader.collect(body).await.map_err(unreadable)?;

@@ -147,10 +147,21 @@ impl Verifier {
     /// # Errors
     /// MissingAuthenticationToken, IncompleteSignature, InvalidSignature or UnrecognizedClient.
     pub(crate) fn check_head(&self, parts: &Parts, service: &'static str, now: Timestamp) -> Result<Claim, ApiError> {
+        self.check_head_in(self.region.as_ref(), parts, service, now)
+    }
+
+    /// As [`Verifier::check_head`], but accepts the given `region` instead of the configured one. `None` accepts all.
+    pub(crate) fn check_head_in(
+        &self,
+        region: Option<&Region>,
+        parts: &Parts,
+        service: &'static str,
+        now: Timestamp,
+    ) -> Result<Claim, ApiError> {
         let query = Query::read(parts.uri.query().unwrap_or(""));
         let authorization = Authorization::read(parts, &query)?;
         let date = format_basic(authorization.date);
-        let scope = Scope::read(&authorization.credential, &date, self.region.as_ref(), service)?;
+        let scope = Scope::read(&authorization.credential, &date, region, service)?;
         check_date(&authorization, now)?;
         let Verification::Full(credentials) = &self.verification else {
             return Ok(Claim { query, authorization, scope, secret: None });

@@ -29,8 +29,8 @@ pub(crate) async fn create_stream(
     let metadata = &service.metadata;
     check_leader(&metadata.group)?;
     // Report an existing name even on a full disk, because a restarting node re-creates its configured streams.
-    let created_by = || metadata.view.load().map.stream_named(account, &name).map(|map| map.stream.request);
-    let is_taken = || created_by().is_some_and(|creator| creator != request);
+    let is_own = || metadata.view.load().map.created_by(account, &name, request).is_some();
+    let is_taken = || metadata.view.load().map.stream_named(account, &name).is_some() && !is_own();
     if is_taken() {
         // A new leader may not have applied the stream's deletion yet.
         service.version().await?;
@@ -38,7 +38,7 @@ pub(crate) async fn create_stream(
             return Ok(CreateStreamReply::Exists);
         }
     }
-    let known = created_by();
+    let was_own = is_own();
     // Check before recording the stream. Otherwise its shards would be rejected and leave it CREATING.
     metadata.writable.check()?;
     metadata.group.check_space().map_err(|error| NodeError::Unavailable { reason: error.to_string() })?;
@@ -49,8 +49,7 @@ pub(crate) async fn create_stream(
         Ok(created) => created.uid,
         Err(CreateStreamError::Exists { .. }) => {
             // If this request created the stream, it succeeded, even though the stream is now being deleted (I12).
-            let is_own = [known, created_by()].contains(&Some(request));
-            return Ok(if is_own { CreateStreamReply::Created } else { CreateStreamReply::Exists });
+            return Ok(if was_own || is_own() { CreateStreamReply::Created } else { CreateStreamReply::Exists });
         }
         Err(CreateStreamError::ShardLimit { current, limit, .. }) => {
             return Ok(CreateStreamReply::ShardLimit { current: current.into(), limit: limit.into() });

@@ -1,10 +1,13 @@
 //! Deletes a stream: marks it DELETING so that no request is routed to it, drops its shards, then frees its name.
 
 use crate::metadata::MetadataService;
-use crate::propose::propose;
-use anabranch_catalog::{BeginDeleteStream, BeginDeleteStreamError, FinishDeleteStream, StreamMap};
+use crate::propose::{decoded, propose};
+use anabranch_catalog::{
+    BeginDeleteStream, BeginDeleteStreamByUid, BeginDeleteStreamError, FinishDeleteStream, StreamDeleting, StreamMap,
+};
 use anabranch_cluster::NodeError;
 use anabranch_types::{AccountId, GroupId, StreamName, StreamUid};
+use bytes::Bytes;
 use std::time::Duration;
 
 /// How long the call waits for a group. If it fails, the controllers finish the work.
@@ -17,13 +20,28 @@ pub(crate) async fn delete_stream(
 ) -> Result<bool, NodeError> {
     match propose(&service.metadata.group, &BeginDeleteStream { account, name }).await? {
         Ok(deleting) => {
-            let map = service.metadata.view.load().map.stream(deleting.uid).cloned();
-            let groups = map.map_or(deleting.groups, |map| groups_of(service, &map));
-            finish_delete(service, deleting.uid, &groups).await?;
+            finish_begun(service, deleting).await?;
             Ok(true)
         }
         Err(BeginDeleteStreamError::NotFound) => Ok(false),
     }
+}
+
+/// Finishes the deletion begun by a [`BeginDeleteStreamByUid`] with this encoded outcome.
+///
+/// # Errors
+/// As [`finish_delete`]; the call is safe to repeat.
+pub(crate) async fn finish_by_uid(service: &MetadataService, outcome: &Bytes) -> Result<(), NodeError> {
+    match decoded::<BeginDeleteStreamByUid>(outcome)? {
+        Ok(deleting) => finish_begun(service, deleting).await,
+        Err(_rejection) => Ok(()),
+    }
+}
+
+async fn finish_begun(service: &MetadataService, deleting: StreamDeleting) -> Result<(), NodeError> {
+    let map = service.metadata.view.load().map.stream(deleting.uid).cloned();
+    let groups = map.map_or(deleting.groups, |map| groups_of(service, &map));
+    finish_delete(service, deleting.uid, &groups).await
 }
 
 /// Every group that may hold data of the stream. That is all data groups once the catalog has forgotten some of its

@@ -135,6 +135,8 @@ impl MetadataNode for MetadataService {
             let outcome = propose_encoded(&metadata.group, kind, command).await?;
             if kind == CommandKind::CreateOnDemandStream {
                 create_stream::finish_on_demand(self, &outcome).await?;
+            } else if kind == CommandKind::BeginDeleteStreamByUid {
+                delete_stream::finish_by_uid(self, &outcome).await?;
             }
             Ok(outcome)
         })

@@ -1,7 +1,8 @@
 //! Sends a stream's new retention to its groups, then makes it visible in the catalog.
 //!
 //! Each step is idempotent and the pending change is in the catalog, so a new leader can resume it
-//! ([`crate::controllers::reconcile`]). docs/internals/adr/0011-retention.md explains the order.
+//! ([`crate::controllers::reconcile`]). docs/internals/adr/0011-retention.md explains the order. The start of
+//! encryption takes the same steps, with an unchanged period.
 
 use crate::delete_stream::groups_of;
 use crate::metadata::MetadataService;
@@ -46,7 +47,7 @@ pub(crate) async fn finish_retention(service: &MetadataService, map: &StreamMap)
         let finish = FinishRetention { uid: stream.uid, change: new.change };
         let finished = propose(&service.metadata.group, &finish).await?;
         finished.map_err(|rejection| NodeError::Unknown { reason: rejection.to_string() })?;
-        tracing::info!(stream = %stream.name, ?retention, "retention is changed");
+        tracing::info!(stream = %stream.name, ?retention, "every group has the stream's new settings");
         Ok::<(), NodeError>(())
     };
     join(join_all(others), finished_change).await.1

@@ -8,9 +8,9 @@
 mod world;
 
 use anabranch_catalog::{
-    BeginDeleteStream, CommitReshard, ContinueScaling, CreateOnDemandStream, CreateStream, Ending, FinishDeleteStream,
-    ReshardStep, RetentionDirection, SealParents, SetRetention, StreamMap, StreamStatus, UpdateShardCount,
-    scaling_steps,
+    BeginDeleteStream, BeginDeleteStreamByUid, CommitReshard, ContinueScaling, CreateOnDemandStream, CreateStream,
+    Ending, FinishDeleteStream, ReshardStep, RetentionDirection, SealParents, SetRetention, StreamMap, StreamStatus,
+    UpdateShardCount, scaling_steps,
 };
 use anabranch_cluster::{CreateStreamReply, MetadataNode};
 use anabranch_types::{AccountId, GroupId, RequestId, StreamUid};
@@ -341,4 +341,27 @@ async fn a_new_leader_does_not_report_a_deleted_name_as_taken() {
     // The view catches up with the deletion during the read barrier.
     let (created, ()) = join(create, async { world.show(&world.catalog.load()) }).await;
     assert_eq!(created.unwrap(), CreateStreamReply::Created);
+}
+
+#[tokio::test(start_paused = true)]
+async fn i12_late_retries_of_a_creation_and_a_deletion_change_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::start(dir.path()).await;
+    let create = async |request| {
+        let created =
+            world.service.create_stream(RequestId(request), AccountId::DEFAULT, named("orders"), NonZeroU32::MIN);
+        created.await.unwrap()
+    };
+    let delete = async || {
+        let command = BeginDeleteStreamByUid { uid: StreamUid(1) };
+        anabranch_cluster::propose(&world.service, &command).await.unwrap().is_ok()
+    };
+    assert_eq!(create(1).await, CreateStreamReply::Created);
+    assert!(delete().await);
+    assert!(!world.dropped().is_empty());
+    assert_eq!(create(1).await, CreateStreamReply::Created);
+    assert_eq!(create(2).await, CreateStreamReply::Created, "the retry left the name free");
+    assert_eq!(create(1).await, CreateStreamReply::Created, "although the name belongs to another stream");
+    assert!(!delete().await);
+    assert_eq!(create(3).await, CreateStreamReply::Exists, "the retry spared the second stream");
 }

@@ -5,7 +5,20 @@ use crate::request::Resource;
 
 const PARTS: usize = 6;
 
-/// An operand of the conditions `ArnLike` and `ArnEquals`.
+/// ARNs are compared as if they were in this partition. The caller chooses its region and so its partition, which must
+/// not let it bypass a `Deny`.
+pub(crate) const COMMON_PARTITION: &str = "aws";
+
+/// Moves an ARN to [`COMMON_PARTITION`]. Other text is unchanged, and so is a partition with a wildcard, which could
+/// span further parts.
+pub(crate) fn in_common_partition(text: &str) -> String {
+    match text.strip_prefix("arn:").and_then(|rest| rest.split_once(':')) {
+        Some((partition, rest)) if !partition.contains(['*', '?']) => format!("arn:{COMMON_PARTITION}:{rest}"),
+        Some(_) | None => text.to_owned(),
+    }
+}
+
+/// An operand of the conditions `ArnLike` and `ArnEquals`. It ignores the partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ArnPattern([Glob; PARTS]);
 
@@ -16,7 +29,8 @@ impl ArnPattern {
             return Some(ArnPattern(std::array::from_fn(|_| Glob::any())));
         }
         let parts: Vec<Glob> = text.splitn(PARTS, ':').map(Glob::new).collect();
-        parts.try_into().ok().map(ArnPattern)
+        let [arn, _partition, service, region, account, resource] = <[Glob; PARTS]>::try_from(parts).ok()?;
+        Some(ArnPattern([arn, Glob::any(), service, region, account, resource]))
     }
 
     pub fn matches(&self, arn: &str) -> bool {

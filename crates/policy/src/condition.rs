@@ -1,6 +1,6 @@
 //! Parses and evaluates one key of a statement's `Condition`.
 
-use crate::arn::ArnPattern;
+use crate::arn::{ArnPattern, in_common_partition};
 use crate::error::InvalidPolicy;
 use crate::glob::Glob;
 use crate::key::Key;
@@ -44,7 +44,8 @@ impl Condition {
             if value.contains("${") {
                 return Err(InvalidPolicy::Variable(value));
             }
-            let operand = Operand::parse(operator.comparison, &value);
+            let compared = if key == Key::PrincipalArn { in_common_partition(&value) } else { value.clone() };
+            let operand = Operand::parse(operator.comparison, &compared);
             operand.ok_or_else(|| InvalidPolicy::Value { operator: name.to_owned(), value })
         };
         let operand = values.into_iter().map(parse).collect::<Result<_, _>>()?;

@@ -63,9 +63,14 @@ impl Kind {
     }
 }
 
+/// Removes the byte order mark with which some editors start a file.
+pub fn without_bom(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}')
+}
+
 /// Parses the statements of a policy.
 pub(crate) fn parse(text: &str, kind: Kind) -> Result<Vec<RawStatement>, InvalidPolicy> {
-    let fields = Fields(Node::document(text).and_then(Node::members).ok_or(InvalidPolicy::Json)?);
+    let fields = Fields(Node::document(without_bom(text)).and_then(Node::members).ok_or(InvalidPolicy::Json)?);
     match fields.get("Version").map(Node::text) {
         // The version defaults to the older one. Source: IAM user guide, Version.
         None if kind == Kind::Identity => {}

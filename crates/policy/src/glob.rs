@@ -17,9 +17,39 @@ impl Glob {
         matches(&self.0, text, |wanted, found| wanted == found)
     }
 
+    /// Whether some text of this `form` matches. In a form, `N` stands for a name and `D` for a number, each of one or
+    /// more characters. A form has fewer than 64 ASCII characters.
+    pub fn can_match(&self, form: &str) -> bool {
+        let form = form.as_bytes();
+        // Bit `n` is set if the pattern so far can match the first `n` elements of the form.
+        let mut reached: u64 = 1;
+        for wanted in self.0.chars() {
+            if wanted == '*' {
+                reached = u64::MAX.checked_shl(reached.trailing_zeros()).unwrap_or(0);
+                continue;
+            }
+            let before = std::mem::take(&mut reached);
+            for (index, element) in form.iter().enumerate().filter(|(_, element)| accepts(**element, wanted)) {
+                let repeats = matches!(element, b'N' | b'D') && before >> (index + 1) & 1 == 1;
+                reached |= u64::from(before >> index & 1 == 1 || repeats) << (index + 1);
+            }
+        }
+        reached >> form.len() & 1 == 1
+    }
+
     /// Ignores ASCII case.
     pub fn matches_ignore_case(&self, text: &str) -> bool {
         matches(&self.0, text, |wanted, found| wanted.eq_ignore_ascii_case(&found))
+    }
+}
+
+/// Whether the pattern character `wanted` can match a character of this element of a form.
+fn accepts(element: u8, wanted: char) -> bool {
+    match element {
+        _ if wanted == '?' => true,
+        b'N' => wanted.is_ascii_alphanumeric() || "_.-".contains(wanted),
+        b'D' => wanted.is_ascii_digit(),
+        literal => char::from(literal) == wanted,
     }
 }
 
@@ -90,6 +120,16 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_pattern_can_match_a_form_exactly_if_it_matches_a_text_of_that_form(pattern in "[a1/ *?]{0,4}") {
+            // Four characters of each part are enough for a pattern of four.
+            let longer = |names: &Vec<String>| Some(names.iter().flat_map(|name| [format!("{name}a"), format!("{name}1")]).collect());
+            let names = std::iter::successors(Some(vec![String::new()]), longer).skip(1).take(4).flatten();
+            let mut texts = names.flat_map(|name| (1..=4).map(move |digits| format!("{name}/{}", "1".repeat(digits))));
+            let glob = Glob::new(&pattern);
+            prop_assert_eq!(glob.can_match("N/D"), texts.any(|text| glob.matches(&text)));
+        }
+
         #[test]
         fn matching_agrees_with_the_reference_implementation(pattern in "[ab*?]{0,8}", text in "[abé]{0,8}") {
             let wanted = defined(&pattern.chars().collect::<Vec<_>>(), &text.chars().collect::<Vec<_>>());

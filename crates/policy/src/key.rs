@@ -2,6 +2,7 @@
 //!
 //! Source: IAM user guide, global condition context keys.
 
+use crate::arn::COMMON_PARTITION;
 use crate::request::{Request, Resource, user_arn};
 use crate::time;
 use anabranch_types::TagKey;
@@ -79,7 +80,7 @@ impl Key {
     /// The key's value in `request`, if it has one.
     pub fn value<'a>(&self, request: &'a Request<'_>) -> Option<Cow<'a, str>> {
         Some(match self {
-            Key::PrincipalArn => user_arn(request.account, request.user).into(),
+            Key::PrincipalArn => user_arn(COMMON_PARTITION, request.account, request.user).into(),
             Key::PrincipalAccount => request.account.to_string().into(),
             Key::PrincipalType => "User".into(),
             Key::Username => request.user.into(),

@@ -21,13 +21,16 @@ mod principal;
 mod request;
 mod resource_rules;
 mod time;
+mod warnings;
 
 #[cfg(test)]
 mod tests;
 
 pub use decision::{Denial, decide};
+pub use document::without_bom;
 pub use error::{BrokenRule, InvalidPolicy};
 pub use json::Position;
 pub use policy::Policy;
 pub use request::{Request, Resource, Source, user_arn};
 pub use resource_rules::{CONSUMER_ACTIONS, RESOURCE_POLICY_BYTES_MAX, STREAM_ACTIONS};
+pub use warnings::{Warning, identity_warnings, resource_warnings};

@@ -48,9 +48,9 @@ pub struct Source {
     pub is_tls: bool,
 }
 
-/// The ARN of a user.
-pub fn user_arn(account: AccountId, user: &str) -> String {
-    format!("arn:aws:iam::{account}:user/{user}")
+/// The ARN of a user in `partition`.
+pub fn user_arn(partition: &str, account: AccountId, user: &str) -> String {
+    format!("arn:{partition}:iam::{account}:user/{user}")
 }
 
 impl Request<'_> {

@@ -3,6 +3,7 @@
 //! Source of the texts and their order: recorded responses of AWS. Source of the shareable actions: developer guide of
 //! Amazon Kinesis Data Streams, "Controlling access".
 
+use crate::arn::in_common_partition;
 use crate::document::RawStatement;
 use crate::error::{BrokenRule, InvalidPolicy};
 use std::collections::BTreeSet;
@@ -73,7 +74,7 @@ fn check_statement(statement: &RawStatement, arn: &str, shared: &[&str]) -> Resu
         }
     }
     match &statement.resources.names[..] {
-        [resource] if resource == arn => Ok(()),
+        [resource] if in_common_partition(resource) == in_common_partition(arn) => Ok(()),
         [_] => Err(BrokenRule::OtherResource),
         _ => Err(BrokenRule::Resources),
     }

@@ -2,8 +2,10 @@
 
 mod conditions;
 mod evaluation;
+mod partitions;
 mod properties;
 mod resource_policies;
+mod typed_by_hand;
 
 use crate::*;
 use anabranch_types::{AccountId, Region, TagKey, TagValue, Tags, Timestamp};

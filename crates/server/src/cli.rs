@@ -26,7 +26,7 @@ use anabranch_catalog::{FEATURE_LEVEL, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
 use anabranch_http::TlsName;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint};
-use anabranch_types::AccountId;
+use anabranch_types::{AccountId, Region};
 use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum, value_parser};
 use std::borrow::Cow;
@@ -124,6 +124,9 @@ pub struct DevArgs {
     /// The 12-digit ID of the account that owns all streams.
     #[arg(long, env = "ANABRANCH_ACCOUNT", value_name = "DIGITS", default_value_t = AccountId::DEFAULT, value_parser = account)]
     pub account: AccountId,
+    /// Reject requests for every other region [default: accept all regions, which share the same streams].
+    #[arg(long, env = "ANABRANCH_REGION", value_name = "REGION")]
+    pub region: Option<Region>,
     /// Act as a build with this feature level. For upgrade tests.
     #[arg(long, env = "ANABRANCH_FEATURE_LEVEL", hide = true, value_parser = value_parser!(u16).range(1..=FEATURE_LEVEL as i64))]
     pub feature_level: Option<u16>,
@@ -250,6 +253,7 @@ impl DevArgs {
             rejoin_when_removed: false,
             election_timeout: anabranch_consensus::GroupOptions::ELECTION_TIMEOUT,
             account: self.account,
+            region: self.region,
             limits: if self.no_limits { ShardLimits::Off } else { ShardLimits::Aws },
             call_limits: if self.call_limits { CallLimits::Aws } else { CallLimits::Off },
             calls_per_second: CallsPerSecond::default(),

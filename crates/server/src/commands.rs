@@ -20,7 +20,7 @@ pub use client::CallError;
 use std::io::Write;
 
 /// Prints `warnings` to stderr, where no log filter can hide them. A full or closed pipe drops them.
-fn warn(warnings: impl IntoIterator<Item = String>) {
+pub(crate) fn warn(warnings: impl IntoIterator<Item = String>) {
     for warning in warnings.into_iter().take_while(|_| anabranch_telemetry::stderr_is_writable()) {
         let _written = writeln!(std::io::stderr(), "WARNING: {warning}");
     }

@@ -38,7 +38,7 @@ pub use roles::{default_name, parse_roles};
 pub use secret::Secret;
 pub use stream_spec::{InvalidStreamSpec, StreamSpec};
 pub use typed_files::expand_home;
-pub use users::{User, UsersFile};
+pub use users::{User, UsersFile, users_file_warnings};
 pub use warnings::key_file_mode_warning;
 
 use anabranch_catalog::{NodeName, NodeRoles};
@@ -46,7 +46,7 @@ use anabranch_gateway::CallsPerSecond;
 use anabranch_http::TlsName;
 use anabranch_runtime::TASK_SPAN_TARGET;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint, TelemetryOptions};
-use anabranch_types::{AccountId, NodeId};
+use anabranch_types::{AccountId, NodeId, Region};
 use std::borrow::Cow;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
@@ -106,6 +106,8 @@ pub struct NodeConfig {
     pub election_timeout: Duration,
     /// The account that owns all streams.
     pub account: AccountId,
+    /// The only region that requests may use. `None` accepts all regions, which all see the same streams.
+    pub region: Option<Region>,
     /// Whether shards have the limits of AWS.
     pub limits: ShardLimits,
     /// Whether control-plane operations are rate limited.

@@ -33,6 +33,11 @@ impl<T: Clone + PartialEq> ChangeDetector<T> {
         self.next = found;
         is_new
     }
+
+    /// The contents in effect. `None` before the first poll.
+    pub(crate) fn current(&self) -> Option<&T> {
+        self.last.as_ref()
+    }
 }
 
 /// Calls `poll` on `file` periodically and passes each result to `apply`, until the node stops.

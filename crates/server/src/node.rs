@@ -142,7 +142,7 @@ impl Node {
         }
         directory.mark_bootstrapped()?;
 
-        let options = storage_options(config, &stores, memory);
+        let options = StorageOptions { view: Some(view.clone()), ..storage_options(config, &stores, memory) };
         let metrics = Arc::clone(&options.metrics);
         let storage = Storage::new(work.clone(), options, stores.group_options().clone());
         let storage = &*self.storage.insert(Arc::new(storage));
@@ -260,6 +260,7 @@ fn gateway(
     let metadata = Arc::new(roles.metadata.clone());
     let options = GatewayOptions {
         group_bytes_max: memory.stalled_group_bytes_max(),
+        region: config.region.clone(),
         consumers_max: config.quotas.consumers_per_stream,
         shards_max: config.quotas.shards,
         on_demand_streams_max: config.quotas.on_demand_streams,

@@ -1,5 +1,6 @@
 //! Options of the storage role.
 
+use anabranch_cluster::ViewWatch;
 use anabranch_limiter::ShardLimits;
 use anabranch_metric_store::MetricStore;
 use anabranch_runtime::MemoryBudget;
@@ -35,6 +36,8 @@ pub struct StorageOptions {
     pub tip_scans: Arc<Semaphore>,
     /// The node's CloudWatch metrics. Its gateway writes them, and all gateways read them through this role.
     pub metrics: Arc<MetricStore>,
+    /// The node's view of the catalog, by which a leader rejects plaintext for encrypted streams. `None` accepts it.
+    pub view: Option<ViewWatch>,
 }
 
 impl Default for StorageOptions {
@@ -50,6 +53,7 @@ impl Default for StorageOptions {
             scans: Arc::new(Semaphore::new(SCANS_MAX)),
             tip_scans: Arc::new(Semaphore::new(SCANS_MAX)),
             metrics: Arc::default(),
+            view: None,
         }
     }
 }

@@ -9,6 +9,7 @@ use crate::limits::loads::Loads;
 use crate::limits::subscriptions::Subscriptions;
 use crate::machine::ShardMachine;
 use crate::put::batches::PutBatches;
+use crate::put::plaintext::PlaintextFence;
 use crate::read::tip::Tip;
 use crate::shared_state::{CurrentState, SharedState};
 
@@ -39,6 +40,7 @@ pub struct HostedGroup {
     pub(crate) loads: Loads,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) batches: PutBatches,
+    pub(crate) plaintext: PlaintextFence,
     /// Set only in the coordination group.
     pub(crate) coordination: OnceLock<Coordination>,
     pub(crate) writable: Writable,
@@ -104,6 +106,7 @@ impl HostedGroup {
             loads,
             subscriptions,
             batches,
+            plaintext: PlaintextFence::default(),
             coordination: OnceLock::new(),
             writable,
             log_hangs,

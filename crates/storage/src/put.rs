@@ -5,6 +5,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod batches;
+pub(crate) mod plaintext;
 
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
@@ -41,6 +42,7 @@ async fn write(
     batches::check_not_stalled(host)?;
     let shards: Vec<_> = request.items.iter().map(|item| item.shard).collect();
     host.ensure_budgets(&shards).await?;
+    plaintext::check(host, &request).await?;
     // Dropping this refunds the budget if nothing is written.
     let admitted = Arc::new(admission::admit(host, request, attempt));
     if attempt == Attempt::Retry

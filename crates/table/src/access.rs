@@ -14,6 +14,33 @@ pub struct Access<'a> {
     pub index: Option<&'a str>,
 }
 
+impl Access<'_> {
+    /// Every value of [`Access::action`].
+    pub const ACTIONS: &'static [&'static str] = &[
+        "BatchGetItem",
+        "BatchWriteItem",
+        "ConditionCheckItem",
+        "CreateTable",
+        "DeleteItem",
+        "DeleteTable",
+        "DescribeContinuousBackups",
+        "DescribeTable",
+        "DescribeTimeToLive",
+        "GetItem",
+        "ListTables",
+        "ListTagsOfResource",
+        "PutItem",
+        "Query",
+        "Scan",
+        "TagResource",
+        "UntagResource",
+        "UpdateContinuousBackups",
+        "UpdateItem",
+        "UpdateTable",
+        "UpdateTimeToLive",
+    ];
+}
+
 impl Command {
     /// Returns the permissions that the caller needs, each once.
     pub fn accesses(&self) -> Vec<Access<'_>> {

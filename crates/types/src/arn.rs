@@ -2,6 +2,7 @@
 
 use crate::names::{ConsumerName, StreamName};
 use std::fmt;
+use std::str::FromStr;
 use std::sync::Arc;
 
 /// Twelve decimal digits.
@@ -25,6 +26,17 @@ impl fmt::Display for AccountId {
     }
 }
 
+/// Prefixes of region names, with their partitions. Source: botocore, `partitions.json`.
+const PARTITIONS: [(&str, &str); 7] = [
+    ("cn-", "aws-cn"),
+    ("us-gov-", "aws-us-gov"),
+    ("us-iso-", "aws-iso"),
+    ("us-isob-", "aws-iso-b"),
+    ("eu-isoe-", "aws-iso-e"),
+    ("us-isof-", "aws-iso-f"),
+    ("eusc-", "aws-eusc"),
+];
+
 /// A region's name, such as `us-east-1`: 1 to 64 lower-case letters, digits and hyphens.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Region(Arc<str>);
@@ -41,6 +53,25 @@ impl Region {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    /// The partition in the ARNs of this region, such as `aws` or `aws-cn`. An unknown region is in `aws`.
+    pub fn partition(&self) -> &'static str {
+        let found = PARTITIONS.into_iter().find(|(prefix, _)| self.0.starts_with(prefix));
+        found.map_or("aws", |(_, partition)| partition)
+    }
+}
+
+/// The text is not a region's name.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not a region: use 1 to 64 lower-case letters, digits and hyphens, such as us-east-1")]
+pub struct InvalidRegion(String);
+
+impl FromStr for Region {
+    type Err = InvalidRegion;
+
+    fn from_str(text: &str) -> Result<Self, InvalidRegion> {
+        Region::parse(text).ok_or_else(|| InvalidRegion(text.to_owned()))
+    }
 }
 
 impl fmt::Display for Region {
@@ -49,7 +80,8 @@ impl fmt::Display for Region {
     }
 }
 
-/// `arn:aws:kinesis:<region>:<account>:stream/<name>`. Source: AWS CreateStream.
+/// `arn:<partition>:kinesis:<region>:<account>:stream/<name>`. The partition follows from the region. Source: AWS
+/// CreateStream.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct StreamArn {
     /// The region, taken from the scope of the request's signature.
@@ -89,7 +121,7 @@ impl StreamArn {
 
 impl fmt::Display for StreamArn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "arn:aws:kinesis:{}:{}:stream/{}", self.region, self.account, self.name)
+        write!(f, "arn:{}:kinesis:{}:{}:stream/{}", self.region.partition(), self.region, self.account, self.name)
     }
 }
 
@@ -142,6 +174,24 @@ mod tests {
     fn an_arn_reads_back_as_it_prints() {
         let text = "arn:aws:kinesis:eu-west-1:000000000042:stream/orders";
         assert_eq!(StreamArn::parse(text).map(|a| a.to_string()), Ok(text.to_owned()));
+    }
+
+    #[test]
+    fn an_arn_of_any_partition_is_printed_with_the_partition_of_its_region() {
+        for (region, partition) in [
+            ("cn-northwest-1", "aws-cn"),
+            ("us-gov-west-1", "aws-us-gov"),
+            ("us-iso-east-1", "aws-iso"),
+            ("us-isob-east-1", "aws-iso-b"),
+            ("eusc-de-east-1", "aws-eusc"),
+            ("us-east-1", "aws"),
+            ("local", "aws"),
+        ] {
+            let arn = |partition| format!("arn:{partition}:kinesis:{region}:000000000042:stream/orders");
+            for sent in ["aws", "aws-cn", partition] {
+                assert_eq!(StreamArn::parse(&arn(sent)).map(|read| read.to_string()), Ok(arn(partition)));
+            }
+        }
     }
 
     #[test]

@@ -19,7 +19,7 @@ mod tags;
 mod timestamp;
 mod wrapped_key;
 
-pub use arn::{AccountId, ConsumerArn, InvalidArn, InvalidConsumerArn, Region, StreamArn};
+pub use arn::{AccountId, ConsumerArn, InvalidArn, InvalidConsumerArn, InvalidRegion, Region, StreamArn};
 pub use hash_key::{HashKey, HashKeyRange, InvalidHashKey, InvalidHashKeyRange};
 pub use ids::{
     ClusterId, DATA_LOSS_REMEDY, DataKeyId, GroupId, Incarnation, MapVersion, NodeId, ReplicaId, RequestId, StreamUid,

@@ -10,9 +10,10 @@ pub const SHARD_WRITE_RECORDS_PER_SECOND: u64 = 1_000;
 pub const SHARD_READ_BYTES_PER_SECOND: u64 = 2 * 1024 * 1024;
 /// GetRecords calls that a shard serves per second. Source: AWS quotas and limits.
 pub const SHARD_READ_CALLS_PER_SECOND: u64 = 5;
-/// Data and partition key of one record, unless the stream allows more. Source: AWS PutRecord.
+/// Data of one record, unless the stream allows more. Source: AWS PutRecord.
 pub const RECORD_BYTES_DEFAULT: u64 = 1024 * 1024;
-/// The most that a stream can allow for one record. Source: AWS UpdateMaxRecordSize.
+/// The most data that a stream can allow for one record. Data and partition key together never exceed it. Source: AWS
+/// UpdateMaxRecordSize, PutRecord.
 pub const RECORD_BYTES_MAX: u64 = 10 * 1024 * 1024;
 /// Records of one PutRecords call. Source: AWS PutRecords.
 pub const PUT_RECORDS_COUNT_MAX: usize = 500;
@@ -48,9 +49,9 @@ pub const ON_DEMAND_SHARDS_MAX: u32 = 10 * 1024;
 pub const TAGS_PER_STREAM_MAX: usize = 50;
 /// Shards on one page of DescribeStream. Source: AWS DescribeStream.
 pub const DESCRIBE_STREAM_SHARDS_MAX: usize = 100;
-/// Shards on one page of ListShards when MaxResults is absent. Source: AWS ListShards.
+/// Shards on one page of ListShards: the default, and the maximum in the AWS API. Source: AWS ListShards.
 pub const LIST_SHARDS_DEFAULT: usize = 1_000;
-/// Names on one page of ListStreams when Limit is absent. Source: AWS ListStreams.
+/// Names on one page of ListStreams: the default, and the maximum in the AWS API. Source: AWS ListStreams.
 pub const LIST_STREAMS_DEFAULT: usize = 100;
 /// Consumers of one stream. Source: AWS quotas and limits, the default.
 pub const CONSUMERS_PER_STREAM_MAX: u32 = 20;
@@ -64,7 +65,7 @@ pub const SUBSCRIPTION_DURATION: Duration = Duration::from_secs(300);
 /// The age at which a new subscription of the same consumer and shard can replace this one. Source: AWS
 /// SubscribeToShard.
 pub const SUBSCRIPTION_TAKEOVER_AFTER: Duration = Duration::from_secs(5);
-/// Consumers on one page of ListStreamConsumers when MaxResults is absent. Source: AWS
+/// Consumers on one page of ListStreamConsumers: the default, and the maximum in the AWS API. Source: AWS
 /// ListStreamConsumers.
 pub const LIST_STREAM_CONSUMERS_DEFAULT: usize = 100;
 /// The maximum clock skew of a signature's date. Source: AWS Signature Version 4.

@@ -118,6 +118,17 @@ impl SequenceNumber {
         SequenceNumber { epoch, counter: Counter::END, arrival_s: closed.as_secs() & MASK_36 }
     }
 
+    /// A number above this one and below that of every later record. No record has it, because its arrival time is the
+    /// highest possible.
+    pub fn just_after(self) -> Self {
+        SequenceNumber { arrival_s: MASK_36, ..self }
+    }
+
+    /// Whether this number comes from [`SequenceNumber::just_after`].
+    pub fn is_between_records(self) -> bool {
+        self.arrival_s == MASK_36
+    }
+
     /// Parses the decimal form.
     ///
     /// # Errors

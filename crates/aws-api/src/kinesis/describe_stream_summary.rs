@@ -7,7 +7,7 @@ use super::output::{self, StreamModeDetails, WireWarmThroughput};
 use super::shard_metrics::EnhancedMetrics;
 use crate::encoding::{Encoded, Encoding};
 use anabranch_api::{ApiError, DescribeStreamSummary, Kinesis, RequestContext, StreamDescriptionSummary};
-use anabranch_types::{KmsKeyId, StreamArn, StreamName, Timestamp};
+use anabranch_types::{KmsKeyId, StreamArn, StreamMode, StreamName, Timestamp};
 use bytes::Bytes;
 use serde::Serialize;
 
@@ -52,7 +52,9 @@ struct Summary {
     max_record_size_in_kib: u32,
     channel_count: u32,
     queue_count: u32,
-    record_distribution_strategy: &'static str,
+    /// Only on-demand streams have one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    record_distribution_strategy: Option<&'static str>,
 }
 
 fn encode(summary: StreamDescriptionSummary, encoding: Encoding) -> Bytes {
@@ -75,7 +77,7 @@ fn encode(summary: StreamDescriptionSummary, encoding: Encoding) -> Bytes {
                 max_record_size_in_kib: summary.max_record_kib,
                 channel_count: 0,
                 queue_count: 0,
-                record_distribution_strategy: "USER_PARTITION_KEY",
+                record_distribution_strategy: (summary.mode == StreamMode::OnDemand).then_some("USER_PARTITION_KEY"),
             },
         },
     )

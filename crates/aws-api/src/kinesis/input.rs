@@ -57,6 +57,11 @@ pub(super) fn count(fields: &mut Fields, name: &str) -> Option<usize> {
     fields.integer(name).map(|count| usize::try_from(count).expect("the model's minimum is 1"))
 }
 
+/// Takes the size of a page. The model allows sizes above `size_max`, but AWS returns no more than that.
+pub(super) fn page_size(fields: &mut Fields, name: &str, size_max: usize) -> Option<usize> {
+    count(fields, name).map(|size| size.min(size_max))
+}
+
 /// Takes `RetentionPeriodHours`, which the model requires.
 pub(super) fn hours(fields: &mut Fields) -> i64 {
     fields.integer("RetentionPeriodHours").expect("the model requires it")

@@ -1,7 +1,7 @@
 //! ListShards.
 
 use super::Operation;
-use super::input::{checked, count, optional_stream, shard_of, stream_arn, stream_name};
+use super::input::{checked, optional_stream, page_size, shard_of, stream_arn, stream_name};
 use super::output;
 use super::shard::WireShard;
 use crate::encoding::{Encoded, Encoding};
@@ -10,7 +10,7 @@ use anabranch_api::{
     ApiError, ErrorCode, Kinesis, ListShards, ListShardsOutput, RequestContext, ShardFilter, ShardPage, StreamSelector,
     messages,
 };
-use anabranch_types::AccountId;
+use anabranch_types::{AccountId, limits};
 use bytes::Bytes;
 use serde::Serialize;
 
@@ -33,7 +33,7 @@ pub(super) async fn serve<S: Kinesis>(
 
 fn read(context: &RequestContext, body: &Encoded) -> Result<ListShards, ApiError> {
     let mut fields = checked(Operation::ListShards, body)?;
-    let max_results = count(&mut fields, "MaxResults");
+    let max_results = page_size(&mut fields, "MaxResults", limits::LIST_SHARDS_DEFAULT);
     let page = match fields.text("NextToken") {
         Some(token) => {
             if let Some(member) = DECIDED_BY_TOKEN.into_iter().find(|member| fields.get(member).is_some()) {

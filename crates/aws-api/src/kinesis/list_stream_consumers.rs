@@ -2,10 +2,11 @@
 
 use super::Operation;
 use super::consumer::{WireConsumer, required_stream};
-use super::input::{checked, count};
+use super::input::{checked, page_size};
 use super::output;
 use crate::encoding::Encoded;
 use anabranch_api::{ApiError, ConsumerPage, Kinesis, ListStreamConsumers, RequestContext, messages};
+use anabranch_types::limits;
 use bytes::Bytes;
 use serde::Serialize;
 
@@ -21,7 +22,8 @@ pub(super) async fn serve<S: Kinesis>(
 
 fn read(body: &Encoded) -> Result<ListStreamConsumers, ApiError> {
     let mut fields = checked(Operation::ListStreamConsumers, body)?;
-    let (stream, max_results) = (required_stream(&mut fields)?, count(&mut fields, "MaxResults"));
+    let stream = required_stream(&mut fields)?;
+    let max_results = page_size(&mut fields, "MaxResults", limits::LIST_STREAM_CONSUMERS_DEFAULT);
     let created = fields.timestamp("StreamCreationTimestamp");
     let page = match fields.text("NextToken") {
         Some(_) if created.is_some() => return Err(messages::token_together_with("StreamCreationTimestamp")),

@@ -1,11 +1,11 @@
 //! ListStreams.
 
 use super::Operation;
-use super::input::{checked, count, stream_name};
+use super::input::{checked, page_size, stream_name};
 use super::output::{self, StreamModeDetails};
 use crate::encoding::{Encoded, Encoding};
 use anabranch_api::{ApiError, Kinesis, ListStreams, ListStreamsOutput, RequestContext, StreamSummary};
-use anabranch_types::{StreamArn, StreamName, Timestamp};
+use anabranch_types::{StreamArn, StreamName, Timestamp, limits};
 use bytes::Bytes;
 use serde::Serialize;
 
@@ -21,7 +21,7 @@ pub(super) async fn serve<S: Kinesis>(
 fn read(body: &Encoded) -> Result<ListStreams, ApiError> {
     let mut fields = checked(Operation::ListStreams, body)?;
     Ok(ListStreams {
-        limit: count(&mut fields, "Limit"),
+        limit: page_size(&mut fields, "Limit", limits::LIST_STREAMS_DEFAULT),
         after: fields.text("ExclusiveStartStreamName").map(|name| stream_name(&name)),
         next_token: fields.text("NextToken"),
     })

@@ -112,7 +112,11 @@ fn violated_constraints(shape: &Shape, value: &Document) -> Vec<String> {
             }
             outside(length, "length", text.chars().count() as i64, &mut violated);
         }
-        (Kind::Integer(range), Document::Integer(number)) => outside(range, "value", *number, &mut violated),
+        (Kind::Integer(range), Document::Integer(number)) => {
+            // Integers have 32 bits, even where the model states no maximum.
+            let range = Bounds { min: range.min, max: range.max.or(Some(i32::MAX.into())) };
+            outside(&range, "value", *number, &mut violated);
+        }
         (Kind::Blob(length), Document::Blob(bytes)) => outside(length, "length", bytes.len() as i64, &mut violated),
         (Kind::List { element, length }, Document::List { kept, length: count }) => {
             outside(length, "length", *count as i64, &mut violated);

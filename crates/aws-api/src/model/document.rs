@@ -12,7 +12,7 @@ pub(crate) enum Document {
     Null,
     /// A string.
     Text(String),
-    /// A number, floored and clamped to 32 bits.
+    /// A number, floored. The constraint check limits it to 32 bits.
     Integer(i64),
     /// A boolean.
     Boolean(bool),

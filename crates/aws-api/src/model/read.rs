@@ -20,9 +20,6 @@ use std::fmt;
 /// Entries kept of a list or map for which the model has no maximum.
 const ENTRIES_KEPT_DEFAULT: usize = 1_000;
 
-/// The latest timestamp: the end of the year 9999.
-const TIMESTAMP_MILLIS_MAX: f64 = 253_402_300_799_999.0;
-
 /// Parses `body` as the structure `shape`, ignoring unknown members.
 ///
 /// # Errors
@@ -79,20 +76,28 @@ impl Reader<'_> {
         Err(self.fail(type_error::text(&self.shape.kind, found)))
     }
 
-    /// Converts seconds (JSON) or milliseconds (CBOR) since the Unix epoch, clamped to the valid range.
-    fn timestamp(self, number: f64) -> Document {
-        let millis = match self.encoding {
-            Encoding::Json => (number * 1000.0).round(),
-            Encoding::Cbor => number.round(),
-        };
-        Document::Timestamp(Timestamp::from_millis(millis.clamp(0.0, TIMESTAMP_MILLIS_MAX) as u64))
+    /// JSON counts time in seconds, and CBOR in milliseconds.
+    fn millis_per_unit(self) -> u32 {
+        match self.encoding {
+            Encoding::Json => 1_000,
+            Encoding::Cbor => 1,
+        }
     }
 
-    /// Converts a number without a fraction.
+    /// Converts milliseconds since the Unix epoch. An earlier time counts as the epoch, which precedes all records too.
+    fn timestamp<E: Error>(self, millis: i128) -> Result<Document, E> {
+        match u64::try_from(millis.max(0)) {
+            Ok(millis) => Ok(Document::Timestamp(Timestamp::from_millis(millis))),
+            Err(_) => self.found(Found::Number),
+        }
+    }
+
+    /// Converts a number without a fraction. A number that does not fit is rejected and never clamped, so that a later
+    /// error repeats the value that the client sent.
     fn whole<E: Error>(self, number: i128) -> Result<Document, E> {
-        match &self.shape.kind {
-            Kind::Integer(_) => Ok(Document::Integer(number.clamp(i128::from(i32::MIN), i128::from(i32::MAX)) as i64)),
-            Kind::Timestamp => Ok(self.timestamp(number as f64)),
+        match (&self.shape.kind, i64::try_from(number)) {
+            (Kind::Integer(_), Ok(number)) => Ok(Document::Integer(number)),
+            (Kind::Timestamp, _) => self.timestamp(number.saturating_mul(self.millis_per_unit().into())),
             _ => self.found(Found::Number),
         }
     }
@@ -142,7 +147,7 @@ impl<'de> Visitor<'de> for Reader<'_> {
         match &self.shape.kind {
             // JSON has no such numbers.
             _ if !number.is_finite() => self.found(Found::Number),
-            Kind::Timestamp => Ok(self.timestamp(number)),
+            Kind::Timestamp => self.timestamp((number * f64::from(self.millis_per_unit())).round() as i128),
             _ => self.whole(number.floor() as i128),
         }
     }

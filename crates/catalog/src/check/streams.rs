@@ -2,7 +2,7 @@
 
 use super::{Violation, ensure};
 use crate::catalog::{Catalog, ShardCounts};
-use crate::limits::{CREATED_SECONDS_MAX, RECENT_TAG_CALLS_MAX};
+use crate::limits::{CREATED_SECONDS_MAX, DELETED_STREAMS_MAX, RECENT_TAG_CALLS_MAX};
 use crate::stream::StreamMap;
 use anabranch_types::HashKey;
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
@@ -20,10 +20,19 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
     ensure(floor.is_none(), "creation seconds of deleted streams fit a sequence number", || format!("{floor:?}"))?;
     let (names, streams) = (catalog.map.names.len(), catalog.map.streams.len());
     ensure(names == streams, "each name has its own stream", || format!("{names} names, {streams} streams"))?;
+    deleted(catalog)?;
     let counted = ShardCounts::of(&catalog.map);
     ensure(counted == catalog.shard_counts, "the shard counts match the map", || {
         format!("{counted:?}, kept {:?}", catalog.shard_counts)
     })
+}
+
+fn deleted(catalog: &Catalog) -> Result<(), Violation> {
+    let (deleted, next) = (&catalog.map.deleted, catalog.counters.next_stream);
+    let count = deleted.len();
+    ensure(count <= DELETED_STREAMS_MAX, "the records of deleted streams are bounded", || format!("{count} records"))?;
+    let wrong = deleted.keys().find(|uid| **uid >= next || catalog.map.streams.contains_key(uid));
+    ensure(wrong.is_none(), "a deleted stream once existed and is gone", || format!("stream {wrong:?}"))
 }
 
 fn identity(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violation> {

@@ -5,11 +5,11 @@ use crate::codec::{fields, variants};
 use crate::command::Command;
 use crate::commands::CommandKind;
 use crate::edit::Edit;
-use crate::stream::StreamStatus;
+use crate::stream::{StreamMap, StreamStatus};
 use anabranch_types::{AccountId, GroupId, MapVersion, StreamName, StreamUid};
 
-/// Proposed for DeleteStream. Idempotent. It applies in any status, even to a stream that is still being created
-/// (source: kinesalite; AWS does not specify this).
+/// Proposed for DeleteStream until the cluster supports [`crate::BeginDeleteStreamByUid`]. It applies in any status,
+/// even to a stream that is still being created (source: kinesalite; AWS does not specify this).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BeginDeleteStream {
     /// The owner.
@@ -54,12 +54,17 @@ impl Apply for BeginDeleteStream {
     fn apply(self, edit: &mut Edit<'_>) -> Result<StreamDeleting, BeginDeleteStreamError> {
         let named = edit.catalog().map.stream_named(self.account, &self.name).cloned();
         let stream = named.ok_or(BeginDeleteStreamError::NotFound)?;
-        let (uid, groups) = (stream.stream.uid, stream.groups());
-        if stream.stream.status == StreamStatus::Deleting {
-            return Ok(StreamDeleting { uid, groups, version: stream.stream.version });
-        }
-        let version = edit.next_version();
-        edit.set_status(&stream, StreamStatus::Deleting);
-        Ok(StreamDeleting { uid, groups, version })
+        Ok(begin_delete(edit, &stream))
     }
+}
+
+/// Marks the stream `Deleting`, unless it already is.
+pub(super) fn begin_delete(edit: &mut Edit<'_>, stream: &StreamMap) -> StreamDeleting {
+    let (uid, groups) = (stream.stream.uid, stream.groups());
+    if stream.stream.status == StreamStatus::Deleting {
+        return StreamDeleting { uid, groups, version: stream.stream.version };
+    }
+    let version = edit.next_version();
+    edit.set_status(stream, StreamStatus::Deleting);
+    StreamDeleting { uid, groups, version }
 }

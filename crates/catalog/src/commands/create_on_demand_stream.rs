@@ -66,9 +66,11 @@ impl Gated for CreateOnDemandStream {
         if warm_mibps > ON_DEMAND_SHARDS_MAX {
             return Err(CreateOnDemandStreamError::WarmThroughput { max: ON_DEMAND_SHARDS_MAX });
         }
+        if let Some(outcome) = stream.previous_outcome(edit.catalog()) {
+            return Ok(outcome);
+        }
         let map = &edit.catalog().map;
-        // Skip the limit for an existing name. A name conflict is reported first, and a retry must not count its own
-        // stream.
+        // Skip the limit for an existing name, because a name conflict is reported first.
         let is_new = map.stream_named(stream.account, &stream.name).is_none();
         let current = map.on_demand_count(stream.account);
         if is_new && current >= limit {
@@ -76,12 +78,10 @@ impl Gated for CreateOnDemandStream {
         }
         let request = stream.request;
         let created = stream.apply(edit).map_err(|reason| CreateOnDemandStreamError::Stream { reason })?;
-        if is_new {
-            let map = edit.catalog().map.stream(created.uid).cloned().expect("just created");
-            let mut capacity = Capacity { mode: StreamMode::OnDemand, warm_mibps, ..Capacity::default() };
-            capacity.remember_call(request);
-            edit.replace_stream(&map, map.with_capacity(Some(capacity)));
-        }
+        let map = edit.catalog().map.stream(created.uid).cloned().expect("just created");
+        let mut capacity = Capacity { mode: StreamMode::OnDemand, warm_mibps, ..Capacity::default() };
+        capacity.remember_call(request);
+        edit.replace_stream(&map, map.with_capacity(Some(capacity)));
         Ok(created)
     }
 }

@@ -6,6 +6,7 @@ use crate::codec::{fields, variants};
 use crate::command::Command;
 use crate::commands::CommandKind;
 use crate::edit::Edit;
+use crate::feature_level::DELETED_STREAMS_LEVEL;
 use crate::limits::{CREATED_SECONDS_MAX, STREAM_SHARDS_MAX};
 use crate::placement::place_stream;
 use crate::stream::retention::RetentionChanges;
@@ -38,7 +39,7 @@ pub struct CreateStream {
 
 fields!(CreateStream { account, name, shard_count, now, shard_limit, request });
 
-/// The stream exists.
+/// The call has created the stream. After a retry, the stream may already be deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamCreated {
     /// The new stream.
@@ -126,11 +127,14 @@ impl CreateStream {
         Ok(created_s)
     }
 
-    /// The earlier result, if this call has already created the stream.
-    fn previous_outcome(&self, catalog: &Catalog) -> Option<StreamCreated> {
-        let stream = &catalog.map.stream_named(self.account, &self.name)?.stream;
-        let same = stream.request == self.request && stream.status != StreamStatus::Deleting;
-        same.then_some(StreamCreated { uid: stream.uid, version: stream.version })
+    /// The earlier result, if this call has already created the stream. The stream may have been deleted since.
+    pub(super) fn previous_outcome(&self, catalog: &Catalog) -> Option<StreamCreated> {
+        let uid = catalog.map.created_by(self.account, &self.name, self.request)?;
+        let Some(map) = catalog.map.stream(uid) else {
+            return Some(StreamCreated { uid, version: catalog.map.version() });
+        };
+        let is_known = map.stream.status != StreamStatus::Deleting || catalog.feature_level() >= DELETED_STREAMS_LEVEL;
+        is_known.then_some(StreamCreated { uid, version: map.stream.version })
     }
 }
 

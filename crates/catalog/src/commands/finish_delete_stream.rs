@@ -5,6 +5,7 @@ use crate::codec::{fields, variants};
 use crate::command::Command;
 use crate::commands::CommandKind;
 use crate::edit::Edit;
+use crate::feature_level::DELETED_STREAMS_LEVEL;
 use crate::rows::CreatedFloor;
 use crate::stream::StreamStatus;
 use anabranch_types::{MapVersion, StreamUid};
@@ -73,6 +74,9 @@ impl Apply for FinishDeleteStream {
         let version = edit.next_version();
         edit.put_floor(stream.stream.account, stream.stream.name.clone(), floor);
         edit.remove_stream(&stream);
+        if edit.catalog().feature_level() >= DELETED_STREAMS_LEVEL {
+            edit.put_deleted_stream(&stream.stream);
+        }
         Ok(StreamDeleted { version })
     }
 }

@@ -6,12 +6,18 @@ use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_active, find_stream};
 use crate::commands::errors::command_errors;
 use crate::edit::Edit;
+use crate::feature_level::ENCRYPTION_FENCE_LEVEL;
 use crate::limits::DATA_KEYS_MAX;
 use crate::recorded::Recorded;
+use crate::stream::StreamStatus;
 use crate::stream::encryption::ActiveKey;
 use anabranch_types::{KmsKeyId, RequestId, StreamUid, Timestamp, WrappedKey};
 
 /// Proposed for StartStreamEncryption. Each gateway applies it when it sees it. Existing records are unchanged.
+///
+/// If the stream was not encrypted, the command also begins a retention change that keeps the period. That sends this
+/// command's map version to the stream's groups, whose leaders then reject plaintext. The stream is `Updating` until
+/// `FinishRetention`. See docs/internals/adr/0013-encryption.md.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartStreamEncryption {
     /// The stream.
@@ -71,10 +77,16 @@ impl Gated for StartStreamEncryption {
         if encryption.keys.len() >= DATA_KEYS_MAX as usize {
             return Err(StartStreamEncryptionError::KeyLimit { limit: DATA_KEYS_MAX });
         }
+        let mut header = stream.stream.clone();
+        if encryption.setting.active_key.is_none() && level >= ENCRYPTION_FENCE_LEVEL {
+            header.status = StreamStatus::Updating;
+            header.retention_changes.last = edit.next_version();
+            header.retention_changes.pending = Some(header.retention);
+        }
         let key = encryption.add(self.wrapped, self.now);
         encryption.setting.switch(Some(ActiveKey { key, master: self.master }), self.now, level);
         encryption.setting.record(self.request);
-        edit.replace_stream(&stream, stream.with_encryption(encryption));
+        edit.replace_stream(&stream, stream.with_stream(header).with_encryption(encryption));
         Ok(edit.recorded())
     }
 }

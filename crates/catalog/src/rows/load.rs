@@ -118,6 +118,9 @@ impl Loading {
             RowKey::CreatedFloor(account, name) => {
                 self.catalog.floors.insert((*account, name.clone()), read(&key, value)?).is_some()
             }
+            RowKey::DeletedStream(uid) => {
+                Arc::make_mut(&mut self.map.deleted).insert(*uid, read(&key, value)?).is_some()
+            }
             RowKey::Stream(uid) => {
                 let stream = read_as(&key, value, |stream: &Stream| stream.uid == *uid)?;
                 self.streams.insert(*uid, stream).is_some()

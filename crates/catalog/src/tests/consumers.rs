@@ -107,7 +107,7 @@ fn consumers_go_with_their_stream_and_stay_through_a_reshard() {
     world.commit(uid, at(1)).expect("sealed");
     assert_eq!(names(&world, uid), ["audit"]);
     world.delete("s");
-    let left = world.stored.keys().filter(|key| key[0] >= 32).count();
+    let left = world.stored.keys().filter(|key| (32..=34).contains(&key[0])).count();
     assert_eq!(left, 0, "no row of theirs is left");
     let gone = RegisterConsumerError::NoStream { uid };
     assert_eq!(world.apply(register(uid, "audit", 1, START)), Err(gone));

@@ -258,7 +258,8 @@ fn rows_of_encryption_that_do_not_fit_together_are_rejected() {
             now: START,
             request: RequestId(request),
         };
-        world.apply(start(1)).expect("active");
+        let change = world.apply(start(1)).expect("active").version;
+        world.apply(crate::FinishRetention { uid, change }).expect("pending");
         world.apply(start(2)).expect("active");
         world.stored
     };

@@ -30,6 +30,13 @@ fn rotate(uid: StreamUid, replaced: u32, byte: u8) -> RotateDataKey {
     RotateDataKey { uid, replaced: DataKeyId(replaced), wrapped: wrapped(byte), now: START }
 }
 
+/// A cluster in which the stream stays active when its encryption starts.
+fn without_fence() -> World {
+    let mut world = World::default();
+    world.apply(Bootstrap { feature_level: 9, ..bootstrap(2) }).expect("the first bootstrap");
+    world
+}
+
 /// The active data key's id, and the first byte of every data key.
 fn keys(world: &World, uid: StreamUid) -> (Option<u32>, Vec<u8>) {
     let map = world.catalog.shard_map();
@@ -40,7 +47,7 @@ fn keys(world: &World, uid: StreamUid) -> (Option<u32>, Vec<u8>) {
 
 #[test]
 fn each_start_adds_a_data_key_and_none_is_removed() {
-    let mut world = World::bootstrapped();
+    let mut world = without_fence();
     let uid = world.active("s", 2, START);
     assert_eq!(keys(&world, uid), (None, vec![]));
     world.apply(start(uid, 1, START)).expect("active");
@@ -62,7 +69,7 @@ fn each_start_adds_a_data_key_and_none_is_removed() {
 
 #[test]
 fn a_retry_does_not_undo_later_calls() {
-    let mut world = World::bootstrapped();
+    let mut world = without_fence();
     let uid = world.active("s", 1, START);
     world.apply(stop(uid, 1, START)).expect("it is not encrypted, and stays so");
     world.apply(start(uid, 2, START)).expect("active");
@@ -82,7 +89,7 @@ fn a_retry_does_not_undo_later_calls() {
 
 #[test]
 fn encryption_changes_twenty_five_times_a_day() {
-    let mut world = World::bootstrapped();
+    let mut world = without_fence();
     let uid = world.active("s", 1, START);
     let at = |minute: u64| START.plus(Duration::from_secs(60 * minute));
     for call in 0..ENCRYPTION_SWITCHES_PER_DAY as u64 {
@@ -104,7 +111,7 @@ fn encryption_changes_twenty_five_times_a_day() {
 
 #[test]
 fn a_change_of_encryption_by_a_clock_that_is_a_month_ahead_counts_for_a_day() {
-    let mut world = World::bootstrapped();
+    let mut world = without_fence();
     let uid = world.active("s", 1, START);
     world.apply(start(uid, 0, START.plus(30 * DAY))).expect("active");
     for call in 1..ENCRYPTION_SWITCHES_PER_DAY as u128 {
@@ -117,7 +124,7 @@ fn a_change_of_encryption_by_a_clock_that_is_a_month_ahead_counts_for_a_day() {
 
 #[test]
 fn the_active_key_is_rotated_only_once() {
-    let mut world = World::bootstrapped();
+    let mut world = without_fence();
     let uid = world.active("s", 1, START);
     let key = DataKeyId(1);
     assert_eq!(world.apply(rotate(uid, 1, 7)), Err(RotateDataKeyError::NotActiveKey { key }));
@@ -132,7 +139,7 @@ fn the_active_key_is_rotated_only_once() {
 
 #[test]
 fn a_stream_has_a_thousand_data_keys_at_most() {
-    let mut world = World::bootstrapped();
+    let mut world = without_fence();
     let uid = world.active("s", 1, START);
     world.apply(start(uid, 1, START)).expect("active");
     for replaced in 1..DATA_KEYS_MAX {
@@ -146,7 +153,7 @@ fn a_stream_has_a_thousand_data_keys_at_most() {
 
 #[test]
 fn only_an_active_stream_is_switched_and_its_keys_go_with_it() {
-    let mut world = World::bootstrapped();
+    let mut world = without_fence();
     let uid = world.create("s", 1, START);
     let status = StreamStatus::Creating;
     assert_eq!(world.apply(start(uid, 1, START)), Err(StartStreamEncryptionError::Status { status }));
@@ -176,4 +183,23 @@ fn encryption_needs_a_cluster_of_its_level() {
     assert_eq!(rejected, Err(StartStreamEncryptionError::FeatureLevel { cluster, needed }));
     assert_eq!(world.apply(stop(uid, 1, START)), Err(StopStreamEncryptionError::FeatureLevel { cluster, needed }));
     assert_eq!(world.apply(rotate(uid, 1, 0)), Err(RotateDataKeyError::FeatureLevel { cluster, needed }));
+}
+
+#[test]
+fn a_stream_is_updating_until_its_groups_know_that_encryption_has_started() {
+    let mut world = World::bootstrapped();
+    let uid = world.active("s", 2, START);
+    let header = |world: &World| world.catalog.shard_map().stream(uid).expect("there").stream.clone();
+    let retention = header(&world).retention;
+    let change = world.apply(start(uid, 1, START)).expect("active").version;
+    assert_eq!(keys(&world, uid), (Some(1), vec![1]));
+    assert_eq!((header(&world).status, header(&world).retention_changes.last), (StreamStatus::Updating, change));
+    assert!(matches!(world.catalog.unfinished()[..], [Unfinished::Retain(_)]));
+    world.apply(start(uid, 1, START)).expect("a retry");
+    let status = StreamStatus::Updating;
+    assert_eq!(world.apply(stop(uid, 2, START)), Err(StopStreamEncryptionError::Status { status }));
+    world.apply(FinishRetention { uid, change }).expect("pending");
+    assert_eq!((header(&world).status, header(&world).retention), (StreamStatus::Active, retention));
+    world.apply(start(uid, 3, START)).expect("active");
+    assert_eq!(header(&world).status, StreamStatus::Active, "a new key needs no fence");
 }

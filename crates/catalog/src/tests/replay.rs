@@ -201,6 +201,7 @@ impl Writer {
             CommandKind::CreateStream => self.create(name).encode(),
             CommandKind::ActivateStream => ActivateStream { uid }.encode(),
             CommandKind::BeginDeleteStream => BeginDeleteStream { account, name }.encode(),
+            CommandKind::BeginDeleteStreamByUid => BeginDeleteStreamByUid { uid }.encode(),
             CommandKind::FinishDeleteStream => FinishDeleteStream { uid }.encode(),
             CommandKind::RotateTokenKey => {
                 RotateTokenKey { secret: TokenSecret::new([self.below(6) as u8; 32]), now: self.now() }.encode()
@@ -212,9 +213,6 @@ impl Writer {
             CommandKind::ReplicaLeft => ReplicaLeft { group, replica }.encode(),
             CommandKind::ForgetReplica => ForgetReplica { group, replica }.encode(),
             CommandKind::CreateCoordinationGroup => CreateCoordinationGroup { node }.encode(),
-            CommandKind::RegisterNodeWithRoles | CommandKind::LabelNode | CommandKind::DemoteReplica => {
-                unreachable!("no recorded log has {kind:?}")
-            }
             CommandKind::MoveReplica => MoveReplica { group, replica, node }.encode(),
             CommandKind::SetNodeState => {
                 let state = self.one_of(&NODE_STATES);
@@ -229,6 +227,12 @@ impl Writer {
                 let there = map.groups().count() as u32;
                 CreateGroup { node, known: there.saturating_sub(1 + self.below(2)) }.encode()
             }
+            _ => self.stream_change(kind, map),
+        }
+    }
+
+    fn stream_change(&mut self, kind: CommandKind, map: &ShardMap) -> Bytes {
+        match kind {
             CommandKind::BeginReshard
             | CommandKind::UpdateShardCount
             | CommandKind::ContinueScaling
@@ -253,6 +257,7 @@ impl Writer {
             CommandKind::SetShardMetrics | CommandKind::UpdateAccountSettings | CommandKind::ScaleStream => {
                 self.control_plane(kind, map)
             }
+            _ => unreachable!("no recorded log has {kind:?}"),
         }
     }
 

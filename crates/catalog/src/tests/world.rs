@@ -54,7 +54,12 @@ impl World {
     }
 
     pub fn create(&mut self, name: &str, shards: u32, now: Timestamp) -> StreamUid {
-        self.apply(create(name, shards, now)).expect("a new stream").uid
+        let mut command = create(name, shards, now);
+        // A stream that is created again needs a new request id, or the command is a retry.
+        while self.catalog.shard_map().created_by(ACCOUNT, &command.name, command.request).is_some() {
+            command.request.0 += 1;
+        }
+        self.apply(command).expect("a new stream").uid
     }
 
     /// Creates an active stream.

@@ -1,9 +1,8 @@
 use super::*;
 use anabranch_catalog::{
-    BeginDeleteStream, Bootstrap, Catalog, Command, CreateStream, FEATURE_LEVEL, FinishDeleteStream, NodeAddresses,
-    TokenSecret,
+    BeginDeleteStream, Bootstrap, Catalog, CreateStream, FEATURE_LEVEL, FinishDeleteStream, NodeAddresses, TokenSecret,
 };
-use anabranch_types::{ClusterId, Incarnation, StreamUid, Timestamp};
+use anabranch_types::{ClusterId, Incarnation, Timestamp};
 use futures::future::ready;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -26,12 +25,20 @@ struct Leader {
     lost: Lost,
     /// How many version queries fail before it leads.
     rejections_left: Mutex<u32>,
+    /// The feature level that its view reports.
+    level: u16,
 }
 
 impl Leader {
+    /// A leader that deletes by name.
     fn new() -> Self {
-        let view = ViewWatch::new(ClusterView { map: Arc::default(), keys: None, feature_level: FEATURE_LEVEL });
-        let leader = Leader { catalog: Mutex::default(), view, lost: Lost::Reply, rejections_left: Mutex::default() };
+        Leader::at_level(BeginDeleteStreamByUid::KIND.level() - 1)
+    }
+
+    fn at_level(level: u16) -> Self {
+        let view = ViewWatch::new(ClusterView { map: Arc::default(), keys: None, feature_level: level });
+        let leader =
+            Leader { catalog: Mutex::default(), view, lost: Lost::Reply, rejections_left: Mutex::default(), level };
         leader.apply(&Bootstrap {
             cluster: ClusterId(7),
             node: NodeId(1),
@@ -46,11 +53,16 @@ impl Leader {
     }
 
     fn apply<C: Command>(&self, command: &C) -> C::Output {
+        let outcome = self.apply_bytes(&command.encode());
+        C::decode_outcome(&outcome).expect("its outcome").map_err(|_| ()).expect("the command is accepted")
+    }
+
+    fn apply_bytes(&self, command: &Bytes) -> Bytes {
         let (catalog, index) = &mut *self.catalog.lock();
         *index += 1;
-        let outcome = catalog.apply(*index, &command.encode(), &mut Vec::new()).expect("of this build");
-        self.view.publish(ClusterView { map: catalog.shard_map(), keys: None, feature_level: FEATURE_LEVEL });
-        C::decode_outcome(&outcome).expect("its outcome").map_err(|_| ()).expect("the command is accepted")
+        let outcome = catalog.apply(*index, command, &mut Vec::new()).expect("of this build");
+        self.view.publish(ClusterView { map: catalog.shard_map(), keys: None, feature_level: self.level });
+        outcome
     }
 
     fn create(&self, name: &StreamName) -> StreamUid {
@@ -92,8 +104,14 @@ impl MetadataNode for Leader {
         Box::pin(ready(if self.lost == Lost::Nothing { Ok(true) } else { Err(lost) }))
     }
 
-    fn propose(&self, _: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        Box::pin(ready(Err(NodeError::Unavailable { reason: "not here".to_owned() })))
+    fn propose(&self, command: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        let outcome = self.apply_bytes(&command);
+        let Ok(deleting) = BeginDeleteStreamByUid::decode_outcome(&outcome).expect("a deletion") else {
+            return Box::pin(ready(Ok(outcome)));
+        };
+        self.apply(&FinishDeleteStream { uid: deleting.uid });
+        self.create(&named("orders"));
+        Box::pin(ready(Err(NodeError::Unknown { reason: "no response".to_owned() })))
     }
 
     fn version(&self) -> BoxFuture<'_, Result<MapVersion, NodeError>> {
@@ -108,12 +126,14 @@ impl MetadataNode for Leader {
 
 #[tokio::test(start_paused = true)]
 async fn i12_a_retried_deletion_spares_a_new_stream_with_the_same_name() {
-    let (leader, name) = (Leader::new(), named("orders"));
-    let (old, view) = (leader.create(&name), leader.view.clone());
-    let router = leader.behind(view.clone());
-    assert!(router.delete_stream(AccountId::DEFAULT, name.clone()).await.expect("it is deleted"));
-    let named = view.load().map.stream_named(AccountId::DEFAULT, &name).map(|map| map.stream.uid);
-    assert_eq!(named, Some(StreamUid(old.0 + 1)), "the first re-created stream survives");
+    for leader in [Leader::new(), Leader::at_level(FEATURE_LEVEL)] {
+        let name = named("orders");
+        let (old, view) = (leader.create(&name), leader.view.clone());
+        let router = leader.behind(view.clone());
+        assert!(router.delete_stream(AccountId::DEFAULT, name.clone()).await.expect("it is deleted"));
+        let named = view.load().map.stream_named(AccountId::DEFAULT, &name).map(|map| map.stream.uid);
+        assert_eq!(named, Some(StreamUid(old.0 + 1)), "the first re-created stream survives");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -155,4 +175,17 @@ async fn a_deletion_from_a_stale_view_does_not_succeed_while_the_name_is_in_use(
     let (deleted, ()) = tokio::join!(router.delete_stream(AccountId::DEFAULT, name.clone()), catches_up);
     assert!(matches!(deleted, Err(NodeError::Unknown { .. })), "{deleted:?}");
     assert!(view.load().map.stream_named(AccountId::DEFAULT, &name).is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_by_uid_from_a_stale_view_neither_deletes_the_new_stream_nor_succeeds() {
+    let (leader, name) = (Leader::at_level(FEATURE_LEVEL), named("orders"));
+    let old = leader.create(&name);
+    let (view, lagging) = (leader.view.clone(), ViewWatch::new(ClusterView::clone(&leader.view.load())));
+    leader.apply(&BeginDeleteStreamByUid { uid: old });
+    leader.apply(&FinishDeleteStream { uid: old });
+    let new = leader.create(&name);
+    let deleted = leader.behind(lagging).delete_stream(AccountId::DEFAULT, name).await;
+    assert!(matches!(deleted, Err(NodeError::Unknown { .. })), "{deleted:?}");
+    assert!(view.load().map.stream(new).is_some());
 }

@@ -134,7 +134,7 @@ async fn a_join_request_ends_the_backoff_for_a_name_that_dns_does_not_know() {
     assert!(matches!(first.vote(2).await, Err(TransportError::NotConnected { .. })));
     let caller = NodeIdentity::joining(identity(2).incarnation);
     let addresses = NodeAddresses::new(&new.options.listens_at, "").unwrap();
-    let request = JoinRequest { caller, addresses, feature_level: FEATURE_LEVEL };
+    let request = JoinRequest { caller, addresses, feature_level: FEATURE_LEVEL, roles: Default::default() };
     // The member has no join handler, but it has authenticated the request.
     join(&first.options.listens_at, &request, new.options.clone(), &Env::system(), TIMEOUT).await.unwrap_err();
     assert_eq!(first.vote(2).await, Ok(echoed(b"vote")));
@@ -159,7 +159,8 @@ async fn another_node_at_the_source_address_receives_no_call() {
     let advertised = [first.options.listens_at.clone(), behind_nat.clone(), third.options.listens_at.clone()];
     first.view.publish(view_of(&advertised));
     let addresses = NodeAddresses::new(&behind_nat, "").unwrap();
-    let request = JoinRequest { caller: identity(2), addresses, feature_level: FEATURE_LEVEL };
+    let request =
+        JoinRequest { caller: identity(2), addresses, feature_level: FEATURE_LEVEL, roles: Default::default() };
     join(&advertised[0], &request, second.options.clone(), &Env::system(), TIMEOUT).await.unwrap_err();
     assert!(matches!(first.vote(2).await, Err(TransportError::NotConnected { .. })));
     stop([first, second, third]).await;

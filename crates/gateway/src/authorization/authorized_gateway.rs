@@ -13,7 +13,7 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub struct AuthorizedGateway {
     pub(super) gateway: Arc<Gateway>,
-    identities: Arc<dyn Identities>,
+    pub(super) identities: Arc<dyn Identities>,
     policies: Arc<PolicyCache>,
 }
 
@@ -30,6 +30,7 @@ impl AuthorizedGateway {
     ///
     /// # Errors
     /// `AccessDenied` with AWS's text, or the operation's own error if the request names no resource.
+    /// `InvalidArgument` for an ARN of a region that is not served.
     pub(super) async fn authorize(
         &self,
         context: &RequestContext,
@@ -47,6 +48,11 @@ impl AuthorizedGateway {
         target: Target<'_>,
     ) -> Result<(), ApiError> {
         let identity = self.identify(context)?;
+        if let (Some(served), Some(arn)) = (&self.gateway.options.region, target.stream_arn())
+            && arn.region != *served
+        {
+            return Err(messages::arn_of_other_region(arn, served));
+        }
         if let Some(result) = self.evaluate_in_view(context, operation, &identity, target, false) {
             return result;
         }
@@ -97,6 +103,7 @@ impl AuthorizedGateway {
         found: &Found<'_>,
         policy: Option<&ResourcePolicy>,
     ) -> Result<(), ApiError> {
+        debug_assert!(super::served_actions().iter().any(|served| served == action), "{action} is not listed");
         let (account, region, path) = (context.account, &context.region, found.path());
         let policy = policy.map(|policy| self.policies.get(policy)).transpose().map_err(|error| {
             tracing::error!(%error, "cannot parse a resource policy: upgrade this node");
@@ -114,9 +121,11 @@ impl AuthorizedGateway {
             tags: found.tags(),
         };
         decide(identity.policies.as_deref(), policy.as_deref(), &request).map_err(|rejection| {
-            let (user, service) = (user_arn(account, &identity.user), request.service());
-            let resource =
-                path.as_ref().map_or("*".to_owned(), |path| format!("arn:aws:{service}:{region}:{account}:{path}"));
+            let partition = region.partition();
+            let (user, service) = (user_arn(partition, account, &identity.user), request.service());
+            let resource = path
+                .as_ref()
+                .map_or("*".to_owned(), |path| format!("arn:{partition}:{service}:{region}:{account}:{path}"));
             not_authorized(&user, action, &resource, rejection)
         })
     }

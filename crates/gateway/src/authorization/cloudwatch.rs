@@ -40,6 +40,6 @@ impl MetricService for AuthorizedGateway {
 
 impl IdentityService for AuthorizedGateway {
     fn caller_arn(&self, context: &RequestContext) -> Result<String, ApiError> {
-        Ok(user_arn(context.account, &self.identify(context)?.user))
+        Ok(user_arn(context.region.partition(), context.account, &self.identify(context)?.user))
     }
 }

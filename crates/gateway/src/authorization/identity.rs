@@ -7,7 +7,7 @@ use std::sync::Arc;
 /// A caller, as seen by policy evaluation.
 #[derive(Debug, Clone)]
 pub struct Identity {
-    /// The name in `arn:aws:iam::<account>:user/<name>`.
+    /// The name in `arn:<partition>:iam::<account>:user/<name>`.
     pub user: Arc<str>,
     /// `None` allows everything that no resource policy denies.
     pub policies: Option<Arc<[Policy]>>,
@@ -17,6 +17,11 @@ pub struct Identity {
 pub trait Identities: Send + Sync + 'static {
     /// The identity of an authenticated `principal`, or `None` if it has been removed.
     fn identify(&self, principal: &Principal) -> Option<Identity>;
+
+    /// Whether a caller can have this user name. By default, every name without spaces is possible.
+    fn has_user(&self, name: &str) -> bool {
+        !name.contains(char::is_whitespace)
+    }
 }
 
 /// Gives every caller full access, with its access key as the user name. This lets `dev`, which has no users, exercise

@@ -9,14 +9,19 @@ use crate::records::get_records;
 use crate::target::Target;
 use crate::tokens::page::{self, Cursor};
 use anabranch_api::*;
+use anabranch_policy::resource_warnings;
 use anabranch_types::Tags;
+
+/// The most warnings that one PutResourcePolicy call logs.
+const POLICY_WARNINGS_MAX: usize = 10;
 
 /// Defines one method that authorizes the call and passes it to the gateway.
 macro_rules! authorized_method {
-    // These need more than one check, or must decode a token first. They are written out below.
+    // These need more than one check, must decode a token first, or look up users. They are written out below.
     (CreateStream $($row:tt)*) => {};
     (GetRecords $($row:tt)*) => {};
     (ListShards $($row:tt)*) => {};
+    (PutResourcePolicy $($row:tt)*) => {};
     (RegisterStreamConsumer $($row:tt)*) => {};
     ($name:ident $method:ident($($request:ident)?) -> $output:ty, $target:expr) => {
         async fn $method(&self, context: &RequestContext, $($request: $name)?) -> Result<$output, ApiError> {
@@ -55,6 +60,19 @@ impl Kinesis for AuthorizedGateway {
         let position = get_records::decrypt_iterator(&self.gateway, &request)?;
         self.authorize(context, Operation::GetRecords, Target::StreamName(&position.name)).await?;
         get_records::read(&self.gateway, context, &request, position).await
+    }
+
+    /// Logs the principals that no caller can match. AWS rejects most of them, but a user may be added later.
+    async fn put_resource_policy(&self, context: &RequestContext, request: PutResourcePolicy) -> Result<(), ApiError> {
+        let target = Target::Resource(&request.resource);
+        self.authorize(context, Operation::PutResourcePolicy, target).await?;
+        self.gateway.put_resource_policy(context, request.clone()).await?;
+        let stream = target.stream_arn().map(|arn| arn.name.as_str());
+        let warnings = resource_warnings(&request.policy, context.account, |name| self.identities.has_user(name));
+        for warning in warnings.iter().take(POLICY_WARNINGS_MAX) {
+            tracing::warn!(stream, warnings = warnings.len(), "resource policy: {warning}");
+        }
+        Ok(())
     }
 
     /// Registering a consumer with tags also requires permission to tag it. Source: AWS API reference.

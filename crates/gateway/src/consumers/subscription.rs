@@ -10,7 +10,7 @@ use crate::monitoring::record_event;
 use crate::records::get_records::children;
 use crate::resolve::node_failed;
 use anabranch_api::{ApiError, ErrorCode, IteratorStart, Record, RequestContext, SubscribeToShardEvent, messages};
-use anabranch_catalog::Shard;
+use anabranch_catalog::{CONTINUATION_LEVEL, Shard};
 use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadReply, ReadRequest, ShardKey, SubscriptionRead};
 use anabranch_types::{ConsumerArn, Counter, MapVersion, RequestId, SequenceNumber, StreamUid, Timestamp, limits};
 use futures::future::{Either, select};
@@ -51,6 +51,9 @@ pub struct Subscription {
     next: Counter,
     /// The sequence number just before `next`.
     continuation: SequenceNumber,
+    /// Whether events carry a number just after `continuation`, so that a subscription at that number repeats no
+    /// record. Older nodes reject such numbers (D15).
+    continues_between_records: bool,
     millis_behind_latest: u64,
     /// The result of the read that established the subscription.
     first: Option<ReadReply>,
@@ -81,6 +84,7 @@ impl Subscription {
             ends_at: now + gateway.options.subscription_duration,
             next,
             continuation,
+            continues_between_records: gateway.view.load().feature_level >= CONTINUATION_LEVEL,
             // The lag is unknown until the first read.
             millis_behind_latest: 1,
             first: None,
@@ -233,9 +237,10 @@ impl Subscription {
     }
 
     fn event(&self, records: Vec<Record>) -> SubscribeToShardEvent {
+        let last = self.continuation;
         SubscribeToShardEvent {
             records,
-            continuation: Some(self.continuation),
+            continuation: Some(if self.continues_between_records { last.just_after() } else { last }),
             millis_behind_latest: self.millis_behind_latest,
             child_shards: Vec::new(),
         }

@@ -4,6 +4,7 @@ use super::kms_errors::kms_failed;
 use crate::convert;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
+use crate::streams::retention::wait_until_applied;
 use anabranch_api::{ApiError, RequestContext, StartStreamEncryption, messages};
 use anabranch_catalog::{CommandKind, StartStreamEncryption as Command, StartStreamEncryptionError as CommandError};
 use anabranch_kms::KmsError;
@@ -40,7 +41,7 @@ pub(crate) async fn start_stream_encryption(
         }
         CommandError::NotBootstrapped | CommandError::FeatureLevel { .. } => messages::not_yet(rejection),
     })?;
-    // The next put through this node must be encrypted.
-    gateway.wait_for_version(recorded.version).await;
+    // Once the stream is active again, every group rejects plaintext.
+    wait_until_applied(gateway, context, uid, recorded.version).await;
     Ok(())
 }

@@ -4,7 +4,7 @@ use super::resource;
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, PutResourcePolicy, RequestContext, ResourceArn, StreamStatus, messages};
 use anabranch_catalog::{CommandKind, SetPolicy, SetPolicyError};
-use anabranch_policy::{CONSUMER_ACTIONS, InvalidPolicy, Policy, STREAM_ACTIONS};
+use anabranch_policy::{CONSUMER_ACTIONS, InvalidPolicy, Policy, STREAM_ACTIONS, without_bom};
 
 /// Like AWS, validates the policy before it looks up the resource.
 pub(crate) async fn put_resource_policy(
@@ -17,8 +17,9 @@ pub(crate) async fn put_resource_policy(
     gateway.refresh().await?;
     let found = resource::find(gateway, context, &request.resource).await?;
     let (stream, account) = (&found.map.stream, context.account);
-    let command =
-        SetPolicy { uid: stream.uid, consumer: found.consumer, text: request.policy, request: context.request_id };
+    // Older nodes cannot parse a byte order mark, and neither can many clients of GetResourcePolicy.
+    let text = without_bom(&request.policy).to_owned();
+    let command = SetPolicy { uid: stream.uid, consumer: found.consumer, text, request: context.request_id };
     let outcome = gateway.propose(&command).await?;
     let recorded = outcome.map_err(|rejection| match rejection {
         SetPolicyError::NotBootstrapped | SetPolicyError::FeatureLevel { .. } => messages::cluster_below_level(),

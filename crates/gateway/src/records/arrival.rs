@@ -10,9 +10,9 @@ use std::time::Duration;
 const ARRIVAL_AHEAD_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// Whether `number` can have been issued by `now`. A shard's starting and ending numbers always pass: they belong to no
-/// record, and a shard's creation second can be ahead of every clock.
+/// record, and a shard's creation second can be ahead of every clock. So does a continuation, which has no time.
 pub(crate) fn has_arrived(number: SequenceNumber, now: Timestamp) -> bool {
-    let of_no_record = number.counter == Counter::ZERO || number.counter == Counter::END;
+    let of_no_record = number.counter == Counter::ZERO || number.counter == Counter::END || number.is_between_records();
     of_no_record || number.arrival_s <= now.plus(ARRIVAL_AHEAD_MAX).as_secs()
 }
 

@@ -61,8 +61,12 @@ pub(crate) async fn first_counter(
     let now = gateway.now();
     match start {
         IteratorStart::TrimHorizon => Ok(Counter::ZERO),
-        IteratorStart::AtSequenceNumber(number) => Ok(checked(context, map, shard, number, now)?.counter),
-        IteratorStart::AfterSequenceNumber(number) => Ok(checked(context, map, shard, number, now)?.counter.next()),
+        IteratorStart::AtSequenceNumber(number) if !number.is_between_records() => {
+            Ok(checked(context, map, shard, number, now)?.counter)
+        }
+        IteratorStart::AtSequenceNumber(number) | IteratorStart::AfterSequenceNumber(number) => {
+            Ok(checked(context, map, shard, number, now)?.counter.next())
+        }
         IteratorStart::Latest => locate(gateway, context, map, shard, ReadStart::Latest).await,
         // Tolerate a client that passes its own current time.
         IteratorStart::AtTimestamp(at) if at > now.plus(SIGNATURE_SKEW_MAX) => {

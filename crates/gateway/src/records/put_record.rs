@@ -1,7 +1,7 @@
 //! PutRecord.
 
 use super::arrival::has_arrived;
-use super::put_records::{entry_bytes, put};
+use super::put_records::put;
 use crate::gateway::Gateway;
 use crate::monitoring::PutMeter;
 use crate::resolve;
@@ -14,7 +14,7 @@ pub(crate) async fn put_record(
 ) -> Result<PutRecordOutput, ApiError> {
     let map = resolve::served_stream(gateway, context, &request.stream).await?;
     let limit = map.stream.max_record_bytes;
-    if entry_bytes(&request.entry) > limit {
+    if !request.entry.fits(limit) {
         return Err(messages::record_too_large("data", limit));
     }
     // Sequence numbers increase from a shard to its children, and from a stream to its successor of the same name.

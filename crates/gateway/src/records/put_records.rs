@@ -3,8 +3,8 @@
 //! Each part continues in [`StorageNode::put`] on its group's leader, which `anabranch-storage` implements.
 
 use super::backlog::BacklogPermit;
-use super::parking;
 use super::route::{self, Part};
+use super::{parking, plaintext};
 use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::PutMeter;
@@ -54,7 +54,7 @@ pub(crate) async fn put(
     let records = encryption::encrypt_records(gateway, &map, route::records(entries), deadline).await?;
     let mut parts = route::split(&map, records, context.request_id, gateway.now());
     loop {
-        let sent = futures::future::join_all(parts.iter().map(|part| send(gateway, part, deadline))).await;
+        let sent = futures::future::join_all(parts.iter_mut().map(|part| send(gateway, part, deadline))).await;
         // Only the first iteration can fail the whole call. After it, some records may be written.
         if results.iter().all(Option::is_none)
             && let Some(error) = whole_call_error(&sent)
@@ -102,8 +102,14 @@ struct PartResult<'a> {
     _parked: Option<BacklogPermit<'a>>,
 }
 
-async fn send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> PartResult<'a> {
-    let sent = try_send(gateway, part, deadline).await;
+async fn send<'a>(gateway: &'a Gateway, part: &mut Part, deadline: Duration) -> PartResult<'a> {
+    let mut sent = try_send(gateway, part, deadline).await;
+    while sent.reply.as_ref().is_err_and(NodeError::is_plaintext_rejected)
+        && let Some(request) = Box::pin(plaintext::next_attempt(gateway, &part.request, deadline)).await
+    {
+        part.request = request;
+        sent = try_send(gateway, part, deadline).await;
+    }
     if let Err(error) = &sent.reply {
         gateway.failures.record(part.request.group, part.count(), error, gateway.env.clock.monotonic());
     }
@@ -238,11 +244,10 @@ fn check_sizes(map: &StreamMap, entries: &[PutEntry]) -> Result<(), ApiError> {
     let limit = map.stream.max_record_bytes;
     let mut total = 0;
     for (index, entry) in entries.iter().enumerate() {
-        let bytes = entry_bytes(entry);
-        if bytes > limit {
+        if !entry.fits(limit) {
             return Err(messages::record_too_large(&format!("records.{}.member.data", index + 1), limit));
         }
-        total += bytes;
+        total += entry.bytes();
     }
     if total > limits::PUT_RECORDS_BYTES_MAX {
         return Err(messages::records_too_large(limits::PUT_RECORDS_BYTES_MAX));
@@ -255,11 +260,6 @@ pub(crate) fn record_bytes_max(gateway: &Gateway, context: &RequestContext, stre
     let name = resolve::stream_name(context, stream).ok()?;
     let view = gateway.view.load();
     view.map.stream_named(context.account, &name).map(|map| map.stream.max_record_bytes)
-}
-
-/// Data and partition key both count against limits. Source: AWS PutRecord API reference.
-pub(crate) fn entry_bytes(entry: &PutEntry) -> u64 {
-    (entry.data.len() + entry.partition_key.as_str().len()) as u64
 }
 
 #[cfg(test)]

@@ -68,7 +68,12 @@ fn to_api_error(context: &RequestContext, stream: &StreamName, hours: i64, rejec
 }
 
 /// Waits until every group has applied the change at version `recorded`, for at most [`PROPAGATION_TIMEOUT`].
-async fn wait_until_applied(gateway: &Gateway, context: &RequestContext, uid: StreamUid, recorded: MapVersion) {
+pub(crate) async fn wait_until_applied(
+    gateway: &Gateway,
+    context: &RequestContext,
+    uid: StreamUid,
+    recorded: MapVersion,
+) {
     let wait = gateway.deadline(context, PROPAGATION_TIMEOUT).saturating_sub(gateway.env.clock.monotonic());
     let is_applied = |view: &ClusterView| {
         let stream = view.map.stream(uid);
@@ -76,6 +81,6 @@ async fn wait_until_applied(gateway: &Gateway, context: &RequestContext, uid: St
     };
     let (applied, timeout) = (pin!(gateway.view.wait(is_applied)), pin!(gateway.env.sleep(wait)));
     if let Either::Right(_) = select(applied, timeout).await {
-        tracing::info!(stream_uid = %uid, "retention change committed, but not yet applied by every group");
+        tracing::info!(stream_uid = %uid, "settings change committed, but not yet applied by every group");
     }
 }

@@ -1,11 +1,14 @@
 //! Account settings, call rates and consumer limits.
 
-use super::world::{World, context, named};
+use super::world::{FakeStorage, World, context, named};
 use crate::{Gateway, GatewayOptions};
 use anabranch_api::{
-    BillingCommitment, DeleteStream, ErrorCode, Kinesis, ListStreams, RequestContext, UpdateAccountSettings,
+    BillingCommitment, ConsumerPage, DeleteStream, ErrorCode, Kinesis, ListStreamConsumers, ListStreams,
+    RequestContext, UpdateAccountSettings,
 };
+use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_types::{AccountId, RequestId, limits};
+use std::sync::Arc;
 use std::time::Duration;
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -78,4 +81,22 @@ async fn excess_calls_are_rejected_with_a_retry_delay() {
     assert!(delete().await.message.starts_with(text));
     world.pass(rejected.retry_after.expect("told")).await;
     list(&counting).await.expect("its turn");
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_stream_has_its_own_rate_of_consumer_listings() {
+    let options = GatewayOptions { limits_call_rates: true, ..GatewayOptions::default() };
+    let mut world = World::of_groups(1, FEATURE_LEVEL, Arc::new(FakeStorage::default()), options);
+    let maps = ["orders", "returns"].map(|name| world.active(name, 1));
+    for map in maps {
+        let list = async || {
+            let (stream, page) = (crate::convert::arn(&context(), &map), ConsumerPage::First { created: None });
+            let request = ListStreamConsumers { stream, page, max_results: None };
+            world.gateway.list_stream_consumers(&context(), request).await.map(drop).map_err(|error| error.code)
+        };
+        for _ in 0..5 {
+            assert_eq!(list().await, Ok(()));
+        }
+        assert_eq!(list().await, Err(ErrorCode::LimitExceeded));
+    }
 }

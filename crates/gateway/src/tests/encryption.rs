@@ -3,18 +3,21 @@
 use super::world::{START, World, context, named};
 use anabranch_api::{
     ApiError, DescribeStreamSummary, ErrorCode, GetRecords, IteratorStart, Kinesis, PutEntry, PutRecords, Record,
-    RegisterStreamConsumer, RequestContext, ShardIterator, StartStreamEncryption, StopStreamEncryption,
+    RegisterStreamConsumer, RequestContext, ShardIterator, StartStreamEncryption, StopStreamEncryption, StreamStatus,
     SubscribeToShard, messages,
 };
-use anabranch_catalog::ReshardStep;
+use anabranch_catalog::{FinishRetention, ReshardStep};
+use anabranch_cluster::ClusterView;
 use anabranch_kms::{DataKey, Kms, KmsError};
 use anabranch_runtime::MemoryBudget;
 use anabranch_types::{
     ConsumerName, HashKey, KmsKeyId, PartitionKey, RequestId, ShardId, StreamArn, StreamUid, Tags, WrappedKey,
 };
 use bytes::Bytes;
-use futures::future::{BoxFuture, pending, ready};
+use futures::future::{BoxFuture, Either, pending, ready, select};
 use parking_lot::Mutex;
+use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -84,7 +87,24 @@ fn call(request: u128) -> RequestContext {
 
 async fn start(world: &World, request: u128, name: &str) -> Result<(), ApiError> {
     let request_of = StartStreamEncryption { stream: named("orders"), key: key(name) };
-    world.gateway.start_stream_encryption(&call(request), request_of).await
+    let context = call(request);
+    match select(pin!(world.gateway.start_stream_encryption(&context, request_of)), pin!(controller(world))).await {
+        Either::Left((started, _)) => started,
+        Either::Right((never, _)) => match never {},
+    }
+}
+
+/// Acts as the controller that notifies the groups.
+async fn controller(world: &World) -> Infallible {
+    let finish = |view: &ClusterView| {
+        let stream = &view.map.streams().find(|map| map.stream.retention_changes.pending.is_some())?.stream;
+        Some(FinishRetention { uid: stream.uid, change: stream.retention_changes.last })
+    };
+    loop {
+        let view = world.gateway.view.wait(|view| finish(view).is_some()).await;
+        let command = finish(&view).expect("a pending change");
+        anabranch_cluster::propose(&world.metadata, &command).await.expect("applied").expect("pending");
+    }
 }
 
 async fn stop(world: &World, request: u128) -> Result<(), ApiError> {
@@ -403,4 +423,39 @@ async fn a_data_key_is_rotated_after_a_month() {
     assert_eq!(keys(), (2, 2));
     put(&world, "orders", &["four"]).await.expect("stored");
     assert_eq!(read(&world).await.map(|records| records.len()), Ok(4));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_with_a_stale_view_encrypts_the_records_that_the_leader_rejects() {
+    let (mut world, _) = world();
+    let uid = world.gateway.view.load().map.streams().next().expect("one").stream.uid;
+    world.lag();
+    let (master, wrapped) = (key("alias/orders"), WrappedKey { master: key("m-1"), bytes: vec![1] });
+    world.apply(anabranch_catalog::StartStreamEncryption { uid, master, wrapped, now: START, request: RequestId(1) });
+    *world.storage.plaintext_rejections.lock() = u32::MAX;
+    assert_eq!(put(&world, "orders", &["one", "two"]).await, Ok(vec![true, true]));
+    let expected = ["one", "two"].map(|text| (text.to_owned(), format!("key of {text}"), true));
+    assert_eq!(told(&read(&world).await.expect("readable")), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn plaintext_is_sent_again_until_the_leaders_view_catches_up_or_the_put_times_out() {
+    let (world, _) = world();
+    *world.storage.plaintext_rejections.lock() = 3;
+    assert_eq!(put(&world, "orders", &["one"]).await, Ok(vec![false]));
+    *world.storage.plaintext_rejections.lock() = u32::MAX;
+    assert_eq!(put(&world, "orders", &["two"]).await, Err(ErrorCode::ServiceUnavailable));
+    assert_eq!(read(&world).await.map(|records| records.len()), Ok(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_stream_stays_updating_if_a_group_does_not_confirm_the_start_of_encryption() {
+    let (world, _) = world();
+    // No controller runs, so the call returns after its timeout.
+    let request = StartStreamEncryption { stream: named("orders"), key: key("alias/orders") };
+    world.gateway.start_stream_encryption(&call(1), request).await.expect("recorded");
+    let request = DescribeStreamSummary { stream: named("orders") };
+    let summary = world.gateway.describe_stream_summary(&context(), request).await.expect("a stream");
+    assert_eq!(summary.status, StreamStatus::Updating);
+    assert_eq!(put(&world, "orders", &["one"]).await, Ok(vec![true]));
 }

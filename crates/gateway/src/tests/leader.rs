@@ -115,7 +115,8 @@ impl Leader {
         if kind == CommandKind::CreateOnDemandStream
             && let Ok(created) = CreateOnDemandStream::decode_outcome(&outcome).expect("an outcome of this command")
         {
-            self.apply(&ActivateStream { uid: created.uid }).expect("created");
+            // After a retry, the stream may already be deleted.
+            self.apply(&ActivateStream { uid: created.uid }).ok();
         }
         outcome
     }

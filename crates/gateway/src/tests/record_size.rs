@@ -18,10 +18,10 @@ async fn resize(world: &World, call: u128, kib: u32) -> Result<(), ApiError> {
     world.gateway.update_max_record_size(&context, request).await
 }
 
-/// A record whose data and key total `bytes`.
+/// A record with `bytes` of data and a key of one byte.
 fn entry(bytes: usize) -> PutEntry {
     let partition_key = PartitionKey::new("k".to_owned()).expect("valid");
-    PutEntry { data: Bytes::from(vec![0; bytes - 1]), partition_key, explicit_hash_key: None }
+    PutEntry { data: Bytes::from(vec![0; bytes]), partition_key, explicit_hash_key: None }
 }
 
 /// The error codes of PutRecord and PutRecords for a record of `bytes`.
@@ -40,8 +40,10 @@ async fn a_stream_accepts_records_up_to_its_maximum_size() {
     for (call, mib) in [(1, 1), (2, 10), (3, 2)] {
         resize(&world, call, mib as u32 * 1_024).await.expect("active");
         assert_eq!(world.gateway.record_bytes_max(&context(), &named("orders")), Some((mib * MIB) as u64));
-        assert_eq!(puts(&world, mib * MIB).await, [None; 2]);
-        assert_eq!(puts(&world, mib * MIB + 1).await, [Some(ErrorCode::Validation); 2]);
+        // The key counts only against the limit of 10 MiB.
+        let largest = (mib * MIB).min(10 * MIB - 1);
+        assert_eq!(puts(&world, largest).await, [None; 2]);
+        assert_eq!(puts(&world, largest + 1).await, [Some(ErrorCode::Validation); 2]);
         let summary = DescribeStreamSummary { stream: named("orders") };
         let summary = world.gateway.describe_stream_summary(&context(), summary).await.expect("a stream");
         assert_eq!(summary.max_record_kib, mib as u32 * 1_024);

@@ -5,8 +5,10 @@ use anabranch_api::{
     ApiError, ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, SubscribeToShard,
     SubscribeToShardEvent, messages,
 };
-use anabranch_catalog::{BeginReshard, CommitReshard, Ending, FEATURE_LEVEL, ReshardStep, SealParents};
-use anabranch_cluster::{NodeError, ReadReply, ReadRequest, RecordOut};
+use anabranch_catalog::{
+    BeginReshard, CONTINUATION_LEVEL, CommitReshard, Ending, FEATURE_LEVEL, ReshardStep, SealParents,
+};
+use anabranch_cluster::{ClusterView, NodeError, ReadReply, ReadRequest, RecordOut};
 use anabranch_types::*;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -113,18 +115,21 @@ async fn a_continuation_is_where_a_new_subscription_begins() {
     let subscribed = subscribed(Arc::clone(&reads)).await;
     let mut subscription = subscribed.open(IteratorStart::Latest).await.expect("a consumer and a shard");
     let (_, continuation) = subscribed.told(&mut subscription).await;
-    let again = IteratorStart::AfterSequenceNumber(continuation.expect("the shard is open"));
-    subscribed.open(again).await.expect("a number of this shard");
-    let seen = reads.seen();
-    assert_eq!(seen[0].from, ScriptedReads::TIP);
-    assert_eq!(seen[seen.len() - 1].from, ScriptedReads::TIP, "no record is left out, none comes twice");
+    for start in [IteratorStart::AfterSequenceNumber, IteratorStart::AtSequenceNumber] {
+        subscribed.open(start(continuation.expect("the shard is open"))).await.expect("a number of this shard");
+        let seen = reads.seen();
+        assert_eq!(seen[0].from, ScriptedReads::TIP);
+        assert_eq!(seen[seen.len() - 1].from, ScriptedReads::TIP, "no record is left out, none comes twice");
+    }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_continuation_without_a_record_does_not_carry_the_nodes_time() {
+async fn a_continuation_for_older_nodes_carries_the_time_of_the_shard() {
     // A node whose clock is 26 hours ahead must not issue a continuation that other nodes reject.
     let reads = ScriptedReads::scripted(|_, request| (request.wait_max, Ok(nothing(request))));
     let subscribed = subscribed(reads).await;
+    let view = &subscribed.world.gateway.view;
+    view.publish(ClusterView { feature_level: CONTINUATION_LEVEL - 1, ..ClusterView::clone(&view.load()) });
     subscribed.world.pass(Duration::from_secs(60)).await;
     let mut subscription = subscribed.open(IteratorStart::Latest).await.expect("a consumer and a shard");
     let continuation = subscribed.told(&mut subscription).await.1.expect("the shard is open");

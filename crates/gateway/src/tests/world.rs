@@ -201,6 +201,8 @@ pub struct FakeStorage {
     pub puts: Mutex<Vec<(RequestId, ShardId, Vec<Bytes>)>>,
     /// If set, collects the records of all shards.
     pub kept: Mutex<Option<Vec<RecordOut>>>,
+    /// How many more puts with plaintext are rejected.
+    pub plaintext_rejections: Mutex<u32>,
 }
 
 impl FakeStorage {
@@ -225,6 +227,11 @@ impl StorageNode for FakeStorage {
     fn put(&self, request: Arc<PutRequest>, _: Attempt) -> BoxFuture<'_, Result<PutReply, NodeError>> {
         if *self.silent.lock() == Some(request.group) {
             return Box::pin(pending());
+        }
+        let has_plaintext = request.items.iter().flat_map(|item| &item.records).any(|own| own.partition_key.is_some());
+        if has_plaintext && *self.plaintext_rejections.lock() > 0 {
+            *self.plaintext_rejections.lock() -= 1;
+            return Box::pin(ready(Err(NodeError::plaintext_rejected())));
         }
         let mut reply = taken(&request);
         if self.clock.lock().is_some_and(|now| request.issued > now.plus(Duration::from_secs(10))) {

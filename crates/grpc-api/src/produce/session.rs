@@ -17,6 +17,7 @@ use anabranch_proto::v1::{
     ProduceBatch, ProduceFailed, ProduceOpen, ProduceRequest, ProduceResponse, ProduceStored, PutEntry,
 };
 use anabranch_runtime::Charge;
+use anabranch_types::limits::RECORD_BYTES_MAX;
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::sync::Arc;
@@ -277,7 +278,7 @@ impl<S: Kinesis> Session<S> {
 
     /// The data stream's current record size limit.
     fn record_bytes_max(&self) -> u64 {
-        self.call.service.record_bytes_max(&self.call.context(), &self.stream).unwrap_or(u64::MAX)
+        self.call.service.record_bytes_max(&self.call.context(), &self.stream).unwrap_or(RECORD_BYTES_MAX)
     }
 
     /// Starts every call that can be made.
@@ -368,8 +369,7 @@ impl<S: Kinesis> Session<S> {
 
 /// One oversized record would fail its whole call.
 fn check_size(entry: &anabranch_api::PutEntry, bytes_max: u64) -> Result<(), CallError> {
-    let bytes = (entry.data.len() + entry.partition_key.as_str().len()) as u64;
-    if bytes > bytes_max {
+    if !entry.fits(bytes_max) {
         return Err(CallError::about("data", messages::record_too_large("data", bytes_max)));
     }
     Ok(())

@@ -428,9 +428,9 @@ async fn records_are_checked_against_the_current_size_limit() {
     let harness = Harness::open();
     let mut producer = Producer::open(harness.link().await).await;
     harness.fake.record_bytes_max.store(2 << 20, Ordering::Relaxed);
-    producer.send(sized_batch(1, &[(1, "a", (2 << 20) - 1)])).await;
+    producer.send(sized_batch(1, &[(1, "a", 2 << 20)])).await;
     assert_eq!(producer.results(1).await, results_of(&[(1, "stored")]));
-    producer.send(sized_batch(2, &[(2, "a", 2 << 20)])).await;
+    producer.send(sized_batch(2, &[(2, "a", (2 << 20) + 1)])).await;
     assert_eq!(producer.results(1).await, results_of(&[(2, "ValidationException")]));
 }
 
@@ -440,13 +440,13 @@ async fn a_pending_record_above_a_lowered_size_limit_fails_alone() {
     let limit = Arc::clone(&harness.fake.record_bytes_max);
     harness.fake.on_put(move |request: PutRecords| {
         limit.store(1_000, Ordering::Relaxed);
-        let is_rejected = request.entries.iter().any(|entry| entry.data.len() >= 1_000);
+        let is_rejected = request.entries.iter().any(|entry| entry.data.len() > 1_000);
         let results = request.entries.iter().map(|_| Ok(stored(1, 0))).collect();
         let error = messages::record_too_large("records.2.member.data", 1_000);
         async move { if is_rejected { Err(error) } else { Ok(PutRecordsOutput { results }) } }.boxed()
     });
     let mut producer = Producer::open(harness.link().await).await;
-    producer.send(sized_batch(1, &[(1, "a", 10), (2, "a", 1_000), (3, "b", 10), (4, "a", 10)])).await;
+    producer.send(sized_batch(1, &[(1, "a", 10), (2, "a", 1_001), (3, "b", 10), (4, "a", 10)])).await;
     let mut results = producer.results(4).await;
     results.sort();
     let expected = [(1, "stored"), (2, "ValidationException"), (3, "stored"), (4, "BlockedByEarlierFailure 2")];

@@ -2,7 +2,7 @@
 
 use super::warn;
 use crate::cli::{DevArgs, ServerArgs, unused_variables};
-use crate::config::{Access, ClusterStart, ConfigError, DataDirChoice, Environment, NodeConfig};
+use crate::config::{Access, ClusterStart, ConfigError, DataDirChoice, Environment, NodeConfig, users_file_warnings};
 use crate::data_dir;
 use crate::listeners::exposure_warning;
 use crate::node::check_certificates;
@@ -48,6 +48,7 @@ pub fn check(args: ServerArgs) -> Result<String, ConfigError> {
     let key_file_error = config.key_file_error();
     warn(warnings.into_iter().filter(|warning| Some(warning) != key_file_error.as_ref()));
     warn(exposure_warning(&config));
+    warn(users_file_warnings(&config)?);
     check_certificates(&config).map_err(|error| unusable("a certificate", error))?;
     if let Some(error) = key_file_error {
         return Err(ConfigError::Unusable(error));

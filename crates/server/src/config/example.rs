@@ -28,6 +28,9 @@ roles = ["gateway", "metadata", "storage"]
 # The 12-digit ID of the account that owns all streams. It is part of every stream's ARN.
 account = "000000000000"
 
+# A cluster is one region. Without this key it accepts every region name, and all of them see the same streams.
+# region = "us-east-1"
+
 # Per-shard throughput limits: "aws" for the limits that AWS documents, or "off".
 limits = "aws"
 

@@ -16,7 +16,7 @@ use anabranch_catalog::{FEATURE_LEVEL, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
 use anabranch_http::TlsName;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint};
-use anabranch_types::AccountId;
+use anabranch_types::{AccountId, Region};
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use std::fmt::{self, Display};
@@ -41,6 +41,8 @@ struct FileConfig {
     tls_names: Vec<TlsName>,
     #[serde(default = "default_account", deserialize_with = "account")]
     account: AccountId,
+    #[serde(default, deserialize_with = "parsed")]
+    region: Option<Region>,
     #[serde(default)]
     limits: ShardLimits,
     call_limits: Option<CallLimits>,
@@ -182,6 +184,7 @@ impl FileConfig {
             name: self.cluster.name.unwrap_or_else(super::default_name),
             rejoin_when_removed: self.cluster.rejoin_when_removed,
             account: self.account,
+            region: self.region,
             limits: self.limits,
             // `call_limits` defaults to the value of `limits`.
             call_limits: self.call_limits.unwrap_or(match self.limits {

@@ -4,9 +4,11 @@
 //! node keeps the last valid one.
 
 use super::typed_files::read_text;
-use super::{ConfigError, Credential, Violation};
+use super::{Access, ConfigError, Credential, NodeConfig, Violation};
 use crate::file_watch::ChangeDetector;
-use anabranch_policy::Policy;
+use anabranch_gateway::served_actions;
+use anabranch_policy::{Policy, identity_warnings};
+use anabranch_types::AccountId;
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,6 +72,31 @@ impl UsersFile {
             Err(source) => Err(ConfigError::Unreadable { path: self.path.clone(), source }),
         })
     }
+
+    /// Describes each action and resource that no request in `account` can match, in the version of the file that
+    /// [`UsersFile::poll`] last returned. Each warning is one line.
+    pub fn warnings(&self, account: AccountId) -> Vec<String> {
+        let Some(Ok(text)) = self.seen.current() else { return Vec::new() };
+        let Ok(raw) = toml::from_str::<RawUsersFile>(text) else { return Vec::new() };
+        let (path, served) = (self.path.display(), served_actions());
+        let mut lines = Vec::new();
+        for (name, policy) in &raw.policies {
+            let warnings = identity_warnings(policy, account, &served);
+            lines.extend(warnings.iter().map(|warning| format!("{path}: policy {name:?}: {warning}")));
+        }
+        lines
+    }
+}
+
+/// Reads the users file of `config`, if it has one, and returns its [warnings](UsersFile::warnings).
+///
+/// # Errors
+/// [`ConfigError`] if the file is unreadable or invalid.
+pub fn users_file_warnings(config: &NodeConfig) -> Result<Vec<String>, ConfigError> {
+    let (Access::Credentials(own), Some(path)) = (&config.access, &config.users_file) else { return Ok(Vec::new()) };
+    let mut file = UsersFile::new(path, own);
+    file.poll().transpose()?;
+    Ok(file.warnings(config.account))
 }
 
 /// Parses `text`, the contents of the file at `path`.

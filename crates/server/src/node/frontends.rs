@@ -188,6 +188,7 @@ fn http_options(
     memory: MemoryBudget,
 ) -> HttpOptions {
     let mut options = HttpOptions::new(config.account, verification);
+    options.region = config.region.clone();
     options.allowed_origins = config.allowed_origins.clone();
     options.endpoints = endpoints.local();
     options.admin_routes = endpoints.calls();
@@ -201,6 +202,7 @@ fn http_options(
 /// outcome.
 fn grpc_options(config: &NodeConfig, verification: Verification, drain: Duration) -> GrpcOptions {
     let mut options = GrpcOptions::new(config.account, verification);
+    options.region = config.region.clone();
     options.timeouts.produce_drain = options.timeouts.produce_drain.min(drain / 2);
     options
 }

@@ -51,14 +51,11 @@ impl AdmittedPut {
             .expect("an entry's size fits in usize")
     }
 
-    /// Encryption overhead, which no limit counts. The records of one call are either all encrypted or all plain.
+    /// Upper bound of the encryption overhead, which no limit counts.
     fn encryption_overhead_bytes(&self) -> u64 {
-        let first = self.request.items.first().and_then(|item| item.records.first());
-        if first.is_some_and(|record| record.partition_key.is_none()) {
-            self.records() * ENCRYPTION_OVERHEAD_BYTES as u64
-        } else {
-            0
-        }
+        let records = self.request.items.iter().flat_map(|item| &item.records);
+        let encrypted = records.filter(|record| record.partition_key.is_none()).count();
+        (encrypted * ENCRYPTION_OVERHEAD_BYTES) as u64
     }
 
     pub fn has_closed_shard(&self) -> bool {

@@ -6,6 +6,7 @@ mod corruption;
 mod doubles;
 mod limits;
 mod maintenance;
+mod plaintext;
 mod puts;
 mod reads;
 mod retention;

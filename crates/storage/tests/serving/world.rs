@@ -6,7 +6,7 @@
 use anabranch_catalog::{Parents, Shard};
 use anabranch_cluster::{
     Attempt, NewShards, NodeError, Nodes, PutItem, PutRecordIn, PutReply, PutRequest, ReadReply, ReadRequest,
-    RecordResult, Router, ShardKey, StorageNode, Writable,
+    RecordResult, Router, ShardKey, StorageNode, ViewWatch, Writable,
 };
 use anabranch_consensus::{GroupOptions, InFlight};
 use anabranch_limiter::ShardLimits;
@@ -130,6 +130,19 @@ impl World {
         limits: Option<ShardLimits>,
         log: Options,
     ) -> World {
+        World::start_with_view(None, others, env, dir, store, limits, log).await
+    }
+
+    /// As [`World::start_with_peers`], on a node with this view of the catalog.
+    pub async fn start_with_view(
+        view: Option<ViewWatch>,
+        others: &[Env],
+        env: Env,
+        dir: &Path,
+        store: Arc<dyn Store>,
+        limits: Option<ShardLimits>,
+        log: Options,
+    ) -> World {
         let in_place = BlockingInPlace::on_this_thread();
         let clock = Arc::new(SimulatedClock::starting_at(env.clock.wall()));
         let in_flight = InFlight::new(InFlight::bytes_for_segments(log.segment_bytes));
@@ -157,7 +170,7 @@ impl World {
             writable: writable.clone(),
         };
         let budget = MemoryBudget::new(READ_MEMORY_BYTES);
-        let options = StorageOptions { limits, memory: budget.clone(), ..StorageOptions::default() };
+        let options = StorageOptions { limits, memory: budget.clone(), view, ..StorageOptions::default() };
         let scans = Arc::clone(&options.scans);
         let group_options = GroupOptions { in_flight, ..GroupOptions::default() };
         let storage = Arc::new(Storage::new(env.clone(), options, group_options));

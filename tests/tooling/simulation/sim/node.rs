@@ -168,7 +168,7 @@ impl SimulatedNode {
         self.bootstrap(&identity, &metadata).await?;
         self.wait_for_catalog(&identity, &view, env).await?;
 
-        let storage = Arc::new(Storage::new(work.clone(), self.storage_options(), options));
+        let storage = Arc::new(Storage::new(work.clone(), self.storage_options(&view), options));
         let local: Arc<dyn StorageNode> = Arc::clone(&storage) as _;
         let router = Router::for_cluster(identity.node, Arc::clone(&local), links.clone(), view.clone(), work.clone());
         let service = metadata.service(router.clone());
@@ -360,9 +360,15 @@ impl SimulatedNode {
         }
     }
 
-    fn storage_options(&self) -> StorageOptions {
+    fn storage_options(&self, view: &ViewWatch) -> StorageOptions {
         let (flush_after_bytes, flush_every) = (self.plan.flush_after_bytes, self.plan.flush_every);
-        StorageOptions { limits: None, flush_after_bytes, flush_every, ..StorageOptions::default() }
+        StorageOptions {
+            limits: None,
+            flush_after_bytes,
+            flush_every,
+            view: Some(view.clone()),
+            ..StorageOptions::default()
+        }
     }
 
     async fn bootstrap(&self, identity: &Identity, metadata: &Metadata) -> anyhow::Result<()> {

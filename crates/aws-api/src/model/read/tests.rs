@@ -84,19 +84,16 @@ fn null_is_absent_and_the_last_of_a_name_counts() {
 }
 
 #[test]
-fn numbers_are_floored_and_clamped_to_32_bits() {
-    let cases = [
-        ("1.9", 1),
-        ("-1.1", -2),
-        ("2147483648", 2_147_483_647),
-        ("-99999999999", -2_147_483_648),
-        ("1e300", 2_147_483_647),
-        ("18446744073709551615", 2_147_483_647),
-    ];
+fn numbers_are_floored_and_never_clamped() {
+    let cases = [("1.9", 1), ("-1.1", -2), ("2147483648", 2_147_483_648), ("-99999999999", -99_999_999_999)];
     for (text, number) in cases {
         let body = format!(r#"{{"Limit":{text}}}"#);
         let fields = read(MODEL.input(Operation::ListStreams), &json(body)).expect("a number");
         assert_eq!(fields.get("Limit"), Some(&Document::Integer(number)), "{text}");
+    }
+    for text in ["1e300", "18446744073709551615"] {
+        let body = format!(r#"{{"Limit":{text}}}"#);
+        assert!(read(MODEL.input(Operation::ListStreams), &json(body)).is_err(), "{text}");
     }
 }
 

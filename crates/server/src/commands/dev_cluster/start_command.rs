@@ -34,6 +34,9 @@ impl SharedArgs {
         if args.account != AccountId::DEFAULT {
             pass("--account", args.account.to_string());
         }
+        if let Some(region) = &args.region {
+            pass("--region", region.to_string());
+        }
         if args.groups != GROUPS_DEFAULT {
             pass("--groups", args.groups.to_string());
         }

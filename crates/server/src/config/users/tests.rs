@@ -27,6 +27,21 @@ fn the_example_has_users_of_every_kind() {
 }
 
 #[test]
+fn a_misspelled_action_is_a_warning_and_the_example_has_none() {
+    let scratch = tempfile::tempdir().expect("a temporary directory");
+    let path = scratch.path().join("users.toml");
+    let node = NodeConfig::from_toml(Path::new("node.toml"), crate::config::EXAMPLE).expect("the example");
+    let config = NodeConfig { users_file: Some(path.clone()), ..node };
+    let example = PAGE.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("an example");
+    std::fs::write(&path, example).expect("written");
+    assert_eq!(users_file_warnings(&config).expect("valid"), Vec::<String>::new());
+    std::fs::write(&path, example.replace("kinesis:Put*", "kinesys:Put*")).expect("written");
+    let warnings = users_file_warnings(&config).expect("still valid");
+    let expected = format!("{}: policy \"write-orders\": action \"kinesys:Put*\" matches nothing", path.display());
+    assert!(matches!(&warnings[..], [only] if only.starts_with(&expected)), "{warnings:?}");
+}
+
+#[test]
 fn omitted_policies_differ_from_an_empty_list() {
     let users = parse("users = [{ name = \"a\" }, { name = \"b\", policies = [] }]").expect("two users");
     assert!(users[0].policies.is_none());

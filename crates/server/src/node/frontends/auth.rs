@@ -1,5 +1,6 @@
 //! Client authentication: the configured credentials, and the users of the reloadable users file.
 
+use crate::commands::warn;
 use crate::config::{Access, ConfigError, Credential, NodeConfig, User, UsersFile};
 use crate::file_watch;
 use crate::metrics;
@@ -7,6 +8,7 @@ use anabranch_api::{AuthMethod, Principal};
 use anabranch_gateway::{AllowAll, Identities, Identity};
 use anabranch_http::{Credentials, SecretKey, Verification};
 use anabranch_runtime::Env;
+use anabranch_types::AccountId;
 use arc_swap::ArcSwap;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,6 +18,9 @@ pub(super) struct Callers {
     /// The credentials in the configuration. They have full access.
     own: HashMap<String, SecretKey>,
     users: ArcSwap<Users>,
+    account: AccountId,
+    /// Whether clients can authenticate with a certificate.
+    accepts_certificates: bool,
 }
 
 /// The users file, indexed for lookup.
@@ -61,10 +66,12 @@ impl AuthConfig {
             Access::Credentials(own) => own,
         };
         let mut file = config.users_file.as_deref().map(|path| UsersFile::new(path, own));
-        let users = file.as_mut().and_then(UsersFile::poll).transpose()?;
+        let account = config.account;
+        let users = file.as_mut().and_then(|file| poll_and_warn(file, account)).transpose()?;
         let users = ArcSwap::from_pointee(users.map(Users::new).unwrap_or_default());
         let own = own.iter().map(|one| (one.access_key.clone(), SecretKey::new(one.secret_key.expose()))).collect();
-        let callers = Arc::new(Callers { own, users });
+        let accepts_certificates = config.tls.as_ref().is_some_and(|tls| tls.client_authority.is_some());
+        let callers = Arc::new(Callers { own, users, account, accepts_certificates });
         Ok(AuthConfig {
             verification: Verification::Full(Arc::clone(&callers) as _),
             identities: Arc::clone(&callers) as _,
@@ -73,11 +80,21 @@ impl AuthConfig {
     }
 }
 
+/// Polls `file`, and prints the warnings of each valid new version to stderr.
+fn poll_and_warn(file: &mut UsersFile, account: AccountId) -> Option<Result<Vec<User>, ConfigError>> {
+    let users = file.poll()?;
+    if users.is_ok() {
+        warn(file.warnings(account));
+    }
+    Some(users)
+}
+
 impl Callers {
     /// Applies each valid new version of `file` until the node stops.
     pub async fn watch(self: Arc<Self>, file: UsersFile, env: Env) {
         metrics::users_file_rejected(false);
-        file_watch::watch(file, UsersFile::poll, |users| self.apply(users), env).await;
+        let poll = |(file, account): &mut (UsersFile, AccountId)| poll_and_warn(file, *account);
+        file_watch::watch((file, self.account), poll, |users| self.apply(users), env).await;
     }
 
     fn apply(&self, users: Result<Vec<User>, ConfigError>) {
@@ -114,6 +131,14 @@ impl Identities for Callers {
             AuthMethod::Certificate => Some(unrestricted()),
             AuthMethod::Anonymous => None,
         }
+    }
+
+    fn has_user(&self, name: &str) -> bool {
+        let users = self.users.load();
+        // Without a users file, a certificate can have any name.
+        self.own.contains_key(name)
+            || users.by_name.contains_key(name)
+            || (self.accepts_certificates && !users.has_file)
     }
 }
 

@@ -76,29 +76,31 @@ fn times_are_milliseconds_with_and_without_their_tag() {
     let early = member(GetShardIterator, "Timestamp", b"\xc1\x3a\xff\xff\xff\xff").expect("a time");
     assert_eq!(early, Some(Document::Timestamp(Timestamp::EPOCH)));
     let late = member(GetShardIterator, "Timestamp", b"\xc1\x1b\xff\xff\xff\xff\xff\xff\xff\xff").expect("a time");
-    assert_eq!(late, Some(Document::Timestamp(Timestamp::from_millis(253_402_300_799_999))));
+    assert_eq!(late, Some(Document::Timestamp(Timestamp::from_millis(u64::MAX))));
     let date = "class java.lang.String can not be converted to milliseconds since epoch";
     assert_eq!(type_error(GetShardIterator, "Timestamp", b"\xc0\x742026-01-01T00:00:00Z"), date);
 }
 
 #[test]
-fn numbers_of_every_length_are_floored_and_clamped_to_32_bits() {
+fn numbers_of_every_length_are_floored_and_never_clamped() {
     let cases = [
         (&b"\x07"[..], 7),
         (b"\x18\x07", 7),
-        (b"\x1b\xff\xff\xff\xff\xff\xff\xff\xff", 2_147_483_647),
-        (b"\x3b\x7f\xff\xff\xff\xff\xff\xff\xff", -2_147_483_648),
-        (b"\x3b\xff\xff\xff\xff\xff\xff\xff\xff", -2_147_483_648),
+        (b"\x1b\x7f\xff\xff\xff\xff\xff\xff\xff", i64::MAX),
+        (b"\x3b\x7f\xff\xff\xff\xff\xff\xff\xff", i64::MIN),
+        (b"\x3b\xff\xff\xff\xff\xff\xff\xff\xff", i64::MIN),
         (b"\x20", -1),
         (b"\xf9\x3f\x80", 1),
         (b"\xf9\xc0\x40", -3),
         (b"\xf9\x00\x01", 0),
         (b"\xfa\x3f\xf3\x33\x33", 1),
-        (b"\xfb\x7f\xef\xff\xff\xff\xff\xff\xff", 2_147_483_647),
     ];
     for (value, number) in cases {
         let limit = member(ListStreams, "Limit", value).expect("a number");
         assert_eq!(limit, Some(Document::Integer(number)), "{value:x?}");
+    }
+    for huge in [b"\x1b\xff\xff\xff\xff\xff\xff\xff\xff", b"\xfb\x7f\xef\xff\xff\xff\xff\xff\xff"] {
+        assert_eq!(type_error(ListStreams, "Limit", huge), format!("{NUMBER}an Integer"));
     }
     for endless in [&b"\xf9\x7c\x00"[..], b"\xf9\x7e\x00", b"\xfb\xff\xf0\x00\x00\x00\x00\x00\x00"] {
         assert_eq!(type_error(ListStreams, "Limit", endless), format!("{NUMBER}an Integer"));

@@ -1,0 +1,18 @@
+//! The IAM actions that requests can need.
+
+use anabranch_api::Operation;
+use anabranch_table::Access;
+
+/// The actions of consumer groups, which AWS does not have.
+const GROUP_ACTIONS: [&str; 5] =
+    ["DeleteConsumerGroup", "DescribeConsumerGroup", "JoinConsumerGroup", "ListConsumerGroups", "ResetConsumerGroup"];
+
+const CLOUDWATCH_ACTIONS: [&str; 4] = ["GetMetricData", "GetMetricStatistics", "ListMetrics", "PutMetricData"];
+
+/// Every action that policies are evaluated for, such as `kinesis:PutRecord`.
+pub fn served_actions() -> Vec<String> {
+    let kinesis = Operation::ALL.iter().map(|operation| operation.name()).chain(GROUP_ACTIONS);
+    let kinesis = kinesis.map(|name| format!("kinesis:{name}"));
+    let dynamodb = Access::ACTIONS.iter().map(|name| format!("dynamodb:{name}"));
+    kinesis.chain(dynamodb).chain(CLOUDWATCH_ACTIONS.map(|name| format!("cloudwatch:{name}"))).collect()
+}

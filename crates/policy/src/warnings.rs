@@ -1,0 +1,83 @@
+//! Finds the actions, resources and principals of a valid policy that no request can match.
+//!
+//! They are not errors, because IAM accepts them and a policy may also cover other services. But a `Deny` with a
+//! misspelled name denies nothing.
+
+use crate::arn::ResourcePattern;
+use crate::document::{self, Kind};
+use crate::glob::Glob;
+use crate::principal::Principal;
+use anabranch_types::AccountId;
+
+/// The service and the form of every kind of resource, as [`Glob::can_match`] reads it.
+const RESOURCE_FORMS: [(&str, &str); 4] = [
+    ("kinesis", "stream/N"),
+    ("kinesis", "stream/N/consumer/N:D"),
+    ("dynamodb", "table/N"),
+    ("dynamodb", "table/N/index/N"),
+];
+
+/// A name in a policy that no request can match. The message quotes and escapes it.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Warning {
+    /// No served operation needs the action.
+    #[error("action {0:?} matches nothing: no operation of this server has that name")]
+    Action(String),
+    /// The ARN cannot belong to any kind of resource.
+    #[error("resource {0:?} matches nothing: no stream, consumer, table or index can have that ARN")]
+    Resource(String),
+    /// A resource or principal belongs to another account.
+    #[error("{name:?} matches nothing: this cluster's account is {own}")]
+    Account {
+        /// The resource or principal.
+        name: String,
+        /// The cluster's account.
+        own: AccountId,
+    },
+    /// The principal is a role or a session.
+    #[error("principal {0:?} matches nothing: no caller has a role")]
+    Role(String),
+    /// The principal is an unknown user.
+    #[error("principal {0:?} matches nothing: there is no such user")]
+    User(String),
+}
+
+/// Checks an identity policy of `account`. `served` lists every action that a request can need. An invalid policy has
+/// no warnings.
+pub fn identity_warnings(text: &str, account: AccountId, served: &[String]) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for statement in document::parse(text, Kind::Identity).unwrap_or_default() {
+        for name in statement.actions.names {
+            let pattern = Glob::new(&name);
+            if !served.iter().any(|action| pattern.matches_ignore_case(action)) {
+                warnings.push(Warning::Action(name));
+            }
+        }
+        warnings.extend(statement.resources.names.into_iter().filter_map(|name| resource_warning(name, account)));
+    }
+    warnings
+}
+
+fn resource_warning(name: String, own: AccountId) -> Option<Warning> {
+    let ResourcePattern::Named { service, account, resource } = ResourcePattern::parse(&name)? else { return None };
+    if !RESOURCE_FORMS.into_iter().any(|(served, form)| service.matches(served) && resource.can_match(form)) {
+        return Some(Warning::Resource(name));
+    }
+    (!account.matches(&own.to_string())).then_some(Warning::Account { name, own })
+}
+
+/// Checks the principals of a resource policy in the account `own`. Its actions and its resource need no warnings,
+/// because [`crate::Policy::validate_resource`] rejects wrong ones.
+pub fn resource_warnings(text: &str, own: AccountId, is_user: impl Fn(&str) -> bool) -> Vec<Warning> {
+    let statements = document::parse(text, Kind::Resource).unwrap_or_default();
+    let names = statements.into_iter().flat_map(|statement| statement.principals).flat_map(|(_, names)| names);
+    let warning = |name: String| match Principal::parse(&name)? {
+        Principal::Account(account) | Principal::User(account, _) if account != own => {
+            Some(Warning::Account { name, own })
+        }
+        Principal::Account(_) => None,
+        Principal::User(_, user) => (!is_user(&user)).then_some(Warning::User(name)),
+        Principal::Role => Some(Warning::Role(name)),
+    };
+    names.filter_map(warning).collect()
+}
