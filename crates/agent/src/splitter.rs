@@ -137,6 +137,8 @@ impl Splitter {
                 Step::Skip(input.iter().take_while(|byte| **byte == 0).count(), State::Record)
             }
             State::Record => match self.line(input, end)? {
+                // A CSV file with CR line ends is one line. It must be reported, not skipped as a header.
+                line if self.has_only_cr_line_ends(&input[..line.len]) => Step::Emit(line),
                 line if in_header => Step::Skip(line.len, if line.cut { State::SkipLine } else { State::Record }),
                 line if self.is_footer(&input[..line.len]) => Step::Skip(line.len, State::Finished),
                 line if line.cut => Step::Emit(line),
@@ -195,6 +197,10 @@ impl Splitter {
 
     fn ends_record(&self, line: &[u8]) -> bool {
         matches!(&self.framing, Framing::StartPattern(start) if start.is_match(line)) || self.is_footer(line)
+    }
+
+    fn has_only_cr_line_ends(&self, line: &[u8]) -> bool {
+        matches!(self.framing, Framing::Csv(_)) && !line.ends_with(b"\n") && line.trim_ascii_end().contains(&b'\r')
     }
 
     fn is_footer(&self, line: &[u8]) -> bool {

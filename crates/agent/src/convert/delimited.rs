@@ -2,7 +2,7 @@
 
 use super::{Fields, Problem};
 use crate::config::java_regex;
-use csv::{ByteRecord, Position, Reader, ReaderBuilder, Terminator};
+use csv::{ByteRecord, Position, Reader, ReaderBuilder};
 use regex::bytes::Regex;
 use serde_json::Value;
 use std::io::{Cursor, SeekFrom};
@@ -34,7 +34,7 @@ impl Delimited {
         let syntax = match byte.filter(|byte| !b"\"\r\n".contains(byte)) {
             Some(byte) => {
                 let mut builder = ReaderBuilder::new();
-                builder.delimiter(byte).terminator(Terminator::Any(b'\n')).has_headers(false).flexible(true);
+                builder.delimiter(byte).has_headers(false).flexible(true);
                 let mut reader = builder.from_reader(Cursor::new(Vec::new()));
                 // Otherwise the first seek would read a header.
                 reader.set_byte_headers(ByteRecord::new());
@@ -83,7 +83,7 @@ fn read_row(reader: &mut Reader<Cursor<Vec<u8>>>, row: &[u8], delimiter: u8) -> 
     *reader.get_mut() = Cursor::default();
     match more {
         Ok(false) => Ok(values),
-        _ => Err(Problem::InvalidCsv("it has several rows; apply SINGLELINE first")),
+        _ => Err(Problem::InvalidCsv("it has several rows; end lines with LF or CRLF, or apply SINGLELINE first")),
     }
 }
 

@@ -56,7 +56,7 @@ fn odd_csv_rows_are_reported() {
     assert_eq!(run(&mut pipeline, b"1,2,3\n", false).1, [Problem::FieldCount { found: 3, expected: 2 }]);
     assert_eq!(run(&mut pipeline, b"1,caf\xe9\n", false).1, [Problem::InvalidUtf8]);
     assert_eq!(run(&mut pipeline, b"\r\n", false), (Ok(String::new()), vec![]));
-    for row in ["1,\"2\n", "1,\"2\"x\n", "1\0,\x002\n", "1,2\n3,4\n"] {
+    for row in ["1,\"2\n", "1,\"2\"x\n", "1\0,\x002\n", "1,2\n3,4\n", "1,2\r3,4\r"] {
         assert!(matches!(run(&mut pipeline, row.as_bytes(), false).0, Err(Problem::InvalidCsv(_))), "{row:?}");
     }
 }

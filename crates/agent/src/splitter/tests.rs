@@ -89,3 +89,9 @@ fn a_quoted_newline_stays_in_its_csv_row_and_a_stray_quote_affects_one_line() {
     assert_eq!(texts(&csv, "1,\"a\nb\"\n2,5\" c\n", End::Open), ["1,\"a\nb\"\n", "2,5\" c\n"]);
     assert_eq!(texts(&csv, "1,\"a\n2,b\n3,\"c\"\n", End::Open), ["1,\"a\n", "2,b\n", "3,\"c\"\n"]);
 }
+
+#[test]
+fn a_csv_file_with_cr_line_ends_is_not_skipped_as_a_header() {
+    let csv = Splitter { header_lines: 1, ..splitter(Framing::Csv(b',')) };
+    assert_eq!(texts(&csv, "a,b\r1,2\r", End::Final), ["a,b\r1,2\r"]);
+}
