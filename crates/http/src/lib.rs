@@ -49,4 +49,4 @@ pub use server::HttpServer;
 pub use service::{Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
 pub use sigv4::{Credentials, Post, RequestSigner, SecretKey, SignedHeaders, Signer, Verification, Verifier};
 pub use text::shortened;
-pub use tls::{InvalidTlsName, TlsError, TlsIdentity, TlsName};
+pub use tls::{InvalidTlsName, TlsError, TlsIdentity, TlsName, read_authorities, read_certificates, read_key};

@@ -1,20 +1,20 @@
 //! The server's certificate and key, either configured or generated on first start.
 //!
-//! This is for client connections only. Peer traffic has its own listener.
+//! This is for client connections only. Peer traffic has its own listener, which shares only `pem.rs`.
 
 mod client_name;
 mod error;
 mod name;
+mod pem;
 mod self_signed;
 
 pub(crate) use client_name::client_name;
 pub use error::TlsError;
 pub use name::{InvalidTlsName, TlsName};
+pub use pem::{read_authorities, read_certificates, read_key};
 
 use arc_swap::ArcSwap;
 use rustls::crypto::aws_lc_rs::default_provider;
-use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{RootCertStore, ServerConfig};
 use std::fmt;
@@ -48,10 +48,7 @@ impl TlsIdentity {
     /// # Errors
     /// As [`TlsIdentity::from_files`], for all three files.
     pub fn with_client_authority(certificates: &Path, key: &Path, client_authority: &Path) -> Result<Self, TlsError> {
-        let mut roots = RootCertStore::empty();
-        for authority in read_certificates(client_authority)? {
-            roots.add(authority).map_err(TlsError::from)?;
-        }
+        let roots = read_authorities(client_authority)?;
         TlsIdentity::read(certificates, key, Some(Arc::new(roots)))
     }
 
@@ -105,28 +102,13 @@ impl fmt::Debug for TlsIdentity {
     }
 }
 
-/// Reads a PEM file without byte order marks and indentation. The parser would skip a section that starts with either.
-/// A chain that was concatenated from several files can have a mark before each section.
-fn read_pem(path: &Path) -> Result<Vec<u8>, pem::Error> {
-    let bytes = std::fs::read(path).map_err(pem::Error::Io)?;
-    let text = String::from_utf8_lossy(&bytes).replace('\u{feff}', "").replace("----------", "-----\n-----");
-    Ok(text.split(['\n', '\r']).flat_map(|line| line.trim().bytes().chain([b'\n'])).collect())
-}
-
-fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let read = read_pem(path).and_then(|text| CertificateDer::pem_slice_iter(&text).collect());
-    let read = read.and_then(|all: Vec<_>| if all.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(all) });
-    read.map_err(|cause| TlsError::UnreadablePem { path: path.to_owned(), cause })
-}
-
 fn load(
     certificates: &Path,
     key: &Path,
     client_authority: Option<&Arc<RootCertStore>>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let chain = read_certificates(certificates)?;
-    let unreadable = |cause| TlsError::UnreadablePem { path: key.to_owned(), cause };
-    let key = read_pem(key).and_then(|text| PrivateKeyDer::from_pem_slice(&text)).map_err(unreadable)?;
+    let key = read_key(key)?;
     let provider = Arc::new(default_provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions()?;
     let builder = match client_authority {

@@ -201,8 +201,8 @@ pub struct ServerArgs {
 /// Flags of every command that sends requests to a node.
 #[derive(Debug, Clone, Args)]
 pub struct ClientArgs {
-    /// URL of the node to connect to.
-    #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL", default_value = "http://127.0.0.1:4567")]
+    /// The node to connect to.
+    #[command(flatten)]
     pub endpoint: Endpoint,
     /// Output format.
     #[arg(long, env = "ANABRANCH_OUTPUT", value_name = "FORMAT", value_enum, default_value_t = Output::Text)]

@@ -61,7 +61,7 @@ fn invalid_options_are_usage_errors_and_create_nothing() {
         assert_eq!((output.status.code(), text(&output.stdout)), (Some(2), String::new()), "{option}");
         assert!(!output.stderr.is_empty() && !data_dir.exists(), "{option}");
     }
-    for endpoint in ["127.0.0.1:4567", "https://127.0.0.1:4567", "http://127.0.0.1:port"] {
+    for endpoint in ["127.0.0.1:4567", "ftp://127.0.0.1:4567", "http://127.0.0.1:port"] {
         let output = anabranch(&["status", "--endpoint", endpoint]);
         assert_eq!(output.status.code(), Some(2), "{endpoint}");
         assert!(text(&output.stderr).contains("an endpoint must have the form http://HOST:PORT"), "{endpoint}");

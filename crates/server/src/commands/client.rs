@@ -1,7 +1,8 @@
-//! A minimal HTTP client for a node's admin API.
+//! The client for a node's admin API.
 //!
-//! It uses HTTP/1.0, so a response ends when the connection closes. Requests are signed if the standard AWS environment
-//! variables hold credentials.
+//! Requests are signed if the standard AWS environment variables hold credentials.
+
+mod transport;
 
 use crate::cli::Endpoint;
 use crate::endpoints::Endpoints;
@@ -12,14 +13,11 @@ use anabranch_runtime::Env;
 use anabranch_types::Region;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io;
 use std::time::Duration;
 
 /// The timeout for a request that a node completes immediately.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
-/// The response size limit. The status of 20,000 shards takes about 3 MiB.
-const RESPONSE_BYTES_MAX: u64 = 64 << 20;
 /// The signing region if the environment sets none.
 const REGION_DEFAULT: &str = "us-east-1";
 
@@ -28,7 +26,7 @@ const REGION_DEFAULT: &str = "us-east-1";
 pub(super) struct Response {
     /// The status line.
     pub(super) first_line: String,
-    /// `None` if the status line is malformed.
+    /// `None` if the response is not HTTP.
     pub(super) status: Option<u16>,
     pub(super) body: String,
 }
@@ -37,7 +35,7 @@ pub(super) struct Response {
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
     /// The node did not respond.
-    #[error("no response from {endpoint}: check that the node is running")]
+    #[error("{}", no_response(.endpoint, .source))]
     Unreachable {
         /// The node's URL.
         endpoint: Endpoint,
@@ -81,8 +79,9 @@ impl CallError {
     /// Whether a retry may succeed.
     pub(super) fn is_retryable(&self) -> bool {
         match self {
+            CallError::Unreachable { source, .. } => !transport::is_tls_failure(source),
             // The endpoint may be a load balancer in front of several nodes.
-            CallError::Unreachable { .. } | CallError::EndpointLeaving(_) => true,
+            CallError::EndpointLeaving(_) => true,
             CallError::Rejected { code, .. } => code == "Unavailable" || code == "ServiceUnavailable",
             CallError::NotANode { .. } | CallError::Credentials(_) | CallError::Aborted(_) | CallError::TimedOut(_) => {
                 false
@@ -131,7 +130,7 @@ impl Client {
     fn request(&self, path: &str, body: &str) -> Result<String, CallError> {
         let (host, content_type) = (self.endpoint.host(), Endpoints::JSON_TYPE);
         let head = format!(
-            "POST {path} HTTP/1.0\r\nhost: {host}\r\ncontent-type: {content_type}\r\ncontent-length: {}\r\n",
+            "POST {path} HTTP/1.1\r\nhost: {host}\r\ncontent-type: {content_type}\r\ncontent-length: {}\r\n",
             body.len()
         );
         let Some(signer) = &self.signer else { return Ok(format!("{head}\r\n{body}")) };
@@ -166,32 +165,29 @@ fn timeout(path: &str) -> Duration {
     if path == GROUP_VERIFY { COMPARE_MAX + TIMEOUT } else { TIMEOUT }
 }
 
-/// Sends `request` and reads the whole response. `timeout` applies to each read.
+/// Sends `request`, which is a request line, headers and a body as HTTP/1.1 writes them. Reads the whole response
+/// within `timeout`.
 ///
 /// # Errors
-/// The connection failed or timed out.
+/// The connection or its TLS handshake failed, or the time ran out.
 pub(super) fn exchange(endpoint: &Endpoint, request: &str, timeout: Duration) -> io::Result<Response> {
-    let mut connection = connect(endpoint, timeout)?;
-    connection.set_read_timeout(Some(timeout))?;
-    connection.write_all(request.as_bytes())?;
-    let mut text = String::new();
-    connection.take(RESPONSE_BYTES_MAX).read_to_string(&mut text)?;
-    let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
-    let first_line = head.lines().next().unwrap_or("empty response");
-    let status = first_line.split_whitespace().nth(1).and_then(|status| status.parse().ok());
-    Ok(Response { first_line: first_line.to_owned(), status, body: body.to_owned() })
+    let (head, body) = request.split_once("\r\n\r\n").unwrap_or((request, ""));
+    let mut lines = head.lines();
+    let mut words = lines.next().unwrap_or_default().split(' ');
+    let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+    let builder = http::Request::builder().method(method).uri(format!("{endpoint}{path}"));
+    let headers = lines.filter_map(|line| line.split_once(": "));
+    let builder = headers.fold(builder, |builder, (name, value)| builder.header(name, value));
+    transport::send(endpoint, builder.body(body.to_owned().into()).map_err(io::Error::other)?, timeout)
 }
 
-/// Connects to the first of the endpoint's addresses that accepts within `timeout`.
-fn connect(endpoint: &Endpoint, timeout: Duration) -> io::Result<TcpStream> {
-    let mut last_error = io::ErrorKind::AddrNotAvailable.into();
-    for address in endpoint.host().to_socket_addrs()? {
-        match TcpStream::connect_timeout(&address, timeout) {
-            Ok(connection) => return Ok(connection),
-            Err(error) => last_error = error,
-        }
+/// The message for an [`exchange`] that failed with `error`.
+pub(super) fn no_response(endpoint: &Endpoint, error: &io::Error) -> String {
+    if transport::is_tls_failure(error) {
+        format!("cannot use TLS with {endpoint}")
+    } else {
+        format!("no response from {endpoint}: check that the node is running")
     }
-    Err(last_error)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! `anabranch status`: fetches and prints a node's status.
 
-use super::client::{TIMEOUT, exchange};
+use super::client::{TIMEOUT, exchange, no_response};
 use crate::cli::{ClientArgs, Endpoint, Output};
 use crate::health::ProbeResult;
 use crate::status::NodeStatus;
@@ -9,7 +9,7 @@ use crate::status::NodeStatus;
 #[derive(Debug, thiserror::Error)]
 pub enum StatusError {
     /// The node did not respond.
-    #[error("no response from {endpoint}: check that the node is running")]
+    #[error("{}", no_response(.endpoint, .source))]
     Unreachable {
         /// The node's URL.
         endpoint: Endpoint,
@@ -60,7 +60,7 @@ pub fn fetch_status(endpoint: &Endpoint) -> Result<NodeStatus, StatusError> {
 /// Returns the body of `GET /status`.
 fn get(endpoint: &Endpoint) -> Result<String, StatusError> {
     let unreachable = |source| StatusError::Unreachable { endpoint: endpoint.clone(), source };
-    let request = format!("GET /status HTTP/1.0\r\nhost: {}\r\n\r\n", endpoint.host());
+    let request = format!("GET /status HTTP/1.1\r\nhost: {}\r\n\r\n", endpoint.host());
     let response = exchange(endpoint, &request, TIMEOUT).map_err(unreachable)?;
     match (response.status, serde_json::from_str::<ProbeResult>(&response.body)) {
         (Some(200), _) => Ok(response.body),
