@@ -3,6 +3,7 @@
 use crate::charged_body::{CallMemory, no_memory};
 use crate::metrics::{self, OpenCallGuard};
 use anabranch_runtime::{BudgetExhausted, Charge, Clock};
+use anabranch_telemetry::record_failure;
 use bytes::Bytes;
 use http::HeaderMap;
 use hyper::body::{Body, Frame, SizeHint};
@@ -13,6 +14,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Code, Status};
+use tracing::Span;
 
 /// An open call. Dropping it records the call's metrics.
 pub(crate) struct Observation {
@@ -22,13 +24,23 @@ pub(crate) struct Observation {
     code: Option<Code>,
     /// Held until the call ends.
     pub permit: Option<OwnedSemaphorePermit>,
+    /// The call's span, which gets its status.
+    pub span: Span,
     _open: OpenCallGuard,
 }
 
 impl Observation {
     pub fn begin(method: &'static str, clock: Arc<dyn Clock>) -> Self {
         let started = clock.monotonic();
-        Observation { method, clock, started, code: None, permit: None, _open: OpenCallGuard::call() }
+        Observation {
+            method,
+            clock,
+            started,
+            code: None,
+            permit: None,
+            span: Span::none(),
+            _open: OpenCallGuard::call(),
+        }
     }
 
     /// Takes the call's status from its response headers or trailers, if they have one.
@@ -41,6 +53,9 @@ impl Drop for Observation {
     /// A call without a status was cancelled by its client.
     fn drop(&mut self) {
         let elapsed = self.clock.monotonic().saturating_sub(self.started);
+        if let Some(code) = self.code.filter(|code| *code != Code::Ok) {
+            record_failure(&self.span, format_args!("{code:?}"));
+        }
         metrics::call_ended(self.method, self.code.unwrap_or(Code::Cancelled), elapsed);
     }
 }

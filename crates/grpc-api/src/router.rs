@@ -20,6 +20,8 @@ use anabranch_proto::v1::records_server::RecordsServer;
 use anabranch_proto::v1::resources_server::ResourcesServer;
 use anabranch_proto::v1::streams_server::StreamsServer;
 use anabranch_runtime::Env;
+use anabranch_telemetry::fields::SPAN_KIND;
+use anabranch_telemetry::{continue_trace, keep_if_traced};
 use anabranch_types::RequestId;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
@@ -35,6 +37,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codec::CompressionEncoding::Gzip;
 use tonic::codegen::Service;
+use tracing::field::Empty;
 use tracing::{Instrument, info_span};
 use uuid::Uuid;
 
@@ -229,7 +232,9 @@ impl<S: Kinesis> Http2Protocol for GrpcApi<S> {
             let uuid = Uuid::from_u128(id.0);
             let method = method_of(request.uri().path());
             let mut observation = Observation::begin(method, Arc::clone(&self.env.clock));
-            let span = info_span!("grpc_request", request_id = %uuid, method);
+            let span = info_span!("grpc_request", request_id = %uuid, method, { SPAN_KIND } = Empty);
+            continue_trace(&span, request.headers());
+            observation.span = keep_if_traced(|| span.clone());
             let bytes = if matches!(method, REFLECT | REFLECT_ALPHA) {
                 // An unauthenticated caller may share its connection with authenticated ones, so eviction ends only
                 // this call.

@@ -4,11 +4,13 @@
 
 use crate::call::Call;
 use anabranch_runtime::OnFailure;
+use anabranch_telemetry::keep_if_traced;
 use futures::stream::{self, BoxStream, StreamExt};
 use std::future::Future;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tonic::{Response, Status};
+use tracing::{Instrument, Span};
 
 /// The messages buffered between a task and its connection.
 pub(crate) const BUFFERED_MESSAGES_MAX: usize = 2;
@@ -45,7 +47,7 @@ where
 {
     let (messages, waiting) = mpsc::channel(BUFFERED_MESSAGES_MAX);
     let (end, ended) = oneshot::channel();
-    let (running, bytes) = (run(messages), call.bytes.clone());
+    let (running, bytes) = (run(messages).instrument(keep_if_traced(Span::current)), call.bytes.clone());
     call.env.tasks.spawn(name, OnFailure::Log, async move {
         let _permit = permit;
         let result = running.await;

@@ -14,6 +14,8 @@ use crate::unauthenticated::head_bytes;
 use crate::{backend, cors, dates};
 use anabranch_api::{ApiError, ErrorCode, Principal, RequestContext};
 use anabranch_runtime::{Charge, Env};
+use anabranch_telemetry::fields::SPAN_KIND;
+use anabranch_telemetry::{continue_trace, keep_if_traced, record_failure};
 use anabranch_types::RequestId;
 use bytes::Bytes;
 use http::header::{CONNECTION, DATE, EXPECT, ORIGIN};
@@ -22,7 +24,8 @@ use http::{HeaderValue, Method, Response, StatusCode, Version};
 use http_body_util::Either;
 use hyper::body::Body;
 use std::time::Duration;
-use tracing::{Instrument, debug, info_span};
+use tracing::field::Empty;
+use tracing::{Instrument, Span, debug, info_span};
 use uuid::Uuid;
 
 /// How long the server waits for a service past the request's deadline.
@@ -70,7 +73,8 @@ impl HttpServer {
     ) -> Response<ResponseBody> {
         let (request_id, id_2) = random_ids(&self.env);
         let operation = service.operation(head);
-        let span = info_span!("aws_request", %request_id, operation = operation.name);
+        let span = info_span!("aws_request", %request_id, operation = operation.name, { SPAN_KIND } = Empty);
+        continue_trace(&span, &head.headers);
         let exchange = Exchange { service, head, connection, request_id: RequestId(request_id.as_u128()), operation };
         let mut response = self.respond(&exchange, body).instrument(span).await;
         if response.status() == StatusCode::SERVICE_UNAVAILABLE {
@@ -105,6 +109,9 @@ impl HttpServer {
         let (reply, progress) = self.read_and_call(exchange, body).await;
         let elapsed = self.env.clock.monotonic().saturating_sub(started);
         metrics::request_completed(reply.operation.unwrap_or(exchange.operation).name, reply.code, elapsed);
+        if !reply.status.is_success() {
+            record_failure(&keep_if_traced(Span::current), reply.code);
+        }
         let body_bytes = if let BodyProgress::Complete { bytes } = progress { Some(bytes) } else { None };
         debug!(code = reply.code, body_bytes, elapsed_us = elapsed.as_micros() as u64, "request completed");
 

@@ -25,6 +25,8 @@ pub const OPERATION: &str = "operation";
 pub const CONSUMER: &str = "consumer";
 /// The client's address.
 pub const PEER: &str = "peer";
+/// The kind of an exported span. Declare it as empty, and [`crate::continue_trace`] sets it.
+pub const SPAN_KIND: &str = "otel.kind";
 /// A number of records.
 pub const RECORDS: &str = "records";
 /// A number of bytes.

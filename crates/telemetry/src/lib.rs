@@ -1,7 +1,9 @@
 //! Logs on stderr, traces over OTLP and metrics for Prometheus.
 //!
-//! Other crates use only `tracing`, `metrics` and the names in [`fields`]. No other crate names OpenTelemetry. A
-//! request never waits for a collector or for the reader of stderr. This crate renders metrics but does not serve them.
+//! Other crates use only `tracing`, `metrics`, the names in [`fields`] and the functions that carry a trace across
+//! processes, such as [`continue_trace`]. No other crate names OpenTelemetry.
+//!
+//! A request never waits for a collector or for the reader of stderr. This crate renders metrics but does not serve them.
 //! Start with [`init`].
 
 mod escaping;
@@ -14,6 +16,8 @@ mod otlp_endpoint;
 mod panics;
 mod process;
 mod raft_errors;
+mod trace_context;
+mod trace_settings;
 mod traces;
 
 pub use log_filter::{InvalidLogFilter, LogFilter};
@@ -21,9 +25,11 @@ pub use logs::{end_logs, stderr_is_writable};
 pub use metrics::{BYTES_BUCKETS, COUNT_BUCKETS, Metrics, SECONDS_BUCKETS};
 pub use options::{LogFormat, TelemetryOptions, UnknownLogFormat};
 pub use otlp_endpoint::{InvalidOtlpEndpoint, OtlpEndpoint};
+pub use trace_context::{carries_trace, continue_trace, is_in_trace, keep_if_traced, propagate_trace, record_failure};
 
 use logs::LogWriter;
 use std::time::Duration;
+use trace_settings::TraceSettings;
 use tracing_subscriber::Registry;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -87,7 +93,16 @@ impl Drop for Telemetry {
 pub fn init(options: &TelemetryOptions) -> Result<Telemetry, TelemetryError> {
     let (lines, log_writer) = LogWriter::start(std::io::stderr());
     let log_layer = logs::layer::<Registry>(options, lines)?;
-    let traces = options.otlp_endpoint.as_ref().map(|endpoint| traces::start(endpoint, options)).transpose()?;
+    let mut settings = TraceSettings::resolve(options.otlp_endpoint.as_ref(), |name| std::env::var(name).ok());
+    let start = |endpoint| traces::start(endpoint, settings.certificate.as_deref(), options);
+    let traces = match settings.endpoint.as_ref().map(start).transpose() {
+        // Only the environment requested traces, which must not keep a node from starting.
+        Err(error) if options.otlp_endpoint.is_none() => {
+            settings.warnings.push(error.to_string());
+            None
+        }
+        started => started?,
+    };
     let trace_layer = traces.as_ref().map(|traces| traces.layer(options.untraced_targets));
     tracing_subscriber::registry()
         .with(log_layer)
@@ -95,6 +110,10 @@ pub fn init(options: &TelemetryOptions) -> Result<Telemetry, TelemetryError> {
         .try_init()
         .map_err(|_| TelemetryError::AlreadyStarted)?;
     log_writer.install();
+    settings.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    if traces.is_some() {
+        trace_context::enable();
+    }
     let metrics = Metrics::install().ok_or(TelemetryError::AlreadyStarted)?;
     panics::log_panics();
     Ok(Telemetry { traces, metrics })

@@ -10,7 +10,7 @@ pub struct TelemetryOptions {
     pub log_filter: LogFilter,
     /// How a log event is written.
     pub log_format: LogFormat,
-    /// The OTLP/gRPC collector for spans. `None` disables traces.
+    /// The OTLP/gRPC collector for spans. With `None`, the `OTEL_` variables select it or leave traces off.
     pub otlp_endpoint: Option<OtlpEndpoint>,
     /// The traces' `service.name`, unless the environment overrides it.
     pub service_name: String,

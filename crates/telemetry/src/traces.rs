@@ -1,16 +1,17 @@
 //! Exports finished spans to a collector over OTLP/gRPC in the background.
 //!
-//! The SDK reads the sampling rate from `OTEL_TRACES_SAMPLER`. `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES`
-//! override the options.
+//! The SDK reads the variables for the sampler and the headers, and `trace_settings.rs` those for the collector.
+//! `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` override the options.
 
 use crate::{OtlpEndpoint, TelemetryError, TelemetryOptions};
 use opentelemetry::KeyValue;
 use opentelemetry::trace::TracerProvider;
-use opentelemetry_otlp::tonic_types::transport::ClientTlsConfig;
+use opentelemetry_otlp::tonic_types::transport::{Certificate, ClientTlsConfig};
 use opentelemetry_otlp::{SpanExporter, WithExportConfig, WithTonicConfig};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::resource::{EnvResourceDetector, ResourceDetector, TelemetryResourceDetector};
 use opentelemetry_sdk::trace::{BatchConfigBuilder, BatchSpanProcessor, SdkTracerProvider};
+use std::path::Path;
 use std::time::Duration;
 use tracing::{Level, Metadata, Subscriber};
 use tracing_subscriber::Layer;
@@ -32,19 +33,29 @@ pub(crate) struct Traces {
     provider: SdkTracerProvider,
 }
 
-/// Starts the exporter; it connects when it first has something to send.
+/// Starts the exporter; it connects when it first has something to send. `ca_file` replaces the system's CAs.
 ///
 /// # Errors
 /// [`TelemetryError::Exporter`].
-pub(crate) fn start(endpoint: &OtlpEndpoint, options: &TelemetryOptions) -> Result<Traces, TelemetryError> {
+pub(crate) fn start(
+    endpoint: &OtlpEndpoint,
+    ca_file: Option<&Path>,
+    options: &TelemetryOptions,
+) -> Result<Traces, TelemetryError> {
+    let failed = |reason: String| TelemetryError::Exporter { endpoint: endpoint.clone(), reason };
     let mut exporter =
         SpanExporter::builder().with_tonic().with_endpoint(endpoint.as_str()).with_timeout(EXPORT_DEADLINE);
     if endpoint.is_encrypted() {
-        exporter = exporter.with_tls_config(ClientTlsConfig::new().with_native_roots());
+        let tls = match ca_file {
+            Some(path) => {
+                let pem = std::fs::read(path).map_err(|error| failed(format!("{}: {error}", path.display())))?;
+                ClientTlsConfig::new().ca_certificate(Certificate::from_pem(pem))
+            }
+            None => ClientTlsConfig::new().with_native_roots(),
+        };
+        exporter = exporter.with_tls_config(tls);
     }
-    let exporter = exporter
-        .build()
-        .map_err(|error| TelemetryError::Exporter { endpoint: endpoint.clone(), reason: error.to_string() })?;
+    let exporter = exporter.build().map_err(|error| failed(error.to_string()))?;
     let batches = BatchConfigBuilder::default().with_max_queue_size(QUEUED_SPANS_MAX).build();
     let provider = SdkTracerProvider::builder()
         .with_span_processor(BatchSpanProcessor::builder(exporter).with_batch_config(batches).build())

@@ -45,14 +45,11 @@ impl RemoteMetadata {
         let within = call_deadline::left(self.links.common.env.clock.monotonic()).unwrap_or(options.call_max);
         let reply_max = options.call_bytes_max;
         let link = self.links.link(self.node);
-        let called = link.calls.call(within, message, |connection, request| {
+        let send = |connection: Connection, request| {
             let origin = connection.origin();
             call(MetadataCallsClient::with_origin(connection, origin).max_decoding_message_size(reply_max), request)
-        });
-        match called.await {
-            Ok(reply) => codec::replied(read(reply)),
-            Err(failure) => Err(failure.into_node_error(GroupId::METADATA)),
-        }
+        };
+        link.calls.call_role((GroupId::METADATA, within), message, send, read).await
     }
 }
 

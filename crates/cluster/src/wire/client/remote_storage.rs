@@ -80,14 +80,11 @@ impl RemoteStorage {
                 reason: format!("request of {bytes} bytes exceeds the limit of {bytes_max}"),
             });
         }
-        let called = lane.call(within, message, |connection, request| {
+        let send = |connection: Connection, request| {
             let origin = connection.origin();
             call(StorageCallsClient::with_origin(connection, origin).max_decoding_message_size(bytes_max), request)
-        });
-        match called.await {
-            Ok(reply) => codec::replied(read(reply)),
-            Err(failure) => Err(failure.into_node_error(group)),
-        }
+        };
+        lane.call_role((group, within), message, send, read).await
     }
 }
 

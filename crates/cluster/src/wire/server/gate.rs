@@ -14,6 +14,8 @@ use anabranch_proto::peer::v1::replica_messages_server::SERVICE_NAME as MESSAGES
 use anabranch_proto::peer::v1::replica_snapshots_server::SERVICE_NAME as SNAPSHOTS;
 use anabranch_proto::peer::v1::storage_calls_server::SERVICE_NAME as STORAGE;
 use anabranch_proto::timeout;
+use anabranch_telemetry::fields::SPAN_KIND;
+use anabranch_telemetry::{carries_trace, continue_trace, record_failure};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use std::convert::Infallible;
@@ -21,6 +23,8 @@ use std::net::IpAddr;
 use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
+use tracing::field::Empty;
+use tracing::{Instrument, Span, info_span};
 
 /// The memory cost of a call: its body, and the command that copies its records into the log.
 fn call_cost(bytes: usize) -> usize {
@@ -72,9 +76,14 @@ impl PeerServer {
         request.extensions_mut().insert(caller);
         let granted = request.headers().get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
         let within = granted.map_or(self.options.call_max, |granted| granted.min(self.options.call_max));
-        let mut response = match tokio::time::timeout(within, self.dispatch(request)).await {
+        let span = span_of(&request);
+        let mut response = match tokio::time::timeout(within, self.dispatch(request).instrument(span.clone())).await {
             Ok(response) => response,
-            Err(_) => Status::deadline_exceeded(format!("the call exceeded its timeout of {within:?}")).into_http(),
+            Err(_) => {
+                let text = format!("the call exceeded its timeout of {within:?}");
+                record_failure(&span, &text);
+                Status::deadline_exceeded(text).into_http()
+            }
         };
         let (name, value) = self.identification.responder_header();
         response.headers_mut().insert(name, value);
@@ -112,6 +121,16 @@ impl PeerServer {
         };
         result.unwrap_or_else(|never: Infallible| match never {})
     }
+}
+
+/// The span of a call that belongs to a trace. Other calls, such as heartbeats, have none.
+fn span_of(request: &Request<Incoming>) -> Span {
+    if !carries_trace(request.headers()) {
+        return Span::none();
+    }
+    let span = info_span!("peer_request", method = request.uri().path(), { SPAN_KIND } = Empty);
+    continue_trace(&span, request.headers());
+    span
 }
 
 fn service_of(request: &Request<Incoming>) -> &str {
