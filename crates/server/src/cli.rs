@@ -241,6 +241,7 @@ impl DevArgs {
             tls_names: self.tls_names,
             peer_listen: self.cluster.peer_listen,
             secret: self.cluster.secret()?,
+            peer_tls: None,
             advertise_peer: self.cluster.advertise_peer,
             cluster: match self.cluster.join {
                 join if join.is_empty() => ClusterStart::Alone,

@@ -16,6 +16,7 @@ mod host_port;
 mod key_file;
 mod memory;
 mod peer_secret;
+mod peer_tls;
 mod quotas;
 mod roles;
 mod schema;
@@ -33,6 +34,7 @@ pub use file::{ConfigOverrides, server_variables};
 pub use host_port::{HostPort, InvalidHostPort};
 pub use key_file::{KEY_FILE_DEFAULT, KeyFileChoice};
 pub use peer_secret::{InvalidPeerSecret, PeerSecret, SECRET_VARIABLE};
+pub use peer_tls::{PeerTlsConfig, PeerTlsMode};
 pub use quotas::QuotaConfig;
 pub use roles::{default_name, parse_roles};
 pub use secret::Secret;
@@ -92,6 +94,8 @@ pub struct NodeConfig {
     pub cluster: ClusterStart,
     /// The shared cluster secret.
     pub secret: Option<PeerSecret>,
+    /// Mutual TLS between nodes. `None` for plaintext.
+    pub peer_tls: Option<PeerTlsConfig>,
     /// The file with the master keys of encrypted streams.
     pub key_file: KeyFileChoice,
     /// The node's failure domain, such as a rack. Empty if not set.
@@ -235,7 +239,7 @@ pub struct TelemetryConfig {
     pub log_filter: LogFilter,
     /// Text or JSON.
     pub log_format: LogFormat,
-    /// The OTLP/gRPC endpoint for traces. `None` disables tracing.
+    /// The OTLP/gRPC endpoint for traces. With `None`, the `OTEL_` variables apply.
     pub otlp_endpoint: Option<OtlpEndpoint>,
 }
 

@@ -1,6 +1,7 @@
 //! Polls files that may change while the node runs.
 
 use anabranch_runtime::{Env, blocking};
+use std::path::PathBuf;
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,6 +39,11 @@ impl<T: Clone + PartialEq> ChangeDetector<T> {
     pub(crate) fn current(&self) -> Option<&T> {
         self.last.as_ref()
     }
+}
+
+/// Reads files that change together. An unreadable file gives `None`.
+pub(crate) fn contents<const N: usize>(paths: [&PathBuf; N]) -> [Option<Vec<u8>>; N] {
+    paths.map(|path| std::fs::read(path).ok())
 }
 
 /// Calls `poll` on `file` periodically and passes each result to `apply`, until the node stops.

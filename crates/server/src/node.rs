@@ -14,6 +14,7 @@ mod log;
 mod membership_watch;
 mod memory;
 mod monitor;
+mod peer_tls;
 mod peers;
 mod rejoin;
 mod roles;
@@ -25,7 +26,7 @@ pub use frontends::Listeners;
 pub(crate) use frontends::check_certificates;
 pub(crate) use join::join_or_bootstrap;
 pub(crate) use log::QUOTA_BYTES_MAX;
-pub(crate) use peers::serve_without_cluster;
+pub(crate) use peers::{PeerTransport, serve_without_cluster};
 pub(crate) use rejoin::reset_if_removed;
 pub(crate) use second_cluster::MemberCalls;
 
@@ -65,6 +66,7 @@ pub struct Node {
     health: Health,
     memory: MemoryShares,
     frontends: Frontends,
+    transport: PeerTransport,
     log: Option<Walog>,
     peers: Option<PeerNet>,
     metadata: Option<Metadata>,
@@ -75,7 +77,7 @@ impl Node {
     /// Creates a node that only serves its health and metrics endpoints.
     ///
     /// # Errors
-    /// [`StartError`] if the users file is invalid or the listener is unusable.
+    /// [`StartError`] if the users file or a file of `cluster.tls` is invalid, or the listener is unusable.
     pub fn new(
         env: Env,
         config: &NodeConfig,
@@ -88,8 +90,14 @@ impl Node {
         memory.export_metrics(&frontend_env);
         let frontends =
             Frontends::open(config, frontend_env, (listeners, memory.requests.clone()), &health, render_metrics)?;
+        let transport = PeerTransport::open(config, listeners.bound()?, &work)?;
         let (log, peers, metadata, storage) = (None, None, None, None);
-        Ok(Node { env, work, writable, health, memory, frontends, log, peers, metadata, storage })
+        Ok(Node { env, work, writable, health, memory, frontends, transport, log, peers, metadata, storage })
+    }
+
+    /// How this node connects to others.
+    pub(crate) fn transport(&self) -> &PeerTransport {
+        &self.transport
     }
 
     /// Starts every role on `directory`, serves on `listeners`, and marks the node as serving. If the future is
@@ -115,7 +123,7 @@ impl Node {
         let machine = groups::open_catalog(&stores, config.feature_level).await?;
         let view = machine.view();
         let net = &*self.peers.insert(PeerNet::start(
-            config,
+            &self.transport,
             directory,
             (listeners.peer.take(), memory.requests.clone()),
             view.clone(),

@@ -1,7 +1,7 @@
 //! The injected network between nodes (D12): TCP, or a simulation.
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, ready};
 use std::fmt;
 use std::future::Future;
 use std::io;
@@ -21,6 +21,17 @@ pub trait PeerNetwork: fmt::Debug + Send + Sync + 'static {
 
     /// Connects to `to`, with Nagle's algorithm disabled. Cancel-safe.
     fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>>;
+
+    /// Runs the TLS handshake, if any, on a `stream` to `to`, for the node that advertises `address`. The caller limits
+    /// its time. Cancel-safe.
+    fn secure(
+        &self,
+        stream: Box<dyn PeerStream>,
+        _address: &str,
+        _to: SocketAddr,
+    ) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
+        ready(Ok(stream)).boxed()
+    }
 }
 
 /// Where connections of other nodes come from.
@@ -33,6 +44,12 @@ pub trait PeerListener: Send + 'static {
     /// # Errors
     /// An operating system error. The listener stays usable.
     fn accept(&mut self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
+
+    /// Runs the TLS handshake, if any, on an accepted `stream`. The server polls it in the connection's own task, under
+    /// the limits of an unauthenticated connection. Cancel-safe.
+    fn secure(&self, stream: Self::Stream, _origin: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
+        ready(Ok(Box::new(stream) as Box<dyn PeerStream>)).boxed()
+    }
 }
 
 /// The machine's own network.

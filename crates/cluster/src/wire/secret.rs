@@ -1,7 +1,7 @@
 //! The shared cluster secret and the authentication tags made with it.
 //!
 //! A tag is an HMAC-SHA256 over a [`Claim`]. It shows that its sender knows the secret. Except for `Hello`, a tag is
-//! valid on one connection only. Tags do not encrypt anything, so untrusted networks need more
+//! valid on one connection only. Tags do not encrypt anything, so untrusted networks need TLS
 //! (docs/internals/adr/0004-peer-transport.md).
 
 use crate::node_identity::NodeIdentity;

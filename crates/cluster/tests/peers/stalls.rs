@@ -2,13 +2,18 @@
 
 use crate::fakes::{Echo, Stuck, echoed, peer, serving};
 use crate::net::{Book, Node, TIMEOUT, identity, pair, pair_with, soon};
-use anabranch_cluster::{PeerOptions, PeerServices, Peers};
+use anabranch_cluster::{PeerListener, PeerOptions, PeerServer, PeerServices, PeerStream, Peers};
 use anabranch_consensus::{AppendMessage, MessageKind, Peer, Transport, TransportError};
+use anabranch_runtime::Env;
 use anabranch_types::NodeId;
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::BoxFuture;
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
@@ -166,4 +171,39 @@ async fn a_snapshot_piece_arrives_whole_while_another_fetch_is_stuck() {
     stuck.abort();
     caller.stop().await;
     callee.stop().await;
+}
+
+/// A listener whose handshakes never finish.
+struct EndlessHandshakes(TcpListener);
+
+impl PeerListener for EndlessHandshakes {
+    type Stream = TcpStream;
+
+    async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        self.0.accept().await
+    }
+
+    fn secure(&self, stream: TcpStream, _: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
+        Box::pin(async move {
+            let _open = stream;
+            std::future::pending().await
+        })
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn handshakes_are_limited_in_number_and_in_time() {
+    let by_number = PeerOptions { connections_max: 1, first_call_max: 2 * TIMEOUT, ..PeerOptions::default() };
+    let by_time = PeerOptions { first_call_max: Duration::from_millis(10), ..PeerOptions::default() };
+    for options in [by_number, by_time] {
+        let (listener, env) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Env::system());
+        let address = listener.local_addr().unwrap();
+        let server =
+            PeerServer::new(identity(1), PeerServices::default(), Arc::new(Book::default()), options, env.clone());
+        tokio::spawn(Arc::new(server).serve(EndlessHandshakes(listener)));
+        let mut oldest = TcpStream::connect(address).await.unwrap();
+        let _newest = TcpStream::connect(address).await.unwrap();
+        assert_eq!(soon("the end of the connection", oldest.read(&mut [0])).await.unwrap(), 0);
+        env.tasks.shutdown(TIMEOUT).await.unwrap();
+    }
 }

@@ -4,7 +4,7 @@ use crate::config::{DataDirChoice, NodeConfig};
 use crate::data_dir::{DataDir, Opened};
 use crate::health::Health;
 use crate::listeners;
-use crate::node::{Listeners, MemberCalls, Node, join_or_bootstrap, reset_if_removed, serve_without_cluster};
+use crate::node::{Listeners, MemberCalls, Node, PeerTransport, join_or_bootstrap, reset_if_removed, serve_without_cluster};
 use crate::open_files;
 use crate::run::{Signals, drain_unless_signalled, run_until_stopped, start_unless_stopped};
 use crate::workers;
@@ -89,7 +89,7 @@ async fn run_in(
     fold_histograms(&env, &metrics);
     let render = Arc::new(move || metrics.render());
     let mut node = Node::new(env.clone(), config, &listeners, &health, render)?;
-    let identified = ensure_identity(config, opened, &listeners, &env);
+    let identified = ensure_identity(config, opened, &listeners, node.transport(), &env);
     let Some(identified) = start_unless_stopped(&mut signals, identified).await else { return Ok(()) };
     let directory = &*kept.insert(identified?);
     health.ready("cluster");
@@ -120,10 +120,11 @@ async fn ensure_identity(
     config: &NodeConfig,
     opened: Opened,
     listeners: &Listeners,
+    transport: &PeerTransport,
     env: &Env,
 ) -> anyhow::Result<DataDir> {
     let opened = match opened {
-        Opened::Member(directory) => reset_if_removed(config, directory, listeners.bound()?, env).await?,
+        Opened::Member(directory) => reset_if_removed(config, directory, listeners.bound()?, transport, env).await?,
         empty => empty,
     };
     let empty = match opened {
@@ -133,10 +134,10 @@ async fn ensure_identity(
     let waiting = env.in_group("waiting");
     if let Some(listener) = listeners.clone_peer_listener()? {
         let member_calls = MemberCalls::default();
-        serve_without_cluster(config, &empty, listener, member_calls.clone(), &waiting)?;
+        serve_without_cluster(transport, &empty, listener, member_calls.clone(), &waiting)?;
         member_calls.check(config, empty.path(), env).await?;
     }
-    let joined = join_or_bootstrap(config, empty, listeners.bound()?, env).await;
+    let joined = join_or_bootstrap(config, empty, listeners.bound()?, transport, env).await;
     if let Err(left) = waiting.tasks.shutdown(JOIN_SERVER_SHUTDOWN_TIMEOUT).await {
         tracing::debug!(%left, "cancelled in-flight join requests");
     }

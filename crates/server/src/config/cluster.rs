@@ -97,6 +97,8 @@ impl NodeConfig {
                 !self.roles.is_gateway_only() || self.cluster.only_joins(),
                 "needs metadata or storage on the node that creates the cluster: a gateway can only join",
             ),
+            ("cluster.tls", listens || self.peer_tls.is_none(), "needs peer_listen"),
+            ("cluster.tls", self.secret.is_some() || self.peer_tls.is_none(), "needs a cluster secret"),
             ("cluster.zone", zone_fits(&self.zone), "must be at most 64 characters of [A-Za-z0-9._-]"),
             (
                 "cluster.election_timeout_ms",

@@ -93,6 +93,13 @@ election_timeout_ms = 400
 # node_id = 1
 # Instead of nodes: join an existing cluster through these peer addresses, tried in order.
 # join = ["node-1.example:4569", "node-2.example:4569"]
+# Mutual TLS between nodes, in addition to the cluster secret. The three PEM files are reloaded when
+# they change. The certificate must name the advertised host or anabranch-peer.
+# tls.certificate = "/etc/anabranch/peer.crt"
+# tls.key = "/etc/anabranch/peer.key"
+# tls.authority = "/etc/anabranch/peer-ca.crt"
+# A running cluster goes through "accept" and "prefer" to "require". See docs/operations/tls.md.
+# tls.mode = "require"
 
 [quotas]
 # Open shards across all streams. Use the same quotas on every node.
@@ -141,6 +148,7 @@ block_cache_bytes = 67108864
 log_filter = "info,openraft=error"
 # "text" or "json".
 log_format = "text"
-# The OTLP/gRPC endpoint for traces. Use https:// for TLS. Omit it to disable tracing.
+# The OTLP/gRPC endpoint for traces. Use https:// for TLS. Without it, the standard OTEL_ variables
+# apply, and without those, tracing is off.
 # otlp_endpoint = "http://localhost:4317"
 "#;

@@ -177,6 +177,7 @@ impl FileConfig {
             advertise_peer: self.cluster.advertise_peer.clone(),
             cluster: overrides.start.map_or_else(|| self.cluster.start(&overrides.environment.host_name), Ok)?,
             secret: self.cluster.secret()?.or(overrides.secret),
+            peer_tls: self.cluster.tls,
             key_file: self.encryption.key_file.map_or(KeyFileChoice::None, KeyFileChoice::Given),
             election_timeout: self.cluster.election_timeout(),
             zone: self.cluster.zone,

@@ -384,3 +384,17 @@ fn the_command_line_overrides_how_the_file_starts_a_cluster() {
     let config = NodeConfig::from_file(&file, overrides).expect("read");
     assert_eq!(Some(config.cluster), start);
 }
+
+#[test]
+fn peer_tls_is_required_by_default_and_needs_the_cluster_secret() {
+    let text = example_uncommenting(&["peer_listen =", "tls.certificate =", "tls.key =", "tls.authority ="]);
+    let error = parse(&text).expect_err("there is no secret").to_string();
+    assert!(error.contains("cluster.tls") && error.contains("needs a cluster secret"), "{error}");
+    let secret = tempfile::NamedTempFile::new().expect("a temporary file");
+    std::fs::write(secret.path(), "sixteen bytes or more").expect("written");
+    let text = text.replace("\n[cluster]\n", &format!("\n[cluster]\nsecret_file = {:?}\n", secret.path()));
+    let mode = |text: &str| parse(text).map(|config| config.peer_tls.expect("uncommented").mode).ok();
+    assert_eq!(mode(&text), Some(PeerTlsMode::Require));
+    assert_eq!(mode(&text.replace("# tls.mode = \"require\"", "tls.mode = \"accept\"")), Some(PeerTlsMode::Accept));
+    assert_eq!(mode(&text.replace("# tls.mode = \"require\"", "tls.mode = \"off\"")), None);
+}

@@ -113,6 +113,9 @@ pub enum StartError {
     /// The TLS certificate cannot be loaded or generated.
     #[error("cannot load the certificate for the TLS port")]
     Tls(#[from] TlsError),
+    /// The files for TLS between nodes are invalid.
+    #[error("cannot load the files of cluster.tls")]
+    PeerTls(#[source] TlsError),
     /// An address is invalid.
     #[error(transparent)]
     Address(#[from] anabranch_catalog::InvalidAddress),

@@ -5,7 +5,7 @@ use super::error::StartError;
 use crate::config::{ClusterStart, HostPort, NodeConfig};
 use crate::data_dir::{DataDir, EmptyDir, Identity};
 use crate::listeners::Bound;
-use crate::node::peers::peer_options;
+use crate::node::peers::PeerTransport;
 use anabranch_catalog::NodeAddresses;
 use anabranch_cluster::{ClusterView, JoinReply, JoinRequest, NodeIdentity, PeerOptions, ViewWatch, Welcome, join};
 use anabranch_runtime::{Backoff, BackoffLimits, Env, OnFailure};
@@ -27,6 +27,7 @@ pub(crate) async fn join_or_bootstrap(
     config: &NodeConfig,
     directory: EmptyDir,
     bound: Bound,
+    transport: &PeerTransport,
     env: &Env,
 ) -> Result<DataDir, StartError> {
     let random = &*env.random;
@@ -34,12 +35,12 @@ pub(crate) async fn join_or_bootstrap(
         ClusterStart::Alone | ClusterStart::Bootstrap => Ok(directory.bootstrap(random)?),
         ClusterStart::Existing => Err(StartError::NoCluster { dir: directory.path().to_owned() }),
         ClusterStart::Join(members) => {
-            let client = JoinClient::new(config, &directory, bound, env)?;
+            let client = JoinClient::new(config, &directory, bound, transport, env)?;
             let welcome = client.join_any(members, |_| false).await?;
             client.assign_identity(directory, welcome)
         }
         ClusterStart::Static { own, nodes } => {
-            let client = JoinClient::new(config, &directory, bound, env)?;
+            let client = JoinClient::new(config, &directory, bound, transport, env)?;
             let is_lowest = nodes.iter().all(|node| *own <= node.id);
             let others = configured_members(&config.cluster);
             // Check with the others first: the cluster may already exist, and this directory may be a replacement.
@@ -57,11 +58,17 @@ struct JoinClient<'a> {
 }
 
 impl<'a> JoinClient<'a> {
-    fn new(config: &NodeConfig, directory: &EmptyDir, bound: Bound, env: &'a Env) -> Result<Self, StartError> {
+    fn new(
+        config: &NodeConfig,
+        directory: &EmptyDir,
+        bound: Bound,
+        transport: &PeerTransport,
+        env: &'a Env,
+    ) -> Result<Self, StartError> {
         let caller = NodeIdentity::joining(directory.incarnation(&*env.random)?);
         let addresses = addresses(config, bound)?;
         let request = JoinRequest { caller, addresses, feature_level: config.feature_level, roles: config.roles };
-        Ok(JoinClient { request, options: peer_options(config), env })
+        Ok(JoinClient { request, options: transport.options(), env })
     }
 
     /// Tries the members in turn until one accepts. After each round, `give_up` is called with whether all of them

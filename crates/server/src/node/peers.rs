@@ -1,9 +1,11 @@
 //! The node's peer network: its listener, its connections to other nodes, and the services that it offers them.
 
 use super::error::StartError;
+use super::peer_tls::{PeerPort, PeerTls};
 use super::second_cluster::MemberCalls;
 use crate::config::{NodeConfig, PeerSecret};
 use crate::data_dir::{DataDir, EmptyDir, Identity};
+use crate::listeners::Bound;
 use anabranch_cluster::{
     JoinNode, JoinReply, JoinRequest, KnownPeers, NodeError, NodeIdentity, PeerAddress, PeerLinks, PeerOptions,
     PeerServer, PeerServices, Peers, Role, ViewWatch,
@@ -19,10 +21,40 @@ use tokio::net::TcpListener;
 /// How long in-flight peer RPCs may take at shutdown.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns the options for peer connections.
-pub(super) fn peer_options(config: &NodeConfig) -> PeerOptions {
-    let secret = config.secret.as_ref().map(PeerSecret::shared);
-    PeerOptions { secret, ..PeerOptions::default() }
+/// How this process connects to other nodes, before and after it has joined a cluster. Clones share it.
+#[derive(Clone)]
+pub(crate) struct PeerTransport {
+    options: PeerOptions,
+    tls: Option<PeerTls>,
+}
+
+impl PeerTransport {
+    /// Loads the TLS files, if there are any, and reloads them until `env` stops.
+    ///
+    /// # Errors
+    /// [`StartError::PeerTls`] if they are invalid.
+    pub(super) fn open(config: &NodeConfig, bound: Bound, env: &Env) -> Result<Self, StartError> {
+        let listens_at = bound.peer.map(|bound| config.advertised_peer(bound)).unwrap_or_default();
+        let tls = config.peer_tls.as_ref().map(|files| PeerTls::open(files, listens_at.clone(), env));
+        let tls = tls.transpose().map_err(StartError::PeerTls)?;
+        let secret = config.secret.as_ref().map(PeerSecret::shared);
+        let mut options = PeerOptions { secret, listens_at, ..PeerOptions::default() };
+        if let Some(tls) = &tls {
+            options.network = Arc::new(tls.clone());
+        }
+        Ok(PeerTransport { options, tls })
+    }
+
+    /// The options for one identity of this node. The removal of an earlier identity does not apply to it.
+    pub(super) fn options(&self) -> PeerOptions {
+        PeerOptions { removed: Arc::default(), ..self.options.clone() }
+    }
+
+    /// Runs `server` on `listener` until `env` stops.
+    fn serve(&self, server: PeerServer, listener: TcpListener, env: &Env) {
+        let port = PeerPort { listener, tls: self.tls.clone() };
+        env.tasks.spawn("peer_listener", OnFailure::ShutDown, Arc::new(server).serve(port));
+    }
 }
 
 /// The outgoing links to peers and the services offered to them.
@@ -37,7 +69,7 @@ pub(super) struct PeerNet {
 impl PeerNet {
     /// Starts the peer server if there is a listener. Each role is served once it has started.
     pub fn start(
-        config: &NodeConfig,
+        transport: &PeerTransport,
         directory: &DataDir,
         (listener, memory): (Option<TcpListener>, MemoryBudget),
         view: ViewWatch,
@@ -46,18 +78,16 @@ impl PeerNet {
         let env = env.in_group("peers");
         let Identity { cluster, node, incarnation, .. } = *directory.identity();
         let this = NodeIdentity { cluster, node, incarnation };
-        let bound = listener.as_ref().and_then(|listener| listener.local_addr().ok());
-        let listens_at = bound.map(|bound| config.advertised_peer(bound)).unwrap_or_default();
-        let options = PeerOptions { listens_at, memory, ..peer_options(config) };
+        let options = PeerOptions { memory, ..transport.options() };
         let served = PeerServices::default();
         let known = Arc::new(KnownPeers::new(view.clone()));
         let peers: Arc<dyn Peers> = Arc::clone(&known) as _;
         if let Some(listener) = listener {
             let server = PeerServer::new(this, served.clone(), Arc::clone(&peers), options.clone(), env.clone());
-            env.tasks.spawn("peer_listener", OnFailure::ShutDown, Arc::new(server).serve(listener));
+            transport.serve(server, listener, &env);
         }
         let links = PeerLinks::new(this, peers, options.clone(), env.clone());
-        if bound.is_some() {
+        if !options.listens_at.is_empty() {
             env.tasks.spawn("introductions", OnFailure::Log, links.clone().introduce_to_members(view));
         }
         PeerNet { links, served, options, known, tasks: env.tasks }
@@ -73,7 +103,7 @@ impl PeerNet {
 
 /// Responds to join requests with `NoCluster` while this node has no cluster. Runs until `env` stops.
 pub(crate) fn serve_without_cluster(
-    config: &NodeConfig,
+    transport: &PeerTransport,
     directory: &EmptyDir,
     listener: TcpListener,
     member_calls: MemberCalls,
@@ -83,8 +113,8 @@ pub(crate) fn serve_without_cluster(
     let no_cluster: Arc<dyn JoinNode> = Arc::new(NoCluster);
     let served = PeerServices { joining: Role::of(no_cluster), ..PeerServices::default() };
     let this = NodeIdentity::joining(incarnation);
-    let server = PeerServer::new(this, served, Arc::new(member_calls), peer_options(config), env.clone());
-    env.tasks.spawn("peer_listener", OnFailure::ShutDown, Arc::new(server).serve(listener));
+    let server = PeerServer::new(this, served, Arc::new(member_calls), transport.options(), env.clone());
+    transport.serve(server, listener, env);
     Ok(())
 }
 

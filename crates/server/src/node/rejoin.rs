@@ -2,7 +2,7 @@
 
 use super::error::StartError;
 use super::join::{addresses, configured_members};
-use super::peers::peer_options;
+use super::peers::PeerTransport;
 use crate::config::NodeConfig;
 use crate::data_dir::{DataDir, Identity, Opened};
 use crate::listeners::Bound;
@@ -23,6 +23,7 @@ pub(crate) async fn reset_if_removed(
     config: &NodeConfig,
     directory: DataDir,
     bound: Bound,
+    transport: &PeerTransport,
     env: &Env,
 ) -> Result<Opened, StartError> {
     let members = configured_members(&config.cluster);
@@ -33,7 +34,7 @@ pub(crate) async fn reset_if_removed(
     let Identity { cluster, node, incarnation, .. } = *directory.identity();
     let (caller, addresses) = (NodeIdentity { cluster, node, incarnation }, addresses(config, bound)?);
     let request = JoinRequest { caller, addresses, feature_level: config.feature_level, roles: config.roles };
-    let options = peer_options(config);
+    let options = transport.options();
     let calls = members.iter().map(|member| Box::pin(join(member.as_str(), &request, options.clone(), env, TIMEOUT)));
     tokio::select! {
         _ = options.removed.wait() => {}

@@ -92,6 +92,7 @@ pub(super) async fn open(lane: &Lane, address: &str, to: SocketAddr) -> Result<(
     let origin = origin.map_err(|error| failed(&error))?;
     common.identification.check_origin(to.ip()).map_err(|rejection| failed(&rejection))?;
     let stream = common.options.network.connect(to).await.map_err(|error| failed(&error))?;
+    let stream = common.options.network.secure(stream, address, to).await.map_err(|error| failed(&error))?;
     let options = &common.options;
     let (mut sender, driver) = Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())

@@ -5,10 +5,12 @@ use super::slots::Slot;
 use crate::wire::network::{PeerListener, PeerStream};
 use crate::wire::secret::Nonce;
 use anabranch_runtime::OnFailure;
+use futures::future::BoxFuture;
 use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use std::convert::Infallible;
+use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -40,19 +42,19 @@ impl PeerServer {
                 }
             };
             let (server, slot) = (Arc::clone(&self), self.slots.for_new_connection());
-            self.env.tasks.spawn("peer_connection", OnFailure::Log, server.serve_connection(stream, origin, slot));
+            let handshake = listener.secure(stream, origin);
+            self.env.tasks.spawn("peer_connection", OnFailure::Log, server.serve_connection(handshake, origin, slot));
         }
     }
 
-    async fn serve_connection(self: Arc<Self>, stream: impl PeerStream, origin: SocketAddr, slot: Arc<Slot>) {
-        let nonce = Nonce(self.env.random.u128());
-        let service = service_fn(|request| {
-            let (server, slot) = (Arc::clone(&self), Arc::clone(&slot));
-            async move { Ok::<_, Infallible>(server.handle(request, origin.ip(), &slot, nonce).await) }
-        });
-        let mut connection = pin!(self.builder().serve_connection(TokioIo::new(stream), service));
+    async fn serve_connection(
+        self: Arc<Self>,
+        handshake: BoxFuture<'static, io::Result<Box<dyn PeerStream>>>,
+        origin: SocketAddr,
+        slot: Arc<Slot>,
+    ) {
         let stopping = self.env.tasks.stopping();
-        let unknown = async {
+        let mut unknown = pin!(async {
             tokio::select! {
                 () = self.env.sleep(self.options.first_call_max) => {}
                 () = slot.evicted.cancelled() => {}
@@ -60,7 +62,22 @@ impl PeerServer {
             if slot.is_authenticated() {
                 std::future::pending::<()>().await;
             }
+        });
+        let stream = tokio::select! {
+            biased;
+            secured = handshake => match secured {
+                Ok(stream) => stream,
+                Err(error) => return tracing::debug!(%origin, %error, "handshake failed"),
+            },
+            () = &mut unknown => return tracing::debug!(%origin, "closed a connection during its handshake"),
+            () = stopping.cancelled() => return,
         };
+        let nonce = Nonce(self.env.random.u128());
+        let service = service_fn(|request| {
+            let (server, slot) = (Arc::clone(&self), Arc::clone(&slot));
+            async move { Ok::<_, Infallible>(server.handle(request, origin.ip(), &slot, nonce).await) }
+        });
+        let mut connection = pin!(self.builder().serve_connection(TokioIo::new(stream), service));
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
             () = unknown => {

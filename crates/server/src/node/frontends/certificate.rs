@@ -4,7 +4,6 @@ use crate::config::TlsFiles;
 use crate::file_watch::{self, ChangeDetector};
 use anabranch_http::{TlsError, TlsIdentity};
 use anabranch_runtime::Env;
-use std::fs;
 
 /// The certificate files and the identity that the TLS port presents.
 pub(super) struct Certificate {
@@ -51,5 +50,5 @@ impl Certificate {
 
 /// Reads the certificate and the key. An unreadable file gives `None`.
 fn contents(files: &TlsFiles) -> [Option<Vec<u8>>; 2] {
-    [&files.certificate, &files.key].map(|path| fs::read(path).ok())
+    file_watch::contents([&files.certificate, &files.key])
 }
