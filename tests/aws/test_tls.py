@@ -46,8 +46,11 @@ class Authority:
 
 
 @pytest.fixture
-def cluster(make_cluster):
-    return make_cluster(groups=2)
+def cluster(tmp_path):
+    """A cluster without nodes. Unlike `make_cluster`, it lets a test end with nodes that have stopped."""
+    cluster = clusters.Cluster(tmp_path / "cluster", groups=2)
+    yield cluster
+    cluster.end()
 
 
 @pytest.fixture

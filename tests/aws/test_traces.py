@@ -9,6 +9,7 @@ import clients
 import grpc
 import grpc_stubs  # noqa: F401 (generates the modules below)
 import pytest
+from cluster import Cluster
 from google.protobuf.empty_pb2 import Empty
 from google.protobuf.unknown_fields import UnknownFieldSet
 
@@ -77,6 +78,14 @@ def collector():
     collector = Collector()
     yield collector
     collector.server.stop(0)
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    """A cluster without nodes. Unlike `make_cluster`, it lets a test end with nodes that have stopped."""
+    cluster = Cluster(tmp_path / "cluster", groups=1)
+    yield cluster
+    cluster.end()
 
 
 def _new_trace(flags="01"):
@@ -164,8 +173,7 @@ def a_variable_switches_traces_off(start_node, collector, capfd, name, value):
     assert (name in capfd.readouterr().err) == name.endswith("PROTOCOL")
 
 
-def a_forwarded_put_stays_in_its_trace(make_cluster, collector):
-    cluster = make_cluster(groups=1)
+def a_forwarded_put_stays_in_its_trace(cluster, collector):
     cluster.add("--otlp-endpoint", collector.url, "--stream", f"{STREAM}:1", first=True)
     cluster.add("--otlp-endpoint", collector.url)
     trace, parent = _new_trace()
