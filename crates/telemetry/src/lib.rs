@@ -3,8 +3,8 @@
 //! Other crates use only `tracing`, `metrics`, the names in [`fields`] and the functions that carry a trace across
 //! processes, such as [`continue_trace`]. No other crate names OpenTelemetry.
 //!
-//! A request never waits for a collector or for the reader of stderr. This crate renders metrics but does not serve them.
-//! Start with [`init`].
+//! A request never waits for a collector or for the reader of stderr. This crate renders metrics but does not serve
+//! them. Start with [`init`].
 
 mod escaping;
 pub mod fields;

@@ -4,7 +4,9 @@ use crate::config::{DataDirChoice, NodeConfig};
 use crate::data_dir::{DataDir, Opened};
 use crate::health::Health;
 use crate::listeners;
-use crate::node::{Listeners, MemberCalls, Node, PeerTransport, join_or_bootstrap, reset_if_removed, serve_without_cluster};
+use crate::node::{
+    Listeners, MemberCalls, Node, PeerTransport, join_or_bootstrap, reset_if_removed, serve_without_cluster,
+};
 use crate::open_files;
 use crate::run::{Signals, drain_unless_signalled, run_until_stopped, start_unless_stopped};
 use crate::workers;

@@ -73,6 +73,7 @@ impl Listeners {
 /// Loads the configured certificates as a start does.
 pub(crate) fn check_certificates(config: &NodeConfig) -> anyhow::Result<()> {
     config.tls.as_ref().map(Certificate::open).transpose()?;
+    config.peer_tls.as_ref().map(super::peer_tls::check_files).transpose()?;
     Ok(())
 }
 

@@ -117,6 +117,14 @@ impl PeerNetwork for PeerTls {
     }
 }
 
+/// Loads the files as a start does, without keeping them.
+///
+/// # Errors
+/// [`TlsError`] if a file is invalid.
+pub(super) fn check_files(config: &PeerTlsConfig) -> Result<(), TlsError> {
+    Credentials::load(config, "").map(drop)
+}
+
 /// The peer port, with TLS if it is configured.
 pub(super) struct PeerPort {
     pub listener: TcpListener,
