@@ -6,7 +6,7 @@ mod section;
 pub(crate) use flow::{FlowConfig, PartitionKeys};
 
 use crate::splitter::BOM;
-use anabranch_client::{Client, ClientConfig, Credentials};
+use anabranch_client::{Client, ClientConfig, Credentials, node_url};
 use regex::bytes::{Captures, Regex, RegexBuilder};
 use section::Section;
 use serde_json::Value;
@@ -18,8 +18,6 @@ use std::time::Duration;
 
 const CHECKPOINT_FILE_DEFAULT: &str = "/var/lib/anabranch-agent/checkpoints.json";
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// Domains of AWS's service endpoints.
-const AWS_DOMAINS: [&str; 3] = [".amazonaws.com", ".amazonaws.com.cn", ".api.aws"];
 
 const STATIC_CREDENTIALS: &str = "the agent uses awsAccessKeyId and awsSecretAccessKey, or the AWS_* variables";
 const AUTOMATIC: &str = "the agent manages batches, connections and retries itself";
@@ -159,7 +157,7 @@ impl Config {
 fn client(top: &mut Section, overrides: &Overrides) -> Result<Client, String> {
     let endpoint = overrides.endpoint.clone().or(top.text("kinesis.endpoint")?);
     let endpoint = endpoint.ok_or("kinesis.endpoint is required: set it or --endpoint to the URL of a node")?;
-    let urls: Vec<_> = endpoint.split(',').map(endpoint_url).collect::<Result<_, _>>()?;
+    let urls: Vec<_> = endpoint.split(',').map(|url| node_url("kinesis.endpoint", url)).collect::<Result<_, _>>()?;
     let mut config = ClientConfig::from_env(urls).map_err(|error| error.to_string())?;
     config.region = top.text("kinesis.region")?.unwrap_or(config.region);
     match (top.text("awsAccessKeyId")?, top.text("awsSecretAccessKey")?) {
@@ -201,23 +199,6 @@ fn parse_json(bytes: &[u8]) -> Result<Value, String> {
     };
     let json = TOKEN.replace_all(bytes.strip_prefix(BOM).unwrap_or(bytes), blank);
     serde_json::from_slice(&json).map_err(|error| format!("invalid JSON: {error}"))
-}
-
-/// As in the Kinesis Agent, an endpoint without a scheme uses TLS.
-fn endpoint_url(text: &str) -> Result<String, String> {
-    let text = text.trim();
-    let url = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
-    let uri = url.parse::<http::Uri>().ok().filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
-    let Some(host) = uri.as_ref().and_then(http::Uri::host).map(|host| host.trim_end_matches('.').to_lowercase())
-    else {
-        return Err(format!("kinesis.endpoint must be a URL such as http://127.0.0.1:4567, not {text:?}"));
-    };
-    // Nodes may run on EC2 or behind its load balancers, so only the Kinesis service itself is rejected.
-    let is_service = host.split('.').any(|label| label.starts_with("kinesis")) && !host.contains(".elb.");
-    if (is_service && AWS_DOMAINS.iter().any(|domain| host.ends_with(domain))) || host == "169.254.169.254" {
-        return Err(format!("kinesis.endpoint {text:?} belongs to AWS; set it or --endpoint to the URL of a node"));
-    }
-    Ok(url)
 }
 
 /// Compiles a pattern that was written for Java, between the given anchors.

@@ -5,6 +5,9 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// Domains of AWS's service endpoints.
+const AWS_DOMAINS: [&str; 3] = [".amazonaws.com", ".amazonaws.com.cn", ".api.aws"];
+
 /// An access key. Its `Debug` output hides the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {
@@ -92,6 +95,26 @@ impl ClientConfig {
             ..defaults
         })
     }
+}
+
+/// Turns an endpoint from the configuration of one of AWS's clients into a URL. A bare host means HTTPS.
+///
+/// # Errors
+/// A message that names `setting`, if `text` is not a URL, or points to Kinesis itself or the instance metadata address.
+pub fn node_url(setting: &str, text: &str) -> Result<String, String> {
+    let text = text.trim();
+    let url = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
+    let uri = url.parse::<http::Uri>().ok().filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
+    let Some(host) = uri.as_ref().and_then(http::Uri::host).map(|host| host.trim_end_matches('.').to_lowercase())
+    else {
+        return Err(format!("{setting} must be a URL such as http://127.0.0.1:4567, not {text:?}"));
+    };
+    // Nodes may run on EC2 or behind its load balancers, so only the Kinesis service itself is rejected.
+    let is_service = host.split('.').any(|label| label.starts_with("kinesis")) && !host.contains(".elb.");
+    if (is_service && AWS_DOMAINS.iter().any(|domain| host.ends_with(domain))) || host == "169.254.169.254" {
+        return Err(format!("{setting} {text:?} belongs to AWS; set it or --endpoint to the URL of a node"));
+    }
+    Ok(url)
 }
 
 /// An empty variable counts as unset.

@@ -35,7 +35,7 @@ mod streams;
 /// The generated messages and stubs, for [`Client::call`].
 pub use anabranch_proto::v1 as proto;
 pub use client::Client;
-pub use config::{ClientConfig, Credentials};
+pub use config::{ClientConfig, Credentials, node_url};
 pub use connection::Connection;
 pub use consumer::{Consumer, ConsumerConfig, Event, Lease};
 pub use error::{Error, ErrorKind};

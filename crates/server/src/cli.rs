@@ -5,6 +5,7 @@
 mod agent;
 mod endpoint;
 mod key;
+mod multilang;
 mod operator;
 mod start;
 mod variables;
@@ -12,6 +13,7 @@ mod variables;
 pub use agent::AgentArgs;
 pub use endpoint::{Endpoint, InvalidEndpoint};
 pub use key::KeyCommand;
+pub use multilang::MultilangArgs;
 pub use operator::{GroupCommand, HealthArgs, MoveArgs, NodeArgs, NodeCommand, ScaleInArgs, ShardCommand};
 pub use start::StartArgs;
 pub use variables::unused_variables;
@@ -60,6 +62,8 @@ pub enum Command {
     },
     /// Ship the lines of log files to streams, configured like the Kinesis Agent.
     Agent(AgentArgs),
+    /// Run KCL record processors without Java, configured like KCL's MultiLangDaemon.
+    Multilang(MultilangArgs),
     /// Show a node's status, its replication groups and shard placement.
     Status(ClientArgs),
     /// Check that every node is up and every group has a leader and all its replicas. Exits with 1 if not.

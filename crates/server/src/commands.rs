@@ -8,6 +8,7 @@ pub mod dev_cluster;
 pub mod group;
 pub mod health;
 pub mod key;
+pub mod multilang;
 pub mod node;
 mod scale_in;
 pub mod serve;

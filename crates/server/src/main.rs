@@ -28,7 +28,9 @@ fn main() -> ExitCode {
             if let Some(failure) = error.downcast_ref::<anabranch_cli::Failure>() {
                 return ExitCode::from(failure.exit_code);
             }
-            let invalid = error.is::<ConfigError>() || error.is::<anabranch_agent::ConfigError>();
+            let invalid = error.is::<ConfigError>()
+                || error.is::<anabranch_agent::ConfigError>()
+                || error.is::<anabranch_multilang::ConfigError>();
             ExitCode::from(if invalid { WRONG_USAGE } else { FAILED })
         }
     }
@@ -45,6 +47,7 @@ fn execute(command: Command) -> anyhow::Result<()> {
         },
         Command::Server(args) => commands::serve::serve(&commands::config::of_server(args)?),
         Command::Agent(args) => commands::agent::run(args),
+        Command::Multilang(args) => commands::multilang::run(args),
         Command::Data(command) => Ok(anabranch_cli::run(command)?),
         Command::Completions { shell } => commands::completions::completions(shell),
         Command::Status(args) => print(&commands::status::status(&args)?),

@@ -55,11 +55,11 @@ fn an_invalid_flow_option_is_named_with_its_cause() {
 fn the_endpoint_is_required_and_must_not_be_the_aws_service() {
     assert!(parse(json!({"kinesis.endpoint": ""})).is_err_and(|error| error.contains("kinesis.endpoint is required")));
     for aws in ["kinesis.eu-west-1.amazonaws.com", "https://KINESIS.us-east-1.api.aws.:443", "http://169.254.169.254"] {
-        assert!(endpoint_url(aws).unwrap_err().contains("belongs to AWS"), "{aws}");
+        assert!(node_url("kinesis.endpoint", aws).unwrap_err().contains("belongs to AWS"), "{aws}");
     }
-    assert!(endpoint_url("kinesis-1.elb.eu-west-1.amazonaws.com").is_ok());
-    assert_eq!(endpoint_url(" node.test:4568").unwrap(), "https://node.test:4568");
-    assert!(endpoint_url("ftp://node.test").is_err());
+    assert!(node_url("kinesis.endpoint", "kinesis-1.elb.eu-west-1.amazonaws.com").is_ok());
+    assert_eq!(node_url("kinesis.endpoint", " node.test:4568").unwrap(), "https://node.test:4568");
+    assert!(node_url("kinesis.endpoint", "ftp://node.test").is_err());
 }
 
 #[test]

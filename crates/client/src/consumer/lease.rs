@@ -83,6 +83,11 @@ impl Lease {
         self.initial_checkpoint.as_ref()
     }
 
+    /// Whether the next event is a request to release the lease, or its loss. Check it during a long batch.
+    pub fn is_ending(&self) -> bool {
+        self.shared.queue.borrow().stop.is_some()
+    }
+
     /// Waits for the next event. Not calling it pauses only this shard. Cancel-safe.
     ///
     /// # Errors

@@ -1,0 +1,217 @@
+//! Reads the properties file of MultiLangDaemon.
+
+use anabranch_client::{ClientConfig, ConsumerConfig, Start, node_url};
+use java_properties::{Line, LineContent, PropertiesIter};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+const FILE_BYTES_MAX: u64 = 1 << 20;
+const BOM: &str = "\u{feff}";
+
+/// An unreadable or invalid properties file.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {problem}", path.display())]
+pub struct ConfigError {
+    path: PathBuf,
+    problem: String,
+}
+
+/// The settings of a [`Daemon`](crate::Daemon).
+#[derive(Debug)]
+pub struct Config {
+    pub(crate) client: ClientConfig,
+    pub(crate) consumer: ConsumerConfig,
+    pub(crate) processor: ProcessorConfig,
+    pub(crate) shutdown_grace: Duration,
+    warnings: Vec<String>,
+}
+
+/// How each record processor is started and called.
+#[derive(Debug)]
+pub(crate) struct ProcessorConfig {
+    pub program: String,
+    pub arguments: Vec<String>,
+    /// The `sequenceNumber` of `initialize` for a shard without a checkpoint.
+    pub start_name: &'static str,
+    pub records_max: usize,
+    /// The idle time after which the processor receives an empty batch.
+    pub empty_batch_after: Option<Duration>,
+    pub response_timeout: Option<Duration>,
+}
+
+impl Config {
+    /// Reads a properties file. `endpoint` overrides its `kinesisEndpoint`. Credentials come from the environment.
+    ///
+    /// # Errors
+    /// If the file is unreadable, a required key is missing, or a value is invalid.
+    pub fn load(path: &Path, endpoint: Option<&str>) -> Result<Self, ConfigError> {
+        let mut bytes = Vec::new();
+        let config = match File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)) {
+            Ok(size) if size as u64 > FILE_BYTES_MAX => Err("the file is larger than 1 MiB".to_owned()),
+            Ok(_) => Config::parse(&bytes, endpoint),
+            Err(error) => Err(format!("cannot read the file: {error}")),
+        };
+        config.map_err(|problem| ConfigError { path: path.to_owned(), problem })
+    }
+
+    /// Names the keys that have no effect.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    fn parse(bytes: &[u8], endpoint: Option<&str>) -> Result<Self, String> {
+        let mut keys = Properties::parse(bytes)?;
+        let name = keys.take("streamName");
+        let stream = keys.take("streamArn").or(name).ok_or_else(|| keys.missing("streamName"))?;
+        let mut consumer = ConsumerConfig::new(stream, keys.require("applicationName")?);
+        let (start, start_name) = start(&mut keys)?;
+        consumer.start = start;
+        consumer.checkpoint_interval = None;
+        let failover = keys.millis("failoverTimeMillis")?;
+        consumer.lease_time = failover.map(|time| time.clamp(Duration::from_secs(1), Duration::from_secs(3600)));
+        if let Some(worker) = keys.take("workerId").or(keys.take("workerIdentifier")) {
+            consumer.worker_name = worker;
+        }
+        let processor = processor(&mut keys, start_name)?;
+        let client = client(&mut keys, endpoint)?;
+        let shutdown_grace = keys.millis("shutdownGraceMillis")?.unwrap_or(Duration::from_secs(20));
+        Ok(Config { client, consumer, processor, shutdown_grace, warnings: keys.warnings() })
+    }
+}
+
+fn client(keys: &mut Properties, endpoint: Option<&str>) -> Result<ClientConfig, String> {
+    let in_file = keys.take("kinesisEndpoint").or(keys.take("kinesisClient.endpointOverride"));
+    let (setting, urls) = match (endpoint.filter(|urls| !urls.trim().is_empty()), &in_file) {
+        (Some(urls), _) => ("--endpoint", urls),
+        (None, Some(urls)) => ("kinesisEndpoint", urls.as_str()),
+        (None, None) => {
+            return Err(format!("{}; set it or --endpoint to the URL of a node", keys.missing("kinesisEndpoint")));
+        }
+    };
+    let urls = urls.split(',').map(|url| node_url(setting, url)).collect::<Result<Vec<_>, _>>()?;
+    let mut client = ClientConfig::from_env(urls).map_err(|error| error.to_string())?;
+    if let Some(region) = keys.take("regionName") {
+        client.region = region;
+    }
+    Ok(client)
+}
+
+fn processor(keys: &mut Properties, start_name: &'static str) -> Result<ProcessorConfig, String> {
+    let command = keys.require("executableName")?;
+    let mut words = command.split_whitespace().map(str::to_owned);
+    let idle = keys.millis("idleTimeBetweenReadsInMillis")?.unwrap_or(Duration::from_secs(1));
+    let records_max = keys.number("maxRecords", 1)?.unwrap_or(10_000);
+    Ok(ProcessorConfig {
+        program: words.next().unwrap_or_default(),
+        arguments: words.collect(),
+        start_name,
+        records_max: records_max as usize,
+        empty_batch_after: keys.flag("callProcessRecordsEvenForEmptyRecordList")?.then_some(idle),
+        response_timeout: keys.number("timeoutInSeconds", 1)?.map(|seconds| Duration::from_secs(seconds.into())),
+    })
+}
+
+fn start(keys: &mut Properties) -> Result<(Start, &'static str), String> {
+    let name = keys.take("initialPositionInStream");
+    if let Some(seconds) = keys.number("initialPositionInStreamExtended", 0)? {
+        return Ok((Start::At(UNIX_EPOCH + Duration::from_secs(seconds.into())), "AT_TIMESTAMP"));
+    }
+    match name.map(|name| name.to_ascii_uppercase()).as_deref() {
+        None | Some("LATEST") => Ok((Start::Latest, "LATEST")),
+        Some("TRIM_HORIZON") => Ok((Start::Oldest, "TRIM_HORIZON")),
+        Some("AT_TIMESTAMP") => Err("AT_TIMESTAMP needs initialPositionInStreamExtended, in seconds since 1970".into()),
+        Some(other) => {
+            Err(format!("initialPositionInStream must be TRIM_HORIZON, LATEST or AT_TIMESTAMP, not {other:?}"))
+        }
+    }
+}
+
+/// The keys that have not been read yet. Keys are case-sensitive, as in MultiLangDaemon.
+struct Properties {
+    values: BTreeMap<String, String>,
+    known: Vec<&'static str>,
+}
+
+impl Properties {
+    fn parse(bytes: &[u8]) -> Result<Self, String> {
+        // The parser follows a byte order mark, and assumes Latin-1 without one.
+        let marked = str::from_utf8(bytes).ok().map(|text| format!("{BOM}{}\n", text.trim_start_matches(BOM)));
+        let text = String::from_utf8_lossy(bytes);
+        let is_comment = |line: &str| line.trim_start_matches(BOM).trim_start().starts_with(['#', '!']);
+        let comments: Vec<bool> = text.lines().map(is_comment).collect();
+        let mut values = BTreeMap::new();
+        for line in PropertiesIter::new(marked.as_ref().map_or(bytes, |marked| marked.as_bytes())) {
+            match line.map(Line::consume_content) {
+                Ok(LineContent::KVPair(key, value)) => drop(values.insert(key, value.trim().to_owned())),
+                Ok(LineContent::Comment(_)) => {}
+                // Unlike Java, the parser decodes escapes in comments, and fails on a path such as C:\users.
+                Err(error) if error.line_number().and_then(|at| comments.get(at.checked_sub(1)?)) == Some(&true) => {}
+                Err(error) => return Err(error.to_string()),
+            }
+        }
+        Ok(Properties { values, known: Vec::new() })
+    }
+
+    /// An empty value counts as missing.
+    fn take(&mut self, key: &'static str) -> Option<String> {
+        self.known.push(key);
+        self.values.remove(key).filter(|value| !value.is_empty())
+    }
+
+    fn require(&mut self, key: &'static str) -> Result<String, String> {
+        self.take(key).ok_or_else(|| self.missing(key))
+    }
+
+    fn missing(&self, key: &str) -> String {
+        match self.values.keys().find(|other| other.eq_ignore_ascii_case(key)) {
+            Some(other) => format!("{key} is not set (keys are case-sensitive, and the file has {other})"),
+            None => format!("{key} is not set"),
+        }
+    }
+
+    fn number(&mut self, key: &'static str, least: u32) -> Result<Option<u32>, String> {
+        let Some(text) = self.take(key) else { return Ok(None) };
+        match text.parse::<u32>() {
+            Ok(number) if number >= least => Ok(Some(number)),
+            _ => Err(format!("{key} must be a whole number from {least} to {}, not {text:?}", u32::MAX)),
+        }
+    }
+
+    fn millis(&mut self, key: &'static str) -> Result<Option<Duration>, String> {
+        Ok(self.number(key, 0)?.map(|millis| Duration::from_millis(millis.into())))
+    }
+
+    fn flag(&mut self, key: &'static str) -> Result<bool, String> {
+        match self.take(key).map(|text| text.to_ascii_lowercase()).as_deref() {
+            Some("true" | "yes" | "y" | "on" | "1") => Ok(true),
+            None | Some("false" | "no" | "n" | "off" | "0") => Ok(false),
+            Some(other) => Err(format!("{key} must be true or false, not {other:?}")),
+        }
+    }
+
+    /// Values can be secrets, so the warnings name only keys.
+    fn warnings(&self) -> Vec<String> {
+        let (mut warnings, mut ignored) = (Vec::new(), Vec::new());
+        for key in self.values.keys() {
+            if let Some(known) = self.known.iter().find(|known| known.eq_ignore_ascii_case(key)) {
+                warnings.push(format!("{key} is ignored because keys are case-sensitive; write {known}"));
+            } else if key.eq_ignore_ascii_case("AwsCredentialsProvider") {
+                warnings.push(format!(
+                    "{key} is ignored; credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+                ));
+            } else {
+                ignored.push(key.as_str());
+            }
+        }
+        if !ignored.is_empty() {
+            warnings.push(format!("these keys are ignored: {}", ignored.join(", ")));
+        }
+        warnings
+    }
+}
+
+#[cfg(test)]
+mod tests;
