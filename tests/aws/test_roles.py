@@ -139,7 +139,7 @@ def test_a_lost_quorum_shows_in_health_and_keeps_only_a_restarted_node_unready(m
     fleet.wait_ready()
     survivor = fleet.nodes["pod-0"]
     assert [len(voters) for voters in fleet.voters("pod-0")] == [3] * 7
-    assert operators.told(survivor.api, "health", "--wait")["groups"] == 7
+    assert operators.told(survivor.api, "health", "--wait", "--round-trip")["groups"] == 7
 
     fleet.nodes["pod-1"].kill()
     fleet.nodes["pod-2"].kill()

@@ -10,6 +10,7 @@ pub mod health;
 pub mod key;
 pub mod multilang;
 pub mod node;
+mod round_trip;
 mod scale_in;
 pub mod serve;
 pub mod shard;

@@ -57,6 +57,9 @@ pub struct HealthArgs {
     /// Stop waiting after this time.
     #[arg(long, value_name = "SECONDS", requires = "wait")]
     pub timeout: Option<u64>,
+    /// Also put and read a record in a temporary stream. The endpoint must be a gateway.
+    #[arg(long)]
+    pub round_trip: bool,
     /// The endpoint and the output format.
     #[command(flatten)]
     pub client: ClientArgs,

@@ -43,14 +43,19 @@ pub fn health(args: &HealthArgs) -> anyhow::Result<()> {
         }
     }
     let health = healthy.map_or_else(ask, Ok)?;
+    let is_healthy = health.problems.is_empty();
+    if is_healthy && args.round_trip {
+        super::round_trip::round_trip(&args.client.endpoint, &env)?;
+    }
     let text = match args.client.output {
-        Output::Json => super::json(&Outcome { healthy: health.problems.is_empty(), cluster: &health }),
-        Output::Text if health.problems.is_empty() => {
-            format!("healthy: {} nodes, {} groups\n", health.nodes, health.groups)
+        Output::Json => super::json(&Outcome { healthy: is_healthy, cluster: &health }),
+        Output::Text if is_healthy => {
+            let trip = if args.round_trip { ", and a record was put and read" } else { "" };
+            format!("healthy: {} nodes, {} groups{trip}\n", health.nodes, health.groups)
         }
         Output::Text => health.problems.join("\n") + "\n",
     };
     std::io::stdout().write_all(text.as_bytes())?;
-    anyhow::ensure!(health.problems.is_empty(), "the cluster is not healthy: see docs/operations/runbook.md");
+    anyhow::ensure!(is_healthy, "the cluster is not healthy: see docs/operations/runbook.md");
     Ok(())
 }
