@@ -159,6 +159,12 @@ impl ShardMap {
         node.roles.is_gateway_only() && self.groups().all(has_no_vote)
     }
 
+    /// Whether `node` is decommissioning and runs no replica but the catalog's.
+    pub fn is_about_to_leave(&self, node: NodeId) -> bool {
+        self.node(node).is_some_and(|node| node.state == NodeState::Decommissioning)
+            && self.groups().all(|group| group.id == GroupId::METADATA || group.replica_on(node).is_none())
+    }
+
     /// Every account whose settings were ever changed, by id.
     pub fn accounts(&self) -> impl Iterator<Item = &Account> {
         self.accounts.values()

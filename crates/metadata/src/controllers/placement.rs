@@ -11,7 +11,7 @@ use anabranch_catalog::{
 };
 use anabranch_cluster::NodeError;
 use anabranch_consensus::{GroupStatus, Progress};
-use anabranch_types::NodeId;
+use anabranch_types::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -21,6 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const DOWN_AFTER: Duration = Duration::from_secs(5);
 /// A node that has responded for this long is no longer in a crash loop.
 const STEADY_AFTER: Duration = Duration::from_secs(60);
+/// How long a decommissioned node reports that it is not ready before it is removed. Load balancers need that time.
+const LEAVE_NOTICE: Duration = Duration::from_secs(8);
 
 /// Places replicas while this replica leads, until the node stops.
 pub(crate) async fn run(service: &MetadataService) {
@@ -28,7 +30,7 @@ pub(crate) async fn run(service: &MetadataService) {
     let stopping = metadata.env.tasks.stopping();
     let mut changes = metadata.view.changes();
     let mut led_since: Option<Duration> = None;
-    let mut seen_down = BTreeMap::new();
+    let (mut seen_down, mut seen_leaving) = (BTreeMap::new(), BTreeMap::new());
     loop {
         tokio::select! {
             () = stopping.cancelled() => return,
@@ -50,7 +52,18 @@ pub(crate) async fn run(service: &MetadataService) {
         let groups_per_node = if makes_groups { PlacementOptions::default().groups_per_node } else { 0 };
         let options = PlacementOptions { groups_per_node, ..PlacementOptions::default() };
         let down = down_for(&mut seen_down, &down_nodes(&service.metadata.group.status(), true), now);
+        let leaving = view.map.nodes().filter(|node| view.map.is_about_to_leave(node.id));
+        seen_leaving = leaving.map(|node| (node.id, seen_leaving.get(&node.id).copied().unwrap_or(now))).collect();
+        let is_on_notice = |node| {
+            !down.contains_key(&node) && seen_leaving.get(&node).is_some_and(|since| now < *since + LEAVE_NOTICE)
+        };
         for step in plan(&view.map, &options, &down) {
+            if let Step::RemoveReplica { group: GroupId::METADATA, replica } = step
+                && let Some(own) = view.map.group(GroupId::METADATA).and_then(|group| group.replica(replica))
+                && is_on_notice(own.node)
+            {
+                continue;
+            }
             let recorded = tokio::select! {
                 () = stopping.cancelled() => return,
                 recorded = record(service, &step) => recorded,

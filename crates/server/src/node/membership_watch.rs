@@ -1,11 +1,12 @@
-//! Marks the node as not ready once the cluster has removed it, and while its peers reject its secret.
+//! Marks the node as not ready when it leaves the cluster, and while its peers reject its secret.
 
 use super::error::StartError;
 use super::peers::PeerNet;
 use crate::health::Health;
 use anabranch_catalog::NodeRoles;
-use anabranch_cluster::{MetadataNode, MetadataRouter, PeerLinks};
-use anabranch_runtime::{Env, OnFailure};
+use anabranch_cluster::{MetadataNode, MetadataRouter, PeerLinks, ViewWatch};
+use anabranch_runtime::{Env, OnFailure, TaskGroup};
+use anabranch_types::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,8 +16,14 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Watches until the node stops or is removed from the cluster. A removed gateway stops, so that its supervisor starts
-/// it as a new node.
-pub(super) fn watch(net: &PeerNet, roles: NodeRoles, metadata: &MetadataRouter, health: &Health, env: &Env) {
+/// it as a new node. Another removed node stops `calls`, which closes its client connections.
+pub(super) fn watch(
+    net: &PeerNet,
+    (node, roles): (NodeId, NodeRoles),
+    (metadata, view): (&MetadataRouter, ViewWatch),
+    (health, calls): (&Health, TaskGroup),
+    env: &Env,
+) {
     let (let_go, links) = (Arc::clone(&net.options.removed), net.links.clone());
     let (metadata, health) = (metadata.clone(), health.clone());
     let (task_env, stopping) = (env.clone(), env.tasks.stopping());
@@ -24,7 +31,9 @@ pub(super) fn watch(net: &PeerNet, roles: NodeRoles, metadata: &MetadataRouter, 
         tokio::select! {
             () = stopping.cancelled() => {}
             () = poll_peers(&links, &metadata, &health, &task_env) => {}
+            () = announce_departure(node, &view, &health) => {}
             rejection = let_go.wait() => {
+                calls.stopping().cancel();
                 if roles.is_gateway_only() {
                     return Err(StartError::Rejected { reason: format!("{rejection}: start it again to rejoin") });
                 }
@@ -37,6 +46,16 @@ pub(super) fn watch(net: &PeerNet, roles: NodeRoles, metadata: &MetadataRouter, 
         }
         Ok(())
     });
+}
+
+/// Turns load balancers away shortly before the removal, while the node can still serve.
+async fn announce_departure(node: NodeId, view: &ViewWatch, health: &Health) {
+    loop {
+        view.wait(|view| view.map.is_about_to_leave(node)).await;
+        health.unready("decommission", "this node is about to leave the cluster");
+        view.wait(|view| !view.map.is_about_to_leave(node)).await;
+        health.ready("decommission");
+    }
 }
 
 async fn poll_peers(links: &PeerLinks, metadata: &MetadataRouter, health: &Health, env: &Env) {
