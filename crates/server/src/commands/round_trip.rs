@@ -14,7 +14,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// # Errors
 /// Names the step that failed.
 pub(super) fn round_trip(endpoint: &Endpoint, env: &Env) -> anyhow::Result<()> {
-    let config = ClientConfig { ca_file: endpoint.ca_file(), ..ClientConfig::from_env([endpoint.to_string()])? };
+    let mut config = ClientConfig::from_env([endpoint.to_string()])?;
+    config.ca_file = endpoint.ca_file();
     let stream = format!("anabranch-health-{:016x}", env.random.u128() as u64);
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let client = Client::new(config)?;

@@ -178,7 +178,7 @@ impl FileConfig {
             cluster: overrides.start.map_or_else(|| self.cluster.start(&overrides.environment.host_name), Ok)?,
             secret: self.cluster.secret()?.or(overrides.secret),
             election_timeout: self.cluster.election_timeout(),
-            peer_tls: self.cluster.tls,
+            peer_tls: self.cluster.tls.clone(),
             key_file: self.encryption.key_file.map_or(KeyFileChoice::None, KeyFileChoice::Given),
             zone: self.cluster.zone,
             roles: overrides.roles.unwrap_or(self.roles),
