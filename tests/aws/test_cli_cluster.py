@@ -13,7 +13,7 @@ CREDENTIALS = {"AWS_ACCESS_KEY_ID": clients.ACCESS_KEY, "AWS_SECRET_ACCESS_KEY":
 def cluster(make_cluster):
     cluster = make_cluster()
     addresses = {number: (free_address(), free_address(), []) for number in (1, 2, 3)}
-    servers.start(cluster, servers.of_one_list(cluster, addresses))
+    servers.start(cluster, servers.of_one_list(cluster, addresses).values())
     cluster.wait_settled()
     return cluster
 
@@ -54,4 +54,6 @@ def no_line_is_lost_or_overtaken_when_the_node_in_use_is_killed(cluster, flags):
             assert is_in_order_per_key(lines)
             reader.terminate()
             assert reader.wait(SECONDS_MAX) == 0
+    # The consumer group has created the coordination group.
+    cluster.groups += 1
     members[0].start()

@@ -82,7 +82,9 @@ impl Keys {
 fn field_of(line: &[u8], field: &str) -> anyhow::Result<String> {
     type Object<'a> = HashMap<String, &'a RawValue>;
     let parsed = serde_json::from_slice::<Object>(line);
-    let mut object = parsed.map_err(|error| anyhow!("--key-field needs one JSON object per line: {error}"))?;
+    // The parser sees one line, so its line number would mislead.
+    let cause = |error: serde_json::Error| error.to_string().replace(" at line 1 column ", " at column ");
+    let mut object = parsed.map_err(|error| anyhow!("--key-field needs one JSON object per line: {}", cause(error)))?;
     let mut path = field;
     let value = loop {
         if let Some(value) = object.get(path) {
