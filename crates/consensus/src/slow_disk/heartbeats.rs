@@ -58,7 +58,7 @@ impl EarlyHeartbeats {
         let is_syncing = raft.metrics().borrow_watched().last_log_index > flushed.last_log_id.map(|id| id.index);
         let certain = async {
             if !is_syncing {
-                tokio::time::sleep(IDLE_QUERY_DELAY).await;
+                RaftTypes::sleep(IDLE_QUERY_DELAY).await;
             }
             (renewed.await && !self.is_stalled(flushed.last_log_id)).then_some(())
         };

@@ -81,7 +81,7 @@ fn missing_wrong_and_mismatched_files_get_distinct_errors() {
 #[test]
 fn pem_files_may_have_a_bom_and_indentation_and_lack_the_last_newline() {
     let directory = directory();
-    let (certificate, key) = self_signed::ensure(directory.path(), &names()).expect("generated");
+    let (certificate, key) = self_signed::ensure(directory.path(), &names(), &[]).expect("generated");
     for (path, copies) in [(&certificate, 2), (&key, 1)] {
         let text = std::fs::read_to_string(path).expect("written").trim().replace('\n', "\r\n  ");
         std::fs::write(path, format!("\u{feff}{text}").repeat(copies)).expect("written");
