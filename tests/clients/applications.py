@@ -13,6 +13,7 @@ import sys
 import boto3
 import clients
 from cluster import wait_until
+from node import binary
 from projects import Project
 
 # Only ends a hung test. Nine JVMs start at once.
@@ -103,8 +104,11 @@ class Application(contextlib.AbstractContextManager):
         self.processes.append(process)
         return process
 
-    def start_multilang(self, language, stream):
-        """Starts the daemon of KCL 3 with the Python processor, or that of KCL 2 with the Node.js processor."""
+    def start_multilang(self, language, stream, native=False):
+        """Starts the daemon of KCL 3 with the Python processor, or that of KCL 2 with the Node.js processor.
+
+        With `native`, `anabranch multilang` reads the same properties instead.
+        """
         module = LIBRARIES.folder() / language
         processor = {"python": f"{sys.executable} {module}/processor.py", "node": f"node {module}/processor.js"}
         settings = {
@@ -123,10 +127,27 @@ class Application(contextlib.AbstractContextManager):
         }
         if language == "python":
             settings["disableWorkerMetrics"] = "true"
-        properties = self.folder / f"{self.name}.properties"
-        properties.write_text("".join(f"{key} = {value}\n" for key, value in settings.items()))
+        if native:
+            return self.start_daemon(settings)
+        properties = self._write_properties(settings)
         daemon = "software.amazon.kinesis.multilang.MultiLangDaemon"
         return self.start(java(module, daemon, "--properties-file", properties), prints_records=False)
+
+    def start_daemon(self, settings, **variables):
+        """Starts `anabranch multilang`. By default it reads the stream of the application's name from its start."""
+        defaults = {
+            "streamName": self.name,
+            "applicationName": self.name,
+            "initialPositionInStream": "TRIM_HORIZON",
+            "kinesisEndpoint": self.endpoint,
+        }
+        command = [binary(), "multilang", "--properties-file", self._write_properties(defaults | settings)]
+        return self.start(command, prints_records=False, **variables)
+
+    def _write_properties(self, settings):
+        properties = self.folder / f"{self.name}-{len(self.processes)}.properties"
+        properties.write_text("".join(f"{key} = {value}\n" for key, value in settings.items()))
+        return properties
 
     def kill(self, process):
         self.processes.remove(process)

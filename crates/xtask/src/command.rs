@@ -14,6 +14,7 @@ usage: cargo xtask <command>
   bench compare         compare three replicas and one durable node with other brokers (30 minutes)
   bench full            measure speed and cost by shards, record size, replicas and protocol (30 minutes)
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
+  bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
   bench agent           measure the agent's memory with 100 files (1 minute)
   show [NAME]           run one long-running test, or list them
   sim [--seeds A..B]    simulate whole clusters; --seed N runs one and keeps its trace
@@ -32,6 +33,7 @@ pub enum Command {
     Build { release: bool },
     Bench { what: bench::Suite, options: bench::Options },
     BenchConsumers,
+    BenchClients,
     BenchAgent,
     Show { name: Option<String> },
     Sim { words: Vec<String> },
@@ -69,6 +71,7 @@ impl Command {
             ["build", "--release"] => Ok(Command::Build { release: true }),
             ["bench", "agent"] => Ok(Command::BenchAgent),
             ["bench", "consumers"] => Ok(Command::BenchConsumers),
+            ["bench", "clients"] => Ok(Command::BenchClients),
             ["bench", what, options @ ..] => {
                 Ok(Command::Bench { what: bench::Suite::parse(what)?, options: bench::Options::parse(options)? })
             }
@@ -95,6 +98,9 @@ impl Command {
             Command::Bench { what, options } => bench::bench(workspace, what, options),
             Command::BenchAgent => {
                 python::pytest(workspace, build::Profile::Release, &["tests/aws/bench_agent.py", "-s"], &[])
+            }
+            Command::BenchClients => {
+                python::pytest(workspace, build::Profile::Release, &["tests/clients/bench_clients.py", "-s"], &[])
             }
             Command::BenchConsumers => {
                 python::pytest(workspace, build::Profile::Release, &["tests/aws/bench_consumers.py", "-s"], &[])
