@@ -16,7 +16,7 @@ from applications import KPL, LIBRARIES, WAIT_SECONDS_MAX, Application, java
 from node import Node, binary
 from projects import HERE
 
-RECORDS = int(os.environ.get("BENCH_RECORDS", "400000"))
+RECORDS = int(os.environ.get("BENCH_RECORDS", "200000"))
 RECORD_BYTES, KEYS, SHARDS = 100, 1_000, 4
 # The highest JIT tier. Which one costs less depends on the length of the run.
 JIT_TIERS = {"KPL, default JIT": 4, "KPL, quick JIT only": 1}
