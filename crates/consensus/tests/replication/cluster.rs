@@ -79,6 +79,7 @@ impl Cluster {
         self.sync_times.as_ref().expect("the logs are driven").lock()[at] = time;
     }
 
+    #[allow(clippy::disallowed_methods, reason = "the driver stands in for the log's thread, in paused time")]
     fn open_log(&self, at: usize, dir: &Path) -> Walog {
         let Some(sync_times) = self.sync_times.clone() else { return open_log(dir, self.log_options.clone()) };
         let (log, mut driver) = Walog::open_driven(Arc::new(StdFs), dir, self.log_options.clone()).unwrap();

@@ -1,5 +1,7 @@
 //! Elections, leases and reads while syncs are slow. Time is paused, so durations do not depend on the machine.
 
+#![allow(clippy::disallowed_methods, reason = "time is paused, so a sleep only advances it")]
+
 use crate::cluster::{Cluster, replica, soon};
 use anabranch_runtime::BlockingInPlace;
 use bytes::Bytes;

@@ -57,7 +57,7 @@ async fn a_longer_retention_keeps_earlier_records_across_a_crash_and_a_full_disk
     world.pass(RETENTION).await;
     world.pass(Duration::from_secs(10)).await;
     assert_eq!(world.texts(FIRST).await, Vec::<String>::new());
-    assert_eq!(world.store.buckets(), [], "its bucket is dropped");
+    assert_eq!(world.store.buckets(), [0u32; 0], "its bucket is dropped");
     world.crash().await;
 }
 
