@@ -253,6 +253,7 @@ impl DevArgs {
             },
             key_file: KeyFileChoice::CreateIfMissing(self.cluster.key_file),
             zone: self.cluster.zone,
+            listed_peers: Vec::new(),
             roles: NodeRoles::ALL,
             name: default_name(),
             rejoin_when_removed: false,

@@ -92,6 +92,8 @@ pub struct NodeConfig {
     pub advertise_peer: Option<HostPort>,
     /// How a node with an empty data directory gets a cluster.
     pub cluster: ClusterStart,
+    /// The peer addresses of `cluster.nodes`, whether or not this node is among them.
+    pub listed_peers: Vec<HostPort>,
     /// The shared cluster secret.
     pub secret: Option<PeerSecret>,
     /// Mutual TLS between nodes. `None` for plaintext.

@@ -26,13 +26,14 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 /// Entries that are allowed in a directory without an identity. The key file is among them because a node may need it
-/// before it joins.
-const NOT_DATA: [&str; 6] = [
+/// before it joins, and the certificate because it outlives [`DataDir::reset`].
+const NOT_DATA: [&str; 7] = [
     LOCK_FILE,
     identity::UNFINISHED_FILE,
     identity::JOINING_FILE,
     identity::JOINING_UNFINISHED_FILE,
     KEY_FILE_DEFAULT,
+    "tls",
     "lost+found",
 ];
 
@@ -203,12 +204,12 @@ impl DataDir {
         Ok(names.iter().any(|name| number(name).is_some_and(|group| group > 0)))
     }
 
-    /// Deletes what the node has stored, except its keys. The identity goes last, so that a crash repeats this.
+    /// Deletes what the node has stored, except its keys and certificate. The identity goes last, so that a crash repeats this.
     ///
     /// # Errors
     /// [`DataDirError`].
     pub fn reset(self) -> Result<EmptyDir, DataDirError> {
-        for name in ["log", "groups", "tls", BOOTSTRAPPED_FILE, IDENTITY_FILE] {
+        for name in ["log", "groups", BOOTSTRAPPED_FILE, IDENTITY_FILE] {
             let path = self.path().join(name);
             let removed = if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
             let removed =

@@ -155,7 +155,7 @@ impl Node {
         let storage = Storage::new(work.clone(), options, stores.group_options().clone());
         let storage = &*self.storage.insert(Arc::new(storage));
         let roles = Roles::start(identity, net, metadata, storage, &view, &work);
-        let (this, catalog) = ((identity.node, config.roles), (&roles.metadata, view.clone()));
+        let (this, catalog) = ((identity.node, config), (&roles.metadata, view.clone()));
         membership_watch::watch(net, this, catalog, (health, frontends.calls()), &work);
         roles.announce(config, bound, metadata, &work).await?;
         let files = NodeFiles { stores, log: log.clone(), writable: self.writable.clone() };

@@ -94,6 +94,10 @@ securityContext:
   valueFrom: {secretKeyRef: {name: {{ include "anabranch.secretName" . | quote }}, key: access-key}}
 - name: AWS_SECRET_ACCESS_KEY
   valueFrom: {secretKeyRef: {name: {{ include "anabranch.secretName" . | quote }}, key: secret-key}}
+{{- with .Values.config.region }}
+- name: AWS_REGION
+  value: {{ quote . }}
+{{- end }}
 {{- end -}}
 
 {{/* The spec of a pod that runs one operator command. Takes `root`, `host` and `args`. */}}

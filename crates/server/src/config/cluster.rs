@@ -62,7 +62,7 @@ impl ClusterStart {
     }
 
     /// The static list, or an empty slice.
-    pub(crate) fn static_nodes(&self) -> &[StaticNode] {
+    fn static_nodes(&self) -> &[StaticNode] {
         match self {
             ClusterStart::Static { nodes, .. } => nodes,
             ClusterStart::Alone | ClusterStart::Bootstrap | ClusterStart::Existing | ClusterStart::Join(_) => &[],

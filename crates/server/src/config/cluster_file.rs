@@ -124,6 +124,11 @@ impl ClusterFile {
         Ok(own.id)
     }
 
+    /// The peer addresses of `nodes`.
+    pub(super) fn listed_peers(&self) -> Vec<HostPort> {
+        self.nodes.iter().map(|node| node.peer.clone()).collect()
+    }
+
     /// `election_timeout_ms`, or its default.
     pub(super) fn election_timeout(&self) -> Duration {
         self.election_timeout_ms.map_or(GroupOptions::ELECTION_TIMEOUT, Duration::from_millis)

@@ -175,6 +175,7 @@ impl FileConfig {
             tls_names: self.tls_names,
             peer_listen: self.cluster.peer_listen,
             advertise_peer: self.cluster.advertise_peer.clone(),
+            listed_peers: if overrides.start.is_some() { Vec::new() } else { self.cluster.listed_peers() },
             cluster: overrides.start.map_or_else(|| self.cluster.start(&overrides.environment.host_name), Ok)?,
             secret: self.cluster.secret()?.or(overrides.secret),
             election_timeout: self.cluster.election_timeout(),

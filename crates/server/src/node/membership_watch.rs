@@ -2,8 +2,8 @@
 
 use super::error::StartError;
 use super::peers::PeerNet;
+use crate::config::NodeConfig;
 use crate::health::Health;
-use anabranch_catalog::NodeRoles;
 use anabranch_cluster::{MetadataNode, MetadataRouter, PeerLinks, ViewWatch};
 use anabranch_runtime::{Env, OnFailure, TaskGroup};
 use anabranch_types::NodeId;
@@ -15,11 +15,14 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// How long startup waits for the first check. The peers may be down.
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Watches until the node stops or is removed from the cluster. A removed gateway stops, so that its supervisor starts
-/// it as a new node. Another removed node stops `calls`, which closes its client connections.
+/// Watches until the node stops or is removed from the cluster. A removed node stops `calls`, which closes its client
+/// connections.
+///
+/// It also exits if its supervisor should start it as a new node: a gateway always, and a node that may rejoin if it was
+/// removed before this start. One that was decommissioned just now must not come back.
 pub(super) fn watch(
     net: &PeerNet,
-    (node, roles): (NodeId, NodeRoles),
+    (node, config): (NodeId, &NodeConfig),
     (metadata, view): (&MetadataRouter, ViewWatch),
     (health, calls): (&Health, TaskGroup),
     env: &Env,
@@ -27,14 +30,16 @@ pub(super) fn watch(
     let (let_go, links) = (Arc::clone(&net.options.removed), net.links.clone());
     let (metadata, health) = (metadata.clone(), health.clone());
     let (task_env, stopping) = (env.clone(), env.tasks.stopping());
+    let (is_gateway, may_rejoin) = (config.roles.is_gateway_only(), config.rejoin_when_removed);
     env.tasks.spawn("membership-watch", OnFailure::ShutDown, async move {
+        let mut was_member = false;
         tokio::select! {
             () = stopping.cancelled() => {}
-            () = poll_peers(&links, &metadata, &health, &task_env) => {}
+            () = poll_peers(&links, &metadata, &health, &mut was_member, &task_env) => {}
             () = announce_departure(node, &view, &health) => {}
             rejection = let_go.wait() => {
                 calls.stopping().cancel();
-                if roles.is_gateway_only() {
+                if is_gateway || may_rejoin && !was_member {
                     return Err(StartError::Rejected { reason: format!("{rejection}: start it again to rejoin") });
                 }
                 health.unready("cluster", format!("this node was removed from the cluster: {rejection}"));
@@ -58,10 +63,11 @@ async fn announce_departure(node: NodeId, view: &ViewWatch, health: &Health) {
     }
 }
 
-async fn poll_peers(links: &PeerLinks, metadata: &MetadataRouter, health: &Health, env: &Env) {
+async fn poll_peers(links: &PeerLinks, metadata: &MetadataRouter, health: &Health, was_member: &mut bool, env: &Env) {
     loop {
         env.sleep(POLL_INTERVAL).await;
         let is_cut_off = metadata.version().await.is_err();
+        *was_member |= !is_cut_off;
         set_readiness(is_cut_off && links.is_secret_rejected(), health);
     }
 }

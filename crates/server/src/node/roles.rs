@@ -104,7 +104,7 @@ impl Roles {
     pub async fn monitor(&self, config: &NodeConfig, net: &PeerNet, health: &Health, env: &Env) -> DownNodes {
         let surveyor =
             Surveyor { view: self.view.clone(), router: self.router.clone(), metadata: self.metadata.clone() };
-        let listed = config.cluster.static_nodes().iter().map(|node| node.peer.as_str().to_owned()).collect();
+        let listed = config.listed_peers.iter().map(|peer| peer.as_str().to_owned()).collect();
         let (readiness, down) = (Readiness::new(self.identity.node, listed), DownNodes::default());
         let (peers, health) = (Arc::clone(&net.known), health.clone());
         Monitor { surveyor, readiness, peers, health, down: Arc::clone(&down) }.start(env).await;

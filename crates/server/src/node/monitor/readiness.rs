@@ -1,7 +1,7 @@
 //! Decides when a node that has started is ready: when it is safe to stop the next one.
 
 use super::survey::{Survey, describe_group, describe_node};
-use anabranch_catalog::{Group, NodeRole, PlacementOptions, members_wanted, plan};
+use anabranch_catalog::{Group, Node, NodeRole, PlacementOptions, members_wanted, plan};
 use anabranch_types::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -75,14 +75,18 @@ impl Readiness {
         if map.streams().next().is_some() {
             return None;
         }
+        let is_listed = |node: &Node| self.listed.iter().any(|peer| peer.eq_ignore_ascii_case(node.addresses.peer()));
+        let unlisted: Vec<NodeId> = map.nodes().filter(|node| !is_listed(node)).map(|node| node.id).collect();
         // A listed node that has left again still counts.
-        let unlisted = map.nodes().filter(|node| self.listed.iter().all(|peer| peer != node.addresses.peer()));
-        let joined = (map.next_node().0 - 1).saturating_sub(unlisted.count() as u64);
+        let joined = (map.next_node().0 - 1).saturating_sub(unlisted.len() as u64);
         if joined < self.listed.len() as u64 {
             return Some(format!("{joined} of the {} listed nodes have joined", self.listed.len()));
         }
-        let is_changing = map.groups().any(|group| group.changing().is_some());
-        let is_placing = is_changing || !plan(map, &PlacementOptions::default(), &BTreeMap::new()).is_empty();
+        // Only listed nodes are worth waiting for.
+        let down = unlisted.into_iter().filter(|node| survey.down.contains(node));
+        let down: BTreeMap<_, _> = down.map(|node| (node, Duration::ZERO)).collect();
+        let is_changing = map.groups().filter_map(Group::changing).any(|replica| !down.contains_key(&replica.node));
+        let is_placing = is_changing || !plan(map, &PlacementOptions::default(), &down).is_empty();
         is_placing.then(|| "the new cluster is placing its replicas".to_owned())
     }
 }
