@@ -32,7 +32,8 @@ async fn other_methods_than_post_name_no_operation() {
     for method in ["GET", "PUT", "DELETE", "OPTIONS", "HEAD", "BREW"] {
         let mut request = signed("ListStreams", "{}");
         *request.method_mut() = method.parse().expect("a method");
-        assert_eq!(send(request).await, (403, ACCESS_DENIED.to_owned(), Some("text/xml".to_owned())), "{method}");
+        let body = if method == "HEAD" { "" } else { ACCESS_DENIED };
+        assert_eq!(send(request).await, (403, body.to_owned(), Some("text/xml".to_owned())), "{method}");
     }
 }
 

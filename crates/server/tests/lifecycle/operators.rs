@@ -107,7 +107,7 @@ fn invalid_node_and_group_ids_are_usage_errors() {
         &["node"] as &[&str],
         &["node", "drain"],
         &["node", "drain", "0"],
-        &["node", "drain", "one"],
+        &["node", "drain", ""],
         &["group", "move", "4", "--from", "1"],
         &["group", "move", "all", "--from", "1", "--to", "2"],
         &["group", "move", "catalog", "--from", "1", "--to", "2"],
