@@ -27,6 +27,9 @@ pub enum AgentError {
     /// The checkpoint file cannot be used.
     #[error(transparent)]
     Checkpoints(#[from] CheckpointError),
+    /// A new flow cannot read its directory or one of its files. The text has the path and the cause.
+    #[error("cannot read {0}; a new flow must be able to read all its files to apply initialPosition")]
+    FirstScan(String),
     /// The cluster rejected a record as invalid. Every other error is retried.
     #[error("the cluster rejected a record of the flow {flow}: {error}")]
     Rejected {
@@ -52,16 +55,16 @@ impl Agent {
     /// the cluster. Every line that is written after it returns will be sent.
     ///
     /// # Errors
-    /// The checkpoint file is locked, invalid or not writable.
+    /// The checkpoint file is locked, invalid or not writable, or a new flow cannot read its files.
     pub async fn open(config: Config) -> Result<Self, AgentError> {
         blocking(move || {
             let checkpoints = Checkpoints::open(&config.checkpoint_file)?;
             let producers = producers(&config.client, config.flows.iter().map(|flow| flow.stream.as_str()).collect());
             let flows = config.flows.into_iter().map(|flow| {
                 let (stored, producer) = (checkpoints.get(&flow.id()), producers[flow.stream.as_str()].clone());
-                Arc::new(Flow::open(flow, stored, producer))
+                Flow::open(flow, stored, producer).map(Arc::new)
             });
-            let flows = flows.collect();
+            let flows = flows.collect::<Result<Vec<_>, _>>()?;
             let agent =
                 Agent { flows, checkpoints: Mutex::new(checkpoints), shutdown_timeout: config.shutdown_timeout };
             agent.save()?;

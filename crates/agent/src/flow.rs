@@ -45,13 +45,20 @@ struct Reader {
 
 impl Flow {
     /// Scans the flow's directory. It blocks.
-    pub fn open(config: FlowConfig, stored: Option<Vec<FileCheckpoint>>, producer: Producer) -> Self {
+    pub fn open(
+        config: FlowConfig,
+        stored: Option<Vec<FileCheckpoint>>,
+        producer: Producer,
+    ) -> Result<Self, AgentError> {
         let (id, clock) = (config.id(), SystemClock::new());
         let metrics = FlowMetrics::new(config.stream.as_str(), &config.path.to_string_lossy());
         let mut tracker =
             Tracker::new(config.pattern, config.splitter, config.initial_position, stored, clock.monotonic());
         tracker.watch(clock.monotonic());
-        Flow {
+        if let Some(error) = tracker.first_scan_error() {
+            return Err(AgentError::FirstScan(error.clone()));
+        }
+        Ok(Flow {
             id,
             reader: Mutex::new(Reader { tracker, pipeline: config.pipeline, reported: HashSet::new() }),
             acknowledged_batches: AtomicU64::new(0),
@@ -61,7 +68,7 @@ impl Flow {
             metrics,
             clock,
             random: SeededRandom::new(OsRandom.u64()),
-        }
+        })
     }
 
     /// Updates the gauges and returns the state to store. It blocks.

@@ -30,6 +30,8 @@ pub(crate) enum End {
     Open,
     /// The writer has paused. This ends a multi-line record, but not a line.
     Paused,
+    /// The writer has paused for long. This also ends the wait for a closing quote in CSV.
+    Quiet,
     /// Nothing follows.
     Final,
 }
@@ -185,7 +187,11 @@ impl Splitter {
             if state != Quotes::Open || (len == input.len() && end == End::Final) {
                 break;
             }
-            let line = self.line(&input[len..], end)?;
+            let line = match self.line(&input[len..], end) {
+                // A row that lacks only its newline keeps waiting.
+                None if end == End::Quiet && quotes(&input[len..], delimiter, true) != Quotes::Closed => break,
+                line => line?,
+            };
             if len + line.len > self.record_bytes_max {
                 break;
             }
@@ -196,7 +202,9 @@ impl Splitter {
     }
 
     fn ends_record(&self, line: &[u8]) -> bool {
-        matches!(&self.framing, Framing::StartPattern(start) if start.is_match(line)) || self.is_footer(line)
+        // Java's `$` also matches before the line end.
+        let starts = |start: &Regex| start.is_match(line) || start.is_match(without_line_end(line));
+        matches!(&self.framing, Framing::StartPattern(start) if starts(start)) || self.is_footer(line)
     }
 
     fn has_only_cr_line_ends(&self, line: &[u8]) -> bool {

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 /// The last multi-line record of a file is complete once the file is unchanged for this long.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The last line of a rotated file is complete once the file is unchanged for this long.
+/// A gzip file, or the last line of a rotated file, is complete once the file is unchanged for this long.
 const QUIET: Duration = Duration::from_secs(5);
 /// How long a file that left the directory is remembered, and how long a copy may wait for its original's truncation.
 const GRACE: Duration = Duration::from_secs(60);
@@ -52,7 +52,7 @@ pub(crate) struct Tracker {
     /// The file and end position of each unacknowledged batch, oldest first.
     in_flight: VecDeque<(u64, Position)>,
     acknowledged_batches: u64,
-    /// Untracked files that look like copies of live files, and when each last changed.
+    /// Untracked files that are compressed or look like copies of live files, and when each last changed.
     copies: HashMap<FileId, (Stamp, Duration)>,
     /// The errors of the last scan. Each is logged once while it lasts.
     errors: HashSet<String>,
@@ -97,6 +97,11 @@ impl Tracker {
             self.scanned = Some((now, stamp));
             self.scan(now);
         }
+    }
+
+    /// The error that kept the flow's very first scan from applying the initial position to every file.
+    pub fn first_scan_error(&self) -> Option<&String> {
+        self.initial.and(self.errors.iter().min())
     }
 
     /// Reads the next batch. Rotated files come first, oldest first. Live files take turns.

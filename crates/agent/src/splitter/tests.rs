@@ -95,3 +95,19 @@ fn a_csv_file_with_cr_line_ends_is_not_skipped_as_a_header() {
     let csv = Splitter { header_lines: 1, ..splitter(Framing::Csv(b',')) };
     assert_eq!(texts(&csv, "a,b\r1,2\r", End::Final), ["a,b\r1,2\r"]);
 }
+
+#[test]
+fn a_dollar_in_a_start_pattern_matches_before_the_line_end() {
+    let rules = splitter(Framing::StartPattern(Regex::new("^>$").unwrap()));
+    assert_eq!(texts(&rules, ">\n>a\n>\r\nb\n>\n", End::Paused), [">\n>a\n", ">\r\nb\n", ">\n"]);
+}
+
+#[test]
+fn an_unclosed_quote_holds_back_later_rows_only_until_the_file_is_quiet() {
+    let csv = splitter(Framing::Csv(b','));
+    assert!(texts(&csv, "1,\"a\n2,b\n", End::Paused).is_empty());
+    for file in ["1,\"a\n2,b\n", "1,\"a\n2,b\n3,"] {
+        assert_eq!(texts(&csv, file, End::Quiet), ["1,\"a\n", "2,b\n"]);
+    }
+    assert!(texts(&csv, "1,\"a\nb\",c", End::Quiet).is_empty());
+}

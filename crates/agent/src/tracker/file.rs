@@ -224,6 +224,7 @@ impl TrackedFile {
     pub fn end(&self, now: Duration) -> End {
         match self.unchanged_for(now) {
             unchanged if self.saved.rotated && unchanged >= QUIET => End::Final,
+            unchanged if unchanged >= QUIET => End::Quiet,
             unchanged if unchanged >= PAUSE => End::Paused,
             _ => End::Open,
         }

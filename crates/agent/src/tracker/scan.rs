@@ -43,8 +43,11 @@ impl Tracker {
                 errors.insert(format!("{:?}: {error}", self.pattern.directory));
             }
         }
-        for error in errors.difference(&self.errors) {
-            tracing::warn!("cannot read {error}; retrying");
+        // An error in the very first scan fails the start instead.
+        if self.initial.is_none() {
+            for error in errors.difference(&self.errors) {
+                tracing::warn!("cannot read {error}; retrying");
+            }
         }
         self.errors = errors;
     }
@@ -65,9 +68,6 @@ impl Tracker {
         for file in self.files.iter_mut().filter(|file| file.content.is_some()) {
             file.locate(by_id.remove(&file.saved.id), now);
         }
-        // gzip deletes its input last. Until then, the output is incomplete and redundant.
-        let names: HashSet<&str> = listing.files.iter().map(|listed| listed.name.as_str()).collect();
-        let has_input = |listed: &Listed| listed.name.strip_suffix(".gz").is_some_and(|plain| names.contains(plain));
         let mut untracked: Vec<_> = listing.files.iter().filter(|listed| by_id.contains_key(&listed.id)).collect();
         self.copies.retain(|id, _| by_id.contains_key(id));
 
@@ -85,12 +85,16 @@ impl Tracker {
         self.files.sort_by_key(|file| Reverse((file.read.cursor.offset, file.saved.head.len)));
         for kind in [Successor::SameInode, Successor::Copy, Successor::ShorterCopy] {
             untracked.retain(|listed| unclaimed(listed, self.continue_in(listed, kind, now)));
-            untracked.retain(|listed| self.initial.is_some() || !has_input(listed));
+            if kind == Successor::SameInode && self.initial.is_none() {
+                untracked.retain(|listed| unclaimed(listed, has_input(listed, listing)));
+            }
         }
         for listed in untracked.into_iter().filter(|listed| listed.selection != Selection::Other) {
             unclaimed(listed, self.adopt(listed, now).map(|()| true));
         }
-        self.initial = None;
+        if errors.is_empty() {
+            self.initial = None;
+        }
     }
 
     /// Returns whether `listed` continues a tracked file that is no longer in the directory.
@@ -132,15 +136,17 @@ impl Tracker {
         Ok(false)
     }
 
-    /// Starts to track a new file, unless it is a copy whose original is about to be truncated.
+    /// Starts to track a new file, unless a compressor may still write it, or it is a copy whose original is about to
+    /// be truncated. The very first scan defers nothing, because the initial position applies only then.
     fn adopt(&mut self, listed: &Listed, now: Duration) -> io::Result<()> {
         let mut content = Content::open(&listed.path, listed.id)?;
-        if self.initial.is_none() && self.copies_live_file(listed, &mut content)? {
+        let is_copy = self.initial.is_none() && self.copies_live_file(listed, &mut content)?;
+        if is_copy || (self.initial.is_none() && content.is_compressed()) {
             let seen = self.copies.entry(listed.id).or_insert((listed.stamp, now));
             if seen.0 != listed.stamp {
                 *seen = (listed.stamp, now);
             }
-            if now < seen.1 + if listed.rotated { GRACE } else { QUIET } {
+            if now < seen.1 + if is_copy && listed.rotated { GRACE } else { QUIET } {
                 return Ok(());
             }
         }
@@ -197,6 +203,15 @@ impl Tracker {
                 || self.in_flight.iter().any(|batch| batch.0 == file.key)
         });
     }
+}
+
+/// Whether `listed` is a gzip file whose input still exists. gzip deletes its input last. Until then, the output is
+/// incomplete and redundant. The name alone proves nothing, because the application may have created a new file.
+fn has_input(listed: &Listed, listing: &Listing) -> io::Result<bool> {
+    let input = listed.name.strip_suffix(".gz").and_then(|plain| listing.files.iter().find(|file| file.name == plain));
+    let Some(input) = input else { return Ok(false) };
+    let head = |file: &Listed| Content::open(&file.path, file.id)?.head();
+    Ok(head(input)?.starts_with(&head(listed)?))
 }
 
 /// Whether the names and the history allow `listed` to continue `file`. The content is compared afterwards.

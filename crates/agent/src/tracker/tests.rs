@@ -322,3 +322,43 @@ fn a_cut_off_gzip_file_yields_its_complete_lines_and_is_counted() {
     assert!(world.stream.len() > 500 && world.written.starts_with(&world.stream));
     assert!(world.tracker.lost_files() >= 1);
 }
+
+#[test]
+fn a_gzip_file_is_read_although_a_new_file_has_the_name_of_its_input() {
+    let mut world = World::new("app.log", "");
+    world.write(20);
+    world.ship_after(Duration::ZERO);
+    world.write(5);
+    world.crash();
+    world.gzip("app.log");
+    fs::remove_file(world.path("app.log")).unwrap();
+    world.write(30);
+    world.settle();
+    assert_eq!((&world.stream, world.tracker.lost_files()), (&world.written, 0));
+}
+
+#[test]
+fn a_growing_gzip_file_with_another_name_than_its_input_repeats_nothing() {
+    let mut world = World::new("app.log", "");
+    world.write(2_000);
+    world.rename("app.log", "app.log.1");
+    world.gzip("app.log.1");
+    let archive = fs::read(world.path("app.log.1.gz")).unwrap();
+    fs::remove_file(world.path("app.log.1.gz")).unwrap();
+    for len in [archive.len() / 2, archive.len()] {
+        fs::write(world.path("app.log.2.gz"), &archive[..len]).unwrap();
+        world.ship_after(PAUSE);
+    }
+    fs::remove_file(world.path("app.log.1")).unwrap();
+    world.settle();
+    assert_eq!(world.stream, world.written);
+}
+
+#[test]
+fn the_first_scan_fails_on_an_unreadable_directory_but_not_on_a_missing_one() {
+    for (glob, fails) in [("app.log/*", true), ("missing/*", false)] {
+        let world = World::new(glob, "");
+        assert_eq!(world.tracker.first_scan_error().is_some(), fails, "{glob}");
+        assert_eq!(world.tracker.checkpoint().is_none(), fails, "{glob}");
+    }
+}
