@@ -4,8 +4,10 @@ use crate::config::{Config, ProcessorConfig};
 use crate::process::ProcessorError;
 use crate::shard::{self, EXIT_TIME};
 use anabranch_client::{Client, Consumer, Lease};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Mutex;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
 
@@ -47,6 +49,7 @@ impl Daemon {
     /// The first failure.
     pub async fn run(mut self, stop: impl Future<Output = ()>) -> Result<(), DaemonError> {
         let (mut stop, mut shards) = (std::pin::pin!(stop), JoinSet::new());
+        let mut locks: HashMap<String, Arc<Mutex<()>>> = HashMap::new();
         let mut result = loop {
             tokio::select! {
                 biased;
@@ -55,7 +58,11 @@ impl Daemon {
                     break Err(error);
                 },
                 lease = self.consumer.next_lease() => match lease {
-                    Ok(lease) => drop(shards.spawn(process(lease, Arc::clone(&self.processor)))),
+                    Ok(lease) => {
+                        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+                        let lock = Arc::clone(locks.entry(lease.shard_id().to_owned()).or_default());
+                        shards.spawn(process(lease, Arc::clone(&self.processor), lock));
+                    }
                     Err(error) => break Err(error.into()),
                 },
             }
@@ -71,7 +78,9 @@ impl Daemon {
     }
 }
 
-async fn process(lease: Lease, config: Arc<ProcessorConfig>) -> Result<(), DaemonError> {
+/// A worker can get a shard back while the processor of its lost lease still runs. `lock` makes the new one wait.
+async fn process(lease: Lease, config: Arc<ProcessorConfig>, lock: Arc<Mutex<()>>) -> Result<(), DaemonError> {
+    let _running = lock.lock().await;
     let shard = lease.shard_id().to_owned();
     shard::process(lease, &config).await.map_err(|error| DaemonError::Processor(shard, error))
 }

@@ -37,6 +37,9 @@ pub enum ProcessorError {
     /// `timeoutInSeconds` passed.
     #[error("the processor did not respond to {0} within timeoutInSeconds")]
     TimedOut(&'static str),
+    /// The processor was still busy some time after its lease was lost. The daemon kills it and keeps running.
+    #[error("the processor did not finish {0} in time after its lease was lost")]
+    Overdue(&'static str),
     /// The processor sent a status for an action that it had not received.
     #[error("the processor sent an unexpected status for {0:?}")]
     UnexpectedStatus(String),

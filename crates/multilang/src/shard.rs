@@ -6,10 +6,12 @@ use crate::progress::{Progress, Target};
 use crate::protocol::{Action, Checkpoint, CheckpointError, Message};
 use anabranch_client::{Batch, ErrorKind, Event, Lease};
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// How long a processor has to exit after its stdin is closed.
+/// How long a processor has to exit after its stdin is closed, and to finish an action after its lease is lost.
 pub(crate) const EXIT_TIME: Duration = Duration::from_secs(5);
+/// How often the lease is checked while the processor handles an action.
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs a processor until the lease ends. The process is gone before the lease is dropped, which hands it over.
 pub(crate) async fn process(lease: Lease, config: &ProcessorConfig) -> Result<(), ProcessorError> {
@@ -18,7 +20,26 @@ pub(crate) async fn process(lease: Lease, config: &ProcessorConfig) -> Result<()
     let mut shard = Shard { config, lease, process, progress, final_checkpoint: None };
     let result = shard.run().await;
     shard.process.stop(if result.is_ok() { EXIT_TIME } else { Duration::ZERO }).await;
+    if let Err(error @ ProcessorError::Overdue(_)) = &result {
+        tracing::warn!(shard = shard.lease.shard_id(), %error, "killed a processor");
+        return Ok(());
+    }
     result
+}
+
+/// Completes [`EXIT_TIME`] after the lease is lost. `deadline` keeps that time across cancellations.
+async fn overdue(lease: &mut Lease, deadline: &mut Option<Instant>) {
+    loop {
+        if let Some(at) = *deadline {
+            return sleep_until(at).await;
+        }
+        // `next` consumes no records once the lease is ending.
+        if lease.is_ending() && matches!(lease.next().await, Ok(Event::LeaseLost)) {
+            *deadline = Some(Instant::now() + EXIT_TIME);
+        } else {
+            sleep(LEASE_CHECK_INTERVAL).await;
+        }
+    }
 }
 
 struct Shard<'a> {
@@ -92,9 +113,20 @@ impl Shard<'_> {
     async fn call(&mut self, action: Action<'_>) -> Result<(), ProcessorError> {
         let (name, limit) = (action.name(), self.config.response_timeout.unwrap_or(Duration::MAX));
         let timed_out = |_| ProcessorError::TimedOut(name);
-        timeout(limit, self.process.send(&action)).await.map_err(timed_out)??;
+        let mut deadline = None;
+        tokio::select! {
+            sent = timeout(limit, self.process.send(&action)) => sent.map_err(timed_out)??,
+            () = overdue(&mut self.lease, &mut deadline) => return Err(ProcessorError::Overdue(name)),
+        }
         loop {
-            let message = timeout(limit, self.process.receive()).await.map_err(timed_out)??;
+            // The final checkpoint also ends the lease, but the shard then gets no other processor.
+            let is_finished = self.final_checkpoint == Some(Ok(()));
+            let message = tokio::select! {
+                message = timeout(limit, self.process.receive()) => message.map_err(timed_out)??,
+                () = overdue(&mut self.lease, &mut deadline), if !is_finished => {
+                    return Err(ProcessorError::Overdue(name));
+                }
+            };
             if self.handle(message, Some(&action)).await? {
                 return Ok(());
             }
