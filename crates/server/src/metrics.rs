@@ -3,8 +3,41 @@
 
 use crate::operations::ClusterHealth;
 use anabranch_walog::Counters;
-use metrics::{counter, describe_gauge, gauge, histogram};
+use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use std::time::Duration;
+
+/// Registers the help texts of all metrics of a node. Call it once at startup.
+pub(crate) fn describe() {
+    anabranch_consensus::metrics::describe();
+    anabranch_storage::describe();
+    anabranch_metadata::describe();
+    describe_gauge!("anabranch_aws_connections_open", "open client connections, including gRPC");
+    describe_counter!("anabranch_aws_connections_refused_total", "connections closed at the connection limit");
+    describe_histogram!("anabranch_aws_request_seconds", "time from the request headers to the response");
+    describe_gauge!("anabranch_aws_requests_in_flight", "requests in flight");
+    describe_counter!("anabranch_aws_requests_total", "completed requests, by operation and code");
+    describe_counter!("anabranch_aws_tls_handshakes_failed_total", "TLS handshakes that failed or timed out");
+    describe_gauge!("anabranch_cluster_groups_under_replicated", "groups with too few healthy replicas");
+    describe_gauge!("anabranch_cluster_groups_without_leader", "groups that cannot commit");
+    describe_gauge!("anabranch_cluster_nodes", "nodes of the cluster");
+    describe_gauge!("anabranch_cluster_nodes_down", "nodes that do not respond to this one");
+    describe_gauge!("anabranch_cluster_replica_lag_entries", "most log entries that a voter of a data group lacks");
+    describe_gauge!("anabranch_disk_available_bytes", "available space on the data directory's file system");
+    describe_gauge!("anabranch_disk_puts_refused", "1 while puts are rejected because the disk is full");
+    describe_histogram!("anabranch_grpc_call_seconds", "duration of gRPC calls");
+    describe_gauge!("anabranch_grpc_calls_open", "gRPC calls in flight");
+    describe_counter!("anabranch_grpc_calls_total", "completed gRPC calls, by method and code");
+    describe_counter!("anabranch_log_disk_reads_total", "log entries read from disk instead of memory");
+    describe_histogram!("anabranch_log_sync_seconds", "latency of the shared log's syncs");
+    describe_counter!("anabranch_log_syncs_total", "batches synced to the shared log");
+    describe_counter!("anabranch_log_written_bytes_total", "bytes written to the shared log");
+    describe_counter!("anabranch_memory_claimed_back_total", "slow clients that were stopped to reclaim memory");
+    describe_counter!("anabranch_memory_refused_total", "requests rejected for lack of memory");
+    describe_gauge!("anabranch_memory_requests_bytes", "memory held by requests and responses");
+    describe_gauge!("anabranch_memory_requests_bytes_max", "limit of the memory for requests and responses");
+    describe_counter!("anabranch_telemetry_log_lines_dropped_total", "log lines dropped because stderr was too slow");
+    describe_gauge!("anabranch_users_file_refused", "1 while the users file is invalid");
+}
 
 /// Records the shared log's totals since it was opened.
 pub(crate) fn log_counters(counters: Counters) {
@@ -15,17 +48,11 @@ pub(crate) fn log_counters(counters: Counters) {
 
 /// Records the cluster's health. `groups_without_leader` leaves out groups that are only holding an election.
 pub(crate) fn cluster(health: &ClusterHealth, groups_without_leader: usize) {
-    let set = |name: &'static str, help: &'static str, value: f64| {
-        describe_gauge!(name, help);
-        gauge!(name).set(value);
-    };
-    set("anabranch_cluster_nodes", "nodes of the cluster", health.nodes as f64);
-    set("anabranch_cluster_nodes_down", "nodes that do not respond to this one", health.nodes_down as f64);
-    set("anabranch_cluster_groups_without_leader", "groups that cannot commit", groups_without_leader as f64);
-    let short = health.groups_under_replicated as f64;
-    set("anabranch_cluster_groups_under_replicated", "groups with too few healthy replicas", short);
-    let lag = health.replica_lag_entries as f64;
-    set("anabranch_cluster_replica_lag_entries", "most log entries that a voter of a data group lacks", lag);
+    gauge!("anabranch_cluster_nodes").set(health.nodes as f64);
+    gauge!("anabranch_cluster_nodes_down").set(health.nodes_down as f64);
+    gauge!("anabranch_cluster_groups_without_leader").set(groups_without_leader as f64);
+    gauge!("anabranch_cluster_groups_under_replicated").set(health.groups_under_replicated as f64);
+    gauge!("anabranch_cluster_replica_lag_entries").set(health.replica_lag_entries as f64);
 }
 
 /// Records the duration of one sync of the shared log.

@@ -85,9 +85,7 @@ async fn run_in(
         health.unready("cluster", "the directory is empty and the node has not joined a cluster yet");
     }
     let listeners = Listeners::bind(config).await?;
-    anabranch_consensus::metrics::describe();
-    anabranch_storage::describe();
-    anabranch_metadata::describe();
+    crate::metrics::describe();
     fold_histograms(&env, &metrics);
     let render = Arc::new(move || metrics.render());
     let mut node = Node::new(env.clone(), config, &listeners, &health, render)?;

@@ -20,7 +20,7 @@ use std::time::Duration;
 /// The pause between surveys.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The pause while this node is not ready yet.
-const STARTING_INTERVAL: Duration = Duration::from_millis(300);
+const STARTING_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a node must be silent, or a group without a leader, before it is reported. An election takes less.
 const REPORT_AFTER: Duration = Duration::from_secs(2);
 /// This module's part of the node's readiness.
