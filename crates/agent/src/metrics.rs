@@ -1,13 +1,14 @@
 //! The agent's metrics, listed in docs/reference/metrics.md. Their labels come from the configuration only.
 
 use crate::convert::Problem;
-use ::metrics::{Label, counter, gauge};
+use ::metrics::{Label, counter, describe_counter, describe_gauge, gauge};
 
 /// The metrics of one flow.
 pub(crate) struct FlowMetrics(Vec<Label>);
 
 impl FlowMetrics {
     pub fn new(stream: &str, pattern: &str) -> Self {
+        describe();
         let metrics =
             FlowMetrics(vec![Label::new("stream", stream.to_owned()), Label::new("pattern", pattern.to_owned())]);
         metrics.sent(0, 0);
@@ -45,4 +46,16 @@ impl FlowMetrics {
 /// Records whether the last attempt to save the checkpoints failed.
 pub(crate) fn checkpoints_failing(failing: bool) {
     gauge!("anabranch_agent_checkpoints_failing").set(u8::from(failing));
+}
+
+fn describe() {
+    describe_counter!("anabranch_agent_records_sent_total", "records that the cluster acknowledged");
+    describe_counter!("anabranch_agent_bytes_sent_total", "data bytes of acknowledged records");
+    describe_counter!("anabranch_agent_records_skipped_total", "bad records that were not sent");
+    describe_counter!("anabranch_agent_records_altered_total", "bad records that were sent with changes");
+    describe_counter!("anabranch_agent_files_lost_total", "files that disappeared or were corrupt");
+    describe_gauge!("anabranch_agent_backlog_bytes", "bytes of open files that are not acknowledged");
+    describe_gauge!("anabranch_agent_files_open", "files being followed");
+    describe_gauge!("anabranch_agent_writes_failing", "1 while writes are being retried after an error");
+    describe_gauge!("anabranch_agent_checkpoints_failing", "1 while the checkpoint file cannot be saved");
 }
