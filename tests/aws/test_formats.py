@@ -28,3 +28,12 @@ def a_directory_of_feature_level_9_keeps_its_items_and_checkpoints(start_node, t
         [shard] = groups.DescribeConsumerGroup(request).shards
         checkpoint = pb.RecordPosition(sequence_number=sequence_number, sub_sequence_number=3)
         assert (shard.owner, shard.epoch, shard.checkpoint) == ("w", epoch, checkpoint)
+
+
+def a_directory_of_feature_level_10_opens_with_its_named_node_and_deleted_streams(start_node, tmp_path):
+    """The stream `flushed` was created and deleted before a flush, and `logged` after it."""
+    with tarfile.open(Path(__file__).parent / "fixtures/level-10.tar.xz") as fixture:
+        fixture.extractall(tmp_path)
+    client = clients.kinesis(start_node(data_dir=tmp_path / "data").api)
+    assert client.list_streams()["StreamNames"] == ["orders"]
+    assert client.put_record(StreamName="orders", PartitionKey="k", Data=b"x")["ShardId"] == "shardId-000000000000"
