@@ -82,14 +82,14 @@ fn unsigned(input: &mut Input<'_>) {
         builder = builder.header(name, input.short());
     }
     let Ok(request) = builder.body(Full::new(Bytes::copy_from_slice(input.rest()))) else { return };
-    let shown = format!("{request:?}");
+    let (shown, is_head) = (format!("{request:?}"), request.method() == "HEAD");
     let (response, calls) = send(request);
     assert_eq!(calls, 0, "{shown} reached the service");
     let (head, body) = response.into_parts();
     let body = body.collect();
     let bytes = time::run(body).expect("a response is complete").to_bytes();
     let length = head.headers.get("content-length").and_then(|length| length.to_str().ok()?.parse().ok());
-    assert_eq!(length.unwrap_or(0), bytes.len(), "{head:?}");
+    assert_eq!(if is_head { 0 } else { length.unwrap_or(0) }, bytes.len(), "{head:?}");
 }
 
 /// Replaces control characters with spaces. That includes tabs, for which SigV4 is unspecified.
