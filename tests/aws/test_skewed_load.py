@@ -1,7 +1,7 @@
 """Throttling ends although a few keys have most of the load (Zipf): how soon, and with how many shards.
 
 A thousand keys, of which the nth has 1/n of the first one's records, are written to four shards with the limits of AWS.
-The load is the same in every second and what is refused is dropped, as in the model of `crates/limiter`
+The load is the same in every second and what is refused is dropped, as in the model of `crates/state/limiter`
 (`on_demand/tests/skewed_load.rs`): if records were sent again, a stream's load would depend on how soon it has grown.
 
 ANABRANCH_SKEWED_PAIRS sets how many on-demand streams, which the cluster splits at the median of their load, are each

@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn new_results_replace_the_old_ones_in_the_page() {
-        let page = include_str!("../../../../docs/benchmarks/README.md");
+        let page = include_str!("../../../../../docs/benchmarks/README.md");
         let first = with_results(page, "first results\n").expect("the page has both markers");
         assert_eq!(with_results(&first, "second results\n"), Some(first.replace("first results", "second results")));
         assert!(first.contains("## Method"));

@@ -41,7 +41,7 @@ fn install(workspace: &Workspace, name: &str, version: &str, file: &str) -> Opti
 mod tests {
     #[test]
     fn the_prebuilt_rocksdb_is_the_bundled_version() {
-        let lock = include_str!("../../../Cargo.lock");
+        let lock = include_str!("../../../../Cargo.lock");
         let version = lock.lines().skip_while(|line| *line != r#"name = "librocksdb-sys""#).nth(1).unwrap();
         assert!(version.ends_with(&format!("+{}\"", super::ROCKSDB)), "{version}");
     }

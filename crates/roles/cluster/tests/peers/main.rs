@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 #![allow(clippy::disallowed_methods, reason = "tests start tasks where they need them")]
 
-#[path = "../../../consensus/tests/replication/memory.rs"]
+#[path = "../../../../engine/consensus/tests/replication/memory.rs"]
 mod memory;
 
 mod fakes;

@@ -7,7 +7,7 @@ use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, Fi
 use std::collections::BTreeSet;
 
 /// The published API: one line per method, field and enum value.
-const PUBLISHED: &str = include_str!("../../../proto/anabranch/v1/PUBLISHED");
+const PUBLISHED: &str = include_str!("../../../../proto/anabranch/v1/PUBLISHED");
 
 /// Returns the files of the `anabranch` packages.
 fn files() -> Vec<FileDescriptorProto> {

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::path::PathBuf;
 
-const ROOT: &str = "../../proto";
+const ROOT: &str = "../../../proto";
 const CODEC: &str = "crate::codec::ReservingCodec";
 /// The peer protocol.
 const PEER: &[&str] = &["anabranch/peer/v1/peer.proto"];

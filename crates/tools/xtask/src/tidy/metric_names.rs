@@ -12,7 +12,7 @@ const START: &str = "anabranch_";
 
 /// Metrics that appear only in the code or only on the page.
 pub fn findings(files: &[SourceFile]) -> Vec<String> {
-    let code = production(files).into_iter().filter(|file| !file.path.starts_with("crates/xtask"));
+    let code = production(files).into_iter().filter(|file| !file.path.starts_with("crates/tools/xtask"));
     let used: BTreeSet<&str> = code.flat_map(|file| file.lines).flat_map(|line| names(line, '"')).collect();
     let page = files.iter().find(|file| file.path == Path::new(PAGE));
     let documented: BTreeSet<&str> =
@@ -41,7 +41,7 @@ mod tests {
     fn code_and_page_must_name_the_same_metrics() {
         let code = "use anabranch_types::X;\ncounter!(\"anabranch_walog_syncs_total\");\n\"anabranch_walog=debug\"";
         let page = "| `anabranch_gone_total` | |\n| `anabranch_*` | |";
-        let findings = findings(&[file("crates/walog/src/metrics.rs", code), file(PAGE, page)]);
+        let findings = findings(&[file("crates/engine/walog/src/metrics.rs", code), file(PAGE, page)]);
         let expected = [
             "docs/reference/metrics.md: anabranch_walog_syncs_total is not documented",
             "docs/reference/metrics.md: anabranch_gone_total is not used by any crate",

@@ -23,7 +23,7 @@ impl Workspace {
     /// When neither CARGO_TARGET_DIR nor HOME is set.
     pub fn find() -> anyhow::Result<Workspace> {
         let manifest = env::var_os("CARGO_MANIFEST_DIR").context("run this as `cargo xtask`")?;
-        let root = Path::new(&manifest).ancestors().nth(2).context("xtask is two levels below the root")?;
+        let root = Path::new(&manifest).ancestors().nth(3).context("xtask is three levels below the root")?;
         let target = match env::var_os("CARGO_TARGET_DIR") {
             Some(target) if !target.is_empty() => env::current_dir()?.join(target),
             _ => PathBuf::from(env::var_os("HOME").context("set CARGO_TARGET_DIR or HOME")?)
