@@ -18,6 +18,7 @@
 //! # Ok::<(), anabranch_client::Error>(())
 //! ```
 
+#![warn(missing_docs)]
 #![allow(clippy::disallowed_methods, reason = "a client never runs in the simulator, so it uses Tokio directly")]
 
 mod aggregation;

@@ -9,7 +9,6 @@ pub mod timeout;
 /// The peer protocol: `proto/anabranch/peer/v1/peer.proto`.
 pub mod peer {
     #[allow(
-        missing_docs,
         clippy::pedantic,
         clippy::doc_markdown,
         clippy::too_many_lines,
@@ -23,7 +22,6 @@ pub mod peer {
 
 /// The public API: `proto/anabranch/v1`.
 #[allow(
-    missing_docs,
     clippy::pedantic,
     clippy::doc_markdown,
     clippy::too_many_lines,
@@ -36,7 +34,6 @@ pub mod v1 {
 /// The health protocol of gRPC: `proto/grpc/health/v1/health.proto`.
 pub mod health {
     #[allow(
-        missing_docs,
         clippy::pedantic,
         clippy::doc_markdown,
         clippy::too_many_lines,

@@ -22,8 +22,10 @@ impl Catalog {
     /// The caller must store `rows` and the applied log index atomically, and must not apply an entry twice.
     ///
     /// # Errors
-    /// [`UnknownCommand`] if this build cannot decode the command. Nothing is changed, and the node must stop. #P If an
-    /// entry that changed the catalog is applied again.
+    /// [`UnknownCommand`] if this build cannot decode the command. Nothing is changed, and the node must stop.
+    ///
+    /// # Panics
+    /// If an entry that changed the catalog is applied again.
     pub fn apply(
         &mut self,
         log_index: u64,

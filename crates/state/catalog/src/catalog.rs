@@ -222,7 +222,10 @@ impl ShardCounts {
         *self.open_by_account.entry(stream.stream.account).or_insert(0) += stream.counted_shards();
     }
 
-    /// Subtracts a stream's open shards. #P If they were not counted.
+    /// Subtracts a stream's open shards.
+    ///
+    /// # Panics
+    /// If they were not counted.
     pub fn remove(&mut self, stream: &StreamMap) {
         for shard in stream.open_after_round() {
             let open = self.open_by_group.get_mut(&shard.group).expect("every data group has an entry");

@@ -156,7 +156,9 @@ impl<'a> Edit<'a> {
         Arc::make_mut(&mut self.map().nodes).remove(&node);
     }
 
-    /// Raises the cluster's feature level to the lowest level of its nodes, and returns it. Never lowers it (D15). #P
+    /// Raises the cluster's feature level to the lowest level of its nodes, and returns it. Never lowers it (D15).
+    ///
+    /// # Panics
     /// If the cluster is not bootstrapped.
     pub fn raise_feature_level(&mut self) -> u16 {
         let cluster = self.catalog.cluster.clone().expect("the command checked that the cluster is bootstrapped");

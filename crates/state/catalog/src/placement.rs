@@ -60,7 +60,6 @@ impl Default for PlacementOptions {
 /// `VerifyReplicas` is no command. It requests a full read from the group's members, which then report
 /// [`ReplicaCondition::Verified`] or corruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each variant is a command of the same name, documented there")]
 pub enum Step {
     AddReplica { group: GroupId, node: NodeId },
     MoveReplica { group: GroupId, replica: ReplicaId, node: NodeId },

@@ -126,8 +126,10 @@ impl Encryptor {
         Encryptor { key: RecordKey::derive(data_key, RecordKeyId { data_key: id, salt }, stream), start }
     }
 
-    /// Encrypts a record into `out`, which must be [`ENCRYPTION_OVERHEAD_BYTES`] longer than the data and key together. #P If `out`
-    /// has another length.
+    /// Encrypts a record into `out`, which must be [`ENCRYPTION_OVERHEAD_BYTES`] longer than the data and key.
+    ///
+    /// # Panics
+    /// If `out` has another length.
     pub fn encrypt(&self, number: u32, partition_key: &[u8], data: &[u8], out: &mut [u8]) {
         let (head, rest) = out.split_at_mut(HEAD);
         head[..START].copy_from_slice(&self.start);

@@ -93,8 +93,10 @@ fn emptiest(map: &ShardMap, open_by_group: &BTreeMap<GroupId, u32>, wanted: usiz
     ranked.into_iter().take(wanted).collect()
 }
 
-/// Assigns each of `count` shards to the group that is then emptiest. Ties go to the lowest id. #P If there is no
-/// group. A bootstrapped cluster always has one.
+/// Assigns each of `count` shards to the group that is then emptiest. Ties go to the lowest id.
+///
+/// # Panics
+/// If there is no group. A bootstrapped cluster always has one.
 fn choose_groups(open_by_group: &BTreeMap<GroupId, u32>, count: u32) -> Vec<GroupId> {
     assert!(!open_by_group.is_empty(), "placing {count} shards needs a data group");
     let mut groups: BinaryHeap<Reverse<(u32, GroupId)>> =
