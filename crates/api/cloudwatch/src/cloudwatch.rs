@@ -18,13 +18,13 @@ pub(crate) const QUERY: Protocol = Protocol::Query("http://monitoring.amazonaws.
 const ACTIONS: [&str; 4] = ["PutMetricData", "ListMetrics", "GetMetricStatistics", "GetMetricData"];
 
 /// The CloudWatch protocols in front of a [`MetricService`].
-pub struct CloudWatchService<S> {
-    backend: Backend<S>,
+pub struct CloudWatchService {
+    backend: Backend<dyn MetricService>,
 }
 
-impl<S: MetricService> CloudWatchService<S> {
+impl CloudWatchService {
     /// Creates a service that passes its calls to `backend`.
-    pub fn new(backend: Backend<S>) -> Self {
+    pub fn new(backend: Backend<dyn MetricService>) -> Self {
         CloudWatchService { backend }
     }
 
@@ -58,7 +58,7 @@ fn operation_named(action: &str) -> OperationInfo {
     name.map_or(OperationInfo::UNKNOWN, |name| OperationInfo { name, is_read: name != "PutMetricData" })
 }
 
-impl<S: MetricService> Service for CloudWatchService<S> {
+impl Service for CloudWatchService {
     fn signing_name(&self) -> &'static str {
         "monitoring"
     }

@@ -13,13 +13,13 @@ const PROTOCOL: Protocol = Protocol::Query("https://sts.amazonaws.com/doc/2011-0
 const GET_CALLER_IDENTITY: OperationInfo = OperationInfo { name: "GetCallerIdentity", is_read: true };
 
 /// The STS protocol in front of an [`IdentityService`].
-pub struct StsService<S> {
-    backend: Backend<S>,
+pub struct StsService {
+    backend: Backend<dyn IdentityService>,
 }
 
-impl<S: IdentityService> StsService<S> {
+impl StsService {
     /// Creates a service that passes its calls to `backend`.
-    pub fn new(backend: Backend<S>) -> Self {
+    pub fn new(backend: Backend<dyn IdentityService>) -> Self {
         StsService { backend }
     }
 
@@ -38,7 +38,7 @@ impl<S: IdentityService> StsService<S> {
     }
 }
 
-impl<S: IdentityService> Service for StsService<S> {
+impl Service for StsService {
     fn signing_name(&self) -> &'static str {
         "sts"
     }

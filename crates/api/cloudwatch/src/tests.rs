@@ -1,4 +1,4 @@
-//! Tests of the codecs. tests/aws/test_cloudwatch.py tests the operations with real clients.
+//! Tests of the codecs. tests/aws/apis/test_cloudwatch.py tests the operations with real clients.
 
 use crate::cloudwatch::QUERY;
 use crate::input::Input;

@@ -17,13 +17,13 @@ const TARGET_PREFIX: &str = "DynamoDB_20120810.";
 const BYTES_PER_NODE: usize = 512;
 
 /// The DynamoDB protocol in front of a [`TableService`].
-pub struct DynamoDbService<S> {
-    backend: Backend<S>,
+pub struct DynamoDbService {
+    backend: Backend<dyn TableService>,
 }
 
-impl<S: TableService> DynamoDbService<S> {
+impl DynamoDbService {
     /// Creates a service that passes its calls to `backend`.
-    pub fn new(backend: Backend<S>) -> Self {
+    pub fn new(backend: Backend<dyn TableService>) -> Self {
         DynamoDbService { backend }
     }
 
@@ -46,7 +46,7 @@ impl<S: TableService> DynamoDbService<S> {
     }
 }
 
-impl<S: TableService> Service for DynamoDbService<S> {
+impl Service for DynamoDbService {
     fn signing_name(&self) -> &'static str {
         "dynamodb"
     }

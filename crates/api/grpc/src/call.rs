@@ -4,7 +4,7 @@ use crate::auth::Caller;
 use crate::charged_body::{CallMemory, RequestBody};
 use crate::errors::CallError;
 use crate::options::GrpcOptions;
-use anabranch_api::RequestContext;
+use anabranch_api::{Kinesis, RequestContext};
 use anabranch_runtime::Env;
 use anabranch_types::RequestId;
 use std::sync::Arc;
@@ -13,8 +13,9 @@ use tokio::sync::Semaphore;
 use tonic::{Response, Status};
 
 /// An authenticated call. It implements the service traits, and each call gets its own generated server.
-pub(crate) struct Call<S> {
-    pub service: Arc<S>,
+#[derive(Clone)]
+pub(crate) struct Call {
+    pub service: Arc<dyn Kinesis>,
     pub caller: Caller,
     pub request_id: RequestId,
     /// The deadline of a unary call, on the monotonic clock.
@@ -38,23 +39,7 @@ pub(crate) struct Shared {
     pub catch_ups: Arc<Semaphore>,
 }
 
-impl<S> Clone for Call<S> {
-    fn clone(&self) -> Self {
-        Call {
-            service: Arc::clone(&self.service),
-            caller: self.caller.clone(),
-            request_id: self.request_id,
-            deadline: self.deadline,
-            ends_at: self.ends_at,
-            body: self.body.clone(),
-            bytes: self.bytes.clone(),
-            shared: Arc::clone(&self.shared),
-            env: self.env.clone(),
-        }
-    }
-}
-
-impl<S> Call<S> {
+impl Call {
     /// The timeout of one backend request.
     pub fn request_timeout(&self) -> Duration {
         self.shared.options.timeouts.request

@@ -11,7 +11,7 @@ use crate::errors::CallError;
 use crate::streaming::{BUFFERED_MESSAGES_MAX, while_open};
 use crate::wire;
 use anabranch_api::{
-    ApiError, ErrorCode, GetRecords, GetRecordsOutput, GetShardIterator, IteratorStart, Kinesis, Record, ShardIterator,
+    ApiError, ErrorCode, GetRecords, GetRecordsOutput, GetShardIterator, IteratorStart, Record, ShardIterator,
     StreamSelector,
 };
 use anabranch_proto::v1::{FollowRequest, FollowResponse};
@@ -36,7 +36,7 @@ pub(crate) struct Cursor {
 ///
 /// # Errors
 /// Those of GetShardIterator, and invalid fields.
-pub(crate) async fn locate<S: Kinesis>(call: &Call<S>, request: FollowRequest) -> Result<Cursor, CallError> {
+pub(crate) async fn locate(call: &Call, request: FollowRequest) -> Result<Cursor, CallError> {
     let stream = wire::stream_in(request.stream)?;
     let start = wire::position_in(request.position)?;
     let input = GetShardIterator { stream: stream.clone(), shard: request.shard_id.clone(), start };
@@ -48,11 +48,7 @@ pub(crate) async fn locate<S: Kinesis>(call: &Call<S>, request: FollowRequest) -
 ///
 /// # Errors
 /// The final status after a backend error, a drain or the client's deadline.
-pub(crate) async fn run<S: Kinesis>(
-    call: Call<S>,
-    mut cursor: Cursor,
-    messages: mpsc::Sender<FollowResponse>,
-) -> Result<(), Status> {
+pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<FollowResponse>) -> Result<(), Status> {
     let mut wait_max = Duration::ZERO;
     // The first result is sent even if it is empty, to confirm the position.
     let mut is_first = true;
@@ -103,12 +99,7 @@ fn held_bytes(read_bytes: u64, message_bytes: u64) -> usize {
     usize::try_from(read_bytes.saturating_add(buffered_bytes)).unwrap_or(usize::MAX)
 }
 
-async fn read<S: Kinesis>(
-    call: &Call<S>,
-    cursor: &Cursor,
-    bytes_max: u64,
-    wait_max: Duration,
-) -> Result<GetRecordsOutput, ApiError> {
+async fn read(call: &Call, cursor: &Cursor, bytes_max: u64, wait_max: Duration) -> Result<GetRecordsOutput, ApiError> {
     let deadline = call.env.clock.monotonic() + wait_max + call.request_timeout();
     let context = call.context_until(call.new_request_id(), deadline);
     let input = GetRecords {
@@ -122,11 +113,7 @@ async fn read<S: Kinesis>(
 }
 
 /// Returns an iterator after the last record sent. Fails with `expired` if no record was sent.
-async fn renew_iterator<S: Kinesis>(
-    call: &Call<S>,
-    cursor: &Cursor,
-    expired: ApiError,
-) -> Result<ShardIterator, CallError> {
+async fn renew_iterator(call: &Call, cursor: &Cursor, expired: ApiError) -> Result<ShardIterator, CallError> {
     let last = cursor.last.ok_or(expired)?;
     let start = IteratorStart::AfterSequenceNumber(last);
     let context = call.context_until(call.new_request_id(), call.env.clock.monotonic() + call.request_timeout());

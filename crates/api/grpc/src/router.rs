@@ -122,8 +122,8 @@ const METHODS: &[&str] = &[
 ];
 
 /// The gRPC API. Register it with `HttpServer::with_protocol`.
-pub struct GrpcApi<S> {
-    backend: Backend<S>,
+pub struct GrpcApi {
+    backend: Backend<dyn Kinesis>,
     authenticator: Authenticator,
     shared: Arc<Shared>,
     public_streams: Arc<Semaphore>,
@@ -131,9 +131,9 @@ pub struct GrpcApi<S> {
     env: Env,
 }
 
-impl<S: Kinesis> GrpcApi<S> {
+impl GrpcApi {
     /// Creates the API. Its tasks run in the server's API task group, not in that of `env`.
-    pub fn new(backend: Backend<S>, options: GrpcOptions, env: Env) -> Self {
+    pub fn new(backend: Backend<dyn Kinesis>, options: GrpcOptions, env: Env) -> Self {
         let semaphore = |max: usize| Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
         let (long_streams, public_streams) =
             (semaphore(options.limits.long_streams_max), semaphore(options.limits.public_streams_max));
@@ -220,7 +220,7 @@ impl<S: Kinesis> GrpcApi<S> {
     }
 }
 
-impl<S: Kinesis> Http2Protocol for GrpcApi<S> {
+impl Http2Protocol for GrpcApi {
     /// `application/grpc`, alone or with `+` and an encoding. Source: gRPC over HTTP/2, Content-Type.
     fn matches(&self, head: &Parts) -> bool {
         let text = head.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
@@ -279,11 +279,7 @@ async fn within(
 }
 
 /// Passes the request to the generated server of `service`.
-async fn serve<S: Kinesis>(
-    service: &str,
-    call: Call<S>,
-    request: Request<RequestMessages>,
-) -> Result<Response<Body>, Status> {
+async fn serve(service: &str, call: Call, request: Request<RequestMessages>) -> Result<Response<Body>, Status> {
     let bytes_max = call.shared.options.limits.message_bytes_max;
     // The messages arrive decompressed, but tonic still checks the `grpc-encoding` header.
     macro_rules! serve_with {

@@ -25,7 +25,7 @@ type Ended = oneshot::Receiver<Result<(), Status>>;
 ///
 /// # Errors
 /// UNAVAILABLE if the node is draining, RESOURCE_EXHAUSTED at the stream limit.
-pub(crate) fn admit<S>(call: &Call<S>) -> Result<OwnedSemaphorePermit, Status> {
+pub(crate) fn admit(call: &Call) -> Result<OwnedSemaphorePermit, Status> {
     if call.env.tasks.stopping().is_cancelled() {
         return Err(draining());
     }
@@ -35,8 +35,8 @@ pub(crate) fn admit<S>(call: &Call<S>) -> Result<OwnedSemaphorePermit, Status> {
 
 /// Spawns `run` as a task that holds `permit`. Its messages form the response, and its result is the status. `run`
 /// must return once the receiver of its messages is gone.
-pub(crate) fn open<S, T, Run>(
-    call: &Call<S>,
+pub(crate) fn open<T, Run>(
+    call: &Call,
     permit: OwnedSemaphorePermit,
     name: &'static str,
     run: impl FnOnce(mpsc::Sender<T>) -> Run,
@@ -78,8 +78,8 @@ fn response_stream<T: Send + 'static>(waiting: mpsc::Receiver<T>, ended: Ended) 
 ///
 /// # Errors
 /// The final status after a drain or the client's deadline.
-pub(crate) async fn while_open<S, M, T>(
-    call: &Call<S>,
+pub(crate) async fn while_open<M, T>(
+    call: &Call,
     messages: &mpsc::Sender<M>,
     work: impl Future<Output = T>,
 ) -> Result<Option<T>, Status> {

@@ -7,7 +7,7 @@ use crate::call::Call;
 use crate::errors::CallError;
 use crate::streaming::{BUFFERED_MESSAGES_MAX, while_open};
 use crate::wire;
-use anabranch_api::{Kinesis, SubscribeToShard, SubscribeToShardEvent};
+use anabranch_api::{SubscribeToShard, SubscribeToShardEvent, Subscription};
 use anabranch_proto::v1::{SubscribeToShardRequest, SubscribeToShardResponse};
 use prost::Message;
 use tokio::sync::mpsc;
@@ -17,10 +17,7 @@ use tonic::Status;
 ///
 /// # Errors
 /// Backend errors and invalid fields.
-pub(crate) async fn begin<S: Kinesis>(
-    call: &Call<S>,
-    request: SubscribeToShardRequest,
-) -> Result<S::Subscription, CallError> {
+pub(crate) async fn begin(call: &Call, request: SubscribeToShardRequest) -> Result<Box<dyn Subscription>, CallError> {
     let consumer = wire::consumer_arn_in(&request.consumer_arn, "consumer_arn")?;
     let start = wire::position_in(request.position)?;
     let input = SubscribeToShard { consumer, shard: request.shard_id, start };
@@ -31,13 +28,13 @@ pub(crate) async fn begin<S: Kinesis>(
 ///
 /// # Errors
 /// The final status after a backend error, a drain or the client's deadline.
-pub(crate) async fn run<S: Kinesis>(
-    call: Call<S>,
-    mut subscription: S::Subscription,
+pub(crate) async fn run(
+    call: Call,
+    mut subscription: Box<dyn Subscription>,
     messages: mpsc::Sender<SubscribeToShardResponse>,
 ) -> Result<(), Status> {
     loop {
-        let next = while_open(&call, &messages, call.service.next_event(&mut subscription)).await?;
+        let next = while_open(&call, &messages, subscription.next_event()).await?;
         let Some(next) = next else { return Ok(()) };
         let Some(event) = next.map_err(|error| CallError::from(error).to_status())? else { return Ok(()) };
         let message = message(event);

@@ -6,22 +6,22 @@ use std::sync::{Arc, OnceLock};
 /// The implementation behind an API, set once the node has started. Clones share it.
 ///
 /// The server listens before the rest of the node exists, so that it can answer health probes.
-pub struct Backend<T>(Arc<OnceLock<Result<Arc<T>, &'static str>>>);
+pub struct Backend<T: ?Sized>(Arc<OnceLock<Result<Arc<T>, &'static str>>>);
 
-impl<T> Backend<T> {
+impl<T: ?Sized> Backend<T> {
     /// Creates a handle that is not set yet.
     pub fn starting() -> Self {
         Backend(Arc::default())
     }
 
     /// Creates a handle that is already set.
-    pub fn ready(implementation: impl Into<Arc<T>>) -> Self {
-        Backend(Arc::new(OnceLock::from(Ok(implementation.into()))))
+    pub fn ready(implementation: Arc<T>) -> Self {
+        Backend(Arc::new(OnceLock::from(Ok(implementation))))
     }
 
     /// Sets the implementation. Only the first call has an effect.
-    pub fn set(&self, implementation: impl Into<Arc<T>>) {
-        let _is_first = self.0.set(Ok(implementation.into()));
+    pub fn set(&self, implementation: Arc<T>) {
+        let _is_first = self.0.set(Ok(implementation));
     }
 
     /// Rejects all requests with `message`, unless the implementation is set.
@@ -44,7 +44,13 @@ impl<T> Backend<T> {
     }
 }
 
-impl<T> Clone for Backend<T> {
+impl<T: ?Sized> Default for Backend<T> {
+    fn default() -> Self {
+        Backend::starting()
+    }
+}
+
+impl<T: ?Sized> Clone for Backend<T> {
     fn clone(&self) -> Self {
         Backend(Arc::clone(&self.0))
     }

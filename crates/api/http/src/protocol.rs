@@ -55,7 +55,7 @@ impl ConnectionContext {
     ///
     /// # Errors
     /// ServiceUnavailable if the node is starting, or was draining when the connection opened.
-    pub fn resolve<T>(&self, backend: &Backend<T>) -> Result<Arc<T>, ApiError> {
+    pub fn resolve<T: ?Sized>(&self, backend: &Backend<T>) -> Result<Arc<T>, ApiError> {
         if self.state.opened_during_drain { Err(backend::draining()) } else { backend.get().cloned() }
     }
 

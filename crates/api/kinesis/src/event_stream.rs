@@ -7,7 +7,7 @@ mod message;
 
 use crate::encoding::Encoding;
 use crate::kinesis;
-use anabranch_api::{ApiError, ErrorCode, Kinesis};
+use anabranch_api::{ApiError, ErrorCode, Subscription};
 use anabranch_http::StreamingBody;
 use anabranch_runtime::{Env, MemoryBudget};
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
@@ -16,7 +16,6 @@ use futures::stream::{self, StreamExt};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use message::Message;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
@@ -38,9 +37,8 @@ const SHARD_END_DELAY: Duration = Duration::from_secs(1);
 const DURATION_MIN: Duration = SUBSCRIPTION_TAKEOVER_AFTER.saturating_add(Duration::from_secs(1));
 
 /// The state of one subscription's event stream.
-pub(crate) struct Events<S: Kinesis> {
-    pub(crate) service: Arc<S>,
-    pub(crate) subscription: S::Subscription,
+pub(crate) struct Events {
+    pub(crate) subscription: Box<dyn Subscription>,
     /// The encoding of the request.
     pub(crate) encoding: Encoding,
     /// Each message is charged to this until the client has read it (D16).
@@ -62,7 +60,7 @@ enum Stage {
     Over,
 }
 
-impl<S: Kinesis> Events<S> {
+impl Events {
     /// Builds the response body. It ends without an exception when the subscription expires, the node drains, or an
     /// event does not fit in memory. The client then subscribes again after its last event.
     pub(crate) fn into_body(self) -> StreamingBody {
@@ -90,7 +88,7 @@ impl<S: Kinesis> Events<S> {
         let next = tokio::select! {
             biased;
             () = drained => return None,
-            next = self.service.next_event(&mut self.subscription) => next,
+            next = self.subscription.next_event() => next,
         };
         let message = match next {
             Ok(event) => {

@@ -61,16 +61,16 @@ pub use anabranch_api::Operation;
 pub(crate) use subscribe_to_shard::{EventEncoder, encode_exception};
 
 use crate::encoding::Encoded;
-use anabranch_api::{ApiError, Kinesis, RequestContext};
+use anabranch_api::{ApiError, Kinesis, RequestContext, Subscription};
 use bytes::Bytes;
 
 /// The result of an operation, in the encoding of its request.
 #[derive(Debug)]
-pub enum Output<Subscription> {
+pub enum Output {
     /// A complete body.
     Buffered(Bytes),
     /// A subscription, whose events are fetched one at a time.
-    Events(Subscription),
+    Events(Box<dyn Subscription>),
 }
 
 /// Serves one request of `operation`. The response has the encoding of `body`.
@@ -80,12 +80,12 @@ pub enum Output<Subscription> {
 /// - ValidationException if a member violates a constraint of the model.
 /// - InvalidArgumentException if members contradict each other or request an unsupported feature.
 /// - Any error of the backend.
-pub async fn dispatch<S: Kinesis>(
-    service: &S,
+pub async fn dispatch(
+    service: &dyn Kinesis,
     context: &RequestContext,
     operation: Operation,
     body: Encoded,
-) -> Result<Output<S::Subscription>, ApiError> {
+) -> Result<Output, ApiError> {
     macro_rules! serve {
         (SubscribeToShard $codec:ident) => {
             $codec::serve(service, context, &body).await.map(Output::Events)

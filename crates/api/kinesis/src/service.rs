@@ -8,16 +8,15 @@ use anabranch_api::Kinesis;
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
 use anabranch_types::RequestId;
 use http::request::Parts;
-use std::sync::Arc;
 
 /// The Kinesis Data Streams protocol in front of a [`Kinesis`] implementation.
-pub struct KinesisService<S> {
-    backend: Backend<S>,
+pub struct KinesisService {
+    backend: Backend<dyn Kinesis>,
 }
 
-impl<S: Kinesis> KinesisService<S> {
+impl KinesisService {
     /// Creates a service that passes its calls to `backend`.
-    pub fn new(backend: Backend<S>) -> Self {
+    pub fn new(backend: Backend<dyn Kinesis>) -> Self {
         KinesisService { backend }
     }
 
@@ -30,7 +29,6 @@ impl<S: Kinesis> KinesisService<S> {
             Output::Buffered(bytes) => Ok(Reply::ok(encoding.media_type(), bytes)),
             Output::Events(subscription) => {
                 let events = Events {
-                    service: Arc::clone(backend),
                     subscription,
                     encoding,
                     memory: call.memory.clone(),
@@ -45,7 +43,7 @@ impl<S: Kinesis> KinesisService<S> {
     }
 }
 
-impl<S: Kinesis> Service for KinesisService<S> {
+impl Service for KinesisService {
     fn signing_name(&self) -> &'static str {
         "kinesis"
     }

@@ -13,6 +13,7 @@ pub use outcome::TaskOutcome;
 
 use failure::FirstFailure;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use outcome::panic_message;
 use parking_lot::Mutex;
 use registry::{Entry, Registry};
@@ -77,6 +78,11 @@ impl TaskGroup {
     where
         F: Future<Output: TaskOutcome> + Send + 'static,
     {
+        self.spawn_boxed(name, on_failure, Box::pin(future.map(TaskOutcome::into_result)));
+    }
+
+    /// Not generic, so that Tokio's task machinery is compiled once instead of for each future.
+    fn spawn_boxed(&self, name: &'static str, on_failure: OnFailure, future: BoxFuture<'static, Result<(), String>>) {
         let Some(entry) = self.inner.enter(name) else { return };
         let id = entry.id();
         let span = tracing::info_span!(target: TASK_SPAN_TARGET, parent: None, "task", name);
@@ -84,7 +90,7 @@ impl TaskGroup {
         let task = async move {
             let entry = entry;
             let result = AssertUnwindSafe(future).catch_unwind().await;
-            group.ended(entry, on_failure, result.map(TaskOutcome::into_result));
+            group.ended(entry, on_failure, result);
         };
         let handle = tokio::spawn(task.instrument(span));
         self.inner.registry.set_abort_handle(id, handle.abort_handle());

@@ -28,6 +28,7 @@ use crate::snapshot::{Incoming, Outgoing, clear};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use anabranch_walog::{GroupLog, LogError};
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, InitializeError, RaftError};
 use openraft::{Raft, ServerState};
@@ -46,10 +47,11 @@ pub struct Proposed {
 }
 
 /// A running replica. Cheap to clone.
-pub struct Group<M: Machine> {
+#[derive(Clone)]
+pub struct Group {
     id: GroupId,
     replica: ReplicaId,
-    raft: Raft<RaftTypes, MachineAdapter<M>>,
+    raft: Raft<RaftTypes, MachineAdapter>,
     log: GroupLog,
     in_flight: InFlight,
     guard: StartGuard,
@@ -67,39 +69,27 @@ pub struct Group<M: Machine> {
     incoming: Option<Arc<Incoming>>,
 }
 
-impl<M: Machine> Clone for Group<M> {
-    fn clone(&self) -> Self {
-        Group {
-            id: self.id,
-            replica: self.replica,
-            raft: self.raft.clone(),
-            log: self.log.clone(),
-            in_flight: self.in_flight.clone(),
-            guard: self.guard,
-            confirmations: self.confirmations.clone(),
-            pending_purge: self.pending_purge.clone(),
-            retention: self.retention.clone(),
-            vote_syncs: Arc::clone(&self.vote_syncs),
-            heartbeats: self.heartbeats.clone(),
-            lease: self.lease,
-            stopping: Arc::clone(&self.stopping),
-            outgoing: self.outgoing.clone(),
-            incoming: self.incoming.clone(),
-        }
-    }
-}
-
-impl<M: Machine> Group<M> {
+impl Group {
     /// Starts the replica. It reapplies the entries since the machine's last flush and then joins elections. `replica`
     /// must be the id that wrote the log and the machine.
     ///
     /// # Errors
     /// [`StartError`] if the options are invalid, the log or state is unreadable, or the log is quarantined (D3).
-    pub async fn start(
+    pub fn start(
         id: GroupId,
         replica: ReplicaId,
         log: GroupLog,
-        machine: M,
+        machine: Box<dyn Machine>,
+        options: &GroupOptions,
+    ) -> BoxFuture<'_, Result<Self, StartError>> {
+        Box::pin(Self::start_raft(id, replica, log, machine, options))
+    }
+
+    async fn start_raft(
+        id: GroupId,
+        replica: ReplicaId,
+        log: GroupLog,
+        machine: Box<dyn Machine>,
         options: &GroupOptions,
     ) -> Result<Self, StartError> {
         let config = options.raft_config(&format!("group-{id}"))?;
@@ -169,18 +159,20 @@ impl<M: Machine> Group<M> {
     ///
     /// # Errors
     /// [`StartError::Bootstrap`] if openraft rejects the members.
-    pub async fn bootstrap(&self, members: &[(ReplicaId, NodeId)]) -> Result<(), StartError> {
-        let failed = |reason: String| StartError::Bootstrap { group: self.id, reason };
-        if self.raft.is_initialized().await.map_err(|error| failed(error.to_string()))? {
-            return Ok(());
-        }
-        let members: BTreeMap<u64, Member> =
-            members.iter().map(|(replica, node)| (replica.0, Member { node: *node })).collect();
-        match self.raft.initialize(members).await {
-            // `NotAllowed` means that another member initialized the group first.
-            Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
-            Err(error) => Err(failed(error.to_string())),
-        }
+    pub fn bootstrap<'a>(&'a self, members: &'a [(ReplicaId, NodeId)]) -> BoxFuture<'a, Result<(), StartError>> {
+        Box::pin(async move {
+            let failed = |reason: String| StartError::Bootstrap { group: self.id, reason };
+            if self.raft.is_initialized().await.map_err(|error| failed(error.to_string()))? {
+                return Ok(());
+            }
+            let members: BTreeMap<u64, Member> =
+                members.iter().map(|(replica, node)| (replica.0, Member { node: *node })).collect();
+            match self.raft.initialize(members).await {
+                // `NotAllowed` means that another member initialized the group first.
+                Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
+                Err(error) => Err(failed(error.to_string())),
+            }
+        })
     }
 
     /// Waits until the group has a leader and this replica has reapplied everything from before its start. A replica
@@ -188,13 +180,15 @@ impl<M: Machine> Group<M> {
     ///
     /// # Errors
     /// [`StartError::Unreadable`] if that takes longer than `timeout`.
-    pub async fn wait_ready(&self, timeout: Duration) -> Result<(), StartError> {
-        let failed = |reason: String| StartError::Unreadable { group: self.id, reason };
-        if self.is_alone().await && !self.raft.is_leader() {
-            self.raft.trigger().elect(false).await.map_err(|error| failed(error.to_string()))?;
-        }
-        self.raft.wait_for_recovery(Some(timeout)).await.map_err(|error| failed(error.to_string()))?;
-        Ok(())
+    pub fn wait_ready(&self, timeout: Duration) -> BoxFuture<'_, Result<(), StartError>> {
+        Box::pin(async move {
+            let failed = |reason: String| StartError::Unreadable { group: self.id, reason };
+            if self.is_alone().await && !self.raft.is_leader() {
+                self.raft.trigger().elect(false).await.map_err(|error| failed(error.to_string()))?;
+            }
+            self.raft.wait_for_recovery(Some(timeout)).await.map_err(|error| failed(error.to_string()))?;
+            Ok(())
+        })
     }
 
     /// Appends `command` and returns once it is durable on a majority (D2) and applied locally. Waits for admission
@@ -336,7 +330,7 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    pub(crate) fn raft(&self) -> &Raft<RaftTypes, MachineAdapter<M>> {
+    pub(crate) fn raft(&self) -> &Raft<RaftTypes, MachineAdapter> {
         &self.raft
     }
 
@@ -435,16 +429,18 @@ impl<M: Machine> Group<M> {
     }
 
     /// Stops the replica. Acknowledged commands remain in the log.
-    pub async fn shutdown(&self) {
-        self.stopping.send_replace(true);
-        if let Some(incoming) = &self.incoming {
-            incoming.stop().await;
-        }
-        if let Some(outgoing) = &self.outgoing {
-            outgoing.stop().await;
-        }
-        if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(group = %self.id, %error, "group did not stop cleanly");
-        }
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.stopping.send_replace(true);
+            if let Some(incoming) = &self.incoming {
+                incoming.stop().await;
+            }
+            if let Some(outgoing) = &self.outgoing {
+                outgoing.stop().await;
+            }
+            if let Err(error) = self.raft.shutdown().await {
+                tracing::warn!(group = %self.id, %error, "group did not stop cleanly");
+            }
+        })
     }
 }

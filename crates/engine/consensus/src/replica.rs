@@ -86,7 +86,7 @@ pub trait Replica: Send + Sync + 'static {
     fn fetch(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, ReplicaError>>;
 }
 
-impl<M: Machine> Replica for Group<M> {
+impl Replica for Group {
     fn group(&self) -> GroupId {
         self.id()
     }
@@ -113,7 +113,7 @@ impl<M: Machine> Replica for Group<M> {
     }
 }
 
-impl<M: Machine> Group<M> {
+impl Group {
     async fn handle_message(&self, kind: MessageKind, body: Bytes) -> Result<Bytes, ReplicaError> {
         match kind {
             MessageKind::Vote | MessageKind::PreVote => {

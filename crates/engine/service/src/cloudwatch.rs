@@ -1,8 +1,7 @@
 //! The services behind the CloudWatch and STS frontends.
 
-use crate::{ApiError, RequestContext};
+use crate::{ApiError, Call, RequestContext};
 use anabranch_metric_store::{Datum, Query, Reply};
-use futures::future::BoxFuture;
 
 /// Metrics in the memory of the nodes. Both methods authorize the caller first.
 pub trait MetricService: Send + Sync + 'static {
@@ -13,12 +12,7 @@ pub trait MetricService: Send + Sync + 'static {
     fn put_metric_data(&self, context: &RequestContext, data: Vec<Datum>) -> Result<(), ApiError>;
 
     /// Evaluates `query` on every node that responds. The caller needs the permission `cloudwatch:ACTION`.
-    fn query_metrics<'a>(
-        &'a self,
-        context: &'a RequestContext,
-        action: &'static str,
-        query: Query,
-    ) -> BoxFuture<'a, Result<Reply, ApiError>>;
+    fn query_metrics<'a>(&'a self, context: &'a RequestContext, action: &'static str, query: Query) -> Call<'a, Reply>;
 }
 
 /// The identity of callers.

@@ -1,9 +1,8 @@
 //! The service behind `anabranch.v1.ConsumerGroups`. `proto/anabranch/v1/consumer_groups.proto` documents the contract.
 
-use crate::{ApiError, Record, RequestContext, StreamSelector};
+use crate::{ApiError, Call, Record, RequestContext, StreamSelector};
 pub use anabranch_lease::{Checkpoint, Epoch, GroupSummary, Release, WorkerId, limits as group_limits};
 use anabranch_types::{ConsumerName, ShardId, Timestamp};
-use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use std::time::Duration;
 
@@ -126,27 +125,19 @@ pub struct ShardProgress {
     pub lag: Option<Duration>,
 }
 
-/// The future of a call to [`ConsumerGroups`].
-pub type GroupCall<'a, T> = BoxFuture<'a, Result<T, ApiError>>;
-
 /// Consumer groups with fenced leases (I7). Every method authorizes the caller first.
 pub trait ConsumerGroups: Send + Sync + 'static {
     /// Joins a group, creating it if needed.
-    fn consume<'a>(&'a self, context: &'a RequestContext, request: Consume) -> GroupCall<'a, GroupEvents>;
+    fn consume<'a>(&'a self, context: &'a RequestContext, request: Consume) -> Call<'a, GroupEvents>;
 
     /// Changes a group. Returns true after a checkpoint under a lease that has been revoked.
-    fn update<'a>(
-        &'a self,
-        context: &'a RequestContext,
-        group: GroupSelector,
-        update: GroupUpdate,
-    ) -> GroupCall<'a, bool>;
+    fn update<'a>(&'a self, context: &'a RequestContext, group: GroupSelector, update: GroupUpdate) -> Call<'a, bool>;
 
     /// Lists the groups of a stream by name.
-    fn list<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> GroupCall<'a, Vec<GroupSummary>>;
+    fn list<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, Vec<GroupSummary>>;
 
     /// Describes a group.
-    fn describe<'a>(&'a self, context: &'a RequestContext, group: GroupSelector) -> GroupCall<'a, GroupDescription>;
+    fn describe<'a>(&'a self, context: &'a RequestContext, group: GroupSelector) -> Call<'a, GroupDescription>;
 
     /// Describes the KCL application whose lease table is `table` and which reads `stream`.
     fn describe_kcl<'a>(
@@ -154,5 +145,5 @@ pub trait ConsumerGroups: Send + Sync + 'static {
         context: &'a RequestContext,
         stream: StreamSelector,
         table: String,
-    ) -> GroupCall<'a, GroupDescription>;
+    ) -> Call<'a, GroupDescription>;
 }

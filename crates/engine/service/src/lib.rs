@@ -39,7 +39,7 @@ pub use policies::*;
 pub use rebalance::{MovingShard, Rebalance};
 pub use records::*;
 pub use resource_arn::ResourceArn;
-pub use service::{Kinesis, PartialKinesis};
+pub use service::{Call, Kinesis, Subscription};
 pub use shard_load::ShardWriteLoad;
 pub use stream_selector::StreamSelector;
 pub use streams::*;

@@ -1,6 +1,6 @@
 //! The table of Kinesis operations, and the [`Operation`] enum derived from it.
 //!
-//! The service traits, the gateway's delegation, authorization and call rates, and the AWS dispatch are all derived
+//! The service trait, the gateway's delegation, authorization and call rates, and the AWS dispatch are all derived
 //! from the table. To add an operation, add a row, a request type, a handler in the gateway and a codec in each API
 //! frontend. The compiler reports a missing request type, handler or AWS codec.
 
@@ -118,9 +118,9 @@ macro_rules! kinesis_operations {
             /// Stops encrypting a stream's new records.
             StopStreamEncryption [Write, on Stream(request.stream)]
                 encryption::stop_stream_encryption(request) -> ();
-            /// Subscribes a consumer to a shard. `next_event` returns the events.
+            /// Subscribes a consumer to a shard.
             SubscribeToShard [Read, on ConsumerArn(request.consumer)]
-                consumers::subscribe_to_shard(request) -> Self::Subscription;
+                consumers::subscribe_to_shard(request) -> Box<dyn Subscription>;
             /// Adds tags to a stream or consumer.
             TagResource [Write, on Resource(request.resource)]
                 tags::tag_resource(request) -> ();

@@ -18,6 +18,7 @@ use anabranch_catalog::{Group as GroupRow, ReplicaJoined, ReplicaLeft, ReplicaSt
 use anabranch_consensus::{Group, GroupStatus, Machine, MembersError, Progress, Role, TransferError};
 use anabranch_runtime::Env;
 use anabranch_types::{GroupId, MapVersion, NodeId, ReplicaId};
+use futures::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,53 +71,55 @@ enum StepFailed {
 }
 
 /// Reconciles the membership of `group` whenever this replica leads, until `env` stops.
-pub async fn reconcile_members<M: Machine>(
-    group: Group<M>,
+pub fn reconcile_members(
+    group: Group,
     view: ViewWatch,
     metadata: Arc<dyn MetadataNode>,
     env: Env,
-) {
-    let stopping = env.tasks.stopping();
-    let mut changes = view.changes();
-    loop {
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = env.sleep(POLL_INTERVAL) => {}
-            Ok(()) = changes.changed() => {}
-        }
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let stopping = env.tasks.stopping();
+        let mut changes = view.changes();
         loop {
-            let step = tokio::select! {
+            tokio::select! {
                 () = stopping.cancelled() => return,
-                step = step_now(|| group.status(), &view, || metadata.version(), || confirm_leadership(&group)) => step,
-            };
-            let step = match step {
-                Ok(Some(step)) => step,
-                Ok(None) => break,
-                Err(error) => {
-                    tracing::info!(group = %group.id(), %error, "cannot confirm the next membership step; will retry");
-                    break;
-                }
-            };
-            let executed = tokio::select! {
-                () = stopping.cancelled() => return,
-                executed = execute(&group, &step, &*metadata) => executed,
-            };
-            match executed {
-                Ok(()) => tracing::info!(group = %group.id(), ?step, "membership step completed"),
-                Err(error) => {
-                    tracing::info!(group = %group.id(), ?step, %error, "membership step failed; will retry");
-                    break;
-                }
+                () = env.sleep(POLL_INTERVAL) => {}
+                Ok(()) = changes.changed() => {}
             }
-            if let Step::ReportJoined(replica) | Step::ReportLeft(replica) = step {
-                tokio::select! {
+            loop {
+                let step = tokio::select! {
                     () = stopping.cancelled() => return,
-                    () = env.sleep(POLL_INTERVAL) => {}
-                    _ = view.wait(|view| is_recorded(view.map.group(group.id()), replica)) => {}
+                    step = step_now(|| group.status(), &view, || metadata.version(), || confirm_leadership(&group)) => step,
+                };
+                let step = match step {
+                    Ok(Some(step)) => step,
+                    Ok(None) => break,
+                    Err(error) => {
+                        tracing::info!(group = %group.id(), %error, "cannot confirm the next membership step; will retry");
+                        break;
+                    }
+                };
+                let executed = tokio::select! {
+                    () = stopping.cancelled() => return,
+                    executed = execute(&group, &step, &*metadata) => executed,
+                };
+                match executed {
+                    Ok(()) => tracing::info!(group = %group.id(), ?step, "membership step completed"),
+                    Err(error) => {
+                        tracing::info!(group = %group.id(), ?step, %error, "membership step failed; will retry");
+                        break;
+                    }
+                }
+                if let Step::ReportJoined(replica) | Step::ReportLeft(replica) = step {
+                    tokio::select! {
+                        () = stopping.cancelled() => return,
+                        () = env.sleep(POLL_INTERVAL) => {}
+                        _ = view.wait(|view| is_recorded(view.map.group(group.id()), replica)) => {}
+                    }
                 }
             }
         }
-    }
+    })
 }
 
 /// The next step, confirmed as the module's rules require.
@@ -152,7 +155,7 @@ async fn step_now(
 }
 
 /// Confirms that this replica led at the time of the call.
-async fn confirm_leadership<M: Machine>(group: &Group<M>) -> Result<(), NodeError> {
+async fn confirm_leadership(group: &Group) -> Result<(), NodeError> {
     group.read_barrier().await.map_err(|error| NodeError::Unavailable { reason: error.to_string() })
 }
 
@@ -161,7 +164,7 @@ fn is_recorded(row: Option<&GroupRow>, replica: ReplicaId) -> bool {
     row.and_then(|row| row.replica(replica)).is_none_or(|replica| !replica.state.is_changing())
 }
 
-async fn execute<M: Machine>(group: &Group<M>, step: &Step, metadata: &dyn MetadataNode) -> Result<(), StepFailed> {
+async fn execute(group: &Group, step: &Step, metadata: &dyn MetadataNode) -> Result<(), StepFailed> {
     let id: GroupId = group.id();
     match step {
         Step::AddLearner(replica, node) => group.add_learner(*replica, *node).await?,

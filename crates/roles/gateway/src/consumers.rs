@@ -13,4 +13,3 @@ pub(crate) use describe_stream_consumer::describe_stream_consumer;
 pub(crate) use list_stream_consumers::list_stream_consumers;
 pub(crate) use register_stream_consumer::register_stream_consumer;
 pub(crate) use subscribe_to_shard::subscribe_to_shard;
-pub use subscription::Subscription;

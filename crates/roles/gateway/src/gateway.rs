@@ -17,6 +17,7 @@ use anabranch_metric_store::{MetricStore, Minute};
 use anabranch_runtime::{Env, MemoryBudget};
 use anabranch_types::{AccountId, MapVersion, Region, StreamName, Timestamp, limits};
 use futures::future::{Either, select};
+use std::ops::Deref;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,8 +93,19 @@ impl Default for GatewayOptions {
     }
 }
 
-/// Serves every stream of the cluster.
-pub struct Gateway {
+/// Serves every stream of the cluster. Clones share their state.
+#[derive(Clone)]
+pub struct Gateway(Arc<GatewayState>);
+
+impl Deref for Gateway {
+    type Target = GatewayState;
+
+    fn deref(&self) -> &GatewayState {
+        &self.0
+    }
+}
+
+pub struct GatewayState {
     pub(crate) view: ViewWatch,
     pub(crate) router: Router,
     pub(crate) metadata: Arc<dyn MetadataNode>,
@@ -123,7 +135,7 @@ impl Gateway {
         let rates = CallRates::new(options.limits_call_rates, &options.calls_per_second, env.clock.monotonic());
         let data_keys = DataKeys::default();
         let (coordination, lag_metrics) = Default::default();
-        Gateway {
+        Gateway(Arc::new(GatewayState {
             view,
             router,
             metadata,
@@ -137,7 +149,7 @@ impl Gateway {
             lag_metrics,
             env,
             options,
-        }
+        }))
     }
 
     /// Returns a function that renders this gateway's shard-level metrics as Prometheus text. It may outlive the

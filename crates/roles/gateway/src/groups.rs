@@ -132,7 +132,7 @@ impl Resolved {
 }
 
 pub(crate) async fn consume(
-    gateway: &Arc<Gateway>,
+    gateway: &Gateway,
     context: &RequestContext,
     request: Consume,
 ) -> Result<GroupEvents, ApiError> {

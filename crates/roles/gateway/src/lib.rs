@@ -31,5 +31,4 @@ mod tests;
 
 pub use authorization::{AllowAll, AuthorizedGateway, Identities, Identity, served_actions};
 pub use call_rates::{CallsPerSecond, NoCallRate};
-pub use consumers::Subscription;
 pub use gateway::{Gateway, GatewayOptions};

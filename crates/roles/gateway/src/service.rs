@@ -1,6 +1,5 @@
 //! Implements the service trait for [`Gateway`]: each operation checks its call rate, then runs its handler.
 
-use crate::consumers::Subscription;
 use crate::gateway::Gateway;
 use crate::records;
 use crate::target::Target;
@@ -14,25 +13,25 @@ macro_rules! delegate {
             $subject:ident::$method:ident($($request:ident)?) -> $output:ty;
     )*) => {
         $(
-            async fn $method(&self, context: &RequestContext, $($request: $name)?) -> Result<$output, ApiError> {
-                $(self.check_call_rate(Operation::$name, context, Target::$target$((&$resource))?.stream_name())?;)?
-                crate::$subject::$method(self, context, $($request)?).await
+            fn $method<'a>(&'a self, context: &'a RequestContext, $($request: $name)?) -> Call<'a, $output> {
+                Box::pin(async move {
+                    $(self.check_call_rate(Operation::$name, context, Target::$target$((&$resource))?.stream_name())?;)?
+                    crate::$subject::$method(self, context, $($request)?).await
+                })
             }
         )*
     };
 }
 
 impl Kinesis for Gateway {
-    type Subscription = Subscription;
-
     kinesis_operations!(delegate);
 
-    async fn next_event(&self, subscription: &mut Subscription) -> Result<Option<SubscribeToShardEvent>, ApiError> {
-        subscription.next_event(self).await
+    fn shard_loads<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, Vec<ShardWriteLoad>> {
+        Box::pin(async move { crate::shard_load::measure(self, context, &stream).await })
     }
 
-    async fn rebalance_stream(&self, context: &RequestContext, stream: StreamSelector) -> Result<Rebalance, ApiError> {
-        crate::streams::rebalance_stream(self, context, &stream).await
+    fn rebalance_stream<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, Rebalance> {
+        Box::pin(async move { crate::streams::rebalance_stream(self, context, &stream).await })
     }
 
     fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64> {

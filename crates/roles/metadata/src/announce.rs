@@ -3,6 +3,7 @@
 use anabranch_catalog::{CommandKind, DescribeNode, LabelNode, UpdateNode, UpdateNodeError, Zone};
 use anabranch_cluster::{MetadataNode, NodeError, ViewWatch, propose};
 use anabranch_runtime::Env;
+use futures::future::BoxFuture;
 use std::time::Duration;
 
 /// Pause between attempts. The catalog may lack a majority for a while.
@@ -27,42 +28,51 @@ fn advice(rejection: &UpdateNodeError) -> &'static str {
 ///
 /// # Errors
 /// [`NotAMember`] if the catalog rejects the node.
-pub async fn announce(
-    metadata: &dyn MetadataNode,
+pub fn announce<'a>(
+    metadata: &'a dyn MetadataNode,
     update: UpdateNode,
     zone: Zone,
-    env: &Env,
-) -> Result<(), NotAMember> {
-    let stopping = env.tasks.stopping();
-    loop {
-        let result = tokio::select! {
-            () = stopping.cancelled() => return Ok(()),
-            result = update_catalog(metadata, &update, &zone) => result,
-        };
-        match result {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(rejection)) => return Err(NotAMember(rejection)),
-            Err(error) => tracing::info!(%error, "cannot report this node to the catalog yet; will retry"),
+    env: &'a Env,
+) -> BoxFuture<'a, Result<(), NotAMember>> {
+    Box::pin(async move {
+        let stopping = env.tasks.stopping();
+        loop {
+            let result = tokio::select! {
+                () = stopping.cancelled() => return Ok(()),
+                result = update_catalog(metadata, &update, &zone) => result,
+            };
+            match result {
+                Ok(Ok(())) => return Ok(()),
+                Ok(Err(rejection)) => return Err(NotAMember(rejection)),
+                Err(error) => tracing::info!(%error, "cannot report this node to the catalog yet; will retry"),
+            }
+            tokio::select! {
+                () = stopping.cancelled() => return Ok(()),
+                () = env.sleep(RETRY_EVERY) => {}
+            }
         }
-        tokio::select! {
-            () = stopping.cancelled() => return Ok(()),
-            () = env.sleep(RETRY_EVERY) => {}
-        }
-    }
+    })
 }
 
 /// Records the node's roles and name, as soon as every node supports them. Retries until the catalog responds.
-pub async fn announce_label(metadata: &dyn MetadataNode, label: &LabelNode, view: &ViewWatch, env: &Env) {
-    view.wait(|view| view.feature_level >= CommandKind::LabelNode.level()).await;
-    loop {
-        match propose(metadata, label).await {
-            Ok(Ok(_)) => return,
-            // `announce` stops a node that is not a member.
-            Ok(Err(rejection)) => return tracing::info!(%rejection, "the catalog rejected this node's roles"),
-            Err(error) => tracing::debug!(%error, "cannot report this node's roles yet; will retry"),
+pub fn announce_label<'a>(
+    metadata: &'a dyn MetadataNode,
+    label: &'a LabelNode,
+    view: &'a ViewWatch,
+    env: &'a Env,
+) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        view.wait(|view| view.feature_level >= CommandKind::LabelNode.level()).await;
+        loop {
+            match propose(metadata, label).await {
+                Ok(Ok(_)) => return,
+                // `announce` stops a node that is not a member.
+                Ok(Err(rejection)) => return tracing::info!(%rejection, "the catalog rejected this node's roles"),
+                Err(error) => tracing::debug!(%error, "cannot report this node's roles yet; will retry"),
+            }
+            env.sleep(RETRY_EVERY).await;
         }
-        env.sleep(RETRY_EVERY).await;
-    }
+    })
 }
 
 async fn update_catalog(

@@ -6,6 +6,7 @@ use crate::metadata::Metadata;
 use crate::propose::propose;
 use anabranch_catalog::{Bootstrap, BootstrapError, NodeAddresses};
 use anabranch_types::{ClusterId, Incarnation, NodeId};
+use futures::future::BoxFuture;
 
 /// The node that creates the cluster.
 #[derive(Debug, Clone)]
@@ -32,28 +33,30 @@ impl Metadata {
     ///
     /// # Errors
     /// [`MetadataError::Bootstrap`] if the catalog belongs to another cluster or rejects the node.
-    pub async fn bootstrap(&self, first: FirstNode) -> Result<(), MetadataError> {
-        let FirstNode { cluster, node, incarnation, addresses, feature_level, data_groups } = first;
-        if self.view.load().map.node(node).is_some_and(|known| known.incarnation == incarnation) {
-            return Ok(());
-        }
-        let command = Bootstrap {
-            cluster,
-            node,
-            incarnation,
-            addresses,
-            feature_level,
-            data_groups,
-            token_secret: new_secret(self),
-            now: self.env.clock.wall(),
-        };
-        match propose(&self.group, &command).await? {
-            Ok(done) => {
-                tracing::info!(%cluster, groups = done.groups.len(), "cluster bootstrapped");
-                Ok(())
+    pub fn bootstrap(&self, first: FirstNode) -> BoxFuture<'_, Result<(), MetadataError>> {
+        Box::pin(async move {
+            let FirstNode { cluster, node, incarnation, addresses, feature_level, data_groups } = first;
+            if self.view.load().map.node(node).is_some_and(|known| known.incarnation == incarnation) {
+                return Ok(());
             }
-            Err(BootstrapError::AlreadyBootstrapped { cluster: existing }) if existing == cluster => Ok(()),
-            Err(rejection) => Err(MetadataError::Bootstrap(rejection.to_string())),
-        }
+            let command = Bootstrap {
+                cluster,
+                node,
+                incarnation,
+                addresses,
+                feature_level,
+                data_groups,
+                token_secret: new_secret(self),
+                now: self.env.clock.wall(),
+            };
+            match propose(&self.group, &command).await? {
+                Ok(done) => {
+                    tracing::info!(%cluster, groups = done.groups.len(), "cluster bootstrapped");
+                    Ok(())
+                }
+                Err(BootstrapError::AlreadyBootstrapped { cluster: existing }) if existing == cluster => Ok(()),
+                Err(rejection) => Err(MetadataError::Bootstrap(rejection.to_string())),
+            }
+        })
     }
 }

@@ -22,7 +22,7 @@ use tokio::sync::watch;
 /// A replica of the metadata group and its controllers. Cheap to clone.
 #[derive(Clone)]
 pub struct Metadata {
-    pub(crate) group: Group<CatalogMachine>,
+    pub(crate) group: Group,
     pub(crate) view: ViewWatch,
     pub(crate) writable: Writable,
     /// The limit of open shards per account.
@@ -38,7 +38,7 @@ pub struct Metadata {
 
 impl Metadata {
     /// Wraps a started replica. `view` must be its machine's view. `writable` is the node's write switch.
-    pub fn new(group: Group<CatalogMachine>, view: ViewWatch, writable: Writable, env: Env) -> Self {
+    pub fn new(group: Group, view: ViewWatch, writable: Writable, env: Env) -> Self {
         let usage = watch::Sender::new(Usage::default());
         let (shards_max, observations) = (limits::SHARDS_PER_ACCOUNT_MAX, watch::Sender::new(Observations::default()));
         Metadata { group, view, writable, shards_max, usage, observations, replace_down_after: None, env }
@@ -77,35 +77,41 @@ impl Metadata {
     ///
     /// A single-node cluster first finishes its unfinished streams, as far as it can. A larger cluster does not wait,
     /// because its groups may lack a majority until more nodes have started.
-    pub async fn start_controllers(&self, service: &MetadataService) {
-        if self.group.is_alone().await && self.view.load().map.nodes().count() == 1 {
-            reconcile::finish_all(service).await;
-        }
-        let finishing = service.clone();
-        let (placing, balancing) = (service.clone(), service.clone());
-        let (resharding, forgetting) = (service.clone(), service.clone());
-        self.env.tasks.spawn("placement", OnFailure::ShutDown, async move { placement::run(&placing).await });
-        self.env.tasks.spawn("leaders", OnFailure::ShutDown, async move { leaders::run(&balancing).await });
-        self.env.tasks.spawn("reconcile", OnFailure::ShutDown, async move { reconcile::run(&finishing).await });
-        self.env.tasks.spawn("reshard", OnFailure::ShutDown, async move { reshard::run(&resharding).await });
-        let forgets = async move { expired_shards::run(&forgetting).await };
-        self.env.tasks.spawn("expired-shards", OnFailure::ShutDown, forgets);
-        let growing = service.clone();
-        self.env.tasks.spawn("on-demand", OnFailure::ShutDown, async move { on_demand::run(&growing).await });
-        let measuring = service.clone();
-        self.env.tasks.spawn("usage", OnFailure::ShutDown, async move { usage::run(&measuring).await });
-        let retaining = service.clone();
-        self.env.tasks.spawn("retention", OnFailure::ShutDown, async move { set_retention::run(&retaining).await });
-        let flushing = self.clone();
-        self.env.tasks.spawn("catalog-flush", OnFailure::Log, async move { flush::flush(&flushing).await });
-        let rotating = self.clone();
-        self.env.tasks.spawn("token-keys", OnFailure::Log, async move { token_keys::rotate_daily(&rotating).await });
-        let watched = self.clone();
-        self.env.tasks.spawn("metadata-group", OnFailure::ShutDown, async move { watched.watch().await });
+    pub fn start_controllers<'a>(&'a self, service: &'a MetadataService) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if self.group.is_alone().await && self.view.load().map.nodes().count() == 1 {
+                reconcile::finish_all(service).await;
+            }
+            let finishing = service.clone();
+            let (placing, balancing) = (service.clone(), service.clone());
+            let (resharding, forgetting) = (service.clone(), service.clone());
+            self.env.tasks.spawn("placement", OnFailure::ShutDown, async move { placement::run(&placing).await });
+            self.env.tasks.spawn("leaders", OnFailure::ShutDown, async move { leaders::run(&balancing).await });
+            self.env.tasks.spawn("reconcile", OnFailure::ShutDown, async move { reconcile::run(&finishing).await });
+            self.env.tasks.spawn("reshard", OnFailure::ShutDown, async move { reshard::run(&resharding).await });
+            let forgets = async move { expired_shards::run(&forgetting).await };
+            self.env.tasks.spawn("expired-shards", OnFailure::ShutDown, forgets);
+            let growing = service.clone();
+            self.env.tasks.spawn("on-demand", OnFailure::ShutDown, async move { on_demand::run(&growing).await });
+            let measuring = service.clone();
+            self.env.tasks.spawn("usage", OnFailure::ShutDown, async move { usage::run(&measuring).await });
+            let retaining = service.clone();
+            self.env.tasks.spawn("retention", OnFailure::ShutDown, async move { set_retention::run(&retaining).await });
+            let flushing = self.clone();
+            self.env.tasks.spawn("catalog-flush", OnFailure::Log, async move { flush::flush(&flushing).await });
+            let rotating = self.clone();
+            self.env.tasks.spawn(
+                "token-keys",
+                OnFailure::Log,
+                async move { token_keys::rotate_daily(&rotating).await },
+            );
+            let watched = self.clone();
+            self.env.tasks.spawn("metadata-group", OnFailure::ShutDown, async move { watched.watch().await });
+        })
     }
 
     /// The replica's Raft handle.
-    pub fn group(&self) -> &Group<CatalogMachine> {
+    pub fn group(&self) -> &Group {
         &self.group
     }
 

@@ -12,10 +12,7 @@ use bytes::Bytes;
 /// # Errors
 /// [`NodeError`] if it was not applied or its outcome is unknown. Retrying is safe, because catalog commands are
 /// idempotent or carry a request id (I12).
-pub(crate) async fn propose<C: Command>(
-    group: &Group<CatalogMachine>,
-    command: &C,
-) -> Result<Result<C::Output, C::Error>, NodeError> {
+pub(crate) async fn propose<C: Command>(group: &Group, command: &C) -> Result<Result<C::Output, C::Error>, NodeError> {
     decoded::<C>(&propose_encoded(group, C::KIND, command.encode()).await?)
 }
 
@@ -27,17 +24,13 @@ pub(crate) fn decoded<C: Command>(outcome: &Bytes) -> Result<Result<C::Output, C
 ///
 /// # Errors
 /// As [`propose`].
-pub(crate) async fn propose_encoded(
-    group: &Group<CatalogMachine>,
-    kind: CommandKind,
-    command: Bytes,
-) -> Result<Bytes, NodeError> {
+pub(crate) async fn propose_encoded(group: &Group, kind: CommandKind, command: Bytes) -> Result<Bytes, NodeError> {
     let proposed =
         if kind.uses_log_reserve() { group.propose_freeing(command).await } else { group.propose(command).await };
     Ok(proposed.map_err(|error| not_applied(group, error))?.outcome)
 }
 
-fn not_applied(group: &Group<CatalogMachine>, error: ProposeError) -> NodeError {
+fn not_applied(group: &Group, error: ProposeError) -> NodeError {
     match error {
         ProposeError::NotLeader { leader } => not_leader(group, leader),
         ProposeError::LogFull(full) => NodeError::Unavailable { reason: full.to_string() },
@@ -69,11 +62,11 @@ pub(crate) fn check_gate(command: &Bytes, cluster_level: u16, writable: &Writabl
 ///
 /// # Errors
 /// [`NodeError::NotLeader`].
-pub(crate) fn check_leader(group: &Group<CatalogMachine>) -> Result<(), NodeError> {
+pub(crate) fn check_leader(group: &Group) -> Result<(), NodeError> {
     if group.is_leader() { Ok(()) } else { Err(not_leader(group, group.status().leader)) }
 }
 
-pub(crate) fn not_leader(group: &Group<CatalogMachine>, leader: Option<ReplicaId>) -> NodeError {
+pub(crate) fn not_leader(group: &Group, leader: Option<ReplicaId>) -> NodeError {
     let leader = leader.and_then(|leader| group.status().node_of(leader));
     NodeError::NotLeader { group: GroupId::METADATA, leader }
 }

@@ -36,7 +36,7 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A hosted replica.
 pub struct HostedGroup {
-    pub(crate) group: Group<ShardMachine>,
+    pub(crate) group: Group,
     pub(crate) current: Arc<CurrentState>,
     pub(crate) tip: Tip,
     pub(crate) last_barrier: LastBarrier,
@@ -94,7 +94,7 @@ impl HostedGroup {
         let current = machine.current();
         // Everything applied from here on is at the tip.
         let tip = Tip::new(current.load().published());
-        let group = Group::start(id, replica, log, machine, group_options).await?;
+        let group = Group::start(id, replica, log, Box::new(machine), group_options).await?;
         if !initial_members.is_empty() {
             group.bootstrap(&initial_members).await?;
         }
@@ -250,7 +250,7 @@ impl HostedGroup {
     }
 
     /// The replica's Raft handle.
-    pub fn group(&self) -> &Group<ShardMachine> {
+    pub fn group(&self) -> &Group {
         &self.group
     }
 
@@ -293,7 +293,7 @@ impl HostedGroup {
 ///
 /// Corruption triggers one handover and is then reported permanently, which keeps leadership away from this replica.
 /// Other failures, such as running out of file descriptors, may be transient and are not recorded.
-async fn read_or_hand_over<T, L>(group: &Group<ShardMachine>, shared: &SharedState, read: L) -> Result<T, NodeError>
+async fn read_or_hand_over<T, L>(group: &Group, shared: &SharedState, read: L) -> Result<T, NodeError>
 where
     T: Send + 'static,
     L: FnOnce() -> Result<T, NodeError> + Send + 'static,

@@ -121,30 +121,34 @@ impl Hosting {
     /// # Errors
     /// The first [`HostingError`], except corruption that other members can repair. Replicas that have started keep
     /// running.
-    pub async fn start_all(&self) -> Result<(), HostingError> {
-        let view = self.view.load();
-        let rows = self.missing(&view.map);
-        futures::future::try_join_all(rows.iter().map(|(row, own)| self.start(row, *own, &view.map))).await?;
-        Ok(())
+    pub fn start_all(&self) -> BoxFuture<'_, Result<(), HostingError>> {
+        Box::pin(async move {
+            let view = self.view.load();
+            let rows = self.missing(&view.map);
+            futures::future::try_join_all(rows.iter().map(|(row, own)| self.start(row, *own, &view.map))).await?;
+            Ok(())
+        })
     }
 
     /// Starts the scrub, and follows the catalog until the node stops, retrying failed steps.
-    pub async fn follow(self) {
-        self.storage.start_scrub();
-        let stopping = self.env.tasks.stopping();
-        let mut changes = self.view.changes();
-        loop {
-            let work = self.reconcile();
-            tokio::select! {
-                () = stopping.cancelled() => return,
-                () = work => {}
+    pub fn follow(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.storage.start_scrub();
+            let stopping = self.env.tasks.stopping();
+            let mut changes = self.view.changes();
+            loop {
+                let work = self.reconcile();
+                tokio::select! {
+                    () = stopping.cancelled() => return,
+                    () = work => {}
+                }
+                tokio::select! {
+                    () = stopping.cancelled() => return,
+                    () = self.env.sleep(RETRY_EVERY) => {}
+                    Ok(()) = changes.changed() => {}
+                }
             }
-            tokio::select! {
-                () = stopping.cancelled() => return,
-                () = self.env.sleep(RETRY_EVERY) => {}
-                Ok(()) = changes.changed() => {}
-            }
-        }
+        })
     }
 
     async fn reconcile(&self) {

@@ -128,29 +128,33 @@ impl Storage {
     }
 
     /// Flushes every group and stops it.
-    pub async fn shutdown(&self) {
-        let hosts: Vec<_> = self.groups.read().values().cloned().collect();
-        let stops = hosts.iter().map(|host| async {
-            host.group.shutdown().await;
-            let shared = host.current.load();
-            let flushed = anabranch_runtime::blocking(move || shared.store.flush()).await;
-            match flushed {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!(group = %host.id(), %error, "failed to flush state at shutdown"),
-                Err(error) => tracing::warn!(group = %host.id(), %error, "failed to flush state at shutdown"),
-            }
-        });
-        futures::future::join_all(stops).await;
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let hosts: Vec<_> = self.groups.read().values().cloned().collect();
+            let stops = hosts.iter().map(|host| async {
+                host.group.shutdown().await;
+                let shared = host.current.load();
+                let flushed = anabranch_runtime::blocking(move || shared.store.flush()).await;
+                match flushed {
+                    Ok(Ok(())) => {}
+                    Ok(Err(error)) => tracing::warn!(group = %host.id(), %error, "failed to flush state at shutdown"),
+                    Err(error) => tracing::warn!(group = %host.id(), %error, "failed to flush state at shutdown"),
+                }
+            });
+            futures::future::join_all(stops).await;
+        })
     }
 
     /// Prepares for shutdown by transferring each leadership to the most up-to-date voter. Returns when done or after
     /// `timeout`, in which case the others hold an election.
     ///
     /// From now on `report` fails, so that the node gets no leadership back while it drains.
-    pub async fn hand_over(&self, timeout: Duration) {
-        self.is_stopping.store(true, Ordering::Relaxed);
-        let hosts: Vec<_> = self.groups.read().values().cloned().collect();
-        futures::future::join_all(hosts.iter().map(|host| host.group.hand_over(timeout))).await;
+    pub fn hand_over(&self, timeout: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.is_stopping.store(true, Ordering::Relaxed);
+            let hosts: Vec<_> = self.groups.read().values().cloned().collect();
+            futures::future::join_all(hosts.iter().map(|host| host.group.hand_over(timeout))).await;
+        })
     }
 
     fn host_of(&self, group: GroupId) -> Result<Arc<HostedGroup>, NodeError> {

@@ -2,6 +2,7 @@
 //! served only between startup and drain.
 
 mod auth;
+mod backends;
 mod certificate;
 
 use super::admin::{NodeOperations, Reporter};
@@ -19,9 +20,10 @@ use anabranch_cloudwatch_api::{CloudWatchService, StsService};
 use anabranch_dynamodb_api::DynamoDbService;
 use anabranch_gateway::{AuthorizedGateway, Gateway, Identities};
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
-use anabranch_http::{Backend, HttpOptions, HttpServer, TlsIdentity, TlsName, Verification};
+use anabranch_http::{HttpOptions, HttpServer, TlsIdentity, TlsName, Verification};
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
 use auth::AuthConfig;
+use backends::Backends;
 use certificate::Certificate;
 use std::os::fd::AsFd;
 use std::sync::Arc;
@@ -86,7 +88,7 @@ fn clone_listener(listener: &TcpListener) -> std::io::Result<TcpListener> {
 pub(super) struct Frontends {
     env: Env,
     server: Arc<HttpServer>,
-    kinesis: Backend<AuthorizedGateway>,
+    backends: Backends,
     endpoints: Endpoints,
     identities: Arc<dyn Identities>,
 }
@@ -106,19 +108,19 @@ impl Frontends {
         let AuthConfig { verification, identities, watched_users } = AuthConfig::of(config)?;
         let http_options = http_options(config, verification.clone(), &endpoints, memory);
         let grpc_options = grpc_options(config, verification, http_options.timeouts.drain);
-        let kinesis = Backend::starting();
-        let grpc = GrpcApi::new(kinesis.clone(), grpc_options, env.clone());
-        let server = HttpServer::new(KinesisService::new(kinesis.clone()), http_options, env.clone());
-        let server = server.with_service(DynamoDbService::new(kinesis.clone()));
-        let server = server.with_service(CloudWatchService::new(kinesis.clone()));
-        let server = server.with_service(StsService::new(kinesis.clone()));
+        let backends = Backends::default();
+        let grpc = GrpcApi::new(backends.kinesis.clone(), grpc_options, env.clone());
+        let server = HttpServer::new(KinesisService::new(backends.kinesis.clone()), http_options, env.clone());
+        let server = server.with_service(DynamoDbService::new(backends.tables.clone()));
+        let server = server.with_service(CloudWatchService::new(backends.metrics.clone()));
+        let server = server.with_service(StsService::new(backends.identity.clone()));
         let server = Arc::new(server.with_protocol(grpc));
-        env.tasks.spawn("aws", OnFailure::ShutDown, Arc::clone(&server).serve(listener, None));
+        env.tasks.spawn("aws", OnFailure::ShutDown, Arc::clone(&server).serve_tcp(listener, None));
         if let Some((callers, file)) = watched_users {
             env.tasks.spawn("users_file", OnFailure::ShutDown, callers.watch(file, env.clone()));
         }
         tracing::info!(%address, "serving health endpoints; API requests are rejected until the node has started");
-        Ok(Frontends { env, server, kinesis, endpoints, identities })
+        Ok(Frontends { env, server, backends, endpoints, identities })
     }
 
     /// Starts accepting on the TLS port. May generate a self-signed certificate in the data directory.
@@ -141,7 +143,11 @@ impl Frontends {
                 identity
             }
         };
-        self.env.tasks.spawn("aws_tls", OnFailure::ShutDown, Arc::clone(&self.server).serve(listener, Some(identity)));
+        self.env.tasks.spawn(
+            "aws_tls",
+            OnFailure::ShutDown,
+            Arc::clone(&self.server).serve_tcp(listener, Some(identity)),
+        );
         Ok(())
     }
 
@@ -170,14 +176,14 @@ impl Frontends {
         let gateway = Arc::new(AuthorizedGateway::new(gateway, Arc::clone(&self.identities)));
         self.endpoints.set_backups(roles.backups(config, Arc::clone(&gateway), env));
         if config.roles.has(NodeRole::Gateway) {
-            self.kinesis.set(Arc::clone(&gateway));
+            self.backends.set(&gateway);
         } else {
-            self.kinesis.disable("This node does not have the gateway role; send the request to a gateway.");
+            self.backends.disable("This node does not have the gateway role; send the request to a gateway.");
         }
         let stopping = env.tasks.stopping();
         env.tasks.spawn("consumer_lag", OnFailure::ShutDown, async move {
             let leads = |group| storage.hosted(group).is_some_and(|host| host.group().is_leader());
-            stopping.run_until_cancelled(gateway.measure_lag(leads)).await;
+            stopping.run_until_cancelled(gateway.measure_lag(&leads)).await;
         });
     }
 

@@ -139,10 +139,11 @@ pub(super) async fn start_metadata_group(
     machine: CatalogMachine,
     log: &Walog,
     options: &GroupOptions,
-) -> Result<Group<CatalogMachine>, StartError> {
+) -> Result<Group, StartError> {
     let replica = identity.metadata_replica;
     let start = async {
-        let group = Group::start(GroupId::METADATA, replica, log.group(GroupId::METADATA), machine, options).await?;
+        let group =
+            Group::start(GroupId::METADATA, replica, log.group(GroupId::METADATA), Box::new(machine), options).await?;
         if identity.is_founder() {
             group.bootstrap(&[(replica, identity.node)]).await?;
         }

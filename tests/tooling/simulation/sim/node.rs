@@ -484,9 +484,9 @@ async fn start_metadata_group(
     machine: CatalogMachine,
     log: &Walog,
     options: &GroupOptions,
-) -> anyhow::Result<Group<CatalogMachine>> {
+) -> anyhow::Result<Group> {
     let (id, replica) = (GroupId::METADATA, identity.metadata_replica);
-    let group = Group::start(id, replica, log.group(id), machine, options).await?;
+    let group = Group::start(id, replica, log.group(id), Box::new(machine), options).await?;
     if identity.node == NodeId(1) {
         group.bootstrap(&[(replica, identity.node)]).await?;
     }

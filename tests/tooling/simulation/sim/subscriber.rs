@@ -68,7 +68,7 @@ impl World {
             let listening = async {
                 let mut subscription =
                     serving.gateway.subscribe_to_shard(&context(&serving, request), subscribe).await?;
-                while let Some(event) = serving.gateway.next_event(&mut subscription).await? {
+                while let Some(event) = subscription.next_event().await? {
                     events.push(event);
                 }
                 Ok::<_, ApiError>(())

@@ -27,7 +27,7 @@ struct Presentation<'a> {
 /// The first point of a page: its query and its period. Unlike an offset, it stays valid while new points arrive.
 type Cursor = (usize, Minute);
 
-pub(super) async fn serve(backend: &impl MetricService, call: &Call<'_>, input: &Input<'_>) -> Result<Value, Fault> {
+pub(super) async fn serve(backend: &dyn MetricService, call: &Call<'_>, input: &Input<'_>) -> Result<Value, Fault> {
     let range = time_range(input)?;
     let queries = input.get("MetricDataQueries").filled_list(QUERIES_MAX, |one| query(one, range))?;
     if queries.iter().map(|(shown, _)| shown.id).collect::<BTreeSet<_>>().len() < queries.len() {

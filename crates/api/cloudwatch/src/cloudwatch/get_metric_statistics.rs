@@ -12,7 +12,7 @@ use anabranch_metric_store::{Query, Selection};
 /// The memory to build a response with every minute in every unit.
 const RESPONSE_BYTES: usize = 4 << 20;
 
-pub(super) async fn serve(backend: &impl MetricService, call: &Call<'_>, input: &Input<'_>) -> Result<Value, Fault> {
+pub(super) async fn serve(backend: &dyn MetricService, call: &Call<'_>, input: &Input<'_>) -> Result<Value, Fault> {
     input.get("ExtendedStatistics").not_served("percentiles")?;
     let metric = metric(input.get("Namespace").text()?, input)?;
     let (label, (start, end)) = (metric.name().into(), time_range(input)?);

@@ -16,7 +16,7 @@ const FILTERS_MAX: usize = 10;
 /// The memory to build a page of the largest metrics.
 const PAGE_BYTES: usize = 8 << 20;
 
-pub(super) async fn serve(backend: &impl MetricService, call: &Call<'_>, input: &Input<'_>) -> Result<Value, Fault> {
+pub(super) async fn serve(backend: &dyn MetricService, call: &Call<'_>, input: &Input<'_>) -> Result<Value, Fault> {
     input.get("OwningAccount").not_served("linked accounts")?;
     let owned = |input: Input<'_>| input.optional(|text| text.text().map(str::to_owned));
     let dimension = |one: &Input<'_>| Ok((one.get("Name").text()?.to_owned(), owned(one.get("Value"))?));

@@ -18,7 +18,7 @@ const AHEAD_MAX: Duration = Duration::from_hours(2);
 /// A smaller sample count could overflow an average.
 const COUNT_MIN: f64 = 1e-100;
 
-pub(super) fn serve(backend: &impl MetricService, call: &Call<'_>, input: &Input<'_>) -> Result<Value, Fault> {
+pub(super) fn serve(backend: &dyn MetricService, call: &Call<'_>, input: &Input<'_>) -> Result<Value, Fault> {
     input.get("EntityMetricData").not_served("entities")?;
     let namespace = input.get("Namespace").text()?;
     if namespace.starts_with("AWS/") {

@@ -9,8 +9,8 @@ use crate::errors::{CallError, error_message};
 use crate::streaming::{draining, while_open};
 use crate::wire;
 use anabranch_api::{
-    ApiError, DescribeStreamSummary, ErrorCode, Kinesis, PutRecords, PutResult, StreamDescriptionSummary,
-    StreamSelector, messages,
+    ApiError, DescribeStreamSummary, ErrorCode, PutRecords, PutResult, StreamDescriptionSummary, StreamSelector,
+    messages,
 };
 use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::{
@@ -40,8 +40,8 @@ const DEADLINE_GRACE: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// The final status after a protocol violation, the deletion of the data stream, a drain or the client's deadline.
-pub(crate) async fn run<S: Kinesis>(
-    call: Call<S>,
+pub(crate) async fn run(
+    call: Call,
     mut inbound: Streaming<ProduceRequest>,
     responses: mpsc::Sender<ProduceResponse>,
 ) -> Result<(), Status> {
@@ -76,8 +76,8 @@ pub(crate) async fn run<S: Kinesis>(
 }
 
 /// Reads the open message and looks up the data stream that it names.
-async fn open<S: Kinesis>(
-    call: &Call<S>,
+async fn open(
+    call: &Call,
     inbound: &mut Streaming<ProduceRequest>,
 ) -> Result<(StreamSelector, StreamDescriptionSummary, Duration), Status> {
     let first = inbound.message().await?.and_then(|message| {
@@ -108,7 +108,7 @@ async fn open<S: Kinesis>(
     opened.await.map_err(|error: CallError| error.to_status())
 }
 
-fn record_timeout_in<S>(call: &Call<S>, input: Option<prost_types::Duration>) -> Result<Duration, CallError> {
+fn record_timeout_in(call: &Call, input: Option<prost_types::Duration>) -> Result<Duration, CallError> {
     let timeouts = &call.shared.options.timeouts;
     let Some(input) = input else { return Ok(timeouts.produce_record) };
     let span = Duration::try_from(input).ok().filter(|span| *span <= timeouts.produce_record_max);
@@ -133,8 +133,8 @@ impl From<CallError> for End {
 /// A call and its outcome.
 type Settled = (SequencedCall, Result<Vec<PutResult>, ApiError>);
 
-struct Session<S> {
-    call: Call<S>,
+struct Session {
+    call: Call,
     stream: StreamSelector,
     record_timeout: Duration,
     sequencer: Sequencer,
@@ -149,7 +149,7 @@ struct Session<S> {
     failures: Charge,
 }
 
-impl<S: Kinesis> Session<S> {
+impl Session {
     /// Runs until the client is gone, or until reading has stopped and every record has its result.
     async fn serve(
         &mut self,

@@ -3,7 +3,7 @@
 use crate::call::{Call, into_response};
 use crate::errors::CallError;
 use crate::wire;
-use anabranch_api::{Kinesis, UpdateAccountSettings};
+use anabranch_api::UpdateAccountSettings;
 use anabranch_proto::v1::account_server::Account;
 use anabranch_proto::v1::{
     DescribeAccountSettingsRequest, DescribeAccountSettingsResponse, DescribeLimitsRequest, DescribeLimitsResponse,
@@ -11,7 +11,7 @@ use anabranch_proto::v1::{
 };
 use tonic::{Request, Response, Status};
 
-impl<S: Kinesis> Call<S> {
+impl Call {
     async fn limits(&self, _: DescribeLimitsRequest) -> Result<DescribeLimitsResponse, CallError> {
         let limits = self.service.describe_limits(&self.context()).await?;
         Ok(DescribeLimitsResponse {
@@ -39,7 +39,7 @@ impl<S: Kinesis> Call<S> {
 }
 
 #[tonic::async_trait]
-impl<S: Kinesis> Account for Call<S> {
+impl Account for Call {
     async fn describe_limits(
         &self,
         request: Request<DescribeLimitsRequest>,

@@ -4,7 +4,7 @@ use crate::call::{Call, into_response};
 use crate::errors::CallError;
 use crate::streaming::{self, BUFFERED_MESSAGES_MAX, while_open};
 use crate::wire::{self, groups};
-use anabranch_api::{self as api, ApiError, ErrorCode, GroupEvents, GroupUpdate, Kinesis, WorkerId};
+use anabranch_api::{self as api, ApiError, ErrorCode, GroupEvents, GroupUpdate, WorkerId};
 use anabranch_proto::v1::consumer_groups_server::ConsumerGroups;
 use anabranch_proto::v1::*;
 use futures::StreamExt;
@@ -12,7 +12,7 @@ use prost::Message;
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
 
-impl<S: Kinesis> Call<S> {
+impl Call {
     fn groups(&self) -> Result<&dyn api::ConsumerGroups, ApiError> {
         let missing = || ApiError::new(ErrorCode::UnknownOperation, "This server has no consumer groups.");
         self.service.consumer_groups().ok_or_else(missing)
@@ -40,8 +40,8 @@ fn worker_in(
 }
 
 /// Sends a worker's events until the client cancels, the node drains or the membership ends.
-async fn send_events<S: Kinesis>(
-    call: Call<S>,
+async fn send_events(
+    call: Call,
     group: Option<GroupRef>,
     mut events: GroupEvents,
     messages: mpsc::Sender<ConsumeResponse>,
@@ -58,7 +58,7 @@ async fn send_events<S: Kinesis>(
 }
 
 #[tonic::async_trait]
-impl<S: Kinesis> ConsumerGroups for Call<S> {
+impl ConsumerGroups for Call {
     type ConsumeStream = streaming::ResponseStream<ConsumeResponse>;
 
     async fn consume(&self, request: Request<ConsumeRequest>) -> Result<Response<Self::ConsumeStream>, Status> {

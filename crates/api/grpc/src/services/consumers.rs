@@ -6,8 +6,7 @@ use crate::streaming;
 use crate::subscribe;
 use crate::wire;
 use anabranch_api::{
-    ConsumerPage, DeregisterStreamConsumer, DescribeStreamConsumer, Kinesis, ListStreamConsumers,
-    RegisterStreamConsumer,
+    ConsumerPage, DeregisterStreamConsumer, DescribeStreamConsumer, ListStreamConsumers, RegisterStreamConsumer,
 };
 use anabranch_proto::v1::consumers_server::Consumers;
 use anabranch_proto::v1::{
@@ -17,7 +16,7 @@ use anabranch_proto::v1::{
 };
 use tonic::{Request, Response, Status};
 
-impl<S: Kinesis> Call<S> {
+impl Call {
     async fn register(
         &self,
         request: RegisterStreamConsumerRequest,
@@ -66,7 +65,7 @@ impl<S: Kinesis> Call<S> {
 }
 
 #[tonic::async_trait]
-impl<S: Kinesis> Consumers for Call<S> {
+impl Consumers for Call {
     type SubscribeToShardStream = streaming::ResponseStream<SubscribeToShardResponse>;
 
     async fn register_stream_consumer(

@@ -6,7 +6,7 @@ use crate::follow;
 use crate::produce;
 use crate::streaming;
 use crate::wire;
-use anabranch_api::{GetRecords, GetShardIterator, Kinesis, PutRecord, PutRecords, ShardIterator};
+use anabranch_api::{GetRecords, GetShardIterator, PutRecord, PutRecords, ShardIterator};
 use anabranch_proto::v1::put_result::Result as Outcome;
 use anabranch_proto::v1::records_server::Records;
 use anabranch_proto::v1::{
@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status, Streaming};
 /// records, the message stays under the 4 MiB that a gRPC channel accepts by default.
 const READ_BYTES_DEFAULT: u64 = 3 << 20;
 
-impl<S: Kinesis> Call<S> {
+impl Call {
     async fn put_one(&self, request: PutRecordRequest) -> Result<PutRecordResponse, CallError> {
         let stream = wire::stream_in(request.stream)?;
         let entry = request.entry.ok_or_else(|| CallError::field("entry", "must be set"))?;
@@ -82,7 +82,7 @@ impl<S: Kinesis> Call<S> {
 }
 
 #[tonic::async_trait]
-impl<S: Kinesis> Records for Call<S> {
+impl Records for Call {
     type ProduceStream = streaming::ResponseStream<ProduceResponse>;
     type FollowStream = streaming::ResponseStream<FollowResponse>;
 

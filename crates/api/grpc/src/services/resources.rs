@@ -4,8 +4,7 @@ use crate::call::{Call, into_response};
 use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::{
-    DeleteResourcePolicy, GetResourcePolicy, Kinesis, ListTagsForResource, PutResourcePolicy, TagResource,
-    UntagResource,
+    DeleteResourcePolicy, GetResourcePolicy, ListTagsForResource, PutResourcePolicy, TagResource, UntagResource,
 };
 use anabranch_proto::v1::resources_server::Resources;
 use anabranch_proto::v1::{
@@ -15,7 +14,7 @@ use anabranch_proto::v1::{
 };
 use tonic::{Request, Response, Status};
 
-impl<S: Kinesis> Call<S> {
+impl Call {
     async fn tag(&self, request: TagResourceRequest) -> Result<TagResourceResponse, CallError> {
         let context = self.context();
         let resource = wire::resource_in(request.resource, &context)?;
@@ -69,7 +68,7 @@ impl<S: Kinesis> Call<S> {
 }
 
 #[tonic::async_trait]
-impl<S: Kinesis> Resources for Call<S> {
+impl Resources for Call {
     async fn tag_resource(
         &self,
         request: Request<TagResourceRequest>,

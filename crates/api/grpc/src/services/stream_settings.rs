@@ -5,8 +5,7 @@ use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::{
     DecreaseStreamRetentionPeriod, DisableEnhancedMonitoring, EnableEnhancedMonitoring, IncreaseStreamRetentionPeriod,
-    Kinesis, StartStreamEncryption, StopStreamEncryption, UpdateMaxRecordSize, UpdateStreamMode,
-    UpdateStreamWarmThroughput,
+    StartStreamEncryption, StopStreamEncryption, UpdateMaxRecordSize, UpdateStreamMode, UpdateStreamWarmThroughput,
 };
 use anabranch_proto::v1::{
     DecreaseStreamRetentionPeriodRequest, DecreaseStreamRetentionPeriodResponse, DisableEnhancedMonitoringRequest,
@@ -17,7 +16,7 @@ use anabranch_proto::v1::{
     UpdateStreamWarmThroughputRequest, UpdateStreamWarmThroughputResponse,
 };
 
-impl<S: Kinesis> Call<S> {
+impl Call {
     pub(super) async fn increase_retention(
         &self,
         request: IncreaseStreamRetentionPeriodRequest,

@@ -4,8 +4,8 @@ use crate::call::{Call, into_response};
 use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::{
-    CreateStream, DeleteStream, DescribeStream, DescribeStreamSummary, Kinesis, ListShards, ListStreams, MergeShards,
-    ShardPage, SplitShard, UpdateShardCount,
+    CreateStream, DeleteStream, DescribeStream, DescribeStreamSummary, ListShards, ListStreams, MergeShards, ShardPage,
+    SplitShard, UpdateShardCount,
 };
 use anabranch_proto::v1::streams_server::Streams;
 use anabranch_proto::v1::{
@@ -26,7 +26,7 @@ use anabranch_types::{HashKey, ShardId, StreamMode};
 use std::num::NonZeroU32;
 use tonic::{Request, Response, Status};
 
-impl<S: Kinesis> Call<S> {
+impl Call {
     async fn create(&self, request: CreateStreamRequest) -> Result<CreateStreamResponse, CallError> {
         let name = wire::name_in(&request.name, "name")?;
         let mode = wire::mode_in(request.mode)?.unwrap_or_default();
@@ -157,7 +157,7 @@ impl<S: Kinesis> Call<S> {
 }
 
 #[tonic::async_trait]
-impl<S: Kinesis> Streams for Call<S> {
+impl Streams for Call {
     async fn create_stream(
         &self,
         request: Request<CreateStreamRequest>,

@@ -7,6 +7,7 @@ use crate::server::HttpServer;
 use crate::tls::{self, TlsIdentity};
 use anabranch_api::Origin;
 use anabranch_runtime::OnFailure;
+use futures::future::BoxFuture;
 use std::future::Future;
 use std::io;
 use std::net::IpAddr;
@@ -53,6 +54,11 @@ impl Listener for TcpListener {
 }
 
 impl HttpServer {
+    /// [`HttpServer::serve`] for a TCP port. It is not generic, so the server is compiled in this crate.
+    pub fn serve_tcp(self: Arc<Self>, listener: TcpListener, tls: Option<TlsIdentity>) -> BoxFuture<'static, ()> {
+        Box::pin(self.serve(listener, tls))
+    }
+
     /// Accepts connections until the server's task group stops. Uses TLS if `tls` is given.
     ///
     /// Each connection is a task of [`HttpServer::api_tasks`], so shutting that group down waits for

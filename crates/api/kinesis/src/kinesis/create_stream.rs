@@ -16,11 +16,7 @@ const SHARDS_DEFAULT: NonZeroU32 = NonZeroU32::new(4).expect("4 is not 0");
 /// AWS does not let the client choose the shard count of an on-demand stream. Source: a recorded AWS response.
 const COUNTED_ON_DEMAND: &str = "ShardCount cannot be set while creating stream in On-Demand StreamMode";
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     service.create_stream(context, read(body)?).await?;
     Ok(Bytes::new())
 }

@@ -6,11 +6,7 @@ use crate::encoding::Encoded;
 use anabranch_api::{ApiError, DeleteResourcePolicy, Kinesis, RequestContext};
 use bytes::Bytes;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::DeleteResourcePolicy, body)?;
     let request = DeleteResourcePolicy { resource: resource(&mut fields)? };
     service.delete_resource_policy(context, request).await?;

@@ -8,11 +8,7 @@ use anabranch_api::{ApiError, Kinesis, RequestContext};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     checked(Operation::DescribeLimits, body)?;
     let limits = service.describe_limits(context).await?;
     let output = Output {

@@ -11,11 +11,7 @@ use anabranch_types::{KmsKeyId, StreamArn, StreamName, Timestamp};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let description = service.describe_stream(context, read(context, body)?).await?;
     Ok(encode(description, body.encoding))
 }

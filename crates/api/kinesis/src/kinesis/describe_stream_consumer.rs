@@ -10,11 +10,7 @@ use anabranch_types::StreamArn;
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::DescribeStreamConsumer, body)?;
     let request = DescribeStreamConsumer { consumer: selector(&mut fields)? };
     let consumer = service.describe_stream_consumer(context, request).await?;

@@ -11,11 +11,7 @@ use anabranch_types::{KmsKeyId, StreamArn, StreamMode, StreamName, Timestamp};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::DescribeStreamSummary, body)?;
     let request = DescribeStreamSummary { stream: stream(&mut fields)? };
     let summary = service.describe_stream_summary(context, request).await?;

@@ -7,11 +7,7 @@ use crate::encoding::Encoded;
 use anabranch_api::{ApiError, DisableEnhancedMonitoring, Kinesis, RequestContext};
 use bytes::Bytes;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::DisableEnhancedMonitoring, body)?;
     let request = DisableEnhancedMonitoring { stream: stream(&mut fields)?, metrics: shard_metrics::read(&mut fields) };
     let changed = service.disable_enhanced_monitoring(context, request).await?;

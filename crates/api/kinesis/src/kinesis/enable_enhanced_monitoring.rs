@@ -7,11 +7,7 @@ use crate::encoding::Encoded;
 use anabranch_api::{ApiError, EnableEnhancedMonitoring, Kinesis, RequestContext};
 use bytes::Bytes;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::EnableEnhancedMonitoring, body)?;
     let request = EnableEnhancedMonitoring { stream: stream(&mut fields)?, metrics: shard_metrics::read(&mut fields) };
     let changed = service.enable_enhanced_monitoring(context, request).await?;

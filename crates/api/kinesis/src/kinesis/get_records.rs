@@ -10,11 +10,7 @@ use anabranch_api::{ApiError, GetRecords, Kinesis, RequestContext, ShardIterator
 use bytes::Bytes;
 use std::time::Duration;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let slice = service.get_records(context, read(body)?).await?;
     let response = match body.encoding {
         Encoding::Json => json::encode(slice),

@@ -8,11 +8,7 @@ use anabranch_api::{ApiError, GetResourcePolicy, Kinesis, RequestContext};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::GetResourcePolicy, body)?;
     let request = GetResourcePolicy { resource: resource(&mut fields)? };
     let policy = service.get_resource_policy(context, request).await?;

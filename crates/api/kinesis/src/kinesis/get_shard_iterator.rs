@@ -9,11 +9,7 @@ use anabranch_types::{AccountId, SequenceNumber, ShardId, StreamName, Timestamp}
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let iterator = service.get_shard_iterator(context, read(context, body)?).await?;
     Ok(encode(iterator, body.encoding))
 }

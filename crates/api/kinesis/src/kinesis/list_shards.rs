@@ -22,11 +22,7 @@ const DECIDED_BY_TOKEN: [&str; 3] = ["StreamCreationTimestamp", "ExclusiveStartS
 const TIMESTAMP_MISSING: &str =
     "Timestamp must be provided when the ShardFilter Type is AT_TIMESTAMP or FROM_TIMESTAMP.";
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let page = service.list_shards(context, read(context, body)?).await?;
     Ok(encode(page, body.encoding))
 }

@@ -10,11 +10,7 @@ use anabranch_types::limits;
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let page = service.list_stream_consumers(context, read(body)?).await?;
     let consumers = page.consumers.into_iter().map(WireConsumer::from).collect();
     Ok(output::encode(body.encoding, &Output { consumers, next_token: page.next_token }))

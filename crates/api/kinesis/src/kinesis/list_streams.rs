@@ -9,11 +9,7 @@ use anabranch_types::{StreamArn, StreamName, Timestamp, limits};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let page = service.list_streams(context, read(body)?).await?;
     Ok(encode(page, body.encoding))
 }

@@ -9,11 +9,7 @@ use anabranch_api::{ApiError, Kinesis, ListTagsForResource, RequestContext};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::ListTagsForResource, body)?;
     let request = ListTagsForResource { resource: resource(&mut fields)? };
     let tags = service.list_tags_for_resource(context, request).await?;

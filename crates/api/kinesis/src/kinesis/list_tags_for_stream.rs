@@ -9,11 +9,7 @@ use anabranch_api::{ApiError, Kinesis, ListTagsForStream, RequestContext};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let page = service.list_tags_for_stream(context, read(body)?).await?;
     let tags = page.tags.into_iter().map(Tag::from).collect();
     Ok(output::encode(body.encoding, &Output { tags, has_more_tags: page.has_more_tags }))

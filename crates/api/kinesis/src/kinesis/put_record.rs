@@ -10,7 +10,7 @@ use anabranch_types::{SequenceNumber, ShardId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(super) async fn serve<S: Kinesis>(service: &S, context: &RequestContext, body: Encoded) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: Encoded) -> Result<Bytes, ApiError> {
     let request = match read_fast(&body) {
         Some(request) => request,
         None => read_checked(context, &body)?,

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt;
 
-pub(super) async fn serve<S: Kinesis>(service: &S, context: &RequestContext, body: Encoded) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: Encoded) -> Result<Bytes, ApiError> {
     let request = match read_fast(&body) {
         Some(request) => request,
         None => read_checked(&body)?,

@@ -6,11 +6,7 @@ use crate::encoding::Encoded;
 use anabranch_api::{ApiError, Kinesis, PutResourcePolicy, RequestContext};
 use bytes::Bytes;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::PutResourcePolicy, body)?;
     let policy = fields.text("Policy").expect("the model requires it");
     let request = PutResourcePolicy { resource: resource(&mut fields)?, policy };

@@ -10,11 +10,7 @@ use anabranch_api::{ApiError, Kinesis, RegisterStreamConsumer, RequestContext};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let consumer = service.register_stream_consumer(context, read(body)?).await?;
     Ok(output::encode(body.encoding, &Output { consumer: consumer.into() }))
 }

@@ -6,11 +6,7 @@ use crate::encoding::Encoded;
 use anabranch_api::{ApiError, Kinesis, RequestContext, SplitShard};
 use bytes::Bytes;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::SplitShard, body)?;
     let request = SplitShard {
         stream: stream(&mut fields)?,

@@ -6,11 +6,7 @@ use crate::encoding::Encoded;
 use anabranch_api::{ApiError, Kinesis, RequestContext, StopStreamEncryption};
 use bytes::Bytes;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::StopStreamEncryption, body)?;
     let request = StopStreamEncryption { stream: stream(&mut fields)?, key: kms_key(&mut fields)? };
     service.stop_stream_encryption(context, request).await?;

@@ -7,14 +7,14 @@ use super::get_shard_iterator::{Start, start_of};
 use super::input::checked;
 use super::output;
 use crate::encoding::{Encoded, Encoding};
-use anabranch_api::{ApiError, Kinesis, RequestContext, SubscribeToShard, SubscribeToShardEvent};
+use anabranch_api::{ApiError, Kinesis, RequestContext, SubscribeToShard, SubscribeToShardEvent, Subscription};
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
+pub(super) async fn serve(
+    service: &dyn Kinesis,
     context: &RequestContext,
     body: &Encoded,
-) -> Result<S::Subscription, ApiError> {
+) -> Result<Box<dyn Subscription>, ApiError> {
     service.subscribe_to_shard(context, read(context, body)?).await
 }
 

@@ -7,11 +7,7 @@ use crate::encoding::Encoded;
 use anabranch_api::{ApiError, Kinesis, RequestContext, UpdateAccountSettings};
 use bytes::Bytes;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::UpdateAccountSettings, body)?;
     let mut commitment = fields.fields("MinimumThroughputBillingCommitment").expect("the model requires it");
     let status = commitment.text("Status").expect("the model requires it");

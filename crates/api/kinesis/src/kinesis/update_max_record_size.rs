@@ -6,11 +6,7 @@ use crate::encoding::Encoded;
 use anabranch_api::{ApiError, Kinesis, RequestContext, StreamSelector, UpdateMaxRecordSize, messages};
 use bytes::Bytes;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::UpdateMaxRecordSize, body)?;
     let arn = stream_arn(&mut fields)?.ok_or_else(messages::no_stream_named)?;
     let max_record_kib = max_record_kib(&mut fields).expect("the model requires it");

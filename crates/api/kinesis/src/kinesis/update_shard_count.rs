@@ -10,11 +10,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use std::num::NonZeroU32;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::UpdateShardCount, body)?;
     let target = fields.integer("TargetShardCount").expect("the model requires it");
     let target = u32::try_from(target).ok().and_then(NonZeroU32::new);

@@ -9,11 +9,7 @@ use anabranch_types::{StreamArn, StreamName};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve<S: Kinesis>(
-    service: &S,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
     let mut fields = checked(Operation::UpdateStreamWarmThroughput, body)?;
     let request = UpdateStreamWarmThroughput {
         stream: stream(&mut fields)?,

@@ -8,7 +8,7 @@ use openraft::ReadPolicy;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 
-impl<M: Machine> Group<M> {
+impl Group {
     /// Waits until a read of the machine sees everything acknowledged before this call.
     ///
     /// Uses the read index: a majority confirms this leader after the call began, and the index is applied locally.

@@ -9,6 +9,7 @@ use crate::group::status::{GroupStatus, Progress, Role};
 use crate::machine::Machine;
 use crate::raft_types::{Member, RaftTypes};
 use anabranch_types::{NodeId, ReplicaId};
+use futures::future::BoxFuture;
 use openraft::ChangeMembers;
 use openraft::errors::{ClientWriteError, RaftError};
 use std::collections::BTreeSet;
@@ -20,7 +21,7 @@ const LAG_ENTRIES_MAX: u64 = 1024;
 /// How long a reachable replica may take to catch up with the leader's current log.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
 
-impl<M: Machine> Group<M> {
+impl Group {
     /// Transfers leadership to `to` and waits until it leads. This replica accepts no proposals once the transfer
     /// begins. The next leader commits earlier ones.
     ///
@@ -28,58 +29,62 @@ impl<M: Machine> Group<M> {
     /// [`TransferError::NotLeader`], [`TransferError::Behind`] or [`TransferError::NotVoter`] if nothing was done.
     /// [`TransferError::Failed`] if the transfer began and `to` does not lead within `timeout`. The group then elects a
     /// leader, possibly this replica again.
-    pub async fn transfer_leader(&self, to: ReplicaId, timeout: Duration) -> Result<(), TransferError> {
-        let status = self.status();
-        if status.role != Role::Leader {
-            return Err(TransferError::NotLeader { leader: status.leader });
-        }
-        if to == self.replica_id() {
-            return Ok(());
-        }
-        if !status.voters.contains(&to) {
-            return Err(TransferError::NotVoter { replica: to });
-        }
-        if let Some(lag_entries) = lag_of(&status, to) {
-            return Err(TransferError::Behind { replica: to, lag_entries });
-        }
-        // Replication to a replica that just returned may not have resumed. The group would have no leader until it
-        // does.
-        let has_caught_up = |now: &GroupStatus| {
-            now.role != Role::Leader || progress_of(now, to).is_some_and(|to| to.matched_index >= status.last_index)
-        };
-        let Ok(now) = tokio::time::timeout(CATCH_UP_TIMEOUT, self.wait_status(has_caught_up)).await else {
-            let lag_entries = progress_of(&self.status(), to).map_or(u64::MAX, |to| to.lag_entries);
-            return Err(TransferError::Behind { replica: to, lag_entries });
-        };
-        let status = now.unwrap_or_else(|stopped| *stopped);
-        if status.role != Role::Leader {
-            return Err(TransferError::NotLeader { leader: status.leader });
-        }
-        let failed = |leader| TransferError::Failed { replica: to, leader };
-        self.raft().trigger().transfer_leader(to.0).await.map_err(|_| failed(None))?;
-        let (this, term) = (self.replica_id(), status.term);
-        let next = self.wait_status(|now| now.term > term && now.leader.is_some());
-        match tokio::time::timeout(timeout, next).await {
-            Ok(Ok(next)) if next.leader == Some(to) => Ok(()),
-            Ok(Ok(next)) => Err(failed(next.leader)),
-            Ok(Err(_)) => Err(failed(None)),
-            Err(_) => Err(failed(self.status().leader.filter(|leader| *leader != this))),
-        }
+    pub fn transfer_leader(&self, to: ReplicaId, timeout: Duration) -> BoxFuture<'_, Result<(), TransferError>> {
+        Box::pin(async move {
+            let status = self.status();
+            if status.role != Role::Leader {
+                return Err(TransferError::NotLeader { leader: status.leader });
+            }
+            if to == self.replica_id() {
+                return Ok(());
+            }
+            if !status.voters.contains(&to) {
+                return Err(TransferError::NotVoter { replica: to });
+            }
+            if let Some(lag_entries) = lag_of(&status, to) {
+                return Err(TransferError::Behind { replica: to, lag_entries });
+            }
+            // Replication to a replica that just returned may not have resumed. The group would have no leader until it
+            // does.
+            let has_caught_up = |now: &GroupStatus| {
+                now.role != Role::Leader || progress_of(now, to).is_some_and(|to| to.matched_index >= status.last_index)
+            };
+            let Ok(now) = tokio::time::timeout(CATCH_UP_TIMEOUT, self.wait_status(has_caught_up)).await else {
+                let lag_entries = progress_of(&self.status(), to).map_or(u64::MAX, |to| to.lag_entries);
+                return Err(TransferError::Behind { replica: to, lag_entries });
+            };
+            let status = now.unwrap_or_else(|stopped| *stopped);
+            if status.role != Role::Leader {
+                return Err(TransferError::NotLeader { leader: status.leader });
+            }
+            let failed = |leader| TransferError::Failed { replica: to, leader };
+            self.raft().trigger().transfer_leader(to.0).await.map_err(|_| failed(None))?;
+            let (this, term) = (self.replica_id(), status.term);
+            let next = self.wait_status(|now| now.term > term && now.leader.is_some());
+            match tokio::time::timeout(timeout, next).await {
+                Ok(Ok(next)) if next.leader == Some(to) => Ok(()),
+                Ok(Ok(next)) => Err(failed(next.leader)),
+                Ok(Err(_)) => Err(failed(None)),
+                Err(_) => Err(failed(self.status().leader.filter(|leader| *leader != this))),
+            }
+        })
     }
 
     /// Gives up leadership before a shutdown. Tries the voters in turn: responsive ones first, then by lag. Returns
     /// when another replica leads, no candidate is left, or `timeout` expires.
-    pub async fn hand_over(&self, timeout: Duration) {
-        let status = self.status();
-        if status.role != Role::Leader {
-            return;
-        }
-        let mut successors = status.progress;
-        successors.retain(|other| status.voters.contains(&other.replica));
-        successors.sort_by_key(|other| (!other.is_responsive(), other.lag_entries));
-        if tokio::time::timeout(timeout, self.hand_over_to_first_of(&successors, timeout)).await.is_err() {
-            tracing::warn!(group = %self.id(), ?timeout, "leadership transfer timed out");
-        }
+    pub fn hand_over(&self, timeout: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let status = self.status();
+            if status.role != Role::Leader {
+                return;
+            }
+            let mut successors = status.progress;
+            successors.retain(|other| status.voters.contains(&other.replica));
+            successors.sort_by_key(|other| (!other.is_responsive(), other.lag_entries));
+            if tokio::time::timeout(timeout, self.hand_over_to_first_of(&successors, timeout)).await.is_err() {
+                tracing::warn!(group = %self.id(), ?timeout, "leadership transfer timed out");
+            }
+        })
     }
 
     async fn hand_over_to_first_of(&self, successors: &[Progress], timeout: Duration) {

@@ -42,16 +42,16 @@ pub(crate) enum SnapshotData {
 }
 
 /// The machine, shared between openraft's apply task and snapshot builds.
-pub(crate) struct MachineAdapter<M: Machine> {
-    machine: Arc<Mutex<M>>,
+pub(crate) struct MachineAdapter {
+    machine: Arc<Mutex<Box<dyn Machine>>>,
     /// The state reported to openraft as durable. Never moves backwards.
     durable: Arc<Mutex<AppliedState>>,
     /// `None` if the node does not transfer snapshots.
     outgoing: Option<Arc<Outgoing>>,
 }
 
-impl<M: Machine> MachineAdapter<M> {
-    pub(crate) fn new(machine: M) -> Self {
+impl MachineAdapter {
+    pub(crate) fn new(machine: Box<dyn Machine>) -> Self {
         let durable = Arc::new(Mutex::new(machine.applied()));
         MachineAdapter { machine: Arc::new(Mutex::new(machine)), durable, outgoing: None }
     }
@@ -62,7 +62,7 @@ impl<M: Machine> MachineAdapter<M> {
 
     /// Returns a function that begins a checkpoint in a directory. The function returns the current applied state, the
     /// bytes that the job will flush, and the job.
-    pub(crate) fn copies(&self) -> impl Fn(PathBuf) -> (AppliedState, u64, CheckpointJob) + Send + Sync + use<M> {
+    pub(crate) fn copies(&self) -> impl Fn(PathBuf) -> (AppliedState, u64, CheckpointJob) + Send + Sync + use<> {
         let machine = Arc::clone(&self.machine);
         move |dir| {
             let mut machine = machine.lock();
@@ -127,9 +127,9 @@ impl Batch {
     }
 }
 
-impl<M: Machine> RaftStateMachine<RaftTypes> for MachineAdapter<M> {
+impl RaftStateMachine<RaftTypes> for MachineAdapter {
     type SnapshotData = SnapshotData;
-    type SnapshotBuilder = Flush<M>;
+    type SnapshotBuilder = Flush;
 
     async fn applied_state(&mut self) -> Result<(Option<RaftLogId>, RaftStoredMembership), io::Error> {
         to_raft_state(&self.machine.lock().applied())
@@ -196,13 +196,13 @@ impl<M: Machine> RaftStateMachine<RaftTypes> for MachineAdapter<M> {
 }
 
 /// Builds a snapshot by flushing.
-pub(crate) struct Flush<M: Machine> {
-    machine: Arc<Mutex<M>>,
+pub(crate) struct Flush {
+    machine: Arc<Mutex<Box<dyn Machine>>>,
     durable: Arc<Mutex<AppliedState>>,
     outgoing: Option<Arc<Outgoing>>,
 }
 
-impl<M: Machine> RaftSnapshotBuilder<RaftTypes> for Flush<M> {
+impl RaftSnapshotBuilder<RaftTypes> for Flush {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<RaftTypes, SnapshotData>, io::Error> {

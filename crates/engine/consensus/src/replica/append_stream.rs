@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 /// The error that ended the stream.
 type End = Arc<Mutex<Option<ReplicaError>>>;
 
-pub(crate) fn append_stream<M: Machine>(group: Group<M>, messages: BoxStream<'static, Bytes>) -> ReplicaResponses {
+pub(crate) fn append_stream(group: Group, messages: BoxStream<'static, Bytes>) -> ReplicaResponses {
     let end = End::default();
     // openraft's task would hold the request stream until the next message. Release it when the responses are dropped.
     let (responses_live, responses_dropped) = oneshot::channel::<()>();
@@ -42,8 +42,8 @@ pub(crate) fn append_stream<M: Machine>(group: Group<M>, messages: BoxStream<'st
 }
 
 /// Decodes and admits the requests in `messages`. Ends at the first error.
-fn requests<M: Machine>(
-    group: Group<M>,
+fn requests(
+    group: Group,
     messages: BoxStream<'static, Bytes>,
     end: End,
 ) -> impl Stream<Item = AppendEntriesRequest<RaftTypes>> + Send + 'static {
@@ -58,10 +58,7 @@ fn requests<M: Machine>(
     })
 }
 
-async fn request<M: Machine>(
-    group: &Group<M>,
-    message: Bytes,
-) -> Result<AppendEntriesRequest<RaftTypes>, ReplicaError> {
+async fn request(group: &Group, message: Bytes) -> Result<AppendEntriesRequest<RaftTypes>, ReplicaError> {
     let (envelope, mut request) = decode_append_request(message, KIND_APPEND)?;
     group.check_envelope(envelope)?;
     let commands = || {

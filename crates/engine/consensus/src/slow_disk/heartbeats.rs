@@ -44,9 +44,9 @@ struct PendingSync {
 impl EarlyHeartbeats {
     /// Passes `request` to openraft, which renews the lease and advances the commit index. Returns openraft's response,
     /// or success as soon as that is certain.
-    pub(crate) async fn handle<M: Machine>(
+    pub(crate) async fn handle(
         &self,
-        raft: &Raft<RaftTypes, MachineAdapter<M>>,
+        raft: &Raft<RaftTypes, MachineAdapter>,
         request: AppendEntriesRequest<RaftTypes>,
     ) -> Result<AppendEntriesResponse<RaftTypes>, RaftError<RaftTypes>> {
         // A flush point with the leader's vote covers only entries that match the leader's log.
@@ -85,10 +85,7 @@ impl EarlyHeartbeats {
 ///
 /// Queries openraft's current state. Its metrics can still show `vote` after the replica has voted for another
 /// candidate, and a read must not be confirmed then.
-fn lease_is_renewed<M: Machine>(
-    raft: &Raft<RaftTypes, MachineAdapter<M>>,
-    vote: RaftVote,
-) -> impl Future<Output = bool> {
+fn lease_is_renewed(raft: &Raft<RaftTypes, MachineAdapter>, vote: RaftVote) -> impl Future<Output = bool> {
     let called_at = Some(RaftTypes::now());
     async move {
         let (sender, renewed) = oneshot::channel();

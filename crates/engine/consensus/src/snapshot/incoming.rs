@@ -119,7 +119,7 @@ impl Incoming {
     }
 
     /// Responds to an offer. Starts a pull if the snapshot is needed and no pull is running.
-    pub(crate) fn handle_offer<M: Machine>(self: &Arc<Self>, group: &Group<M>, offer: Offer) -> OfferResponse {
+    pub(crate) fn handle_offer(self: &Arc<Self>, group: &Group, offer: Offer) -> OfferResponse {
         let (vote, applied) = {
             let metrics = group.raft().metrics();
             let now = metrics.borrow_watched();
@@ -242,7 +242,7 @@ impl Drop for OutcomeGuard {
     }
 }
 
-async fn pull_in_turn<M: Machine>(incoming: Arc<Incoming>, group: Group<M>, end: OutcomeGuard, offer: Offer) {
+async fn pull_in_turn(incoming: Arc<Incoming>, group: Group, end: OutcomeGuard, offer: Offer) {
     let pull = &end.0;
     let outcome = pull_and_install(&incoming, &group, pull, offer).await;
     match &outcome {
@@ -262,9 +262,9 @@ async fn pull_in_turn<M: Machine>(incoming: Arc<Incoming>, group: Group<M>, end:
     pull.outcome.send_replace(Some(outcome));
 }
 
-async fn pull_and_install<M: Machine>(
+async fn pull_and_install(
     incoming: &Incoming,
-    group: &Group<M>,
+    group: &Group,
     pull: &Pull,
     offer: Offer,
 ) -> Result<RaftVote, PullError> {
@@ -316,12 +316,7 @@ async fn pull_and_install<M: Machine>(
 }
 
 /// Passes the complete snapshot to openraft, which installs it unless the replica is already further ahead.
-async fn install<M: Machine>(
-    group: &Group<M>,
-    vote: RaftVote,
-    manifest: Manifest,
-    staging: &Staging,
-) -> Result<RaftVote, PullError> {
+async fn install(group: &Group, vote: RaftVote, manifest: Manifest, staging: &Staging) -> Result<RaftVote, PullError> {
     let last_membership = match manifest.applied.membership {
         None => RaftStoredMembership::new(None, RaftMembership::default()),
         Some((id, members)) => {

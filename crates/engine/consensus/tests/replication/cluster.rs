@@ -34,7 +34,7 @@ pub fn long_timeouts() -> GroupOptions {
 
 /// A running replica.
 pub struct Node {
-    pub group: Group<Memory>,
+    pub group: Group,
     pub log: Walog,
     pub env: Env,
 }
@@ -150,7 +150,7 @@ impl Cluster {
         let in_flight = InFlight::new(self.in_flight_bytes);
         let options = GroupOptions { transport, in_flight, snapshots, ..self.options.clone() };
         let machine = Memory(self.disks[at].clone());
-        let group = Group::start(GROUP, id, log.group(GROUP), machine, &options).await.expect("starts");
+        let group = Group::start(GROUP, id, log.group(GROUP), Box::new(machine), &options).await.expect("starts");
         self.wires.connect(Arc::new(group.clone()));
         self.nodes[at] = Some(Node { group, log, env });
     }
@@ -218,11 +218,11 @@ impl Cluster {
         }
     }
 
-    pub fn group(&self, at: usize) -> &Group<Memory> {
+    pub fn group(&self, at: usize) -> &Group {
         &self.nodes[at].as_ref().expect("the replica is running").group
     }
 
-    pub fn running(&self) -> impl Iterator<Item = &Group<Memory>> {
+    pub fn running(&self) -> impl Iterator<Item = &Group> {
         self.nodes.iter().flatten().map(|node| &node.group)
     }
 
@@ -275,17 +275,13 @@ impl Cluster {
 
     /// Transfers leadership to `next`.
     pub async fn hand_over(&self, next: usize) {
-        let action = async |group: &Group<Memory>| group.transfer_leader(replica(next), TIMEOUT).await;
+        let action = async |group: &Group| group.transfer_leader(replica(next), TIMEOUT).await;
         soon("another leader", self.on_leader(&[0, 1, 2], action)).await;
     }
 
     /// Tries `action` on each of `among` until it succeeds. An election can happen at any time, and a new leader does
     /// not know its followers' progress at first.
-    async fn on_leader<E: std::fmt::Display>(
-        &self,
-        among: &[usize],
-        action: impl AsyncFn(&Group<Memory>) -> Result<(), E>,
-    ) {
+    async fn on_leader<E: std::fmt::Display>(&self, among: &[usize], action: impl AsyncFn(&Group) -> Result<(), E>) {
         loop {
             for at in among {
                 match action(self.group(*at)).await {

@@ -10,26 +10,27 @@ use futures::future::join_all;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-async fn start(log: &Walog, id: u32, disk: &Disk) -> Group<Memory> {
+async fn start(log: &Walog, id: u32, disk: &Disk) -> Group {
     let (id, replica) = (GroupId(id), ReplicaId(1));
     let machine = Memory(disk.clone());
-    let group = Group::start(id, replica, log.group(id), machine, &GroupOptions::default()).await.expect("starts");
+    let group =
+        Group::start(id, replica, log.group(id), Box::new(machine), &GroupOptions::default()).await.expect("starts");
     group.bootstrap(&[(replica, NodeId(1))]).await.expect("bootstraps");
     group.wait_ready(TIMEOUT).await.expect("gets ready");
     group
 }
 
-async fn start_all(log: &Walog, disks: &[Disk]) -> Vec<Group<Memory>> {
+async fn start_all(log: &Walog, disks: &[Disk]) -> Vec<Group> {
     join_all(disks.iter().zip(1..).map(|(disk, id)| start(log, id, disk))).await
 }
 
-async fn stop_all(log: Walog, groups: &[Group<Memory>]) {
+async fn stop_all(log: Walog, groups: &[Group]) {
     join_all(groups.iter().map(Group::shutdown)).await;
     log.close();
 }
 
 /// Proposes `count` commands of `bytes` concurrently and checks that each gets its own outcome.
-async fn propose_many(group: &Group<Memory>, from: usize, count: usize, bytes: usize) -> Vec<(u64, Bytes)> {
+async fn propose_many(group: &Group, from: usize, count: usize, bytes: usize) -> Vec<(u64, Bytes)> {
     let proposals = (from..from + count).map(|number| async move {
         let mut command = format!("{} of {}", number, group.id()).into_bytes();
         command.resize(bytes.max(command.len()), b' ');
@@ -44,7 +45,7 @@ async fn propose_many(group: &Group<Memory>, from: usize, count: usize, bytes: u
 }
 
 /// Waits until everything applied so far is flushed.
-async fn flush(group: &Group<Memory>) {
+async fn flush(group: &Group) {
     let target = group.status().applied_index;
     let flushed = async {
         while group.status().flushed_index < target {
@@ -235,7 +236,8 @@ async fn entries_kept_for_followers_are_purged_once_the_log_is_under_pressure() 
     let disk = Disk::default();
     let (id, replica) = (GroupId(1), ReplicaId(1));
     let options = GroupOptions { kept_entries: GroupOptions::KEPT_ENTRIES, ..GroupOptions::default() };
-    let group = Group::start(id, replica, log.group(id), Memory(disk.clone()), &options).await.expect("starts");
+    let group =
+        Group::start(id, replica, log.group(id), Box::new(Memory(disk.clone())), &options).await.expect("starts");
     group.bootstrap(&[(replica, NodeId(1))]).await.expect("bootstraps");
     group.wait_ready(TIMEOUT).await.expect("gets ready");
     propose_many(&group, 0, 50, 100).await;

@@ -4,17 +4,24 @@ use crate::roles::reports::GroupReport;
 use crate::router::Router;
 use anabranch_catalog::ShardMap;
 use anabranch_types::{GroupId, NodeId};
+use futures::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The replica reports of every node in `map` that responds within `timeout`.
-pub async fn collect_reports(router: &Router, map: &ShardMap, timeout: Duration) -> BTreeMap<NodeId, Vec<GroupReport>> {
-    let queries = map.nodes().filter_map(|node| Some((node.id, router.node(node.id)?)));
-    let queries = queries.map(|(id, node)| async move {
-        let reply = tokio::time::timeout(timeout, node.report()).await;
-        reply.ok().and_then(Result::ok).map(|reports| (id, reports))
-    });
-    futures::future::join_all(queries).await.into_iter().flatten().collect()
+pub fn collect_reports<'a>(
+    router: &'a Router,
+    map: &'a ShardMap,
+    timeout: Duration,
+) -> BoxFuture<'a, BTreeMap<NodeId, Vec<GroupReport>>> {
+    Box::pin(async move {
+        let queries = map.nodes().filter_map(|node| Some((node.id, router.node(node.id)?)));
+        let queries = queries.map(|(id, node)| async move {
+            let reply = tokio::time::timeout(timeout, node.report()).await;
+            reply.ok().and_then(Result::ok).map(|reports| (id, reports))
+        });
+        futures::future::join_all(queries).await.into_iter().flatten().collect()
+    })
 }
 
 /// The leader of each group and its report. The claim with the highest term wins.

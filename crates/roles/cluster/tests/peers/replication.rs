@@ -18,7 +18,7 @@ const GROUPS: usize = 3;
 struct Host {
     node: Node,
     log: Walog,
-    groups: Vec<Group<Memory>>,
+    groups: Vec<Group>,
 }
 
 struct Cluster {
@@ -76,7 +76,8 @@ impl Cluster {
             self.disks[at][group] = self.disks[at][group].after_crash();
             let machine = Memory(self.disks[at][group].clone());
             let id = group_id(group);
-            let started = Group::start(id, replica(at, group), log.group(id), machine, &group_options).await.unwrap();
+            let started =
+                Group::start(id, replica(at, group), log.group(id), Box::new(machine), &group_options).await.unwrap();
             node.served.replicas.insert(Arc::new(started.clone()));
             groups.push(started);
         }
@@ -94,7 +95,7 @@ impl Cluster {
         log.close();
     }
 
-    fn group(&self, node: usize, group: usize) -> &Group<Memory> {
+    fn group(&self, node: usize, group: usize) -> &Group {
         &self.hosts[node].as_ref().unwrap().groups[group]
     }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// Passes a call to its gateway if policies allow it.
 #[derive(Clone)]
 pub struct AuthorizedGateway {
-    pub(super) gateway: Arc<Gateway>,
+    pub(super) gateway: Gateway,
     pub(super) identities: Arc<dyn Identities>,
     policies: Arc<PolicyCache>,
 }
@@ -20,7 +20,7 @@ pub struct AuthorizedGateway {
 impl AuthorizedGateway {
     /// Wraps `gateway`, and looks up callers in `identities`.
     pub fn new(gateway: Gateway, identities: Arc<dyn Identities>) -> Self {
-        AuthorizedGateway { gateway: Arc::new(gateway), identities, policies: Arc::default() }
+        AuthorizedGateway { gateway, identities, policies: Arc::default() }
     }
 
     /// Authorizes a call. If no policy applies, this costs two lookups, with no lock or allocation.

@@ -16,8 +16,8 @@ const WORKER_ACTIONS: &[&str] = &["JoinConsumerGroup", "GetRecords"];
 
 impl AuthorizedGateway {
     /// Keeps [`crate::Gateway::lag_metrics`] current while `leads` is true of the coordination group. It never returns.
-    pub async fn measure_lag(&self, leads: impl Fn(GroupId) -> bool) {
-        groups::measure_lag(&self.gateway, leads).await;
+    pub fn measure_lag<'a>(&'a self, leads: &'a (dyn Fn(GroupId) -> bool + Sync)) -> BoxFuture<'a, ()> {
+        Box::pin(groups::measure_lag(&self.gateway, leads))
     }
 
     /// Applies a command of a restore to the coordination group, and creates that group if necessary. The caller must
@@ -25,8 +25,12 @@ impl AuthorizedGateway {
     ///
     /// # Errors
     /// `ServiceUnavailable` if it was not applied, and `InternalFailure` if the outcome is unknown.
-    pub async fn import_coordination(&self, context: &RequestContext, command: Command) -> Result<Reply, ApiError> {
-        coordination::execute(&self.gateway, context, command).await
+    pub fn import_coordination<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        command: Command,
+    ) -> BoxFuture<'a, Result<Reply, ApiError>> {
+        Box::pin(async move { coordination::execute(&self.gateway, context, command).await })
     }
 
     /// Tables are incomplete during a restore. Consumer groups need no such check, because their streams are hidden.
@@ -83,7 +87,7 @@ impl TableService for AuthorizedGateway {
 }
 
 impl ConsumerGroups for AuthorizedGateway {
-    fn consume<'a>(&'a self, context: &'a RequestContext, request: Consume) -> GroupCall<'a, GroupEvents> {
+    fn consume<'a>(&'a self, context: &'a RequestContext, request: Consume) -> Call<'a, GroupEvents> {
         Box::pin(async move {
             self.authorize_on_stream(context, WORKER_ACTIONS, &request.group.stream).await?;
             let caller = Arc::new((self.clone(), context.clone(), request.group.stream.clone()));
@@ -102,12 +106,7 @@ impl ConsumerGroups for AuthorizedGateway {
         })
     }
 
-    fn update<'a>(
-        &'a self,
-        context: &'a RequestContext,
-        group: GroupSelector,
-        update: GroupUpdate,
-    ) -> GroupCall<'a, bool> {
+    fn update<'a>(&'a self, context: &'a RequestContext, group: GroupSelector, update: GroupUpdate) -> Call<'a, bool> {
         Box::pin(async move {
             let actions = match update {
                 GroupUpdate::Checkpoint(..) | GroupUpdate::Renew(_) | GroupUpdate::Leave(_) => WORKER_ACTIONS,
@@ -119,14 +118,14 @@ impl ConsumerGroups for AuthorizedGateway {
         })
     }
 
-    fn list<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> GroupCall<'a, Vec<GroupSummary>> {
+    fn list<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, Vec<GroupSummary>> {
         Box::pin(async move {
             self.authorize_on_stream(context, &["ListConsumerGroups"], &stream).await?;
             groups::list(&self.gateway, context, &stream).await
         })
     }
 
-    fn describe<'a>(&'a self, context: &'a RequestContext, group: GroupSelector) -> GroupCall<'a, GroupDescription> {
+    fn describe<'a>(&'a self, context: &'a RequestContext, group: GroupSelector) -> Call<'a, GroupDescription> {
         Box::pin(async move {
             self.authorize_on_stream(context, &["DescribeConsumerGroup"], &group.stream).await?;
             groups::describe(&self.gateway, context, &group).await
@@ -138,7 +137,7 @@ impl ConsumerGroups for AuthorizedGateway {
         context: &'a RequestContext,
         stream: StreamSelector,
         table: String,
-    ) -> GroupCall<'a, GroupDescription> {
+    ) -> Call<'a, GroupDescription> {
         Box::pin(async move {
             self.authorize_on_stream(context, &["DescribeConsumerGroup"], &stream).await?;
             self.authorize_on_tables(context, &[Access { action: "Scan", table: Some(&table), index: None }])?;

@@ -1,9 +1,9 @@
 //! Implements the service trait for [`AuthorizedGateway`]. The table of operations gives each action and its resource.
+//! A subscription is authorized once, when it starts.
 //!
 //! Source: AWS service authorization reference, actions defined by Amazon Kinesis Data Streams.
 
 use super::authorized_gateway::AuthorizedGateway;
-use crate::consumers::Subscription;
 use crate::gateway::token_keys;
 use crate::records::get_records;
 use crate::target::Target;
@@ -24,9 +24,11 @@ macro_rules! authorized_method {
     (PutResourcePolicy $($row:tt)*) => {};
     (RegisterStreamConsumer $($row:tt)*) => {};
     ($name:ident $method:ident($($request:ident)?) -> $output:ty, $target:expr) => {
-        async fn $method(&self, context: &RequestContext, $($request: $name)?) -> Result<$output, ApiError> {
-            self.authorize(context, Operation::$name, $target).await?;
-            self.gateway.$method(context, $($request)?).await
+        fn $method<'a>(&'a self, context: &'a RequestContext, $($request: $name)?) -> Call<'a, $output> {
+            Box::pin(async move {
+                self.authorize(context, Operation::$name, $target).await?;
+                self.gateway.$method(context, $($request)?).await
+            })
         }
     };
 }
@@ -42,73 +44,76 @@ macro_rules! authorized_methods {
 }
 
 impl Kinesis for AuthorizedGateway {
-    type Subscription = Subscription;
-
     kinesis_operations!(authorized_methods);
 
     /// Creating a stream with tags also requires permission to add tags.
-    async fn create_stream(&self, context: &RequestContext, request: CreateStream) -> Result<(), ApiError> {
-        self.authorize(context, Operation::CreateStream, Target::StreamName(&request.name)).await?;
-        if !request.tags.is_empty() {
-            self.authorize(context, Operation::AddTagsToStream, Target::StreamName(&request.name)).await?;
-        }
-        self.gateway.create_stream(context, request).await
+    fn create_stream<'a>(&'a self, context: &'a RequestContext, request: CreateStream) -> Call<'a, ()> {
+        Box::pin(async move {
+            self.authorize(context, Operation::CreateStream, Target::StreamName(&request.name)).await?;
+            if !request.tags.is_empty() {
+                self.authorize(context, Operation::AddTagsToStream, Target::StreamName(&request.name)).await?;
+            }
+            self.gateway.create_stream(context, request).await
+        })
     }
 
     /// Only the iterator identifies the stream.
-    async fn get_records(&self, context: &RequestContext, request: GetRecords) -> Result<GetRecordsOutput, ApiError> {
-        let position = get_records::decrypt_iterator(&self.gateway, &request)?;
-        self.authorize(context, Operation::GetRecords, Target::StreamName(&position.name)).await?;
-        get_records::read(&self.gateway, context, &request, position).await
+    fn get_records<'a>(&'a self, context: &'a RequestContext, request: GetRecords) -> Call<'a, GetRecordsOutput> {
+        Box::pin(async move {
+            let position = get_records::decrypt_iterator(&self.gateway, &request)?;
+            self.authorize(context, Operation::GetRecords, Target::StreamName(&position.name)).await?;
+            get_records::read(&self.gateway, context, &request, position).await
+        })
     }
 
     /// Logs the principals that no caller can match. AWS rejects most of them, but a user may be added later.
-    async fn put_resource_policy(&self, context: &RequestContext, request: PutResourcePolicy) -> Result<(), ApiError> {
-        let target = Target::Resource(&request.resource);
-        self.authorize(context, Operation::PutResourcePolicy, target).await?;
-        self.gateway.put_resource_policy(context, request.clone()).await?;
-        let stream = target.stream_arn().map(|arn| arn.name.as_str());
-        let warnings = resource_warnings(&request.policy, context.account, |name| self.identities.has_user(name));
-        for warning in warnings.iter().take(POLICY_WARNINGS_MAX) {
-            tracing::warn!(stream, warnings = warnings.len(), "resource policy: {warning}");
-        }
-        Ok(())
+    fn put_resource_policy<'a>(&'a self, context: &'a RequestContext, request: PutResourcePolicy) -> Call<'a, ()> {
+        Box::pin(async move {
+            let target = Target::Resource(&request.resource);
+            self.authorize(context, Operation::PutResourcePolicy, target).await?;
+            self.gateway.put_resource_policy(context, request.clone()).await?;
+            let stream = target.stream_arn().map(|arn| arn.name.as_str());
+            let warnings = resource_warnings(&request.policy, context.account, |name| self.identities.has_user(name));
+            for warning in warnings.iter().take(POLICY_WARNINGS_MAX) {
+                tracing::warn!(stream, warnings = warnings.len(), "resource policy: {warning}");
+            }
+            Ok(())
+        })
     }
 
     /// Registering a consumer with tags also requires permission to tag it. Source: AWS API reference.
-    async fn register_stream_consumer(
-        &self,
-        context: &RequestContext,
+    fn register_stream_consumer<'a>(
+        &'a self,
+        context: &'a RequestContext,
         request: RegisterStreamConsumer,
-    ) -> Result<Consumer, ApiError> {
-        self.authorize(context, Operation::RegisterStreamConsumer, Target::StreamArn(&request.stream)).await?;
-        if !request.tags.is_empty() {
-            let (stream, name) = (Some(request.stream.clone()), Some(request.name.clone()));
-            let consumer = ConsumerSelector { arn: None, stream, name };
-            self.authorize(context, Operation::TagResource, Target::Consumer(&consumer)).await?;
-        }
-        self.gateway.register_stream_consumer(context, request).await
+    ) -> Call<'a, Consumer> {
+        Box::pin(async move {
+            self.authorize(context, Operation::RegisterStreamConsumer, Target::StreamArn(&request.stream)).await?;
+            if !request.tags.is_empty() {
+                let (stream, name) = (Some(request.stream.clone()), Some(request.name.clone()));
+                let consumer = ConsumerSelector { arn: None, stream, name };
+                self.authorize(context, Operation::TagResource, Target::Consumer(&consumer)).await?;
+            }
+            self.gateway.register_stream_consumer(context, request).await
+        })
     }
 
     /// After the first page, only the token identifies the stream.
-    async fn list_shards(&self, context: &RequestContext, request: ListShards) -> Result<ListShardsOutput, ApiError> {
-        match &request.page {
-            ShardPage::First { stream, .. } => {
-                self.authorize(context, Operation::ListShards, Target::Stream(stream)).await?
+    fn list_shards<'a>(&'a self, context: &'a RequestContext, request: ListShards) -> Call<'a, ListShardsOutput> {
+        Box::pin(async move {
+            match &request.page {
+                ShardPage::First { stream, .. } => {
+                    self.authorize(context, Operation::ListShards, Target::Stream(stream)).await?
+                }
+                ShardPage::Next { token, .. } => {
+                    let view = self.gateway.view.load();
+                    let cursor = page::decrypt_cursor(token, token_keys(&view)?, self.gateway.now())?;
+                    let Cursor::Shards { stream, .. } = cursor else { return Err(messages::invalid_next_token()) };
+                    self.authorize(context, Operation::ListShards, Target::StreamUid(stream)).await?;
+                }
             }
-            ShardPage::Next { token, .. } => {
-                let view = self.gateway.view.load();
-                let cursor = page::decrypt_cursor(token, token_keys(&view)?, self.gateway.now())?;
-                let Cursor::Shards { stream, .. } = cursor else { return Err(messages::invalid_next_token()) };
-                self.authorize(context, Operation::ListShards, Target::StreamUid(stream)).await?;
-            }
-        }
-        self.gateway.list_shards(context, request).await
-    }
-
-    /// A subscription is authorized once, when it starts.
-    async fn next_event(&self, subscription: &mut Subscription) -> Result<Option<SubscribeToShardEvent>, ApiError> {
-        self.gateway.next_event(subscription).await
+            self.gateway.list_shards(context, request).await
+        })
     }
 
     /// Not authorized here: the frontends reveal the limit only to clients that write.
@@ -116,18 +121,18 @@ impl Kinesis for AuthorizedGateway {
         self.gateway.record_bytes_max(context, stream)
     }
 
-    async fn shard_loads(
-        &self,
-        context: &RequestContext,
-        stream: StreamSelector,
-    ) -> Result<Vec<ShardWriteLoad>, ApiError> {
-        self.authorize(context, Operation::ListShards, Target::Stream(&stream)).await?;
-        crate::shard_load::measure(&self.gateway, context, &stream).await
+    fn shard_loads<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, Vec<ShardWriteLoad>> {
+        Box::pin(async move {
+            self.authorize(context, Operation::ListShards, Target::Stream(&stream)).await?;
+            self.gateway.shard_loads(context, stream).await
+        })
     }
 
-    async fn rebalance_stream(&self, context: &RequestContext, stream: StreamSelector) -> Result<Rebalance, ApiError> {
-        self.authorize(context, Operation::UpdateShardCount, Target::Stream(&stream)).await?;
-        self.gateway.rebalance_stream(context, stream).await
+    fn rebalance_stream<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, Rebalance> {
+        Box::pin(async move {
+            self.authorize(context, Operation::UpdateShardCount, Target::Stream(&stream)).await?;
+            self.gateway.rebalance_stream(context, stream).await
+        })
     }
 
     fn consumer_groups(&self) -> Option<&dyn ConsumerGroups> {

@@ -1,12 +1,12 @@
 //! SubscribeToShard.
 
 use super::lookup::{self, Found};
-use super::subscription::{Subscription, SubscriptionTarget};
+use super::subscription::{ShardSubscription, SubscriptionTarget};
 use crate::gateway::Gateway;
 use crate::monitoring::record_subscribe;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
 use crate::{convert, resolve};
-use anabranch_api::{ApiError, ConsumerSelector, RequestContext, SubscribeToShard, messages};
+use anabranch_api::{ApiError, ConsumerSelector, RequestContext, SubscribeToShard, Subscription, messages};
 use anabranch_catalog::StreamStatus;
 use anabranch_cluster::NodeError;
 
@@ -15,7 +15,7 @@ pub(crate) async fn subscribe_to_shard(
     gateway: &Gateway,
     context: &RequestContext,
     request: SubscribeToShard,
-) -> Result<Subscription, ApiError> {
+) -> Result<Box<dyn Subscription>, ApiError> {
     let selector = ConsumerSelector { arn: Some(request.consumer.clone()), stream: None, name: None };
     let Found { map, consumer } = lookup::consumer(gateway, context, &selector).await?;
     if !matches!(map.stream.status, StreamStatus::Active | StreamStatus::Updating) {
@@ -26,13 +26,13 @@ pub(crate) async fn subscribe_to_shard(
     let next = first_counter(gateway, context, &map, &shard, request.start).await?;
     let arn = convert::consumer(context, &map, &consumer).arn;
     let target = SubscriptionTarget { arn, consumer: consumer.id, stream: map.stream.uid, shard };
-    let mut subscription = Subscription::new(gateway, context, target, (request.start, next));
+    let mut subscription = ShardSubscription::new(gateway, context, target, (request.start, next));
     let deadline = gateway.deadline(context, gateway.options.read_timeout);
     let outcome = subscription.begin(gateway, deadline).await;
     record_subscribe(gateway, &request.consumer, &outcome);
     match outcome {
         // A throttled subscription is established. It only has to wait off the consumer's earlier reads.
-        Ok(()) | Err(NodeError::Throttled { .. }) => Ok(subscription),
+        Ok(()) | Err(NodeError::Throttled { .. }) => Ok(Box::new(subscription)),
         Err(NodeError::NoSuchShard { .. }) => Err(messages::shard_absent(shard.id, &map.stream.name, context.account)),
         Err(NodeError::SubscriptionInUse { retry_after }) => {
             Err(messages::subscription_in_use(&request.consumer, shard.id, retry_after))

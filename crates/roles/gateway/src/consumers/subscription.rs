@@ -9,7 +9,9 @@ use crate::gateway::Gateway;
 use crate::monitoring::record_event;
 use crate::records::get_records::children;
 use crate::resolve::node_failed;
-use anabranch_api::{ApiError, ErrorCode, IteratorStart, Record, RequestContext, SubscribeToShardEvent, messages};
+use anabranch_api::{
+    ApiError, Call, ErrorCode, IteratorStart, Record, RequestContext, SubscribeToShardEvent, Subscription, messages,
+};
 use anabranch_catalog::{CONTINUATION_LEVEL, Shard};
 use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadReply, ReadRequest, ShardKey, SubscriptionRead};
 use anabranch_types::{ConsumerArn, Counter, MapVersion, RequestId, SequenceNumber, StreamUid, Timestamp, limits};
@@ -38,9 +40,8 @@ pub(crate) struct SubscriptionTarget {
     pub shard: Shard,
 }
 
-/// An open subscription.
-#[derive(Debug)]
-pub struct Subscription {
+pub(crate) struct ShardSubscription {
+    gateway: Gateway,
     target: SubscriptionTarget,
     id: RequestId,
     /// The leader orders competing subscriptions by this time.
@@ -64,7 +65,14 @@ pub struct Subscription {
     is_over: bool,
 }
 
-impl Subscription {
+impl Subscription for ShardSubscription {
+    fn next_event(&mut self) -> Call<'_, Option<SubscribeToShardEvent>> {
+        let gateway = self.gateway.clone();
+        Box::pin(async move { self.next(&gateway).await })
+    }
+}
+
+impl ShardSubscription {
     /// Creates a subscription at `start`, whose counter is `next`. It does not hold the consumer's slot yet.
     pub(crate) fn new(
         gateway: &Gateway,
@@ -77,7 +85,8 @@ impl Subscription {
             IteratorStart::AfterSequenceNumber(number) => number,
             _ => number_before(&target.shard, next, started),
         };
-        Subscription {
+        ShardSubscription {
+            gateway: gateway.clone(),
             target,
             id: context.request_id,
             started,
@@ -108,7 +117,7 @@ impl Subscription {
     /// # Errors
     /// `ResourceNotFound` if the consumer is gone, `ResourceInUse` if another subscription took over, `InternalFailure`
     /// if the shard cannot be read. Each ends the subscription.
-    pub(crate) async fn next_event(&mut self, gateway: &Gateway) -> Result<Option<SubscribeToShardEvent>, ApiError> {
+    async fn next(&mut self, gateway: &Gateway) -> Result<Option<SubscribeToShardEvent>, ApiError> {
         while !self.is_over && gateway.env.clock.monotonic() < self.ends_at {
             match self.step(gateway).await {
                 Ok(None) => {}

@@ -32,7 +32,7 @@ const BATCH_BYTES_MIN: u64 = 16 << 10;
 
 /// What the tasks of a session share.
 pub(super) struct Shared {
-    pub gateway: Arc<Gateway>,
+    pub gateway: Gateway,
     pub context: RequestContext,
     pub group: Resolved,
     pub batch_bytes_max: AtomicU64,
@@ -59,14 +59,9 @@ struct Session {
     heartbeat_at: Duration,
 }
 
-pub(super) fn start(
-    gateway: &Arc<Gateway>,
-    context: &RequestContext,
-    group: Resolved,
-    worker: WorkerId,
-) -> GroupEvents {
+pub(super) fn start(gateway: &Gateway, context: &RequestContext, group: Resolved, worker: WorkerId) -> GroupEvents {
     let context = RequestContext { deadline: Duration::MAX, ..context.clone() };
-    let shared = Arc::new(Shared { gateway: Arc::clone(gateway), context, group, batch_bytes_max: AtomicU64::new(0) });
+    let shared = Arc::new(Shared { gateway: gateway.clone(), context, group, batch_bytes_max: AtomicU64::new(0) });
     let (sender, receiver) = mpsc::channel(0);
     spawn(gateway, watch(Arc::clone(&shared), worker, sender.clone()));
     let (leases, pending) = Default::default();

@@ -352,10 +352,10 @@ async fn a_subscriber_sees_lag_while_its_records_cannot_be_decrypted() {
     let shard = "shardId-000000000000".to_owned();
     let request = SubscribeToShard { consumer, shard, start: IteratorStart::TrimHorizon };
     let mut subscription = world.gateway.subscribe_to_shard(&call(3), request).await.expect("a consumer and a shard");
-    let quiet = world.gateway.next_event(&mut subscription).await.expect("no error").expect("not the end");
+    let quiet = subscription.next_event().await.expect("no error").expect("not the end");
     assert!(quiet.records.is_empty() && quiet.millis_behind_latest > 0, "{quiet:?}");
     drop(others);
-    let event = world.gateway.next_event(&mut subscription).await.expect("no error").expect("not the end");
+    let event = subscription.next_event().await.expect("no error").expect("not the end");
     assert_eq!((event.records.len(), event.millis_behind_latest), (1, 0));
 }
 

@@ -3,7 +3,7 @@
 use super::world::{ScriptedReads, World, context};
 use anabranch_api::{
     ApiError, ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, SubscribeToShard,
-    SubscribeToShardEvent, messages,
+    SubscribeToShardEvent, Subscription, messages,
 };
 use anabranch_catalog::{
     BeginReshard, CONTINUATION_LEVEL, CommitReshard, Ending, FEATURE_LEVEL, ReshardStep, SealParents,
@@ -37,22 +37,18 @@ async fn subscribed(reads: Arc<ScriptedReads>) -> Subscribed {
 }
 
 impl Subscribed {
-    async fn open(&self, start: IteratorStart) -> Result<crate::Subscription, ApiError> {
+    async fn open(&self, start: IteratorStart) -> Result<Box<dyn Subscription>, ApiError> {
         self.open_shard(SHARD, start).await
     }
 
-    async fn open_shard(&self, shard: &str, start: IteratorStart) -> Result<crate::Subscription, ApiError> {
+    async fn open_shard(&self, shard: &str, start: IteratorStart) -> Result<Box<dyn Subscription>, ApiError> {
         let request = SubscribeToShard { consumer: self.arn.clone(), shard: shard.to_owned(), start };
         self.world.gateway.subscribe_to_shard(&call(1), request).await
     }
 
-    async fn next(&self, subscription: &mut crate::Subscription) -> Result<Option<SubscribeToShardEvent>, ApiError> {
-        self.world.gateway.next_event(subscription).await
-    }
-
     /// The next event's data and its continuation.
-    async fn told(&self, subscription: &mut crate::Subscription) -> (String, Option<SequenceNumber>) {
-        let event = self.next(subscription).await.expect("no error").expect("not the end");
+    async fn told(&self, subscription: &mut Box<dyn Subscription>) -> (String, Option<SequenceNumber>) {
+        let event = subscription.next_event().await.expect("no error").expect("not the end");
         let data = event.records.iter().map(|record| String::from_utf8_lossy(&record.data).into_owned());
         (data.collect(), event.continuation)
     }
@@ -143,13 +139,13 @@ async fn a_subscription_lasts_five_minutes() {
     let mut subscription = subscribed.open(IteratorStart::Latest).await.expect("a consumer and a shard");
     let begun = subscribed.elapsed();
     let mut events = 0;
-    while subscribed.next(&mut subscription).await.expect("no error").is_some() {
+    while subscription.next_event().await.expect("no error").is_some() {
         events += 1;
     }
     let lasted = subscribed.elapsed() - begun;
     assert!((299..=301).contains(&lasted.as_secs()), "{lasted:?}");
     assert!((60..=62).contains(&events), "one every five seconds, not {events}");
-    assert_eq!(subscribed.next(&mut subscription).await, Ok(None), "it stays over");
+    assert_eq!(subscription.next_event().await, Ok(None), "it stays over");
 }
 
 #[tokio::test(start_paused = true)]
@@ -187,7 +183,7 @@ async fn an_unresponsive_group_is_retried_until_the_subscription_ends() {
     assert_eq!(subscribed.told(&mut subscription).await.0, "<1>");
     assert_eq!(subscribed.told(&mut subscription).await.0, "<2>", "it goes on by itself");
     assert_eq!(subscribed.told(&mut subscription).await.0, "", "the client does not wait without a word");
-    assert_eq!(subscribed.next(&mut subscription).await, Ok(None), "a clean end: the client subscribes again");
+    assert_eq!(subscription.next_event().await, Ok(None), "a clean end: the client subscribes again");
 }
 
 #[tokio::test(start_paused = true)]
@@ -200,7 +196,7 @@ async fn a_client_gets_heartbeats_while_the_group_has_no_leader() {
     let mut subscription = subscribed.open(IteratorStart::TrimHorizon).await.expect("a consumer and a shard");
     assert_eq!(subscribed.told(&mut subscription).await.0, "<1>");
     let (begun, mut heard) = (subscribed.elapsed(), subscribed.elapsed());
-    while subscribed.next(&mut subscription).await.expect("no error").is_some() {
+    while subscription.next_event().await.expect("no error").is_some() {
         let quiet_for = subscribed.elapsed() - heard;
         assert!(quiet_for <= Duration::from_secs(9), "the SDKs give up after 10 s, and this took {quiet_for:?}");
         heard = subscribed.elapsed();
@@ -230,10 +226,10 @@ async fn deregistering_a_consumer_ends_its_subscription_at_once() {
         let request = anabranch_api::DeregisterStreamConsumer { consumer };
         subscribed.world.gateway.deregister_stream_consumer(&call(2), request).await.expect("registered");
     };
-    let (event, ()) = futures::future::join(subscribed.next(&mut subscription), gone).await;
+    let (event, ()) = futures::future::join(subscription.next_event(), gone).await;
     assert_eq!(event, Err(messages::consumer_arn_not_found(&subscribed.arn)));
     assert_eq!(subscribed.elapsed() - before, Duration::from_secs(1));
-    assert_eq!(subscribed.next(&mut subscription).await, Ok(None));
+    assert_eq!(subscription.next_event().await, Ok(None));
     let rejected = subscribed.open(IteratorStart::Latest).await.map(drop);
     assert_eq!(rejected, Err(messages::consumer_arn_not_found(&subscribed.arn)));
 }
@@ -252,8 +248,8 @@ async fn a_second_subscription_is_rejected_or_ends_the_first() {
     let mut subscription = subscribed.open(IteratorStart::Latest).await.expect("the place is free");
     subscribed.told(&mut subscription).await;
     let over = messages::subscription_taken_over(&subscribed.arn, ShardId(0));
-    assert_eq!(subscribed.next(&mut subscription).await, Err(over));
-    assert_eq!(subscribed.next(&mut subscription).await, Ok(None));
+    assert_eq!(subscription.next_event().await, Err(over));
+    assert_eq!(subscription.next_event().await, Ok(None));
 }
 
 #[tokio::test(start_paused = true)]
@@ -306,10 +302,10 @@ async fn the_end_of_a_shard_is_delivered_with_its_children_once_they_are_open() 
     let round = world.apply(BeginReshard { uid, steps, now, shard_limit, request: RequestId(50) }).version;
     world.apply(SealParents { uid, round });
     world.apply(CommitReshard { uid, round, endings: vec![Ending { epoch, closed: now }], now });
-    let event = subscribed.next(&mut subscription).await.expect("no error").expect("the last one");
+    let event = subscription.next_event().await.expect("no error").expect("the last one");
     assert_eq!((event.continuation, event.records.len()), (None, 0));
     let children: Vec<(ShardId, Vec<ShardId>)> =
         event.child_shards.into_iter().map(|child| (child.id, child.parents)).collect();
     assert_eq!(children, [(ShardId(1), vec![ShardId(0)]), (ShardId(2), vec![ShardId(0)])]);
-    assert_eq!(subscribed.next(&mut subscription).await, Ok(None));
+    assert_eq!(subscription.next_event().await, Ok(None));
 }

@@ -52,7 +52,7 @@ pub struct World {
     pub catalog: ViewWatch,
     /// The catalog as the controllers see it.
     shown: ViewWatch,
-    group: Group<CatalogMachine>,
+    group: Group,
     groups: Arc<Groups>,
     log: Walog,
     hangs: Arc<AtomicBool>,
@@ -81,7 +81,8 @@ impl World {
         let catalog = machine.view();
         let log_of_group = log.group(GroupId::METADATA);
         let options = GroupOptions::default();
-        let group = Group::start(GroupId::METADATA, METADATA_REPLICA, log_of_group, machine, &options).await.unwrap();
+        let group =
+            Group::start(GroupId::METADATA, METADATA_REPLICA, log_of_group, Box::new(machine), &options).await.unwrap();
         group.bootstrap(&[(METADATA_REPLICA, THIS)]).await.unwrap();
         group.wait_ready(TIMEOUT).await.unwrap();
         let first = Metadata::new(group.clone(), catalog.clone(), Writable::new(), env.clone());

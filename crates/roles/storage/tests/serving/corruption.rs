@@ -135,7 +135,7 @@ impl Node {
         Node { storage, store, log, env }
     }
 
-    fn group(&self) -> Group<ShardMachine> {
+    fn group(&self) -> Group {
         self.storage.hosted(GROUP).unwrap().group().clone()
     }
 
@@ -245,7 +245,7 @@ impl Cluster {
     }
 
     /// Tries `action` on each replica in turn until it succeeds.
-    async fn on_leader(&self, action: impl AsyncFn(&Group<ShardMachine>) -> bool) {
+    async fn on_leader(&self, action: impl AsyncFn(&Group) -> bool) {
         let attempts = async {
             loop {
                 for node in &self.nodes {

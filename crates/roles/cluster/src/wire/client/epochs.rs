@@ -8,6 +8,7 @@ use anabranch_proto::peer::v1::EpochRequest;
 use anabranch_proto::peer::v1::replica_messages_client::ReplicaMessagesClient;
 use anabranch_runtime::OnFailure;
 use anabranch_types::NodeId;
+use futures::future::BoxFuture;
 use futures::future::{join, join_all};
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,25 +24,27 @@ impl PeerLinks {
     ///
     /// # Errors
     /// [`EpochError::Restored`].
-    pub async fn check_epochs(&self, view: &ViewWatch) -> Result<(), EpochError> {
-        let Some(epochs) = self.common.options.epochs.clone() else { return Ok(()) };
-        self.exchange_with_members(&epochs, view, self.common.options.epoch_check_max).await;
-        if epochs.is_restored() {
-            return Err(epochs.restored().await);
-        }
-        epochs.finish_start_check();
-        let (links, view, stopping) = (self.clone(), view.clone(), self.common.env.tasks.stopping());
-        self.common.env.tasks.spawn("epochs", OnFailure::ShutDown, async move {
-            tokio::select! {
-                biased;
-                _ = epochs.objection() => {}
-                () = stopping.cancelled() => return Ok(()),
-                error = links.keep_exchanging(&epochs, &view) => return Err(error),
+    pub fn check_epochs<'a>(&'a self, view: &'a ViewWatch) -> BoxFuture<'a, Result<(), EpochError>> {
+        Box::pin(async move {
+            let Some(epochs) = self.common.options.epochs.clone() else { return Ok(()) };
+            self.exchange_with_members(&epochs, view, self.common.options.epoch_check_max).await;
+            if epochs.is_restored() {
+                return Err(epochs.restored().await);
             }
-            stopping.cancel();
-            Err(epochs.restored().await)
-        });
-        Ok(())
+            epochs.finish_start_check();
+            let (links, view, stopping) = (self.clone(), view.clone(), self.common.env.tasks.stopping());
+            self.common.env.tasks.spawn("epochs", OnFailure::ShutDown, async move {
+                tokio::select! {
+                    biased;
+                    _ = epochs.objection() => {}
+                    () = stopping.cancelled() => return Ok(()),
+                    error = links.keep_exchanging(&epochs, &view) => return Err(error),
+                }
+                stopping.cancel();
+                Err(epochs.restored().await)
+            });
+            Ok(())
+        })
     }
 
     /// Waits until this node may send Raft messages to `node`. Only the first call to each node waits.

@@ -10,28 +10,31 @@ use anabranch_proto::peer::v1::Empty;
 use anabranch_proto::peer::v1::replica_messages_client::ReplicaMessagesClient;
 use anabranch_runtime::{Backoff, OnFailure};
 use anabranch_types::NodeId;
+use futures::future::BoxFuture;
 
 impl PeerLinks {
     /// Introduces this node to all members in `view`, now and whenever one is added, until the node stops.
-    pub async fn introduce_to_members(self, view: ViewWatch) {
-        let (tasks, this) = (&self.common.env.tasks, self.common.identification.this.node);
-        let stopping = tasks.stopping();
-        // Ids increase, so every member above this one is new.
-        let mut highest = NodeId(0);
-        loop {
-            let grown = view.wait(move |view| view.map.nodes().any(|node| node.id > highest));
-            let Some(grown) = stopping.run_until_cancelled(grown).await else { return };
-            let new: Vec<NodeId> = grown.map.nodes().map(|node| node.id).filter(|node| *node > highest).collect();
-            for node in new {
-                highest = node;
-                if node != this {
-                    let (links, stopping) = (self.clone(), stopping.clone());
-                    tasks.spawn("introduction", OnFailure::Log, async move {
-                        stopping.run_until_cancelled(links.introduce_to(node)).await;
-                    });
+    pub fn introduce_to_members(self, view: ViewWatch) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let (tasks, this) = (&self.common.env.tasks, self.common.identification.this.node);
+            let stopping = tasks.stopping();
+            // Ids increase, so every member above this one is new.
+            let mut highest = NodeId(0);
+            loop {
+                let grown = view.wait(move |view| view.map.nodes().any(|node| node.id > highest));
+                let Some(grown) = stopping.run_until_cancelled(grown).await else { return };
+                let new: Vec<NodeId> = grown.map.nodes().map(|node| node.id).filter(|node| *node > highest).collect();
+                for node in new {
+                    highest = node;
+                    if node != this {
+                        let (links, stopping) = (self.clone(), stopping.clone());
+                        tasks.spawn("introduction", OnFailure::Log, async move {
+                            stopping.run_until_cancelled(links.introduce_to(node)).await;
+                        });
+                    }
                 }
             }
-        }
+        })
     }
 
     /// Calls `node` until it responds or is removed.

@@ -11,6 +11,7 @@ use crate::wire::peers::{PeerAddress, Peers};
 use anabranch_proto::peer::v1::joining_client::JoiningClient;
 use anabranch_runtime::Env;
 use anabranch_types::NodeId;
+use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,29 +46,32 @@ pub struct JoinFailed {
 ///
 /// # Errors
 /// [`JoinFailed`] if no valid reply arrives within `within`.
-pub async fn join(
-    address: &str,
-    request: &JoinRequest,
+pub fn join<'a>(
+    address: &'a str,
+    request: &'a JoinRequest,
     options: PeerOptions,
-    env: &Env,
+    env: &'a Env,
     within: Duration,
-) -> Result<JoinReply, JoinFailed> {
-    let failed = |reason: String| JoinFailed { address: address.to_owned(), reason };
-    let env = env.in_group("joining");
-    let _ends_with_the_call = env.tasks.stopping().drop_guard();
-    // Use DNS only. Any node may respond to a join request, so the greeting would not detect a wrong source address.
-    let options = PeerOptions { listens_at: request.addresses.peer().to_owned(), sources: Arc::default(), ..options };
-    let links = PeerLinks::new(request.caller, Arc::new(SeedAddress(address.to_owned())), options, env.clone());
-    let link = links.link(NodeIdentity::ANY_NODE);
-    let call = link.calls.call(within, codec::join_out(request), |connection, request| async move {
-        let origin = connection.origin();
-        JoiningClient::with_origin(connection, origin).join(request).await
-    });
-    let reply = call.await.map_err(|failure: CallFailure| failed(failure.to_string()));
-    // Close the connection and stop its task.
-    drop((link, links));
-    if let Err(left) = env.tasks.shutdown(Duration::from_secs(1)).await {
-        tracing::debug!(%left, "aborted the join connection");
-    }
-    codec::replied(codec::join_reply_in(reply?)).map_err(|error: NodeError| failed(error.to_string()))
+) -> BoxFuture<'a, Result<JoinReply, JoinFailed>> {
+    Box::pin(async move {
+        let failed = |reason: String| JoinFailed { address: address.to_owned(), reason };
+        let env = env.in_group("joining");
+        let _ends_with_the_call = env.tasks.stopping().drop_guard();
+        // Use DNS only. Any node may respond to a join request, so the greeting would not detect a wrong source address.
+        let options =
+            PeerOptions { listens_at: request.addresses.peer().to_owned(), sources: Arc::default(), ..options };
+        let links = PeerLinks::new(request.caller, Arc::new(SeedAddress(address.to_owned())), options, env.clone());
+        let link = links.link(NodeIdentity::ANY_NODE);
+        let call = link.calls.call(within, codec::join_out(request), |connection, request| async move {
+            let origin = connection.origin();
+            JoiningClient::with_origin(connection, origin).join(request).await
+        });
+        let reply = call.await.map_err(|failure: CallFailure| failed(failure.to_string()));
+        // Close the connection and stop its task.
+        drop((link, links));
+        if let Err(left) = env.tasks.shutdown(Duration::from_secs(1)).await {
+            tracing::debug!(%left, "aborted the join connection");
+        }
+        codec::replied(codec::join_reply_in(reply?)).map_err(|error: NodeError| failed(error.to_string()))
+    })
 }

@@ -47,55 +47,57 @@ impl PeerServer {
         }
     }
 
-    async fn serve_connection(
+    fn serve_connection(
         self: Arc<Self>,
         handshake: BoxFuture<'static, io::Result<Box<dyn PeerStream>>>,
         origin: SocketAddr,
         slot: Arc<Slot>,
-    ) {
-        let stopping = self.env.tasks.stopping();
-        let mut unknown = pin!(async {
-            tokio::select! {
-                () = self.env.sleep(self.options.first_call_max) => {}
-                () = slot.evicted.cancelled() => {}
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let stopping = self.env.tasks.stopping();
+            let mut unknown = pin!(async {
+                tokio::select! {
+                    () = self.env.sleep(self.options.first_call_max) => {}
+                    () = slot.evicted.cancelled() => {}
+                }
+                if slot.is_authenticated() {
+                    std::future::pending::<()>().await;
+                }
+            });
+            let stream = tokio::select! {
+                biased;
+                secured = handshake => match secured {
+                    Ok(stream) => stream,
+                    Err(error) => return tracing::debug!(%origin, %error, "handshake failed"),
+                },
+                () = &mut unknown => return tracing::debug!(%origin, "closed a connection during its handshake"),
+                () = stopping.cancelled() => return,
+            };
+            let nonce = Nonce(self.env.random.u128());
+            let service = service_fn(|request| {
+                let (server, slot) = (Arc::clone(&self), Arc::clone(&slot));
+                async move { Ok::<_, Infallible>(server.handle(request, origin.ip(), &slot, nonce).await) }
+            });
+            let mut connection = pin!(self.builder().serve_connection(TokioIo::new(stream), service));
+            let ended = tokio::select! {
+                ended = connection.as_mut() => ended,
+                () = unknown => {
+                    tracing::debug!(%origin, "closed an unauthenticated connection");
+                    Ok(())
+                }
+                () = stopping.cancelled() => {
+                    connection.as_mut().graceful_shutdown();
+                    tokio::time::timeout(self.options.drain_max, connection).await.unwrap_or(Ok(()))
+                }
+            };
+            // A joining node accepts any responder. A member hangs up when a node without an ID responds to its greeting.
+            if slot.has_only_greeted() && self.identification.this.is_joining() {
+                self.peers.record_foreign_call(origin.ip());
             }
-            if slot.is_authenticated() {
-                std::future::pending::<()>().await;
+            if let Err(error) = ended {
+                tracing::debug!(%origin, %error, "connection broke");
             }
-        });
-        let stream = tokio::select! {
-            biased;
-            secured = handshake => match secured {
-                Ok(stream) => stream,
-                Err(error) => return tracing::debug!(%origin, %error, "handshake failed"),
-            },
-            () = &mut unknown => return tracing::debug!(%origin, "closed a connection during its handshake"),
-            () = stopping.cancelled() => return,
-        };
-        let nonce = Nonce(self.env.random.u128());
-        let service = service_fn(|request| {
-            let (server, slot) = (Arc::clone(&self), Arc::clone(&slot));
-            async move { Ok::<_, Infallible>(server.handle(request, origin.ip(), &slot, nonce).await) }
-        });
-        let mut connection = pin!(self.builder().serve_connection(TokioIo::new(stream), service));
-        let ended = tokio::select! {
-            ended = connection.as_mut() => ended,
-            () = unknown => {
-                tracing::debug!(%origin, "closed an unauthenticated connection");
-                Ok(())
-            }
-            () = stopping.cancelled() => {
-                connection.as_mut().graceful_shutdown();
-                tokio::time::timeout(self.options.drain_max, connection).await.unwrap_or(Ok(()))
-            }
-        };
-        // A joining node accepts any responder. A member hangs up when a node without an ID responds to its greeting.
-        if slot.has_only_greeted() && self.identification.this.is_joining() {
-            self.peers.record_foreign_call(origin.ip());
-        }
-        if let Err(error) = ended {
-            tracing::debug!(%origin, %error, "connection broke");
-        }
+        })
     }
 
     fn builder(&self) -> Builder<TokioExecutor> {
