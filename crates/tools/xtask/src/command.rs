@@ -105,14 +105,17 @@ impl Command {
             Command::Build { release } => build::build(workspace, release),
             Command::Bench { what, options } => bench::bench(workspace, what, options),
             Command::BenchAgent => {
-                python::pytest(workspace, build::Profile::Release, &["tests/aws/bench_agent.py", "-s"], &[])
+                python::pytest(workspace, build::Profile::Release, &["tests/aws/agent/bench_agent.py", "-s"], &[])
             }
             Command::BenchClients => {
-                python::pytest(workspace, build::Profile::Release, &["tests/clients/bench_clients.py", "-s"], &[])
+                python::pytest(workspace, build::Profile::Release, &["tests/clients/bench/bench_clients.py", "-s"], &[])
             }
-            Command::BenchConsumers => {
-                python::pytest(workspace, build::Profile::Release, &["tests/aws/bench_consumers.py", "-s"], &[])
-            }
+            Command::BenchConsumers => python::pytest(
+                workspace,
+                build::Profile::Release,
+                &["tests/aws/consumer_groups/bench_consumers.py", "-s"],
+                &[],
+            ),
             Command::Show { name } => show::show(workspace, name.as_deref()),
             Command::Sim { words } => sim::sim(workspace, &words),
             Command::Chaos { words } => chaos::chaos(workspace, &words),

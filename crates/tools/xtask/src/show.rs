@@ -61,7 +61,8 @@ const SHOWS: &[Show] = &[
         name: "size",
         about: "costs at 100 and 1,000 buckets; a restart, an interrupted move and a split at 10 GiB per node",
         run: |workspace| {
-            aws(workspace, "test_size.py", &[("ANABRANCH_SIZE_BUCKETS", "1000"), ("ANABRANCH_SIZE_MIB", "10240")])
+            let sizes = [("ANABRANCH_SIZE_BUCKETS", "1000"), ("ANABRANCH_SIZE_MIB", "10240")];
+            aws(workspace, "capacity/test_size.py", &sizes)
         },
     },
     Show {

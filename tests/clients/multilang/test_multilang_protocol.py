@@ -60,7 +60,7 @@ def start(shared_node, tmp_path):
         listener.settimeout(WAIT_SECONDS_MAX)
 
         def start_daemon(**settings):
-            command = f"bash {HERE}/processors/relay.sh {listener.getsockname()[1]}"
+            command = f"bash {HERE}/multilang/processors/relay.sh {listener.getsockname()[1]}"
             daemon = application.start_daemon({"executableName": command, **settings})
             connection = stack.enter_context(listener.accept()[0])
             connection.settimeout(WAIT_SECONDS_MAX)

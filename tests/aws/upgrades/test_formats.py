@@ -18,7 +18,7 @@ LEVEL_9_CHECKPOINTS = {
 
 
 def _unpack(level, folder):
-    with tarfile.open(Path(__file__).parent / f"fixtures/level-{level}.tar.xz") as fixture:
+    with tarfile.open(Path(__file__).parents[1] / f"fixtures/level-{level}.tar.xz") as fixture:
         fixture.extractall(folder)
     return folder / "data"
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from node import binary
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 # In reading order. The other guides need gRPC stubs or nodes of their own.
 PAGES = [
     "README.md",

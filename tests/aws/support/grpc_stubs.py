@@ -11,7 +11,7 @@ import grpc
 import grpc_tools
 from grpc_tools import protoc
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 FOLDER = tempfile.mkdtemp(prefix="anabranch-stubs-")
 atexit.register(shutil.rmtree, FOLDER)
 

@@ -12,8 +12,8 @@ from node import binary
 from projects import HERE, Project
 
 COMMANDS = {
-    "python": f"{sys.executable} {HERE}/processors/processor.py",
-    "node": f"node {HERE}/processors/processor.js",
+    "python": f"{sys.executable} {HERE}/multilang/processors/processor.py",
+    "node": f"node {HERE}/multilang/processors/processor.js",
 }
 RUBY = Project("multilang-ruby", ("ruby",), (), program="", example="")
 DOTNET = Project("multilang-dotnet", ("dotnet",), ("dotnet build --output out --disable-build-servers",), "", "")

@@ -85,6 +85,7 @@ class ConsumerGroup:
         script = Path(__file__).with_name("signed_consumer.py")
         self.command = [sys.executable, script, endpoint.removeprefix("http://"), stream, "group"]
         self.environment = os.environ | {"AWS_ACCESS_KEY_ID": keys[0], "AWS_SECRET_ACCESS_KEY": keys[1]}
+        self.environment["PYTHONPATH"] = str(Path(clients.__file__).parent)
         self.outputs = [folder / f"worker-{nth}.out" for nth in range(2)]
         self.workers = []
 

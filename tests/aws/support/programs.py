@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 CHART = ROOT / "helm/anabranch"
 HELM_VERSION = "4.2.0"
 SEAWEEDFS_VERSION = "4.18"

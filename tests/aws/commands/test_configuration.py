@@ -72,7 +72,7 @@ def a_server_starts_from_variables_alone_and_warns_once_of_unknown_ones(member):
 
 
 def the_first_released_example_still_starts(member):
-    example = Path(__file__).parent / "fixtures" / "released-example.toml"
+    example = Path(__file__).parents[1] / "fixtures" / "released-example.toml"
     ports = {"ANABRANCH_SERVER_LISTEN": "127.0.0.1:0", "ANABRANCH_SERVER_TLS_LISTEN": "127.0.0.1:0"}
     server = member("server", "--config", str(example), **ports).start()
     client = clients.kinesis(server.api, signs_with=("anabranch", "replace-this-secret"))
