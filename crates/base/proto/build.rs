@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 const ROOT: &str = "../../../proto";
 const CODEC: &str = "crate::codec::ReservingCodec";
-/// The peer protocol.
 const PEER: &[&str] = &["anabranch/peer/v1/peer.proto"];
 /// The public API. Its descriptors are embedded in the binary for gRPC reflection.
 const PUBLIC: &[&str] = &[

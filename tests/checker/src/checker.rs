@@ -15,23 +15,18 @@ use crate::violation::{Findings, Invariant};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
 
-/// The history cannot be parsed.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
-    /// An I/O error.
     #[error("line {line} cannot be read: {source}")]
     Io {
         /// The line number, from 1.
         line: u64,
-        /// The underlying error.
         source: io::Error,
     },
-    /// A line is not a valid event.
     #[error("line {line} is not a valid event: {source}")]
     Line {
         /// The line number, from 1.
         line: u64,
-        /// The underlying error.
         source: serde_json::Error,
     },
     /// The first line does not declare the supported format version.
@@ -42,9 +37,7 @@ pub enum HistoryError {
 /// The result of checking a history.
 #[derive(Debug)]
 pub struct Report {
-    /// The violations.
     pub findings: Findings,
-    /// The number of lines.
     pub lines: u64,
     /// Puts that were acknowledged.
     pub stored: u64,
@@ -58,7 +51,6 @@ pub struct Report {
     pub burst_percent: Option<u64>,
 }
 
-/// Checks one history.
 #[derive(Debug, Default)]
 pub struct Checker {
     puts: Puts,
@@ -94,7 +86,6 @@ impl Checker {
         Ok(checker.finish())
     }
 
-    /// Checks the next event.
     pub fn record(&mut self, event: Event) {
         self.lines += 1;
         let (line, findings) = (self.lines, &mut self.findings);

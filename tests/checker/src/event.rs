@@ -24,7 +24,6 @@ pub enum Event {
         op: u64,
         /// The client. Its puts are ordered per partition key (I4).
         client: u64,
-        /// The partition key.
         key: String,
         /// A hash of the record's data.
         digest: u64,
@@ -36,9 +35,7 @@ pub enum Event {
     Stored {
         /// The operation's number.
         op: u64,
-        /// The shard number.
         shard: u32,
-        /// The record's sequence number.
         sequence: Sequence,
     },
     /// The put was rejected, and the record was definitely not written.
@@ -57,7 +54,6 @@ pub enum Event {
         op: u64,
         /// The reader. Its reads of a shard never go backwards (I5).
         reader: u64,
-        /// The shard number.
         shard: u32,
         /// The read starts after this record, or at the oldest record if absent.
         #[serde(default)]
@@ -67,9 +63,7 @@ pub enum Event {
     ReadSince {
         /// A unique number for the read.
         op: u64,
-        /// The reader.
         reader: u64,
-        /// The shard number.
         shard: u32,
         /// In milliseconds, as `arrival_ms` of records.
         since_ms: u64,
@@ -92,35 +86,24 @@ pub enum Event {
         shards: Vec<OpenShard>,
     },
     /// The write limits of every shard throughout the history (I8). Only records that were read are counted.
-    Limits {
-        /// In records.
-        records: Limit,
-        /// In bytes.
-        bytes: Limit,
-    },
+    Limits { records: Limit, bytes: Limit },
     /// A call that changes the catalog starts. The stream must not exist at the start of the history.
     Call {
         /// A unique number for the call.
         op: u64,
-        /// The stream's name.
         stream: String,
-        /// The operation.
         operation: Operation,
     },
     /// A catalog call ended.
     Answered {
         /// The operation's number.
         op: u64,
-        /// Its outcome.
         verdict: CallOutcome,
     },
     /// A worker of the consumer group received a lease.
     Granted {
-        /// The shard number.
         shard: u32,
-        /// The lease's epoch.
         epoch: u64,
-        /// The shard's parents.
         parents: Vec<u32>,
         /// The checkpoint that the lease starts after.
         after: Option<Sequence>,
@@ -129,9 +112,7 @@ pub enum Event {
     Checkpoint {
         /// A unique number for the call.
         op: u64,
-        /// The shard number.
         shard: u32,
-        /// The lease's epoch.
         epoch: u64,
         /// The last processed record.
         after: Option<Sequence>,
@@ -147,7 +128,6 @@ pub enum Event {
     Count {
         /// A unique number for the call.
         op: u64,
-        /// The operation.
         operation: CounterOperation,
     },
     /// A call on the counter item returned. An unknown outcome needs no event.
@@ -160,10 +140,7 @@ pub enum Event {
         wrote: bool,
     },
     /// A client starts to try one node after another until one of its puts is acknowledged.
-    Probe {
-        /// The client.
-        client: u64,
-    },
+    Probe { client: u64 },
     /// The current time. Probe waits are measured at the resolution of these events.
     Clock {
         /// Milliseconds since an arbitrary origin that is fixed for the history.
@@ -175,7 +152,6 @@ pub enum Event {
     Final,
     /// A replica's applied index and the hash of its state (I9).
     Replica {
-        /// The group.
         group: u32,
         /// The index of the last applied command.
         applied: u64,
@@ -194,15 +170,12 @@ pub struct Limit {
     pub burst: u64,
 }
 
-/// An operation on the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
-    /// CreateStream.
     Create,
     /// SplitShard of the stream's first shard.
     Split,
-    /// DeleteStream.
     Delete,
 }
 
@@ -210,7 +183,6 @@ pub enum Operation {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CounterOperation {
-    /// Reads it.
     Read,
     /// Adds 1.
     Add,
@@ -218,7 +190,6 @@ pub enum CounterOperation {
     AddIf(u64),
 }
 
-/// The outcome of a catalog call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CallOutcome {
@@ -234,11 +205,9 @@ pub enum CallOutcome {
     Unknown,
 }
 
-/// A shard of a listing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OpenShard {
-    /// Its number.
     pub shard: u32,
     /// Its lowest hash key.
     #[serde(with = "decimal")]
@@ -265,11 +234,9 @@ mod decimal {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Record {
-    /// Its sequence number.
     pub sequence: Sequence,
     /// The number of the put that wrote it, taken from its data.
     pub op: u64,
-    /// The partition key.
     pub key: String,
     /// A hash of its data.
     pub digest: u64,

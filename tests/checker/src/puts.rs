@@ -18,7 +18,6 @@ pub(crate) enum Outcome {
     Unknown,
 }
 
-/// What a client has sent.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sent {
     pub client: u64,

@@ -17,7 +17,6 @@ struct Read {
     is_final: bool,
 }
 
-/// The response to a read.
 #[derive(Debug)]
 pub(crate) struct ReadResponse {
     pub records: Vec<Record>,

@@ -33,10 +33,8 @@ pub enum Invariant {
     Format,
 }
 
-/// One violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Which invariant.
     pub invariant: Invariant,
     /// The line that shows it, from 1. Checks of the whole history report the last line.
     pub line: u64,
@@ -50,7 +48,6 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Collects violations.
 #[derive(Debug, Default)]
 pub struct Findings {
     /// The first [`FINDINGS_MAX`] violations.

@@ -60,7 +60,6 @@ impl History {
         (0..2).for_each(|shard| self.read(FINAL_READER, shard, None));
     }
 
-    /// Returns the violated invariants.
     fn violated(self) -> Vec<Invariant> {
         let mut checker = Checker::default();
         self.events.into_iter().for_each(|event| checker.record(event));

@@ -21,12 +21,10 @@ use std::time::Duration;
 /// The limit for delay and jitter. It keeps their sum with any `Instant` from overflowing.
 const MILLIS_MAX: u64 = 24 * 3_600 * 1_000;
 
-/// A parsed command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
     /// Opens a proxy port for a node.
     Listen {
-        /// The node's name.
         node: String,
         /// The node's own address.
         address: SocketAddr,
@@ -37,7 +35,6 @@ pub enum Command {
     Stall(LinkSelector),
     /// Holds bytes, and resets their connections when healed.
     Cut(LinkSelector),
-    /// Resets connections.
     Reset(LinkSelector),
     /// Removes all faults.
     Heal(LinkSelector),

@@ -70,7 +70,6 @@ impl Link {
         });
     }
 
-    /// The current pace.
     pub(crate) fn pace(&self) -> Pace {
         self.state.borrow().pace
     }

@@ -33,7 +33,6 @@ impl Links {
         self.locked().entry((from.to_owned(), to.to_owned())).or_default().clone()
     }
 
-    /// Returns the links that match the selector.
     pub fn matching(&self, selector: &LinkSelector) -> Vec<Arc<Link>> {
         let fits = |wanted: &Option<String>, end: &str| wanted.as_deref().is_none_or(|wanted| wanted == end);
         let by_ends = self.locked();

@@ -7,7 +7,6 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-/// The maximum chunk size.
 const CHUNK_BYTES: usize = 16 << 10;
 /// The maximum chunks in flight. Beyond that the sender blocks.
 const CHUNKS_MAX: usize = 256;
@@ -15,9 +14,7 @@ const CHUNKS_MAX: usize = 256;
 /// The end that reset its connection.
 #[derive(Debug)]
 pub enum Broken {
-    /// The sender.
     Source,
-    /// The receiver.
     Sink,
 }
 

@@ -23,7 +23,6 @@ pub struct CloudWatchService {
 }
 
 impl CloudWatchService {
-    /// Creates a service that passes its calls to `backend`.
     pub fn new(backend: Backend<dyn MetricService>) -> Self {
         CloudWatchService { backend }
     }

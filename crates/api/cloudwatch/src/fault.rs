@@ -5,7 +5,6 @@ use anabranch_http::{Rejection, shortened};
 use http::StatusCode;
 use std::fmt::Display;
 
-/// An error response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Fault {
     pub status: StatusCode,
@@ -47,7 +46,6 @@ impl Fault {
         }
     }
 
-    /// The party that is at fault.
     pub fn party(&self) -> &'static str {
         if self.status.is_server_error() { "Receiver" } else { "Sender" }
     }

@@ -18,7 +18,6 @@ pub struct StsService {
 }
 
 impl StsService {
-    /// Creates a service that passes its calls to `backend`.
     pub fn new(backend: Backend<dyn IdentityService>) -> Self {
         StsService { backend }
     }

@@ -6,14 +6,11 @@ use crate::output::Output;
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
-/// An error response.
 #[derive(Debug)]
 pub struct Error {
-    /// The HTTP status.
     pub status: u16,
     /// The name of the exception.
     pub code: &'static str,
-    /// The text for the user.
     pub message: String,
     /// A further member of the response.
     detail: Option<(&'static str, Box<Output>)>,
@@ -42,7 +39,6 @@ impl Error {
         Error { status, ..self }
     }
 
-    /// Returns the response body.
     pub fn into_json(self) -> Vec<u8> {
         // The API model capitalises this member in two exceptions.
         let capital = matches!(self.code, "TransactionCanceledException" | "IdempotentParameterMismatchException");

@@ -82,7 +82,6 @@ impl Expressions<'_> {
         }
     }
 
-    /// Compiles the condition in the parameter `name`.
     pub fn condition(&mut self, params: &mut Params, name: &str) -> Result<Option<Condition>> {
         self.compile(params, name, |parser| parser.condition())
     }

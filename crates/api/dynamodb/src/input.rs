@@ -75,7 +75,6 @@ impl Params {
         self.optional(name)?.map(find).transpose()
     }
 
-    /// Calls `read` for a parameter if it is present.
     pub fn if_present<T>(&mut self, name: &str, read: impl FnOnce(&mut Self, &str) -> Result<T>) -> Result<Option<T>> {
         self.has(name).then(|| read(self, name)).transpose()
     }

@@ -37,7 +37,6 @@ pub(crate) fn condition(params: &mut Params, name: &str) -> Result<Option<Condit
     })
 }
 
-/// Compiles `KeyConditions`.
 pub(crate) fn key_condition(params: &mut Params) -> Result<Option<Condition>> {
     params.if_present("KeyConditions", |params, name| per_attribute(params, name, comparison).map(Condition::And))
 }

@@ -4,19 +4,14 @@
 pub const MAX_BODY_BYTES: usize = 5 << 20;
 /// The objects, arrays and commas in a request body. This bounds the memory of the parsed form.
 pub const MAX_JSON_NODES: usize = 100_000;
-/// The length of one expression.
 pub const MAX_EXPRESSION_BYTES: usize = 4096;
 /// The nesting of parentheses, functions and `NOT` in an expression.
 pub const MAX_EXPRESSION_DEPTH: usize = 100;
-/// The candidates of `IN`.
 pub const MAX_IN_OPERANDS: usize = 100;
 /// The bytes that one request copies by using placeholders more than once.
 pub const MAX_REPEATED_BYTES: usize = 1 << 20;
-/// The length of an attribute name.
 pub const MAX_ATTRIBUTE_NAME_BYTES: usize = 65_535;
-/// The writes of BatchWriteItem.
 pub const MAX_BATCH_WRITES: usize = 25;
 /// The keys of BatchGetItem.
 pub const MAX_BATCH_GETS: usize = 100;
-/// The parts of a transaction.
 pub const MAX_TRANSACTION_ITEMS: usize = 100;

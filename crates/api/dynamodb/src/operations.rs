@@ -34,7 +34,6 @@ const fn write(name: &'static str, compile: Compile) -> Operation {
 }
 
 impl Operation {
-    /// All operations.
     pub const ALL: &[Operation] = &[
         write("CreateTable", tables::create_table),
         write("UpdateTable", tables::update_table),
@@ -60,7 +59,6 @@ impl Operation {
         read("Scan", reads::scan),
     ];
 
-    /// Returns the operation with this name.
     pub fn named(name: &str) -> Option<&'static Operation> {
         Operation::ALL.iter().find(|operation| operation.name == name)
     }
@@ -83,9 +81,7 @@ impl Operation {
 /// What a request compiles to.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Action {
-    /// A write.
     Command(Command),
-    /// A read.
     Query(Query),
 }
 

@@ -22,7 +22,6 @@ pub struct DynamoDbService {
 }
 
 impl DynamoDbService {
-    /// Creates a service that passes its calls to `backend`.
     pub fn new(backend: Backend<dyn TableService>) -> Self {
         DynamoDbService { backend }
     }

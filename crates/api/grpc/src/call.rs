@@ -24,7 +24,6 @@ pub(crate) struct Call {
     pub ends_at: Option<Duration>,
     /// Lets a stream discard input that it no longer processes.
     pub body: RequestBody,
-    /// The call's memory charge.
     pub bytes: CallMemory,
     pub shared: Arc<Shared>,
     /// Its task group starts stopping when the node drains.
@@ -40,7 +39,6 @@ pub(crate) struct Shared {
 }
 
 impl Call {
-    /// The timeout of one backend request.
     pub fn request_timeout(&self) -> Duration {
         self.shared.options.timeouts.request
     }
@@ -67,14 +65,12 @@ impl Call {
     }
 }
 
-/// A random request id.
 pub(crate) fn new_request_id(env: &Env) -> RequestId {
     let mut random = [0; 16];
     env.random.fill(&mut random);
     RequestId(uuid::Builder::from_random_bytes(random).into_uuid().as_u128())
 }
 
-/// Converts a result for tonic.
 pub(crate) fn into_response<T>(result: Result<T, CallError>) -> Result<Response<T>, Status> {
     result.map(Response::new).map_err(|error| error.to_status())
 }

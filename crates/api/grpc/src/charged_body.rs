@@ -203,7 +203,6 @@ impl RequestBody {
     }
 }
 
-/// The status for an exhausted memory budget.
 pub(crate) fn no_memory() -> Status {
     Status::unavailable("Too many bytes of requests and responses are in flight on this node; retry.")
 }

@@ -30,7 +30,6 @@ impl CallError {
         CallError { error: ApiError::new(ErrorCode::Validation, format!("{field} {rule}")), field }
     }
 
-    /// Attributes an API error to `field`.
     pub fn about(field: impl Into<String>, error: ApiError) -> Self {
         CallError { error, field: field.into() }
     }
@@ -45,7 +44,6 @@ impl CallError {
         CallError { error: ApiError { message, ..self.error }, field }
     }
 
-    /// Converts to the `Error` message of the API.
     pub fn to_message(&self) -> proto::Error {
         error_message(&self.error, &self.field)
     }
@@ -71,7 +69,6 @@ impl From<ApiError> for CallError {
     }
 }
 
-/// Converts to the `Error` message of the API.
 pub(crate) fn error_message(error: &ApiError, field: &str) -> proto::Error {
     proto::Error {
         code: error.code.name().to_owned(),

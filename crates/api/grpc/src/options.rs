@@ -13,9 +13,7 @@ pub struct GrpcOptions {
     pub region: Option<Region>,
     /// How strictly signatures are checked. If any credentials are accepted, so are unsigned calls.
     pub verification: Verification,
-    /// Limits on sizes and counts.
     pub limits: GrpcLimits,
-    /// Limits on time.
     pub timeouts: GrpcTimeouts,
 }
 
@@ -32,7 +30,6 @@ impl GrpcOptions {
     }
 }
 
-/// Limits on sizes and counts.
 #[derive(Debug, Clone)]
 pub struct GrpcLimits {
     /// The largest request message, compressed or not. The default of 12 MiB fits 10 MiB of data in 5,000 records.
@@ -69,7 +66,6 @@ impl Default for GrpcLimits {
     }
 }
 
-/// Limits on time.
 #[derive(Debug, Clone)]
 pub struct GrpcTimeouts {
     /// The longest time for a unary call, including the upload of its request. A client may set a shorter deadline.

@@ -15,7 +15,6 @@ use tracing::{Instrument, Span};
 /// The messages buffered between a task and its connection.
 pub(crate) const BUFFERED_MESSAGES_MAX: usize = 2;
 
-/// The response type of a streaming method.
 pub(crate) type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 
 /// Receives the task's final status.

@@ -32,12 +32,10 @@ const LIMIT_MAX: u32 = 10_000;
 /// The rule for stream and consumer names. Source: AWS API model.
 const NAME_RULE: &str = "must have 1 to 128 of the characters a-z, A-Z, 0-9, '_', '.' and '-'";
 
-/// Parses the stream name in `field`.
 pub(crate) fn name_in(name: &str, field: &str) -> Result<StreamName, CallError> {
     StreamName::new(name).map_err(|_| CallError::field(field, NAME_RULE))
 }
 
-/// Reads the field `stream`.
 pub(crate) fn stream_in(stream: Option<proto::StreamRef>) -> Result<StreamSelector, CallError> {
     match stream.and_then(|stream| stream.by) {
         Some(By::Name(name)) => Ok(StreamSelector::by_name(name_in(&name, "stream.name")?)),

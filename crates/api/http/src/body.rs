@@ -41,7 +41,6 @@ pub(crate) struct Collected {
     pub(crate) charge: Charge,
 }
 
-/// Why a body was not read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BodyError {
     /// It exceeds the size limit.

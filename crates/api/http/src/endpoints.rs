@@ -16,11 +16,9 @@ use std::sync::Arc;
 /// The response of an endpoint or an admin route.
 #[derive(Debug, Clone)]
 pub struct EndpointResponse {
-    /// The HTTP status.
     pub status: StatusCode,
     /// The media type, such as `text/plain; version=0.0.4`.
     pub content_type: &'static str,
-    /// The body.
     pub body: Bytes,
 }
 

@@ -24,12 +24,10 @@ pub(crate) fn connection_limit_reached() {
 pub(crate) struct GaugeGuard(&'static str);
 
 impl GaugeGuard {
-    /// Counts a request in flight.
     pub(crate) fn request() -> Self {
         Self::enter("anabranch_aws_requests_in_flight")
     }
 
-    /// Counts an open connection.
     pub(crate) fn connection() -> Self {
         Self::enter("anabranch_aws_connections_open")
     }

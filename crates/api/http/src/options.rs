@@ -24,13 +24,10 @@ pub struct HttpOptions {
     pub allowed_origins: Vec<String>,
     /// The health, status and metrics endpoints.
     pub endpoints: EndpointRoutes,
-    /// The routes for operators.
     pub admin_routes: AdminRoutes,
-    /// Limits on sizes and counts.
     pub limits: HttpLimits,
     /// The budget for all requests and responses (D16).
     pub memory: MemoryBudget,
-    /// Limits on time.
     pub timeouts: HttpTimeouts,
 }
 
@@ -51,7 +48,6 @@ impl HttpOptions {
     }
 }
 
-/// Limits on sizes and counts.
 #[derive(Debug, Clone)]
 pub struct HttpLimits {
     /// The largest request body, compressed or not. The default of 16 MiB fits 10 MiB of records in JSON.
@@ -82,10 +78,8 @@ impl Default for HttpLimits {
     }
 }
 
-/// Limits on time.
 #[derive(Debug, Clone)]
 pub struct HttpTimeouts {
-    /// The time for a TLS handshake.
     pub handshake: Duration,
     /// The time from the start of a connection to its first complete request head. A later HTTP/1.1 head gets the same
     /// time from its first byte. A violation is detected within twice this time.

@@ -96,13 +96,10 @@ pub struct Call<'a> {
 pub enum Rejection {
     /// The path and headers exceed their limit.
     HeadTooLarge,
-    /// The method is not `POST`.
     NotPost,
-    /// The body arrived too slowly.
     BodyTooSlow,
     /// The signature is missing or invalid.
     Unauthenticated {
-        /// What is wrong with the signature.
         error: ApiError,
         /// The body, for a protocol in which a malformed body takes precedence.
         body: Bytes,
@@ -156,7 +153,6 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// A successful response.
     pub fn ok(content_type: &'static str, body: Bytes) -> Self {
         Reply::buffered(StatusCode::OK, "ok", content_type, body)
     }
@@ -176,12 +172,10 @@ impl Reply {
         Reply { status: StatusCode::OK, headers, body: Either::Right(body), code: "ok", operation: None }
     }
 
-    /// The HTTP status.
     pub fn status(&self) -> StatusCode {
         self.status
     }
 
-    /// Sets a response header.
     #[must_use]
     pub fn with_header(mut self, name: HeaderName, value: HeaderValue) -> Self {
         self.headers.insert(name, value);

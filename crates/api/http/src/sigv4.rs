@@ -88,7 +88,6 @@ pub(crate) struct Claim {
 /// The authenticated signer of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Signer {
-    /// The access key id.
     pub access_key: String,
     /// The region of the signature's scope.
     pub region: Region,

@@ -90,7 +90,6 @@ impl TlsIdentity {
         Ok(())
     }
 
-    /// The configuration for one handshake.
     pub(crate) fn config(&self) -> Arc<ServerConfig> {
         self.config.load_full()
     }

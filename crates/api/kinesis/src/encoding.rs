@@ -12,10 +12,8 @@ pub enum Encoding {
 }
 
 impl Encoding {
-    /// Every encoding.
     pub const ALL: [Encoding; 2] = [Encoding::Json, Encoding::Cbor];
 
-    /// The value of `Content-Type`.
     pub const fn media_type(self) -> &'static str {
         match self {
             Encoding::Json => "application/x-amz-json-1.1",
@@ -27,7 +25,6 @@ impl Encoding {
 /// A request or response body with its encoding.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Encoded {
-    /// The encoding.
     pub encoding: Encoding,
     /// The body as it is on the wire.
     pub bytes: Bytes,

@@ -14,7 +14,6 @@ pub(crate) const PLAIN_JSON: &str = "application/json";
 /// An error, with everything that determines its form on the wire.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum WireError {
-    /// An error of the Kinesis API.
     Api(ApiError, Encoding),
     /// An error that the HTTP server has detected.
     Server(Rejection, Encoding),

@@ -20,7 +20,6 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-/// The media type of an event stream.
 pub(crate) const MEDIA_TYPE: &str = "application/vnd.amazon.eventstream";
 
 /// Messages up to this size fit a connection's own buffers and are not charged.
@@ -39,7 +38,6 @@ const DURATION_MIN: Duration = SUBSCRIPTION_TAKEOVER_AFTER.saturating_add(Durati
 /// The state of one subscription's event stream.
 pub(crate) struct Events {
     pub(crate) subscription: Box<dyn Subscription>,
-    /// The encoding of the request.
     pub(crate) encoding: Encoding,
     /// Each message is charged to this until the client has read it (D16).
     pub(crate) memory: MemoryBudget,

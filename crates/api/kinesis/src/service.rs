@@ -15,7 +15,6 @@ pub struct KinesisService {
 }
 
 impl KinesisService {
-    /// Creates a service that passes its calls to `backend`.
     pub fn new(backend: Backend<dyn Kinesis>) -> Self {
         KinesisService { backend }
     }

@@ -14,7 +14,6 @@ pub mod peer {
         clippy::too_many_lines,
         reason = "generated; the proto file has the comments"
     )]
-    /// Version 1.
     pub mod v1 {
         tonic::include_proto!("anabranch.peer.v1");
     }
@@ -39,7 +38,6 @@ pub mod health {
         clippy::too_many_lines,
         reason = "generated; the proto file has the comments"
     )]
-    /// Version 1.
     pub mod v1 {
         tonic::include_proto!("grpc.health.v1");
     }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-/// The header's name.
 pub const HEADER: &str = "grpc-timeout";
 
 /// Parses the header's value. Returns `None` if it is malformed. Source: gRPC over HTTP/2, `Timeout`: at most eight

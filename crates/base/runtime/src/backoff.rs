@@ -10,7 +10,6 @@ use std::time::Duration;
 pub struct BackoffLimits {
     /// The delay after the first failure, before jitter.
     pub first: Duration,
-    /// The maximum delay.
     pub longest: Duration,
     /// The number of delays before [`Backoff::next_wait`] gives up. `None` means unlimited.
     pub waits_max: Option<u32>,

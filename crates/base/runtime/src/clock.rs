@@ -18,7 +18,6 @@ pub trait Clock: Send + Sync + fmt::Debug {
     fn monotonic(&self) -> Duration;
 }
 
-/// The machine's clocks.
 #[derive(Debug)]
 pub struct SystemClock {
     started: Instant,
@@ -85,7 +84,6 @@ impl Clock for SimulatedClock {
     }
 }
 
-/// A clock that tests advance manually.
 #[derive(Debug)]
 pub struct ManualClock {
     /// Wall and monotonic time.
@@ -98,7 +96,6 @@ impl ManualClock {
         ManualClock { now: Mutex::new((wall, Duration::ZERO)) }
     }
 
-    /// Advances both clocks.
     pub fn advance(&self, span: Duration) {
         let mut now = self.now.lock();
         now.0 = now.0.plus(span);

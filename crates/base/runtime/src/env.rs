@@ -15,9 +15,7 @@ pub struct Env {
     pub clock: Arc<dyn Clock>,
     /// Wall time that is safe to stamp on records. See [`Env::now`].
     pub wall: Arc<TrustedWall>,
-    /// Random bytes.
     pub random: Arc<dyn Random>,
-    /// Files and directories.
     pub fs: Arc<dyn Fs>,
     /// The free space on the data disk.
     pub disk_space: DiskSpace,

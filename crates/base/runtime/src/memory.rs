@@ -64,12 +64,10 @@ struct Waiting {
     cancel: CancellationToken,
 }
 
-/// The usage of a budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryUse {
     /// The size of the budget.
     pub bytes_max: u64,
-    /// The bytes charged now.
     pub taken_bytes: u64,
     /// The number of failed charges.
     pub rejected: u64,
@@ -83,7 +81,6 @@ pub struct MemoryUse {
 pub struct BudgetExhausted;
 
 impl MemoryBudget {
-    /// Creates a budget of `bytes`.
     pub fn new(bytes: usize) -> Self {
         let bytes_max = bytes.min(Semaphore::MAX_PERMITS);
         MemoryBudget {
@@ -173,7 +170,6 @@ impl MemoryBudget {
         ClientWait { shared: Arc::clone(&self.shared), position, bytes }
     }
 
-    /// The current usage and counters.
     pub fn usage(&self) -> MemoryUse {
         let shared = &self.shared;
         MemoryUse {
@@ -236,7 +232,6 @@ pub struct Charge {
 }
 
 impl Charge {
-    /// The bytes charged.
     pub fn bytes(&self) -> usize {
         self.permit.num_permits()
     }

@@ -47,7 +47,6 @@ pub enum Bug {
 }
 
 impl Bug {
-    /// All bugs.
     pub const ALL: [Bug; 18] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
@@ -78,7 +77,6 @@ pub fn plant(bug: Bug) {
     PLANTED.store(bug as u8, Ordering::Relaxed);
 }
 
-/// Whether `bug` is planted.
 pub fn is_planted(bug: Bug) -> bool {
     PLANTED.load(Ordering::Relaxed) == bug as u8
 }

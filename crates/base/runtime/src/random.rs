@@ -12,14 +12,12 @@ pub trait Random: Send + Sync + fmt::Debug {
     /// Overwrites all of `bytes`.
     fn fill(&self, bytes: &mut [u8]);
 
-    /// A uniformly random `u64`.
     fn u64(&self) -> u64 {
         let mut bytes = [0; 8];
         self.fill(&mut bytes);
         u64::from_le_bytes(bytes)
     }
 
-    /// A uniformly random `u128`.
     fn u128(&self) -> u128 {
         let mut bytes = [0; 16];
         self.fill(&mut bytes);
@@ -48,7 +46,6 @@ pub struct SeededRandom {
 }
 
 impl SeededRandom {
-    /// Creates the sequence for `seed`.
     pub fn new(seed: u64) -> Self {
         SeededRandom { generator: Mutex::new(StdRng::seed_from_u64(seed)) }
     }

@@ -184,7 +184,6 @@ impl Inner {
         }
     }
 
-    /// This group and its descendants.
     fn with_descendants(self: &Arc<Self>) -> Vec<Arc<Inner>> {
         let mut found = vec![Arc::clone(self)];
         let mut next = 0;

@@ -40,17 +40,11 @@ pub const FLUSH_DEADLINE: Duration = Duration::from_secs(2);
 /// Telemetry could not be started.
 #[derive(Debug, thiserror::Error)]
 pub enum TelemetryError {
-    /// The log filter is invalid.
     #[error(transparent)]
     LogFilter(#[from] InvalidLogFilter),
     /// The exporter cannot be created, for example because the machine has no trusted certificates.
     #[error("cannot export traces to {endpoint}: {reason}")]
-    Exporter {
-        /// The collector.
-        endpoint: OtlpEndpoint,
-        /// The exporter's error.
-        reason: String,
-    },
+    Exporter { endpoint: OtlpEndpoint, reason: String },
     /// Telemetry can be started only once per process.
     #[error("telemetry is already started in this process")]
     AlreadyStarted,
@@ -68,7 +62,6 @@ pub struct Telemetry {
 }
 
 impl Telemetry {
-    /// The metrics of this process.
     pub fn metrics(&self) -> Metrics {
         self.metrics.clone()
     }

@@ -20,12 +20,10 @@ pub struct LogFilter(String);
 pub struct InvalidLogFilter {
     /// The filter as given.
     pub filter: String,
-    /// The parser's error.
     pub reason: String,
 }
 
 impl LogFilter {
-    /// The filter as given.
     pub fn as_str(&self) -> &str {
         &self.0
     }

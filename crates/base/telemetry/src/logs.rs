@@ -25,7 +25,6 @@ const WRITABLE_TIMEOUT: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
 /// How long to wait on exit for the last lines to be written.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// The log writer of this process.
 static WRITER: Mutex<Option<LogWriter>> = Mutex::new(None);
 
 /// The thread that writes lines. Dropping it waits up to about a second for the queue to drain.

@@ -6,9 +6,7 @@ use std::str::FromStr;
 /// How telemetry behaves for the whole process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TelemetryOptions {
-    /// Which log events are written.
     pub log_filter: LogFilter,
-    /// How a log event is written.
     pub log_format: LogFormat,
     /// The OTLP/gRPC collector for spans. With `None`, the `OTEL_` variables select it or leave traces off.
     pub otlp_endpoint: Option<OtlpEndpoint>,
@@ -20,7 +18,6 @@ pub struct TelemetryOptions {
     pub untraced_targets: &'static [&'static str],
 }
 
-/// How a log event is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LogFormat {
     /// Human-readable text.
@@ -30,7 +27,6 @@ pub enum LogFormat {
     Json,
 }
 
-/// The text is not a known log format.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the log format must be text or json, not {0:?}")]
 pub struct UnknownLogFormat(pub String);

@@ -17,7 +17,6 @@ pub struct InvalidOtlpEndpoint {
 }
 
 impl OtlpEndpoint {
-    /// The address as given.
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -49,7 +49,6 @@ impl Region {
         valid.then(|| Region(text.into()))
     }
 
-    /// The name as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -61,7 +60,6 @@ impl Region {
     }
 }
 
-/// The text is not a region's name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a region: use 1 to 64 lower-case letters, digits and hyphens, such as us-east-1")]
 pub struct InvalidRegion(String);
@@ -86,13 +84,10 @@ impl fmt::Display for Region {
 pub struct StreamArn {
     /// The region, taken from the scope of the request's signature.
     pub region: Region,
-    /// The account that owns the stream.
     pub account: AccountId,
-    /// The stream.
     pub name: StreamName,
 }
 
-/// The text is not a stream's ARN.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not a valid stream ARN")]
 pub struct InvalidArn;
@@ -128,15 +123,12 @@ impl fmt::Display for StreamArn {
 /// `<arn of the stream>/consumer/<name>:<creation, seconds>`. Source: AWS RegisterStreamConsumer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ConsumerArn {
-    /// The stream.
     pub stream: StreamArn,
-    /// The consumer.
     pub name: ConsumerName,
     /// The creation time in seconds since the Unix epoch. It distinguishes successive consumers with the same name.
     pub created_s: u64,
 }
 
-/// The text is not a consumer's ARN.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not a valid consumer ARN")]
 pub struct InvalidConsumerArn;

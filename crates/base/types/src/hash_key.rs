@@ -13,7 +13,6 @@ pub struct HashKey(pub u128);
 pub struct InvalidHashKey;
 
 impl HashKey {
-    /// The lowest hash key.
     pub const MIN: HashKey = HashKey(0);
     /// The highest hash key, 2^128-1.
     pub const MAX: HashKey = HashKey(u128::MAX);
@@ -48,14 +47,11 @@ pub struct HashKeyRange {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("hash key range ends at {end}, before its start {start}")]
 pub struct InvalidHashKeyRange {
-    /// The rejected start.
     pub start: HashKey,
-    /// The rejected end.
     pub end: HashKey,
 }
 
 impl HashKeyRange {
-    /// The whole space.
     pub const FULL: HashKeyRange = HashKeyRange { start: HashKey::MIN, end: HashKey::MAX };
 
     /// # Errors
@@ -67,7 +63,6 @@ impl HashKeyRange {
         Ok(HashKeyRange { start, end })
     }
 
-    /// The lowest hash key of the range.
     pub fn start(&self) -> HashKey {
         self.start
     }
@@ -77,7 +72,6 @@ impl HashKeyRange {
         self.end
     }
 
-    /// Whether `key` lies in the range.
     pub fn contains(&self, key: HashKey) -> bool {
         self.start <= key && key <= self.end
     }

@@ -8,7 +8,6 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KmsKeyId(Arc<str>);
 
-/// The text is not a valid key id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a key id must have 1 to {} characters, not {characters}", KmsKeyId::CHARACTERS_MAX)]
 pub struct InvalidKmsKeyId {
@@ -17,7 +16,6 @@ pub struct InvalidKmsKeyId {
 }
 
 impl KmsKeyId {
-    /// The maximum length in characters.
     pub const CHARACTERS_MAX: usize = 2_048;
 
     /// # Errors
@@ -28,7 +26,6 @@ impl KmsKeyId {
         if fits { Ok(KmsKeyId(id.into())) } else { Err(InvalidKmsKeyId { characters }) }
     }
 
-    /// The id as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

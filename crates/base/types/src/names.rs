@@ -7,7 +7,6 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamName(Arc<str>);
 
-/// The text is not a stream name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a stream name must have 1 to 128 characters of [a-zA-Z0-9_.-], not {0:?}")]
 pub struct InvalidStreamName(pub String);
@@ -19,7 +18,6 @@ impl StreamName {
         if is_name(name) { Ok(StreamName(name.into())) } else { Err(InvalidStreamName(truncated(name))) }
     }
 
-    /// The name as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -35,7 +33,6 @@ impl fmt::Display for StreamName {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConsumerName(Arc<str>);
 
-/// The text is not a consumer's name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a consumer name must have 1 to 128 characters of [a-zA-Z0-9_.-], not {0:?}")]
 pub struct InvalidConsumerName(pub String);
@@ -47,7 +44,6 @@ impl ConsumerName {
         if is_name(name) { Ok(ConsumerName(name.into())) } else { Err(InvalidConsumerName(truncated(name))) }
     }
 
-    /// The name as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

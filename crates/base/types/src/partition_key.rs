@@ -12,7 +12,6 @@ pub struct PartitionKey(String);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a partition key must have 1 to 256 characters, not {characters}")]
 pub struct InvalidPartitionKey {
-    /// The number of characters in the rejected key.
     pub characters: usize,
 }
 
@@ -28,7 +27,6 @@ impl PartitionKey {
         Ok(PartitionKey(key))
     }
 
-    /// The key as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -61,7 +61,6 @@ impl Counter {
         self.0
     }
 
-    /// The log index within the counter.
     pub const fn log_index(self) -> u64 {
         self.0 >> 16 & Self::LOG_INDEX_MAX
     }
@@ -97,13 +96,11 @@ pub struct SequenceNumber {
     pub arrival_s: u64,
 }
 
-/// The text is not a sequence number of this layout.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not a sequence number")]
 pub struct InvalidSequenceNumber;
 
 impl SequenceNumber {
-    /// A record's number.
     pub fn of_record(epoch: ShardEpoch, counter: Counter, arrival: Timestamp) -> Self {
         SequenceNumber { epoch, counter, arrival_s: arrival.as_secs() & MASK_36 }
     }

@@ -58,17 +58,14 @@ impl ShardMetric {
 pub struct ShardMetrics(u8);
 
 impl ShardMetrics {
-    /// The empty set.
     pub const NONE: ShardMetrics = ShardMetrics(0);
     /// All metrics, which the protocol calls `ALL`.
     pub const ALL: ShardMetrics = ShardMetrics((1 << ShardMetric::ALL.len()) - 1);
 
-    /// Whether the set contains `metric`.
     pub const fn contains(self, metric: ShardMetric) -> bool {
         self.0 & (1 << metric as u8) != 0
     }
 
-    /// Whether the set is empty.
     pub const fn is_empty(self) -> bool {
         self.0 == 0
     }
@@ -95,7 +92,6 @@ impl FromIterator<ShardMetric> for ShardMetrics {
     }
 }
 
-/// Set union.
 impl BitOr for ShardMetrics {
     type Output = ShardMetrics;
 
@@ -104,7 +100,6 @@ impl BitOr for ShardMetrics {
     }
 }
 
-/// Set difference.
 impl Sub for ShardMetrics {
     type Output = ShardMetrics;
 

@@ -11,7 +11,6 @@ pub enum StreamMode {
 }
 
 impl StreamMode {
-    /// Both modes.
     pub const ALL: [StreamMode; 2] = [StreamMode::Provisioned, StreamMode::OnDemand];
 
     /// The name used in the protocol.

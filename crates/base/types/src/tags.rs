@@ -16,7 +16,6 @@ pub struct TagValue(Arc<str>);
 /// Tags by key, in the order in which they are listed.
 pub type Tags = BTreeMap<TagKey, TagValue>;
 
-/// The text is not a valid tag key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a tag key must have 1 to {} characters, not {characters}", TagKey::CHARACTERS_MAX)]
 pub struct InvalidTagKey {
@@ -24,7 +23,6 @@ pub struct InvalidTagKey {
     pub characters: usize,
 }
 
-/// The text is not a valid tag value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a tag value must have at most {} characters, not {characters}", TagValue::CHARACTERS_MAX)]
 pub struct InvalidTagValue {
@@ -33,7 +31,6 @@ pub struct InvalidTagValue {
 }
 
 impl TagKey {
-    /// The maximum length in characters.
     pub const CHARACTERS_MAX: usize = 128;
 
     /// # Errors
@@ -44,14 +41,12 @@ impl TagKey {
         if fits { Ok(TagKey(key.into())) } else { Err(InvalidTagKey { characters }) }
     }
 
-    /// The key as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
 impl TagValue {
-    /// The maximum length in characters.
     pub const CHARACTERS_MAX: usize = 256;
 
     /// # Errors
@@ -62,7 +57,6 @@ impl TagValue {
         if fits { Ok(TagValue(value.into())) } else { Err(InvalidTagValue { characters }) }
     }
 
-    /// The value as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -10,7 +10,6 @@ use std::time::Duration;
 pub struct Timestamp(u64);
 
 impl Timestamp {
-    /// The Unix epoch itself.
     pub const EPOCH: Timestamp = Timestamp(0);
 
     /// `millis` since the Unix epoch.

@@ -16,20 +16,10 @@ pub enum StartError {
     Options(String),
     /// Its log or state could not be read.
     #[error("group {group} could not be started: {reason}")]
-    Unreadable {
-        /// The group.
-        group: GroupId,
-        /// The cause.
-        reason: String,
-    },
+    Unreadable { group: GroupId, reason: String },
     /// Its initial membership could not be set.
     #[error("group {group} could not be bootstrapped: {reason}")]
-    Bootstrap {
-        /// The group.
-        group: GroupId,
-        /// The cause.
-        reason: String,
-    },
+    Bootstrap { group: GroupId, reason: String },
 }
 
 /// A proposal was not applied, or it is unknown whether it was.
@@ -46,10 +36,7 @@ pub enum ProposeError {
     LogFull(#[from] LogFull),
     /// The command may still be applied. Retry with the same request id (I12).
     #[error("outcome unknown: {reason}")]
-    Unknown {
-        /// The cause.
-        reason: String,
-    },
+    Unknown { reason: String },
 }
 
 /// The log accepts no new commands because its disk is full or its quota is reached.
@@ -60,10 +47,8 @@ pub struct LogFull {
     pub reason: String,
 }
 
-/// A read barrier failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum BarrierError {
-    /// This replica is not the leader.
     #[error("this replica is not the leader (leader: {leader:?})")]
     NotLeader {
         /// The current leader, if known.
@@ -71,16 +56,11 @@ pub enum BarrierError {
     },
     /// The group stopped, or no majority responded.
     #[error("read barrier failed: {reason}")]
-    Unavailable {
-        /// The cause.
-        reason: String,
-    },
+    Unavailable { reason: String },
 }
 
-/// A leadership transfer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
-    /// This replica is not the leader.
     #[error("this replica is not the leader (leader: {leader:?})")]
     NotLeader {
         /// The current leader, if known.
@@ -88,14 +68,10 @@ pub enum TransferError {
     },
     /// Only a voter can lead.
     #[error("replica {replica} is not a voter")]
-    NotVoter {
-        /// The target of the transfer.
-        replica: ReplicaId,
-    },
+    NotVoter { replica: ReplicaId },
     /// The target lags, and proposals would block while it catches up.
     #[error("replica {replica} is {lag_entries} entries behind")]
     Behind {
-        /// The target of the transfer.
         replica: ReplicaId,
         /// How many entries it lacks. `u64::MAX` if its progress is unknown.
         lag_entries: u64,
@@ -103,7 +79,6 @@ pub enum TransferError {
     /// The transfer began, but the target did not become the leader.
     #[error("replica {replica} did not become the leader (leader: {leader:?})")]
     Failed {
-        /// The target of the transfer.
         replica: ReplicaId,
         /// The current leader, if known.
         leader: Option<ReplicaId>,
@@ -129,14 +104,8 @@ pub enum MembersError {
     },
     /// Not changed: another change is in progress, or the change is invalid.
     #[error("membership change rejected: {reason}")]
-    Rejected {
-        /// The cause.
-        reason: String,
-    },
+    Rejected { reason: String },
     /// The change may still take effect. Retry it.
     #[error("outcome unknown: {reason}")]
-    Unknown {
-        /// The cause.
-        reason: String,
-    },
+    Unknown { reason: String },
 }

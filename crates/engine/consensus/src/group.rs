@@ -40,7 +40,6 @@ use tokio::sync::watch;
 /// The result of a command that was committed and applied.
 #[derive(Debug, Clone)]
 pub struct Proposed {
-    /// Its log index.
     pub index: u64,
     /// What the machine returned for it.
     pub outcome: Bytes,
@@ -366,12 +365,10 @@ impl Group {
         self.lease
     }
 
-    /// The id of this replica.
     pub fn replica_id(&self) -> ReplicaId {
         self.replica
     }
 
-    /// The id of the group.
     pub fn id(&self) -> GroupId {
         self.id
     }
@@ -394,7 +391,6 @@ impl Group {
         self.raft.metrics().borrow_watched().current_term
     }
 
-    /// The current status of the replica.
     pub fn status(&self) -> GroupStatus {
         GroupStatus::of(self.id, self.replica, &self.raft.metrics().borrow_watched())
     }

@@ -11,16 +11,13 @@ use bytes::Bytes;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A committed entry of the log.
 #[derive(Debug, Clone)]
 pub struct Committed {
     /// Its log id. Indexes have no gaps.
     pub id: LogId,
-    /// Its content.
     pub payload: Payload,
 }
 
-/// The content of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload {
     /// A new leader's first entry, which is empty.
@@ -34,7 +31,6 @@ pub enum Payload {
 /// How much of the log a state covers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AppliedState {
-    /// The last applied entry.
     pub last: Option<LogId>,
     /// The last applied membership and its log id.
     pub membership: Option<(LogId, Bytes)>,

@@ -30,19 +30,13 @@ pub(crate) const KIND_APPEND: u8 = 5;
 /// Kind, log id and length of one entry.
 const ENTRY_ROW_BYTES: usize = 1 + 16 + 4;
 
-/// A message cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MessageError {
     /// The sender uses another format version (D15).
     #[error("message has version {found}, this build reads version {VERSION}")]
-    Version {
-        /// The version found.
-        found: u8,
-    },
-    /// The message is not of the expected kind.
+    Version { found: u8 },
     #[error("message has kind {found}, expected kind {expected}")]
     Kind {
-        /// The kind in the message.
         found: u8,
         /// The kind that it was delivered as.
         expected: u8,

@@ -89,7 +89,6 @@ impl RaftNetworkFactory<RaftTypes> for Network {
     }
 }
 
-/// The client for one peer.
 pub(crate) struct Client {
     peer: Peer,
     replica: ReplicaId,

@@ -20,48 +20,26 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Why a replica rejected a message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReplicaError {
-    /// The message cannot be decoded.
     #[error(transparent)]
     Message(#[from] MessageError),
     /// The message is for another replica. Replica ids are never reused (D14).
     #[error("message for replica {target} of group {group} reached replica {this} of group {this_group}")]
-    NotThisReplica {
-        /// The target group.
-        group: GroupId,
-        /// The target replica.
-        target: ReplicaId,
-        /// The group of this replica.
-        this_group: GroupId,
-        /// The id of this replica.
-        this: ReplicaId,
-    },
+    NotThisReplica { group: GroupId, target: ReplicaId, this_group: GroupId, this: ReplicaId },
     /// The replica restarted too recently to grant votes (D1).
     #[error("this replica just restarted and will not vote for another {left:?}")]
-    JustStarted {
-        /// The remaining time.
-        left: Duration,
-    },
+    JustStarted { left: Duration },
     /// The replica voted too recently, relative to the speed of its disk, to grant pre-votes.
     #[error("this replica is waiting for the result of an election")]
     ElectionInProgress,
-    /// The node is not configured to transfer snapshots.
     #[error("snapshot transfer is not enabled on this node")]
     NoSnapshots,
     /// This replica does not have the requested snapshot data.
     #[error("snapshot piece not found: {reason}")]
-    NoSuchPiece {
-        /// The cause.
-        reason: String,
-    },
-    /// The replica stopped.
+    NoSuchPiece { reason: String },
     #[error("this replica has stopped: {reason}")]
-    Stopped {
-        /// The cause.
-        reason: String,
-    },
+    Stopped { reason: String },
 }
 
 /// The responses of an append stream, in request order, up to the first error.
@@ -69,10 +47,8 @@ pub type ReplicaResponses = BoxStream<'static, Result<Bytes, ReplicaError>>;
 
 /// The type-erased interface of a [`Group`] for incoming messages. A node routes each message by group and replica id.
 pub trait Replica: Send + Sync + 'static {
-    /// The id of its group.
     fn group(&self) -> GroupId;
 
-    /// Its replica id.
     fn replica(&self) -> ReplicaId;
 
     /// Handles one request. Dropping the future does not undo the request's effects.

@@ -14,7 +14,6 @@ use std::time::Duration;
 /// The destination of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Peer {
-    /// The id of its group.
     pub group: GroupId,
     /// The replica. A message must not reach another replica of the group on the same node (D14).
     pub replica: ReplicaId,
@@ -38,9 +37,7 @@ pub enum MessageKind {
     Vote,
     /// A replica checks whether it could win an election.
     PreVote,
-    /// A leader's heartbeat.
     Heartbeat,
-    /// The leader transfers leadership.
     TransferLeader,
     /// The leader offers a snapshot or polls the progress of the pull.
     Offer,
@@ -97,7 +94,6 @@ impl AppendMessage {
         std::iter::once(&self.head).chain(&self.bodies)
     }
 
-    /// Length in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.parts().map(Bytes::len).sum()
@@ -120,28 +116,13 @@ impl AppendMessage {
 pub enum TransportError {
     /// There is no connection and connecting failed.
     #[error("{peer} cannot be reached: {reason}")]
-    NotConnected {
-        /// The destination.
-        peer: Peer,
-        /// The cause.
-        reason: String,
-    },
+    NotConnected { peer: Peer, reason: String },
     /// No response arrived in time.
     #[error("{peer} did not respond within {within:?}")]
-    Timeout {
-        /// The destination.
-        peer: Peer,
-        /// The timeout.
-        within: Duration,
-    },
+    Timeout { peer: Peer, within: Duration },
     /// The peer returned a [`crate::ReplicaError`], or its node has no such replica.
     #[error("{peer} rejected the request: {reason}")]
-    Rejected {
-        /// The destination.
-        peer: Peer,
-        /// The cause.
-        reason: String,
-    },
+    Rejected { peer: Peer, reason: String },
 }
 
 /// The responses of an append stream, one per message and in order, up to the first error.

@@ -8,22 +8,18 @@ use std::fmt;
 pub struct DataKey([u8; DataKey::BYTES]);
 
 impl DataKey {
-    /// Bytes of a key.
     pub const BYTES: usize = 32;
 
-    /// Wraps existing key bytes.
     pub fn new(bytes: [u8; Self::BYTES]) -> Self {
         DataKey(bytes)
     }
 
-    /// Generates a random key.
     pub fn random(random: &dyn Random) -> Self {
         let mut bytes = [0; Self::BYTES];
         random.fill(&mut bytes);
         DataKey(bytes)
     }
 
-    /// The key itself.
     pub fn bytes(&self) -> &[u8; Self::BYTES] {
         &self.0
     }

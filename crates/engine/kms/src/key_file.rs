@@ -19,7 +19,6 @@ use tokio::sync::Semaphore;
 
 /// The read limit, enough for tens of thousands of keys.
 const FILE_BYTES_MAX: u64 = 4 << 20;
-/// The timeout for reading the file.
 const READ_WITHIN: Duration = Duration::from_secs(1);
 /// The limit on concurrent reads. A read from a hung mount occupies a thread of the shared blocking pool.
 const READS_MAX: usize = 8;
@@ -32,23 +31,15 @@ pub struct KeyFile {
     reads: Arc<Semaphore>,
 }
 
-/// The key file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
     /// The file cannot be read or created.
     #[error("{}: {cause}", path.display())]
-    Unreadable {
-        /// Its path.
-        path: PathBuf,
-        /// The I/O error.
-        cause: io::Error,
-    },
-    /// A line is invalid.
+    Unreadable { path: PathBuf, cause: io::Error },
     #[error("line {line}: {rule}")]
     Line {
         /// Its number, from 1.
         line: usize,
-        /// The rule that it violates.
         rule: &'static str,
     },
     /// The ID or an alias of a new key is invalid or in use.
@@ -56,7 +47,6 @@ pub enum KeyFileError {
     Name {
         /// The ID or alias.
         name: String,
-        /// The rule that it violates.
         rule: &'static str,
     },
 }
@@ -78,7 +68,6 @@ impl KeyFile {
         KeyFile { path, random, reads: Arc::new(Semaphore::new(READS_MAX)) }
     }
 
-    /// The path of the file.
     pub fn path(&self) -> &Path {
         &self.path
     }

@@ -36,30 +36,12 @@ pub trait Kms: Send + Sync + Debug + 'static {
 pub enum KmsError {
     /// No master key has this id or alias.
     #[error("master key {key} not found: {reason}")]
-    NotFound {
-        /// The requested key.
-        key: KmsKeyId,
-        /// Why it was not found.
-        reason: String,
-    },
-    /// The master key is disabled.
+    NotFound { key: KmsKeyId, reason: String },
     #[error("master key {key} is disabled")]
-    Disabled {
-        /// The requested key.
-        key: KmsKeyId,
-    },
+    Disabled { key: KmsKeyId },
     /// The master key is missing or did not wrap this data key.
     #[error("cannot unwrap the data key with master key {key}: {reason}")]
-    AccessDenied {
-        /// The master key.
-        key: KmsKeyId,
-        /// The cause.
-        reason: String,
-    },
-    /// The master keys are temporarily unavailable.
+    AccessDenied { key: KmsKeyId, reason: String },
     #[error("master keys are unavailable: {reason}")]
-    Unavailable {
-        /// The cause.
-        reason: String,
-    },
+    Unavailable { reason: String },
 }

@@ -33,7 +33,6 @@ const PURPOSE: &[u8] = b"anabranch data key";
 /// The maximum length of a master key's id.
 const ID_MAX: usize = 64;
 
-/// All master keys of a file.
 #[derive(Debug, Clone, Default)]
 pub struct MasterKeys(Vec<MasterKey>);
 
@@ -126,7 +125,6 @@ impl MasterKeys {
         self.0.iter().find(|key| key.id.as_str() == name || key.aliases.iter().any(|own| own == name))
     }
 
-    /// Whether a master key has this id.
     pub fn has(&self, id: &KmsKeyId) -> bool {
         self.0.iter().any(|key| key.id == *id)
     }
@@ -147,7 +145,6 @@ impl MasterKeys {
         Ok(key.wrap(&DataKey::random(random), stream, random))
     }
 
-    /// Unwraps a data key of `stream`.
     pub(crate) fn unwrap_data_key(&self, wrapped: &WrappedKey, stream: StreamUid) -> Result<DataKey, KmsError> {
         let master = &wrapped.master;
         let denied = |reason: &str| KmsError::AccessDenied { key: master.clone(), reason: reason.to_owned() };

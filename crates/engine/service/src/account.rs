@@ -2,7 +2,6 @@
 
 use anabranch_types::Timestamp;
 
-/// An account's settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AccountSettings {
     /// The minimum throughput billing commitment.
@@ -13,23 +12,17 @@ pub struct AccountSettings {
 /// AWS API model, shape MinimumThroughputBillingCommitmentOutput.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BillingCommitment {
-    /// No commitment is in force.
     Disabled {
         /// When the last commitment ended, if there was one.
         ended: Option<Timestamp>,
     },
-    /// A commitment is in force.
     Enabled {
-        /// When it started.
         started: Timestamp,
-        /// The earliest time at which it can end.
         earliest_end: Timestamp,
     },
     /// A commitment is in force, and the account has requested its end.
     Ending {
-        /// When it started.
         started: Timestamp,
-        /// When it ends.
         earliest_end: Timestamp,
     },
 }
@@ -43,11 +36,9 @@ pub struct AccountLimits {
     pub shard_limit: u32,
     /// On-demand streams.
     pub on_demand_streams: u32,
-    /// The quota of on-demand streams.
     pub on_demand_stream_limit: u32,
 }
 
-/// Changes an account's settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateAccountSettings {
     /// Whether to enable the minimum throughput billing commitment.

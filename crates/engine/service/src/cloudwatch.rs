@@ -15,7 +15,6 @@ pub trait MetricService: Send + Sync + 'static {
     fn query_metrics<'a>(&'a self, context: &'a RequestContext, action: &'static str, query: Query) -> Call<'a, Reply>;
 }
 
-/// The identity of callers.
 pub trait IdentityService: Send + Sync + 'static {
     /// The caller's user ARN. This needs no permission.
     ///

@@ -6,19 +6,14 @@ use anabranch_types::{ConsumerName, ShardId, Timestamp};
 use futures::stream::BoxStream;
 use std::time::Duration;
 
-/// Identifies a consumer group.
 #[derive(Debug, Clone)]
 pub struct GroupSelector {
-    /// The stream.
     pub stream: StreamSelector,
-    /// The group's name.
     pub name: ConsumerName,
 }
 
-/// Where a group starts to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GroupStart {
-    /// At the oldest record.
     Oldest,
     /// After everything that is acknowledged now.
     Latest,
@@ -29,7 +24,6 @@ pub enum GroupStart {
 /// A request to join a group.
 #[derive(Debug, Clone)]
 pub struct Consume {
-    /// The group.
     pub group: GroupSelector,
     /// Generated if it is absent.
     pub worker_name: Option<String>,
@@ -42,7 +36,6 @@ pub struct Consume {
 /// One grant of a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LeaseId {
-    /// The shard.
     pub shard: ShardId,
     /// The fencing token.
     pub epoch: Epoch,
@@ -53,18 +46,14 @@ pub struct LeaseId {
 pub enum GroupEvent {
     /// The worker should renew its leases, which last this long.
     Heartbeat(WorkerId, Duration),
-    /// A new lease.
     Granted {
-        /// The lease.
         lease: LeaseId,
-        /// The group's generation.
         generation: u64,
         /// The previous owner's checkpoint.
         checkpoint: Option<Checkpoint>,
     },
     /// The next records of a shard.
     Records {
-        /// The lease.
         lease: LeaseId,
         /// At least one.
         records: Vec<Record>,
@@ -82,18 +71,14 @@ pub enum GroupEvent {
 /// A worker's events. An error is the last item. Dropping it leaves the leases to expire.
 pub type GroupEvents = BoxStream<'static, Result<GroupEvent, ApiError>>;
 
-/// A change of a group.
 #[derive(Debug, Clone, Copy)]
 pub enum GroupUpdate {
     /// Stores a checkpoint, gives up the lease, or both.
     Checkpoint(LeaseId, Option<Checkpoint>, Release),
-    /// Renews a worker's leases.
     Renew(WorkerId),
-    /// Removes a worker.
     Leave(WorkerId),
     /// Starts a new generation.
     Reset(GroupStart),
-    /// Deletes the group.
     Delete,
 }
 
@@ -104,22 +89,18 @@ pub struct GroupDescription {
     pub generation: u64,
     /// Absent for a KCL application.
     pub lease_time: Option<Duration>,
-    /// The workers' names.
     pub workers: Vec<String>,
     /// The unfinished shards.
     pub shards: Vec<ShardProgress>,
 }
 
-/// The progress in one shard.
 #[derive(Debug, Clone)]
 pub struct ShardProgress {
-    /// The shard.
     pub shard: ShardId,
     /// The name of the worker that holds the lease.
     pub owner: Option<String>,
     /// The lease's epoch, or KCL's lease counter.
     pub epoch: u64,
-    /// The last checkpoint.
     pub checkpoint: Option<Checkpoint>,
     /// The age of the oldest unprocessed record. Absent if the shard cannot be read.
     pub lag: Option<Duration>,

@@ -20,12 +20,10 @@ impl ConsumerStatus {
     }
 }
 
-/// One consumer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Consumer {
     /// Contains its stream, its name and its creation second.
     pub arn: ConsumerArn,
-    /// The current status.
     pub status: ConsumerStatus,
     /// When it was registered.
     pub created: Timestamp,
@@ -34,11 +32,8 @@ pub struct Consumer {
 /// Names a consumer by ARN, or by stream ARN and name. If both are given, they must agree.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerSelector {
-    /// `ConsumerARN`
     pub arn: Option<ConsumerArn>,
-    /// `StreamARN`
     pub stream: Option<StreamArn>,
-    /// `ConsumerName`
     pub name: Option<ConsumerName>,
 }
 
@@ -53,38 +48,30 @@ impl ConsumerSelector {
 /// Deregisters a consumer and ends its subscriptions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeregisterStreamConsumer {
-    /// The consumer.
     pub consumer: ConsumerSelector,
 }
 
-/// Describes a consumer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeStreamConsumer {
-    /// The consumer.
     pub consumer: ConsumerSelector,
 }
 
-/// The page of consumers to list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConsumerPage {
-    /// The first page.
     First {
         /// Distinguishes streams of the same name by their creation time, compared in whole seconds.
         created: Option<Timestamp>,
     },
-    /// A later page.
     Next {
         /// The previous page's token.
         token: String,
     },
 }
 
-/// Lists a stream's consumers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListStreamConsumers {
     /// The stream. It must match the token, if there is one.
     pub stream: StreamArn,
-    /// The page to list.
     pub page: ConsumerPage,
     /// The page size, 1 to 10,000. Defaults to 100.
     pub max_results: Option<usize>,
@@ -93,31 +80,25 @@ pub struct ListStreamConsumers {
 /// A page of consumers, by name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListStreamConsumersOutput {
-    /// The page.
     pub consumers: Vec<Consumer>,
     /// Present if more consumers follow. Valid for 300 s.
     pub next_token: Option<String>,
 }
 
-/// Registers a consumer of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterStreamConsumer {
-    /// The stream.
     pub stream: StreamArn,
     /// Unique in the stream.
     pub name: ConsumerName,
-    /// The initial tags.
     pub tags: Tags,
 }
 
 /// Subscribes a registered consumer to a shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubscribeToShard {
-    /// The consumer.
     pub consumer: ConsumerArn,
     /// The unparsed shard id. The service reports an invalid one.
     pub shard: String,
-    /// The starting position.
     pub start: IteratorStart,
 }
 

@@ -10,13 +10,11 @@ use std::time::Duration;
 pub struct Principal {
     /// The access key id, or the name in the client certificate. Never the secret.
     pub access_key: Arc<str>,
-    /// How the caller was authenticated.
     pub auth_method: AuthMethod,
     /// Where the request comes from.
     pub origin: Origin,
 }
 
-/// How a client was authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AuthMethod {
     /// By the secret of an access key: a SigV4 signature, or Basic credentials in gRPC.
@@ -32,7 +30,6 @@ pub enum AuthMethod {
 pub struct Origin {
     /// The peer's address, if known. It may be a proxy's.
     pub address: Option<IpAddr>,
-    /// Whether the connection uses TLS.
     pub is_tls: bool,
 }
 
@@ -48,7 +45,6 @@ impl Principal {
 pub struct RequestContext {
     /// Returned as `x-amzn-RequestId`. Internal retries keep it (I12).
     pub request_id: RequestId,
-    /// The caller.
     pub principal: Principal,
     /// The account whose resources the request addresses.
     pub account: AccountId,

@@ -6,7 +6,6 @@ use anabranch_types::KmsKeyId;
 /// Encrypts a stream's new records. Existing records are unchanged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartStreamEncryption {
-    /// The stream.
     pub stream: StreamSelector,
     /// The master key. It replaces the stream's current key.
     pub key: KmsKeyId,
@@ -15,7 +14,6 @@ pub struct StartStreamEncryption {
 /// Stops encrypting a stream's new records. Encrypted records stay encrypted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StopStreamEncryption {
-    /// The stream.
     pub stream: StreamSelector,
     /// The key that the stream is encrypted with.
     pub key: KmsKeyId,

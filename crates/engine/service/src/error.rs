@@ -35,11 +35,9 @@ error_codes! {
     ExpiredIterator = ("ExpiredIteratorException", 400);
     /// The page token is older than five minutes.
     ExpiredNextToken = ("ExpiredNextTokenException", 400);
-    /// The session token has expired.
     ExpiredToken = ("ExpiredTokenException", 400);
     /// The call failed internally and can be retried.
     InternalFailure = ("InternalFailure", 500);
-    /// The signature header is incomplete.
     IncompleteSignature = ("IncompleteSignatureException", 400);
     /// A value breaks a rule that only the service can check.
     InvalidArgument = ("InvalidArgumentException", 400);
@@ -47,7 +45,6 @@ error_codes! {
     InvalidSignature = ("InvalidSignatureException", 400);
     /// The service has no access to the key.
     KmsAccessDenied = ("KMSAccessDeniedException", 400);
-    /// The key is disabled.
     KmsDisabled = ("KMSDisabledException", 400);
     /// The key's state does not allow its use.
     KmsInvalidState = ("KMSInvalidStateException", 400);
@@ -100,7 +97,6 @@ impl ApiError {
         ApiError { code, message: message.into(), retry_after: None }
     }
 
-    /// Sets the retry delay.
     pub fn with_retry_after(self, retry_after: Duration) -> Self {
         ApiError { retry_after: Some(retry_after), ..self }
     }

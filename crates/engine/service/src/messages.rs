@@ -70,7 +70,6 @@ pub fn retention_too_short(hours: i64, min: u64) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// The shards to merge are not adjacent.
 pub fn shards_not_adjacent(parent: ShardId, adjacent: ShardId, stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!(
         "Shards {parent} and {adjacent} in stream {stream} under account {account} are not an adjacent pair of shards \
@@ -168,7 +167,6 @@ pub fn invalid_resource_arn() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "ResourceARN is not the ARN of a stream, consumer, channel or queue.")
 }
 
-/// A tag contains an invalid character.
 pub fn invalid_tag_characters() -> ApiError {
     let message = "Some tags contain invalid characters. Valid characters: Unicode letters, digits, white space, _ . / \
                    = + - % @ :.";
@@ -193,7 +191,6 @@ fn illegal_characters(failed_to: &str, stream: &StreamName, account: AccountId) 
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// A tag key has the reserved prefix.
 pub fn reserved_tag_key() -> ApiError {
     let message = "Some tag keys in the request started with 'aws:'. System tags cannot be modified.";
     ApiError::new(ErrorCode::InvalidArgument, message)
@@ -315,7 +312,6 @@ pub fn invalid_stream_arn(member: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, format!("{member} is not the ARN of a stream."))
 }
 
-/// The stream name and the ARN disagree.
 pub fn stream_name_and_arn_differ(name: &StreamName, arn: &StreamArn) -> ApiError {
     let message = format!("Input stream name {name} doesn't match the inferred name in stream arn {}", arn.name);
     ApiError::new(ErrorCode::InvalidArgument, message)
@@ -353,7 +349,6 @@ pub fn invalid_policy(reason: impl fmt::Display) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, format!("Policy validation error: {reason}"))
 }
 
-/// The policy names an invalid principal.
 pub fn invalid_policy_principal() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "Invalid principal in policy document.")
 }
@@ -372,7 +367,6 @@ pub fn not_supported(what: &'static str) -> ApiError {
 /// The text of every InternalFailure.
 pub const INTERNAL_FAILURE: &str = "Internal Service Failure";
 
-/// The request names no stream.
 pub fn no_stream_named() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "Either StreamARN or StreamName must be specified.")
 }
@@ -387,7 +381,6 @@ pub fn invalid_next_token() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "Invalid NextToken.")
 }
 
-/// The stream has no consumer of this name.
 pub fn consumer_not_found(consumer: &ConsumerName, stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!("Consumer {consumer} under stream: {stream}, account {account} not found.");
     ApiError::new(ErrorCode::ResourceNotFound, message)
@@ -398,7 +391,6 @@ pub fn consumer_arn_not_found(arn: &ConsumerArn) -> ApiError {
     ApiError::new(ErrorCode::ResourceNotFound, format!("Consumer {arn} not found."))
 }
 
-/// The stream already has a consumer of this name.
 pub fn consumer_exists(consumer: &ConsumerName, stream: &StreamName, account: AccountId) -> ApiError {
     let message = format!("Consumer {consumer} under stream {stream} already exists for account {account}.");
     ApiError::new(ErrorCode::ResourceInUse, message)
@@ -449,7 +441,6 @@ pub fn subscription_in_use(consumer: &ConsumerArn, shard: ShardId, retry_after: 
     subscription_taken_over(consumer, shard).with_retry_after(retry_after)
 }
 
-/// A newer subscription of the consumer to the shard has taken over.
 pub fn subscription_taken_over(consumer: &ConsumerArn, shard: ShardId) -> ApiError {
     let message = format!(
         "Another active subscription exists for this consumer: {}:{}:{shard}:{}",
@@ -463,13 +454,11 @@ pub fn invalid_consumer_arn() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, "ConsumerARN is not the ARN of a consumer.")
 }
 
-/// The request names no consumer.
 pub fn no_consumer_named() -> ApiError {
     let message = "Either ConsumerARN, or both StreamARN and ConsumerName must be specified.";
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// The consumer's ARN and `member` disagree.
 pub fn consumer_arn_differs(arn: &ConsumerArn, member: &str) -> ApiError {
     let message = format!("ConsumerARN {arn} and {member} do not name the same consumer.");
     ApiError::new(ErrorCode::InvalidArgument, message)
@@ -482,7 +471,6 @@ pub fn cluster_below_level() -> ApiError {
     ApiError::new(ErrorCode::ServiceUnavailable, message)
 }
 
-/// A ShardFilter's timestamp is in the future.
 pub fn shard_filter_in_future(moment: Timestamp, now: Timestamp) -> ApiError {
     let message = format!("ShardFilter.Timestamp {moment} is after the current time {now}.");
     ApiError::new(ErrorCode::InvalidArgument, message)

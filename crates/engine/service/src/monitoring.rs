@@ -6,7 +6,6 @@ use anabranch_types::{ShardMetrics, StreamArn};
 /// Disables shard-level metrics of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DisableEnhancedMonitoring {
-    /// The stream.
     pub stream: StreamSelector,
     /// The metrics to disable, at least one.
     pub metrics: ShardMetrics,
@@ -15,7 +14,6 @@ pub struct DisableEnhancedMonitoring {
 /// Enables shard-level metrics of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnableEnhancedMonitoring {
-    /// The stream.
     pub stream: StreamSelector,
     /// The metrics to enable in addition to the current ones, at least one.
     pub metrics: ShardMetrics,
@@ -24,10 +22,7 @@ pub struct EnableEnhancedMonitoring {
 /// The enabled metrics before and after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnhancedMonitoringOutput {
-    /// The stream.
     pub arn: StreamArn,
-    /// The metrics enabled before the call.
     pub before: ShardMetrics,
-    /// The metrics enabled after the call.
     pub after: ShardMetrics,
 }

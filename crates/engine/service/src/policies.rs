@@ -2,7 +2,6 @@
 
 use crate::resource_arn::ResourceArn;
 
-/// Deletes a resource's policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteResourcePolicy {
     /// The stream or consumer.

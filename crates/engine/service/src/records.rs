@@ -10,7 +10,6 @@ use std::time::Duration;
 /// Reads records at an iterator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GetRecords {
-    /// Where to read.
     pub iterator: ShardIterator,
     /// The maximum number of records, 1 to 10,000. Defaults to 10,000.
     pub limit: Option<usize>,
@@ -28,24 +27,19 @@ pub struct GetRecords {
 pub struct Record {
     /// The number it was acknowledged with.
     pub sequence_number: SequenceNumber,
-    /// When it arrived.
     pub arrival: Timestamp,
-    /// The data.
     pub data: Bytes,
     /// Its partition key, UTF-8.
     pub partition_key: Bytes,
-    /// Whether it was stored encrypted.
     pub is_encrypted: bool,
 }
 
 /// A child of a shard that was read to its end.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChildShard {
-    /// The child.
     pub id: ShardId,
     /// Its parents, one after a split, two after a merge.
     pub parents: Vec<ShardId>,
-    /// Its part of the hash key space.
     pub range: HashKeyRange,
 }
 
@@ -65,9 +59,7 @@ pub struct GetRecordsOutput {
 /// A starting position in a shard. Source: AWS GetShardIterator, ShardIteratorType.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IteratorStart {
-    /// At the record of this number.
     AtSequenceNumber(SequenceNumber),
-    /// After the record of this number.
     AfterSequenceNumber(SequenceNumber),
     /// At the oldest record that is kept.
     TrimHorizon,
@@ -77,14 +69,11 @@ pub enum IteratorStart {
     AtTimestamp(Timestamp),
 }
 
-/// Returns an iterator for a position in a shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GetShardIterator {
-    /// The stream.
     pub stream: StreamSelector,
     /// The unparsed shard id. The service reports an invalid one.
     pub shard: String,
-    /// The starting position.
     pub start: IteratorStart,
 }
 
@@ -92,12 +81,9 @@ pub struct GetShardIterator {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardIterator(pub String);
 
-/// Writes one record.
 #[derive(Debug, Clone)]
 pub struct PutRecord {
-    /// The stream.
     pub stream: StreamSelector,
-    /// The record.
     pub entry: PutEntry,
     /// The new number must be above this one (`SequenceNumberForOrdering`).
     pub above: Option<SequenceNumber>,
@@ -106,15 +92,11 @@ pub struct PutRecord {
 /// The location of a written record. It is durable on a majority of its group's disks (D2, I1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PutRecordOutput {
-    /// Its shard.
     pub shard: ShardId,
-    /// Its sequence number.
     pub sequence_number: SequenceNumber,
-    /// Whether it is stored encrypted.
     pub is_encrypted: bool,
 }
 
-/// A record to write.
 #[derive(Debug, Clone)]
 pub struct PutEntry {
     /// The record's bytes, decoded.
@@ -142,13 +124,10 @@ impl PutEntry {
 /// writes none of its later records of the same call.
 #[derive(Debug, Clone)]
 pub struct PutRecords {
-    /// The stream.
     pub stream: StreamSelector,
-    /// The records.
     pub entries: Vec<PutEntry>,
 }
 
-/// The result for one record.
 pub type PutResult = Result<PutRecordOutput, ApiError>;
 
 /// The result for each record, in request order.

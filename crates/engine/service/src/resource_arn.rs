@@ -2,7 +2,6 @@
 
 use anabranch_types::{ConsumerArn, InvalidArn, StreamArn};
 
-/// `ResourceARN`
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ResourceArn {
     /// `arn:<partition>:kinesis:<region>:<account>:stream/<name>`

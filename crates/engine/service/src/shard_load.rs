@@ -5,12 +5,9 @@ use anabranch_types::ShardId;
 /// The recent writes to an open shard, including the throttled ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShardWriteLoad {
-    /// The shard.
     pub shard: ShardId,
     /// Bytes of data and partition keys.
     pub bytes_per_second: u64,
-    /// Records.
     pub records_per_second: u64,
-    /// Throttled records.
     pub throttled_per_second: u64,
 }

@@ -5,14 +5,11 @@ use anabranch_types::{StreamArn, StreamName};
 /// Names a stream by name or by ARN. At least one is required. If both are given, they must agree.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamSelector {
-    /// `StreamName`
     pub name: Option<StreamName>,
-    /// `StreamARN`
     pub arn: Option<StreamArn>,
 }
 
 impl StreamSelector {
-    /// Names the stream `name`.
     pub fn by_name(name: StreamName) -> Self {
         StreamSelector { name: Some(name), arn: None }
     }

@@ -10,13 +10,11 @@ use std::time::Duration;
 /// One shard; closed when it has an ending sequence number.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shard {
-    /// The shard's id.
     pub id: ShardId,
     /// The shard that was split or merged to create this one.
     pub parent: Option<ShardId>,
     /// The second parent of a merge.
     pub adjacent_parent: Option<ShardId>,
-    /// Its range of the hash key space.
     pub range: HashKeyRange,
     /// Lower than the sequence number of every record.
     pub starting: SequenceNumber,
@@ -27,17 +25,14 @@ pub struct Shard {
 /// Creates a stream, which is ACTIVE when the call returns.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateStream {
-    /// The new stream's name.
     pub name: StreamName,
     /// The number of shards. Ignored for an on-demand stream. Source: AWS API reference.
     pub shard_count: NonZeroU32,
-    /// The capacity mode.
     pub mode: StreamMode,
     /// The warm throughput of an on-demand stream, in MiB/s.
     pub warm_throughput_mibps: Option<u32>,
     /// The limit on a record's data and partition key, 1,024 to 10,240 KiB. Source: AWS API reference.
     pub max_record_kib: u32,
-    /// The initial tags.
     pub tags: Tags,
 }
 
@@ -61,7 +56,6 @@ impl CreateStream {
 /// Shortens a stream's retention period. Older records expire at once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DecreaseStreamRetentionPeriod {
-    /// The stream.
     pub stream: StreamSelector,
     /// The retention period, 24 to 8,760 hours. Source: AWS API reference.
     pub hours: i64,
@@ -70,7 +64,6 @@ pub struct DecreaseStreamRetentionPeriod {
 /// Deletes a stream and its records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteStream {
-    /// The stream.
     pub stream: StreamSelector,
     /// Whether to delete registered consumers too. Otherwise a stream with consumers is not deleted.
     pub enforce_consumer_deletion: bool,
@@ -79,7 +72,6 @@ pub struct DeleteStream {
 /// Describes a stream and a page of its shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeStream {
-    /// The stream.
     pub stream: StreamSelector,
     /// The page size, 1 to 10,000. A page holds at most 100 shards regardless.
     pub limit: Option<usize>,
@@ -117,19 +109,14 @@ impl StreamStatus {
 pub struct StreamDescription {
     /// Name, account and region.
     pub arn: StreamArn,
-    /// The current status.
     pub status: StreamStatus,
     /// The page, by shard id; open and closed shards.
     pub shards: Vec<Shard>,
-    /// Whether shards follow the page.
     pub has_more_shards: bool,
     /// How long records are kept.
     pub retention: Duration,
-    /// When it was created.
     pub created: Timestamp,
-    /// The capacity mode.
     pub mode: StreamMode,
-    /// The enabled shard-level metrics.
     pub shard_metrics: ShardMetrics,
     /// The master key, if the stream is encrypted.
     pub encryption_key: Option<KmsKeyId>,
@@ -138,7 +125,6 @@ pub struct StreamDescription {
 /// Describes a stream without its shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeStreamSummary {
-    /// The stream.
     pub stream: StreamSelector,
 }
 
@@ -147,21 +133,15 @@ pub struct DescribeStreamSummary {
 pub struct StreamDescriptionSummary {
     /// Name, account and region.
     pub arn: StreamArn,
-    /// The current status.
     pub status: StreamStatus,
     /// How long records are kept.
     pub retention: Duration,
-    /// When it was created.
     pub created: Timestamp,
-    /// The capacity mode.
     pub mode: StreamMode,
-    /// The enabled shard-level metrics.
     pub shard_metrics: ShardMetrics,
     /// The master key, if the stream is encrypted.
     pub encryption_key: Option<KmsKeyId>,
-    /// The number of open shards.
     pub open_shard_count: u32,
-    /// Registered consumers.
     pub consumer_count: u32,
     /// The maximum record size in KiB.
     pub max_record_kib: u32,
@@ -172,7 +152,6 @@ pub struct StreamDescriptionSummary {
 /// Extends a stream's retention period. Expired records do not return.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IncreaseStreamRetentionPeriod {
-    /// The stream.
     pub stream: StreamSelector,
     /// The retention period, 24 to 8,760 hours. Source: AWS API reference.
     pub hours: i64,
@@ -181,30 +160,23 @@ pub struct IncreaseStreamRetentionPeriod {
 /// Which shards to list. Source: AWS ListShards, ShardFilter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShardFilter {
-    /// Ids after the given one.
     AfterShardId(ShardId),
-    /// Open at the trim horizon.
     AtTrimHorizon,
     /// Every shard that is open or still holds records.
     FromTrimHorizon,
     /// Open now.
     AtLatest,
-    /// Open at the timestamp.
     AtTimestamp(Timestamp),
     /// Open at the timestamp, or opened later.
     FromTimestamp(Timestamp),
 }
 
-/// The page of shards to list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ShardPage {
-    /// The first page.
     First {
-        /// The stream.
         stream: StreamSelector,
         /// The page starts after this shard.
         after: Option<ShardId>,
-        /// The shards to include.
         filter: ShardFilter,
         /// Distinguishes streams of the same name by their creation time, compared in whole seconds.
         created: Option<Timestamp>,
@@ -220,10 +192,8 @@ pub enum ShardPage {
     },
 }
 
-/// Lists a stream's shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListShards {
-    /// The page to list.
     pub page: ShardPage,
     /// The page size, 1 to 10,000. Defaults to 1,000.
     pub max_results: Option<usize>,
@@ -232,7 +202,6 @@ pub struct ListShards {
 /// A page of shards, by id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListShardsOutput {
-    /// The page.
     pub shards: Vec<Shard>,
     /// Present if more shards follow. Valid for 300 s.
     pub next_token: Option<String>,
@@ -249,23 +218,18 @@ pub struct ListStreams {
     pub next_token: Option<String>,
 }
 
-/// One stream of a page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamSummary {
     /// Name, account and region.
     pub arn: StreamArn,
-    /// The current status.
     pub status: StreamStatus,
-    /// The capacity mode.
     pub mode: StreamMode,
-    /// When it was created.
     pub created: Timestamp,
 }
 
 /// A page of streams, by name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListStreamsOutput {
-    /// The page.
     pub streams: Vec<StreamSummary>,
     /// Present when streams follow the page.
     pub next_token: Option<String>,
@@ -275,7 +239,6 @@ pub struct ListStreamsOutput {
 /// until it completes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MergeShards {
-    /// The stream.
     pub stream: StreamSelector,
     /// The unparsed id of the shard that becomes the child's parent.
     pub shard: String,
@@ -287,7 +250,6 @@ pub struct MergeShards {
 /// until it completes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SplitShard {
-    /// The stream.
     pub stream: StreamSelector,
     /// The unparsed shard id.
     pub shard: String,
@@ -299,7 +261,6 @@ pub struct SplitShard {
 /// Changes a stream's maximum record size. Existing records are unaffected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateMaxRecordSize {
-    /// The stream.
     pub stream: StreamSelector,
     /// The limit on a record's data and partition key, 1,024 to 10,240 KiB. Source: AWS API reference.
     pub max_record_kib: u32,
@@ -309,7 +270,6 @@ pub struct UpdateMaxRecordSize {
 /// catalog. The stream is UPDATING until it is reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateShardCount {
-    /// The stream.
     pub stream: StreamSelector,
     /// The target number of open shards. By default it must be between half and twice the current number.
     pub target: NonZeroU32,
@@ -318,7 +278,6 @@ pub struct UpdateShardCount {
 /// The change that the call started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateShardCountOutput {
-    /// The stream.
     pub arn: StreamArn,
     /// Open shards before.
     pub current: u32,
@@ -329,9 +288,7 @@ pub struct UpdateShardCountOutput {
 /// Changes a stream's capacity mode. This does not itself change any shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateStreamMode {
-    /// The stream.
     pub stream: StreamSelector,
-    /// The new mode.
     pub mode: StreamMode,
     /// The warm throughput of an on-demand stream, in MiB/s.
     pub warm_throughput_mibps: Option<u32>,
@@ -340,7 +297,6 @@ pub struct UpdateStreamMode {
 /// Changes the warm throughput of an on-demand stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateStreamWarmThroughput {
-    /// The stream.
     pub stream: StreamSelector,
     /// The warm throughput in MiB/s, or 0 for none.
     pub warm_throughput_mibps: u32,
@@ -358,7 +314,6 @@ pub struct WarmThroughput {
 /// The change that the call started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateStreamWarmThroughputOutput {
-    /// The stream.
     pub arn: StreamArn,
     /// The target and the current throughput.
     pub warm_throughput: WarmThroughput,

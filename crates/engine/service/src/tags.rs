@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 /// Adds tags to a stream. Existing keys are overwritten.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddTagsToStream {
-    /// The stream.
     pub stream: StreamSelector,
     /// The tags to add, at least one.
     pub tags: Tags,
@@ -24,7 +23,6 @@ pub struct ListTagsForResource {
 /// Lists a stream's tags by key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListTagsForStream {
-    /// The stream.
     pub stream: StreamSelector,
     /// The page starts after this key, whether the stream has it or not.
     pub after: Option<TagKey>,
@@ -35,16 +33,13 @@ pub struct ListTagsForStream {
 /// A page of tags, by key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListTagsForStreamOutput {
-    /// The page.
     pub tags: Vec<(TagKey, TagValue)>,
-    /// Whether tags follow the page.
     pub has_more_tags: bool,
 }
 
 /// Removes tags from a stream. Unknown keys are ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoveTagsFromStream {
-    /// The stream.
     pub stream: StreamSelector,
     /// The keys to remove, at least one.
     pub keys: BTreeSet<TagKey>,

@@ -22,24 +22,11 @@ pub enum Family {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation<'a> {
     /// Sets `key` to `value`.
-    Put {
-        /// The column family.
-        family: Family,
-        /// The key.
-        key: &'a [u8],
-        /// Its new value.
-        value: &'a [u8],
-    },
+    Put { family: Family, key: &'a [u8], value: &'a [u8] },
     /// Removes `key` if it exists.
-    Delete {
-        /// The column family.
-        family: Family,
-        /// The key.
-        key: &'a [u8],
-    },
+    Delete { family: Family, key: &'a [u8] },
     /// Removes every key with `from <= key < to`.
     DeleteRange {
-        /// The column family.
         family: Family,
         /// First key of the range.
         from: &'a [u8],
@@ -75,13 +62,11 @@ pub struct Batch {
 const OPERATION_OVERHEAD_BYTES: usize = 32;
 
 impl Batch {
-    /// An empty batch.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Sets `key` to `value`.
     pub fn put(&mut self, family: Family, key: &[u8], value: &[u8]) {
         self.data.extend_from_slice(key);
         self.data.extend_from_slice(value);
@@ -124,7 +109,6 @@ impl Batch {
         self.recorded.push(Recorded::DropBucket(bucket));
     }
 
-    /// Number of operations.
     #[must_use]
     pub fn len(&self) -> usize {
         self.recorded.len()

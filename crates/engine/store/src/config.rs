@@ -1,6 +1,5 @@
 //! Options of a store and of the resources that a node's stores share.
 
-/// Options of one group's store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoreOptions {
     /// The owner must call [`Store::flush`](crate::Store::flush) before

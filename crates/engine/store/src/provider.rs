@@ -10,7 +10,6 @@ use crate::{MemoryStore, OpenError, RocksStore, SharedResources, StateDirs, Stat
 /// A group's store cannot be opened or replaced.
 #[derive(Debug, thiserror::Error)]
 pub enum ProviderError {
-    /// The store cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The current directory cannot be determined or changed.
@@ -59,7 +58,6 @@ pub trait StoreProvider: Send + Sync + 'static {
     fn commit(&self) -> Result<(), ProviderError>;
 }
 
-/// Provides a [`RocksStore`].
 pub struct RocksProvider {
     dirs: StateDirs,
     options: StoreOptions,

@@ -89,7 +89,6 @@ impl RocksStore {
         open::open(dir, options, shared)
     }
 
-    /// The store's directory.
     pub(crate) fn dir(&self) -> &Path {
         self.files.dir()
     }

@@ -23,23 +23,17 @@ const HEADING: &str = "anabranch state 1";
 /// A group's state directories cannot be read or changed. No current data was deleted.
 #[derive(Debug, thiserror::Error)]
 pub enum StateDirsError {
-    /// The disk failed.
     #[error("cannot {action} {path}")]
     Io {
-        /// The failed action.
         action: &'static str,
         /// The file or directory.
         path: PathBuf,
-        /// The I/O error.
         #[source]
         source: io::Error,
     },
     /// The pointer file is corrupt or of a newer format (D15).
     #[error("{path} is corrupt or from a newer build (this build reads {HEADING:?})")]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-    },
+    Unreadable { path: PathBuf },
     /// The current directory is missing, but others exist.
     #[error(
         "state directory {current} is missing, although {other} exists. To recover, restore the data \
@@ -47,7 +41,6 @@ pub enum StateDirsError {
          with an empty directory"
     )]
     Lost {
-        /// The current directory.
         current: PathBuf,
         /// Another directory of the group.
         other: PathBuf,

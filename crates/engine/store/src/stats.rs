@@ -3,7 +3,6 @@
 /// A snapshot of sizes and counts; each is exact or a lower bound at the moment of the call.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct StoreStats {
-    /// Buckets that exist.
     pub buckets: u64,
     /// Dropped buckets whose data stays on disk until the next flush.
     pub pending_drops: u64,

@@ -30,7 +30,6 @@ pub(crate) enum Placement {
 pub(crate) struct PlacementSizes {
     pub segment_bytes: u64,
     pub batch_bytes_max: u64,
-    /// The size of the roster frame.
     pub roster_bytes: u64,
 }
 

@@ -50,10 +50,8 @@ pub(crate) enum Disposal {
     Quarantine,
 }
 
-/// The result of preparing a spare.
 #[derive(Debug)]
 pub(crate) enum Prepared {
-    /// A new spare is ready.
     Ready,
     /// The disk is full or the quota is reached. No partial file remains.
     Full(String),

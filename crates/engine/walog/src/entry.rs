@@ -25,7 +25,6 @@ impl fmt::Display for LogId {
 /// One entry of a group. The log does not interpret `kind` or `body`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its id in the group.
     pub id: LogId,
     /// A tag defined by the caller.
     pub kind: u8,
@@ -43,7 +42,6 @@ pub type Done = Box<dyn FnOnce(Result<(), LogError>) + Send>;
 /// must not truncate committed entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupLogState {
-    /// The last purged entry.
     pub purged: Option<LogId>,
     /// The last entry, or `purged` if none is left.
     pub last: Option<LogId>,
@@ -63,7 +61,6 @@ pub struct Quarantine {
     pub file: String,
     /// The byte offset in the file.
     pub position: u64,
-    /// What is wrong.
     pub reason: String,
 }
 

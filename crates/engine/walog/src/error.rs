@@ -7,7 +7,6 @@ use anabranch_types::DATA_LOSS_REMEDY;
 
 use crate::entry::Quarantine;
 
-/// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LogError {
     /// A write or sync failed. The log is unusable and the process must exit. Whether outstanding requests are durable
@@ -24,16 +23,13 @@ pub enum LogError {
         file: String,
         /// The byte offset in the file.
         position: u64,
-        /// What is wrong.
         reason: String,
     },
     /// The group was found corrupt when the log was opened.
     #[error("{0}")]
     Quarantined(Box<Quarantine>),
-    /// The entries were purged.
     #[error("index {index} is purged; the first available index is {first}")]
     Purged {
-        /// The requested index.
         index: u64,
         /// The first index that can be read.
         first: u64,
@@ -43,7 +39,6 @@ pub enum LogError {
     TooLarge {
         /// The requested size.
         bytes: u64,
-        /// The limit.
         bytes_max: u64,
     },
     /// A disk read failed.
@@ -56,7 +51,6 @@ pub enum LogError {
         /// The I/O error.
         reason: String,
     },
-    /// The log was closed.
     #[error("the log is closed")]
     Closed,
 }
@@ -67,20 +61,16 @@ pub enum OpenError {
     /// The disk failed or has no space for the first segments. A failed read is never treated as the end of the log.
     #[error("cannot {action} {path}")]
     Io {
-        /// The failed action.
         action: &'static str,
         /// The file or directory.
         path: PathBuf,
-        /// The I/O error.
         #[source]
         source: io::Error,
     },
     /// Written by a newer program (D15).
     #[error("{path} has log format {found}, but this build supports up to {known}; run a newer build")]
     NewerFormat {
-        /// The segment.
         path: PathBuf,
-        /// Its format.
         found: u16,
         /// The newest format that this build supports.
         known: u16,
@@ -90,10 +80,7 @@ pub enum OpenError {
         "{path} has no readable header, nor has any other segment. The file is kept. To recover, \
          {DATA_LOSS_REMEDY}"
     )]
-    NoHeader {
-        /// The segment.
-        path: PathBuf,
-    },
+    NoHeader { path: PathBuf },
     /// The options contradict each other.
     #[error("invalid log options: {0}")]
     Options(&'static str),

@@ -61,7 +61,6 @@ fn frame_end(slot: &Slot) -> u64 {
 }
 
 impl GroupLog {
-    /// The id of the group.
     #[must_use]
     pub fn id(&self) -> GroupId {
         self.group

@@ -360,7 +360,6 @@ impl State {
     }
 }
 
-/// The checksummer of a segment.
 pub(crate) fn checksummer(options: &Options, salt: u64, segment: u64) -> Checksummer {
     #[cfg(feature = "planted-bugs")]
     if options.planted == Some(crate::planted::Bug::AcceptRecycledFrames) {

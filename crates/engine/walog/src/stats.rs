@@ -26,7 +26,6 @@ pub struct Counters {
     pub entries: u64,
     /// Bytes written for batches, with padding.
     pub bytes_written: u64,
-    /// Segments started.
     pub segments_begun: u64,
     /// Segments reused as spares or removed.
     pub segments_recycled: u64,

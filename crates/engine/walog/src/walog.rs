@@ -89,7 +89,6 @@ impl Walog {
         state.groups.values().filter_map(|group| group.quarantine.clone()).chain(state.unknown.clone()).collect()
     }
 
-    /// The current statistics.
     #[must_use]
     pub fn stats(&self) -> Stats {
         let state = self.shared.state.lock();

@@ -18,7 +18,6 @@ pub struct Driver {
     pub(crate) shared: Arc<Shared>,
 }
 
-/// The result of a step of the [`Driver`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     /// The pending requests are durable and completed.

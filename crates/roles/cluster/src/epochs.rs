@@ -40,18 +40,10 @@ pub enum EpochError {
     },
     /// A newer version of Anabranch wrote the file (D15).
     #[error("{path} has format {found}, but this version supports up to {VERSION}: upgrade Anabranch", path = path.display())]
-    NewerFormat {
-        /// The file.
-        path: PathBuf,
-        /// Its version.
-        found: u8,
-    },
-    /// The disk failed.
+    NewerFormat { path: PathBuf, found: u8 },
     #[error("cannot read or write {path}. Restart the node once the disk is healthy", path = path.display())]
     Io {
-        /// The file.
         path: PathBuf,
-        /// The underlying error.
         #[source]
         source: io::Error,
     },
@@ -143,7 +135,6 @@ impl Epochs {
         self.state.lock().synced.peers.get(&peer).map_or(0, |pair| pair.own)
     }
 
-    /// Remembers that `peer` announced `epoch`.
     pub(crate) fn remember(&self, peer: NodeId, epoch: u64) {
         if let Some(pair) = self.state.lock().current.peers.get_mut(&peer) {
             pair.remembered = pair.remembered.max(epoch);

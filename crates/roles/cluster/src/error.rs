@@ -9,31 +9,17 @@ use std::time::Duration;
 pub enum NodeError {
     /// Not executed: another node leads the group, or none does.
     #[error("this node is not the leader of group {group}; leader: {leader:?}")]
-    NotLeader {
-        /// The group.
-        group: GroupId,
-        /// The leader, if known.
-        leader: Option<NodeId>,
-    },
+    NotLeader { group: GroupId, leader: Option<NodeId> },
     /// The call may or may not have been executed. Retrying with the same request id is safe (I12).
     #[error("outcome unknown: {reason}")]
-    Unknown {
-        /// The cause.
-        reason: String,
-    },
+    Unknown { reason: String },
     /// Not executed, and an immediate retry would not help: the disk is full, the node is draining, or it is out of
     /// memory.
     #[error("not available: {reason}")]
-    Unavailable {
-        /// The cause.
-        reason: String,
-    },
+    Unavailable { reason: String },
     /// The stream or shard does not exist.
     #[error("no such shard in group {group}")]
-    NoSuchShard {
-        /// The group that was queried.
-        group: GroupId,
-    },
+    NoSuchShard { group: GroupId },
     /// A shard's read budget is exhausted, or its leader's disk is saturated.
     #[error("rate exceeded ({bucket}), retry after {retry_after:?}")]
     Throttled {
@@ -69,7 +55,6 @@ impl NodeError {
         NodeError::Unavailable { reason: PLAINTEXT_REJECTED.to_owned() }
     }
 
-    /// Whether this is [`NodeError::plaintext_rejected`].
     pub fn is_plaintext_rejected(&self) -> bool {
         matches!(self, NodeError::Unavailable { reason } if reason == PLAINTEXT_REJECTED)
     }

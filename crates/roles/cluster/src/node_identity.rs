@@ -5,9 +5,7 @@ use anabranch_types::{ClusterId, Incarnation, NodeId};
 /// Identifies a node unambiguously. The ids are created once and stored in both its data directory and the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct NodeIdentity {
-    /// Its cluster.
     pub cluster: ClusterId,
-    /// The node.
     pub node: NodeId,
     /// The incarnation of its data directory.
     pub incarnation: Incarnation,

@@ -28,7 +28,6 @@ struct Cell {
 }
 
 impl ViewWatch {
-    /// Creates a cell holding `view`.
     pub fn new(view: ClusterView) -> Self {
         ViewWatch(Arc::new(Cell { view: ArcSwap::from_pointee(view), changes: watch::Sender::new(()) }))
     }

@@ -22,7 +22,6 @@ pub struct CallsPerSecond {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{operation:?} is not a rate-limited operation")]
 pub struct NoCallRate {
-    /// The requested operation name.
     pub operation: String,
 }
 
@@ -58,7 +57,6 @@ pub(crate) struct CallRates {
     operations: Vec<Option<Mutex<Buckets>>>,
 }
 
-/// The buckets of one operation.
 struct Buckets {
     rate: NonZeroU64,
     /// Each bucket with the time of its last use. The key `None` is the account.

@@ -25,7 +25,6 @@ use std::time::Duration;
 /// How long a call waits for its change to appear in this node's view. That normally takes milliseconds.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The gateway's configuration.
 #[derive(Debug, Clone)]
 pub struct GatewayOptions {
     /// How long a put with an unknown outcome is retried before its records fail with InternalFailure (D7).

@@ -9,7 +9,6 @@ use std::sync::Arc;
 /// A resource as the request names it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Target<'a> {
-    /// The account as a whole.
     Account,
     Stream(&'a StreamSelector),
     StreamName(&'a StreamName),
@@ -129,7 +128,6 @@ impl Found<'_> {
         }
     }
 
-    /// The resource's policy.
     pub fn policy(&self) -> Option<&ResourcePolicy> {
         match self {
             Found::Stream { map, .. } => (*map)?.policy(None),

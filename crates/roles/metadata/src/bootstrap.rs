@@ -8,20 +8,16 @@ use anabranch_catalog::{Bootstrap, BootstrapError, NodeAddresses};
 use anabranch_types::{ClusterId, Incarnation, NodeId};
 use futures::future::BoxFuture;
 
-/// The node that creates the cluster.
 #[derive(Debug, Clone)]
 pub struct FirstNode {
     /// The cluster's id, from the directory.
     pub cluster: ClusterId,
     /// The node's id, from the directory.
     pub node: NodeId,
-    /// The directory's incarnation.
     pub incarnation: Incarnation,
-    /// Its addresses.
     pub addresses: NodeAddresses,
     /// The highest feature level that it supports.
     pub feature_level: u16,
-    /// The number of data groups to create.
     pub data_groups: u32,
 }
 

@@ -12,7 +12,6 @@ pub enum MetadataError {
     /// A command could not be proposed, or its outcome is unknown.
     #[error("a catalog command failed: {0}")]
     Propose(#[from] NodeError),
-    /// The catalog rejected the bootstrap.
     #[error("bootstrap rejected: {0}")]
     Bootstrap(String),
 }
@@ -21,6 +20,5 @@ pub enum MetadataError {
 #[derive(Debug, thiserror::Error)]
 #[error("the metadata group stopped: {reason}")]
 pub(crate) struct GroupStopped {
-    /// The cause.
     pub reason: String,
 }

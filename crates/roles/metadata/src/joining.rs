@@ -10,7 +10,6 @@ use std::sync::Arc;
 /// Forwards join requests and address announcements to the catalog. Every node does this, because the caller and the
 /// catalog's leader may have stale addresses for each other.
 pub struct Joining {
-    /// This node's cluster.
     pub cluster: ClusterId,
     /// Proposes the catalog commands.
     pub metadata: Arc<dyn MetadataNode>,

@@ -46,7 +46,6 @@ impl CatalogStore {
 /// The state on disk cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The catalog rows are corrupt or from a newer version.

@@ -124,12 +124,10 @@ impl Metadata {
         }
     }
 
-    /// Reports the replica's status.
     pub fn report(&self) -> GroupReport {
         self.group.status().into()
     }
 
-    /// Stops the replica.
     pub async fn shutdown(&self) {
         self.group.shutdown().await;
     }

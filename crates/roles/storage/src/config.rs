@@ -13,7 +13,6 @@ use tokio::sync::Semaphore;
 /// More concurrent scans do not help: a scan either uses a CPU or waits for the single disk.
 const SCANS_MAX: usize = 8;
 
-/// Options of the storage role.
 #[derive(Debug, Clone)]
 pub struct StorageOptions {
     /// Per-shard throughput limits. `None` disables them (`--no-limits`).

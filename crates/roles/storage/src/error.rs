@@ -9,7 +9,6 @@ use tokio::task::JoinError;
 /// A group's state on disk cannot be read. Its files are left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The applied row is corrupt or from a newer version.
@@ -31,12 +30,7 @@ pub enum OpenError {
 pub enum HostError {
     /// Its state cannot be read.
     #[error("group {group}: {source}")]
-    Open {
-        /// The group.
-        group: GroupId,
-        /// The cause.
-        source: OpenError,
-    },
+    Open { group: GroupId, source: OpenError },
     /// Its replica could not be started.
     #[error(transparent)]
     Start(#[from] StartError),
@@ -45,21 +39,14 @@ pub enum HostError {
     Corrupt(Box<HostError>),
     /// Its policy could not be set.
     #[error("group {group} could not be initialised: {reason}")]
-    Init {
-        /// The group.
-        group: GroupId,
-        /// The cause.
-        reason: String,
-    },
+    Init { group: GroupId, reason: String },
 }
 
 /// A group's log or state failed while it ran.
 #[derive(Debug, thiserror::Error)]
 #[error("group {group} stopped: {reason}")]
 pub(crate) struct GroupStopped {
-    /// The group.
     pub group: GroupId,
-    /// The cause.
     pub reason: String,
 }
 

@@ -34,7 +34,6 @@ const READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a leadership transfer may take.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A hosted replica.
 pub struct HostedGroup {
     pub(crate) group: Group,
     pub(crate) current: Arc<CurrentState>,
@@ -57,14 +56,11 @@ pub struct HostedGroup {
 
 /// The inputs for starting a replica.
 pub struct HostParts {
-    /// The group.
     pub group: GroupId,
     /// The first members of a new group, including this replica. Empty when joining an existing group, whose leader
     /// sends the membership.
     pub initial_members: Vec<(ReplicaId, NodeId)>,
-    /// This replica.
     pub replica: ReplicaId,
-    /// Its part of the shared log.
     pub log: GroupLog,
     /// Its applied state.
     pub store: Arc<dyn Store>,

@@ -37,9 +37,7 @@ pub type FilesError = Box<dyn Error + Send + Sync>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("replica {replica} of group {group} has lost its log and its state")]
 pub struct ReplicaLost {
-    /// The group.
     pub group: GroupId,
-    /// The replica.
     pub replica: ReplicaId,
 }
 
@@ -74,7 +72,6 @@ pub enum HostingError {
     /// Its files are not usable.
     #[error(transparent)]
     Files(FilesError),
-    /// It failed to start.
     #[error(transparent)]
     Host(#[from] HostError),
 }
@@ -97,9 +94,7 @@ impl HostingError {
 /// Reconciles one node's replicas with the catalog.
 #[derive(Clone)]
 pub struct Hosting {
-    /// This node.
     pub node: NodeId,
-    /// Hosts the replicas.
     pub storage: Arc<Storage>,
     /// Makes the replicas reachable for other nodes.
     pub replicas: Replicas,

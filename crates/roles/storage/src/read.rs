@@ -62,7 +62,6 @@ pub(crate) async fn read(host: &HostedGroup, request: ReadRequest) -> Result<Rea
     Ok(reply)
 }
 
-/// The budget that a read is charged to.
 enum ReadBudget {
     /// The shard's read bytes and read calls.
     Polling,

@@ -21,7 +21,6 @@ const START_DELAY: Duration = Duration::from_secs(5);
 /// After a pass the scrub rests as long as this many bytes would take, so that a small node is mostly idle.
 const REST_BYTES: u64 = 16 << 30;
 
-/// Options of the scrub.
 #[derive(Debug, Clone)]
 pub struct ScrubOptions {
     /// The read rate over all replicas, in uncompressed bytes.

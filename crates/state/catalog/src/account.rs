@@ -10,7 +10,6 @@ pub const COMMITMENT_DURATION_MIN: Duration = Duration::from_secs(24 * 3_600);
 /// An account whose settings were changed at least once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
-    /// The account.
     pub id: AccountId,
     /// Its latest minimum throughput commitment, which may have ended.
     pub commitment: Option<Commitment>,
@@ -23,7 +22,6 @@ fields!(Account { id, commitment, calls });
 /// A commitment to pay for a minimum of throughput. `ends >= started + COMMITMENT_DURATION_MIN`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Commitment {
-    /// When it started.
     pub started: Timestamp,
     /// When it ends or ended. `None` until the account requests its end.
     pub ends: Option<Timestamp>,
@@ -32,12 +30,10 @@ pub struct Commitment {
 fields!(Commitment { started, ends });
 
 impl Commitment {
-    /// The earliest time at which it can end.
     pub fn earliest_end(&self) -> Timestamp {
         self.started.plus(COMMITMENT_DURATION_MIN)
     }
 
-    /// Whether it is in force at `now`.
     pub fn is_in_force(&self, now: Timestamp) -> bool {
         self.ends.is_none_or(|ends| now < ends)
     }
@@ -49,7 +45,6 @@ impl Account {
         Account { id, commitment: None, calls: Vec::new() }
     }
 
-    /// Whether a commitment is in force at `now`.
     pub fn is_committed(&self, now: Timestamp) -> bool {
         self.commitment.is_some_and(|commitment| commitment.is_in_force(now))
     }

@@ -87,7 +87,6 @@ impl Catalog {
         self.map.nodes().find(|node| node.incarnation == incarnation).map(|node| node.id)
     }
 
-    /// Whether this is the catalog of `cluster`.
     pub fn is_of(&self, cluster: ClusterId) -> bool {
         self.cluster.as_ref().is_some_and(|own| own.id == cluster)
     }

@@ -18,7 +18,6 @@ use crate::catalog::Catalog;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("catalog invariant violated: {rule}: {detail}")]
 pub struct Violation {
-    /// The invariant.
     pub rule: &'static str,
     /// The values that break it.
     pub detail: String,

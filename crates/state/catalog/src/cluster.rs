@@ -13,7 +13,6 @@ use anabranch_types::{ClusterId, GroupId, MapVersion, NodeId, ReplicaId, StreamU
 pub struct Cluster {
     /// Never changes.
     pub id: ClusterId,
-    /// When the cluster was bootstrapped.
     pub bootstrapped: Timestamp,
     /// Gates new commands. It is at most the level of every node, and never decreases (D15).
     pub feature_level: u16,

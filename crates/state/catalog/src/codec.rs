@@ -22,12 +22,8 @@ pub enum DecodeError {
         /// How many bytes the field needs beyond the end.
         missing: usize,
     },
-    /// Bytes follow the last field.
     #[error("{bytes} bytes follow the last field")]
-    Trailing {
-        /// The number of bytes.
-        bytes: usize,
-    },
+    Trailing { bytes: usize },
     /// A field has an invalid value.
     #[error("not a valid {what}")]
     Invalid {
@@ -39,7 +35,6 @@ pub enum DecodeError {
     Version {
         /// What carries the version.
         what: &'static str,
-        /// The version read.
         found: u8,
         /// The newest version this build writes and reads.
         known: u8,

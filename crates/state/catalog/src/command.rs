@@ -17,7 +17,6 @@ pub enum UnknownCommand {
     /// Written by a newer build.
     #[error("catalog command has version {found}, this build knows version {known}: upgrade this node")]
     Version {
-        /// The command's version.
         found: u8,
         /// [`COMMAND_VERSION`].
         known: u8,
@@ -25,9 +24,7 @@ pub enum UnknownCommand {
     /// A kind that this build does not know.
     #[error("catalog command of version {version} has kind {found}, this build knows kinds up to {known}")]
     Kind {
-        /// The command's version.
         version: u8,
-        /// The command's kind.
         found: u8,
         /// The highest kind this build knows.
         known: u8,
@@ -35,9 +32,7 @@ pub enum UnknownCommand {
     /// The fields do not fit the kind.
     #[error("catalog command of version {version} and kind {kind:?} cannot be read: {reason}")]
     Malformed {
-        /// The command's version.
         version: u8,
-        /// The command's kind.
         kind: CommandKind,
         /// What is wrong with the bytes.
         reason: DecodeError,
@@ -45,7 +40,6 @@ pub enum UnknownCommand {
     /// Fewer than the two bytes of version and kind.
     #[error("catalog command has {bytes} bytes, too few for version {known}")]
     Short {
-        /// The number of bytes.
         bytes: usize,
         /// [`COMMAND_VERSION`].
         known: u8,
@@ -127,7 +121,6 @@ pub(crate) fn open(command: &[u8]) -> Result<(CommandKind, &[u8]), UnknownComman
     }
 }
 
-/// Reads a command's fields.
 pub(crate) fn decode<C: Command>(fields: &[u8]) -> Result<C, UnknownCommand> {
     let mut input = Reader::new(fields);
     let read = C::read(&mut input).and_then(|command| input.end().map(|()| command));

@@ -135,7 +135,6 @@ impl<'a> Edit<'a> {
         self.put_group(group);
     }
 
-    /// Adds a replica with a new id.
     pub fn add_replica(&mut self, group: &Group, node: NodeId, state: ReplicaState) -> ReplicaId {
         let id = self.take_replica_id();
         let mut group = group.clone();
@@ -194,7 +193,6 @@ impl<'a> Edit<'a> {
         }
     }
 
-    /// Adds a new stream.
     pub fn add_stream(&mut self, stream: Stream, shards: Vec<Shard>) {
         self.put(RowKey::Stream(stream.uid), &stream);
         for shard in &shards {

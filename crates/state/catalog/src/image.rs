@@ -62,7 +62,6 @@ impl Image {
         Ok(Catalog::load_unchecked(rows)?.map)
     }
 
-    /// The image's bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         self.write(&mut out);

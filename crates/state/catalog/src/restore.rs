@@ -15,17 +15,14 @@ use std::sync::Arc;
 /// The cluster's latest restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restore {
-    /// The id of the backup.
     pub backup: String,
     /// The recovery generation of new records in the restored shards, from 1.
     pub generation: u8,
-    /// How far it has progressed.
     pub stage: RestoreStage,
 }
 
 fields!(Restore { backup, generation, stage });
 
-/// The stage of a [`Restore`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RestoreStage {
     /// Streams, records and tables are being imported. Clients see none of them.

@@ -31,19 +31,14 @@ use std::collections::BTreeSet;
 pub enum RowMutation {
     /// Inserts or overwrites a row.
     Put {
-        /// The row's key.
         key: Bytes,
-        /// The row's value.
         value: Bytes,
     },
-    /// Removes a row.
     Delete {
-        /// The row's key.
         key: Bytes,
     },
 }
 
-/// A row's decoded key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RowKey {
     Cluster,

@@ -38,9 +38,7 @@ pub struct ShardMap {
 /// A page of an account's streams, by name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamPage {
-    /// The page.
     pub streams: Vec<Arc<StreamMap>>,
-    /// Whether streams follow it.
     pub has_more: bool,
 }
 
@@ -70,7 +68,6 @@ impl ShardMap {
         self.version
     }
 
-    /// Finds a stream by uid.
     pub fn stream(&self, uid: StreamUid) -> Option<&Arc<StreamMap>> {
         self.streams.get(&uid)
     }
@@ -151,7 +148,6 @@ impl ShardMap {
         &self.busy_groups
     }
 
-    /// Finds a group.
     pub fn group(&self, id: GroupId) -> Option<&Group> {
         self.groups.get(&id)
     }
@@ -193,7 +189,6 @@ impl ShardMap {
         self.next_node
     }
 
-    /// Finds a node.
     pub fn node(&self, id: NodeId) -> Option<&Node> {
         self.nodes.get(&id)
     }

@@ -64,13 +64,10 @@ variants!(StreamLimits { 1 => AwsDefaults {} });
 pub struct Stream {
     /// Never reused, even for a new stream of the same name.
     pub uid: StreamUid,
-    /// The owner.
     pub account: AccountId,
     /// Unique in the account.
     pub name: StreamName,
-    /// When it was created.
     pub created: Timestamp,
-    /// The current status.
     pub status: StreamStatus,
     /// The guaranteed retention period. A pending increase is not included.
     pub retention: Duration,
@@ -80,11 +77,9 @@ pub struct Stream {
     pub limits: StreamLimits,
     /// The request id that created it, for deduplication (I12).
     pub request: RequestId,
-    /// The next shard id to assign.
     pub next_shard: ShardId,
     /// The map version that last changed this stream or one of its shards.
     pub version: MapVersion,
-    /// The state of retention changes.
     pub retention_changes: RetentionChanges,
     /// The last calls about `max_record_bytes`, oldest first; at most
     /// [`RECENT_SETTING_CALLS_MAX`](crate::limits::RECENT_SETTING_CALLS_MAX).
@@ -254,7 +249,6 @@ impl StreamMap {
         StreamMap { policies: Arc::new(policies), ..self.clone() }
     }
 
-    /// The policy rows of the stream and its consumers.
     pub(crate) fn policy_rows(&self) -> &Policies {
         &self.policies
     }
@@ -274,12 +268,10 @@ impl StreamMap {
         self.consumers.by_name.values()
     }
 
-    /// Finds a consumer by name.
     pub fn consumer(&self, name: &ConsumerName) -> Option<&Consumer> {
         self.consumers.by_name.get(name)
     }
 
-    /// How many consumers are registered.
     pub fn consumer_count(&self) -> u32 {
         u32::try_from(self.consumers.by_name.len()).expect("the limit has 32 bits")
     }
@@ -305,7 +297,6 @@ impl StreamMap {
         self.capacity.as_deref()
     }
 
-    /// The capacity mode.
     pub fn mode(&self) -> StreamMode {
         self.capacity.as_ref().map_or(StreamMode::Provisioned, |capacity| capacity.mode)
     }
@@ -324,12 +315,10 @@ impl StreamMap {
         StreamMap { monitoring: monitoring.map(Arc::new), ..self.clone() }
     }
 
-    /// Its monitoring row.
     pub(crate) fn monitoring(&self) -> Option<&Monitoring> {
         self.monitoring.as_deref()
     }
 
-    /// The enabled shard-level metrics.
     pub fn shard_metrics(&self) -> ShardMetrics {
         self.monitoring.as_ref().map_or(ShardMetrics::NONE, |monitoring| monitoring.metrics)
     }
@@ -358,7 +347,6 @@ impl StreamMap {
         self.encryption.keys.values()
     }
 
-    /// Finds a data key.
     pub fn data_key(&self, id: DataKeyId) -> Option<&StreamKey> {
         self.encryption.keys.get(&id)
     }
@@ -373,7 +361,6 @@ impl StreamMap {
         self.round.as_ref()
     }
 
-    /// Its reshard history row.
     pub(crate) fn history(&self) -> Option<&ReshardHistory> {
         self.history.as_deref()
     }
@@ -383,12 +370,10 @@ impl StreamMap {
         self.history.as_ref().and_then(|history| history.scaling)
     }
 
-    /// Its tags, by key.
     pub fn tags(&self) -> &Tags {
         self.tagging.as_ref().map_or(&NO_TAGS, |tagging| &tagging.tags)
     }
 
-    /// Its tagging row.
     pub(crate) fn tagging(&self) -> Option<&Tagging> {
         self.tagging.as_deref()
     }
@@ -403,7 +388,6 @@ impl StreamMap {
         &self.shards
     }
 
-    /// Finds a shard by id.
     pub fn shard(&self, id: ShardId) -> Option<&Shard> {
         self.shards.binary_search_by_key(&id, |shard| shard.id).ok().map(|place| &self.shards[place])
     }
@@ -420,7 +404,6 @@ impl StreamMap {
         self.open.iter().map(|open| &self.shards[open.place])
     }
 
-    /// The number of open shards.
     pub fn open_count(&self) -> u32 {
         u32::try_from(self.open.len()).expect("shard ids have 31 bits")
     }

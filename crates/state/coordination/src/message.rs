@@ -11,10 +11,8 @@ use std::time::Duration;
 /// The first two bytes of a log entry: a kind that no shard command has, and the version.
 const ENTRY_HEADER: [u8; 2] = [b'C', 1];
 
-/// A write.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Changes tables.
     Table(anabranch_table::Command),
     /// Changes a consumer group.
     Lease(GroupKey, anabranch_lease::Command),
@@ -34,7 +32,6 @@ pub enum Command {
 /// All tables and consumer groups at one log index.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// The number of tables.
     pub tables: u64,
     /// The number of consumer groups.
     pub groups: u64,
@@ -50,11 +47,9 @@ pub struct Request {
     /// An [`Executed::sequence`] that the sender saw before its first attempt. It bounds how long ago an earlier attempt
     /// can have been applied, without a clock.
     pub after: u64,
-    /// The write.
     pub command: Command,
 }
 
-/// The result of a [`Request`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Executed {
     /// How many requests the group has applied.
@@ -68,19 +63,15 @@ pub struct Executed {
 pub enum Query {
     /// Whether any request has been applied. The reply is [`Reply::IsUsed`].
     IsUsed,
-    /// Reads tables.
     Table(Box<anabranch_table::Query>),
     /// Lists the groups of one stream, or of all.
     ListGroups(Option<StreamUid>),
-    /// Returns a group with its leases.
     DescribeGroup(GroupKey),
     /// Extends a worker's leases in the leader's memory.
     Renew(GroupKey, WorkerId),
     /// Returns a worker's assignment once it differs from the known one, or after `wait`.
     Watch {
-        /// The group.
         key: GroupKey,
-        /// The worker.
         worker: WorkerId,
         /// [`Assignment::fingerprint`] of the known assignment.
         known: Vec<u64>,
@@ -98,7 +89,6 @@ pub enum Reply {
     Table(Result<anabranch_table::Response, TableError>),
     /// A request about a consumer group was rejected.
     Rejected(LeaseError),
-    /// Of [`Query::IsUsed`].
     IsUsed(bool),
     /// Of [`Query::ListGroups`].
     Groups(Vec<GroupSummary>),
@@ -142,7 +132,6 @@ impl Entry {
     }
 }
 
-/// Encodes a message.
 pub fn encode(message: &impl Serialize) -> Bytes {
     postcard::to_allocvec(message).expect("serializing into a vector cannot fail").into()
 }

@@ -150,7 +150,6 @@ impl State {
         self.requests.sequence()
     }
 
-    /// The tables.
     pub fn tables(&self) -> &Tables {
         &self.tables
     }

@@ -11,7 +11,6 @@ use std::time::Duration;
 pub enum Command {
     /// Adds a worker. It replaces a worker of the same name and inherits its leases under new epochs.
     Join {
-        /// The worker's name.
         name: String,
         /// Creates the group if it does not exist. The version is that of the catalog in which the stream was found.
         create: Option<(Start, MapVersion)>,
@@ -22,11 +21,9 @@ pub enum Command {
     Leave(WorkerId),
     /// Records progress under a lease, gives the lease up, or both.
     Checkpoint {
-        /// The shard.
         shard: ShardId,
         /// The epoch under which the worker holds the lease.
         epoch: Epoch,
-        /// The new checkpoint.
         checkpoint: Option<Checkpoint>,
         /// What happens to the lease.
         release: Release,
@@ -42,7 +39,6 @@ pub enum Command {
     },
     /// Fences all owners, drops all checkpoints and starts a new generation.
     Reset(Start, MapVersion),
-    /// Deletes the group.
     Delete,
 }
 
@@ -78,19 +74,15 @@ pub enum LeaseError {
     /// There is no such group.
     #[error("the group does not exist")]
     GroupNotFound,
-    /// The worker is not a member.
     #[error("the worker has left, its leases have expired, or another worker has joined under its name; join again")]
     WorkerNotFound,
     /// The epoch is not the current one.
     #[error("the lease on {0} has ended; stop processing the shard")]
     Fenced(ShardId),
-    /// The checkpoint is before the stored one.
     #[error("the checkpoint is before the current position in {0}; reset the group to read records again")]
     Backwards(ShardId),
-    /// The stream or the cluster has too many groups.
     #[error("a stream can have {GROUPS_PER_STREAM_MAX} groups and a cluster {GROUPS_MAX}; delete a group")]
     TooManyGroups,
-    /// The group has too many workers.
     #[error("a group can have {WORKERS_MAX} workers")]
     TooManyWorkers,
     /// Another plan or a reset came first.

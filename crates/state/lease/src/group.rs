@@ -5,12 +5,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Identifies a consumer group.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct GroupKey {
     /// The stream. A re-created stream has another uid, and so has no groups.
     pub stream: StreamUid,
-    /// The group's name.
     pub name: String,
 }
 
@@ -25,7 +23,6 @@ pub struct Epoch(pub u64);
 /// Where a generation of a group starts to read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Start {
-    /// At the oldest record.
     Oldest,
     /// At the first record that arrived at or after this time.
     Timestamp(Timestamp),
@@ -36,7 +33,6 @@ pub enum Start {
 /// The last record that a worker has processed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
-    /// The record.
     pub sequence_number: SequenceNumber,
     /// The last processed part of an aggregated record. `None` means the whole record.
     pub sub_sequence_number: Option<u64>,
@@ -56,7 +52,6 @@ pub enum Position {
 }
 
 impl Position {
-    /// The checkpoint, if this position is one.
     pub fn checkpoint(self) -> Option<Checkpoint> {
         if let Position::Checkpoint(checkpoint) = self { Some(checkpoint) } else { None }
     }
@@ -97,7 +92,6 @@ impl Lease {
     }
 }
 
-/// A consumer group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
     /// Unique in the cluster. Selects the group's read budget.

@@ -3,13 +3,10 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// Consumer groups of one stream.
 pub const GROUPS_PER_STREAM_MAX: usize = 50;
 /// Consumer groups of the cluster.
 pub const GROUPS_MAX: usize = 10_000;
-/// Workers of one group.
 pub const WORKERS_MAX: usize = 1_000;
-/// Length of a worker's name.
 pub const WORKER_NAME_BYTES_MAX: usize = 128;
 /// How long a lease lasts without renewal, unless the group sets another time.
 pub const LEASE_TIME_DEFAULT: Duration = Duration::from_secs(10);

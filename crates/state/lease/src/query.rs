@@ -31,11 +31,9 @@ impl Assignment {
 /// One line in a list of groups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupSummary {
-    /// The group.
     pub key: GroupKey,
     /// [`Group::generation`].
     pub generation: u64,
-    /// The number of workers.
     pub workers: u32,
 }
 

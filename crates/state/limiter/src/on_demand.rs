@@ -32,11 +32,8 @@ const STEPS_MAX: usize = 64;
 /// An open shard of an on-demand stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OpenShard {
-    /// The shard.
     pub id: ShardId,
-    /// Its part of the hash key space.
     pub range: HashKeyRange,
-    /// How long it has been open.
     pub open_for: Duration,
     /// Its demand. `None` if its leader did not report.
     pub load: Option<ShardLoad>,
@@ -47,23 +44,19 @@ pub struct OpenShard {
 pub struct ShardBounds {
     /// The minimum. Below it, even idle shards are split.
     pub least: u32,
-    /// The maximum.
     pub most: u32,
 }
 
 /// A split or a merge. A shard appears in at most one change of a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShardChange {
-    /// Splits a shard in two.
     Split {
-        /// The shard.
         shard: ShardId,
         /// The first hash key of the upper part.
         at: HashKey,
     },
     /// Merges two adjacent shards.
     Merge {
-        /// The shard of the lower range.
         lower: ShardId,
         /// Its neighbour above.
         upper: ShardId,
@@ -73,9 +66,7 @@ pub enum ShardChange {
 /// A key whose demand alone saturates a shard. No split can help it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HotKey {
-    /// The shard that contains it.
     pub shard: ShardId,
-    /// The hash key.
     pub key: HashKey,
     /// Its demand, in thousandths of a shard's capacity.
     pub per_mille: u64,

@@ -9,13 +9,9 @@ use std::time::Duration;
 /// One of a shard's limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Bucket {
-    /// Bytes written.
     WriteBytes,
-    /// Records written.
     WriteRecords,
-    /// Bytes read.
     ReadBytes,
-    /// Read calls.
     ReadCalls,
 }
 
@@ -43,15 +39,10 @@ pub struct Exceeded {
 /// A shard's usage at one past moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Consumed {
-    /// How long ago.
     pub ago: Duration,
-    /// Bytes written.
     pub write_bytes: u64,
-    /// Records written.
     pub write_records: u64,
-    /// Bytes read.
     pub read_bytes: u64,
-    /// Read calls.
     pub read_calls: u64,
 }
 

@@ -8,7 +8,6 @@ use std::num::NonZeroU64;
 pub struct ShardLimits {
     /// Bytes written per second, data and partition keys.
     pub write_bytes_per_second: NonZeroU64,
-    /// Records written per second.
     pub write_records_per_second: NonZeroU64,
     /// Bytes read per second by all callers that share the shard.
     pub read_bytes_per_second: NonZeroU64,

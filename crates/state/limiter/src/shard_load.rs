@@ -12,7 +12,6 @@ use std::time::Duration;
 pub struct LoadRate {
     /// Data and key bytes.
     pub bytes_per_second: u64,
-    /// Records.
     pub records_per_second: u64,
 }
 
@@ -44,13 +43,11 @@ impl Cut {
 /// The hash key with the most load on a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeaviestKey {
-    /// The hash key.
     pub key: HashKey,
     /// Its share of the shard's load, in thousandths.
     pub per_mille: u32,
 }
 
-/// The load of one shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShardLoad {
     /// The time since the shard was first written or observed.

@@ -72,11 +72,8 @@ impl From<ShardMetric> for KinesisMetric {
 /// The part of a stream that a metric describes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    /// The whole stream.
     Stream,
-    /// A registered consumer.
     Consumer(ConsumerName),
-    /// A shard.
     Shard(ShardId),
 }
 

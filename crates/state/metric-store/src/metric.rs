@@ -13,7 +13,6 @@ pub struct Metric {
     pub(crate) dimensions: Vec<(String, String)>,
 }
 
-/// Why a [`Metric`] cannot be created.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidMetric {
     /// The named text is blank, too long or has a control character.
@@ -61,12 +60,10 @@ impl Metric {
         Ok(Metric { namespace: namespace.into(), name: name.into(), dimensions })
     }
 
-    /// The namespace.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
-    /// The metric name.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -111,12 +108,10 @@ impl Unit {
 pub struct Minute(pub u32);
 
 impl Minute {
-    /// The minute that contains `time`.
     pub fn of(time: Timestamp) -> Self {
         Minute(u32::try_from(time.as_secs() / 60).unwrap_or(u32::MAX))
     }
 
-    /// The start of the minute.
     pub fn start(self) -> Timestamp {
         Timestamp::from_millis(u64::from(self.0) * 60_000)
     }
@@ -127,11 +122,8 @@ impl Minute {
 pub struct Statistics {
     /// The number of samples, above zero.
     pub count: f64,
-    /// Their sum.
     pub sum: f64,
-    /// The smallest sample.
     pub minimum: f64,
-    /// The largest sample.
     pub maximum: f64,
 }
 
@@ -156,12 +148,10 @@ impl Statistics {
 /// Samples that a client publishes.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Datum {
-    /// The metric.
     pub metric: Metric,
     /// Each unit of a metric is a series of its own.
     pub unit: Unit,
     /// When the samples were taken.
     pub minute: Minute,
-    /// The samples.
     pub statistics: Statistics,
 }

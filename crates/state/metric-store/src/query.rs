@@ -11,18 +11,14 @@ use std::num::NonZeroU32;
 /// A read of one node's store.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Query {
-    /// Lists metrics.
     List(Filter),
-    /// Reads points.
     Read(Vec<Selection>),
 }
 
 /// The metrics to list. An absent field matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Filter {
-    /// The namespace.
     pub namespace: Option<String>,
-    /// The metric name.
     pub name: Option<String>,
     /// Dimensions that a metric must have, among others.
     pub dimensions: Vec<(String, Option<String>)>,
@@ -44,7 +40,6 @@ impl Filter {
 /// The points to read of one metric.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Selection {
-    /// The metric.
     pub metric: Metric,
     /// The only unit to read, if any.
     pub unit: Option<Unit>,

@@ -4,12 +4,9 @@ use crate::policy::{Policy, Verdict};
 use crate::request::Request;
 use std::borrow::Borrow;
 
-/// Why a call is denied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denial {
-    /// An identity policy denies it.
     DeniedByIdentity,
-    /// The resource policy denies it.
     DeniedByResource,
     /// Nothing denies it, and nothing allows it.
     NotAllowed,

@@ -7,7 +7,6 @@ use crate::condition::Condition;
 use crate::error::InvalidPolicy;
 use crate::json::{Node, Position};
 
-/// The kind of policy to parse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// Grants or denies actions to its holder.
@@ -68,7 +67,6 @@ pub fn without_bom(text: &str) -> &str {
     text.trim_start_matches('\u{feff}')
 }
 
-/// Parses the statements of a policy.
 pub(crate) fn parse(text: &str, kind: Kind) -> Result<Vec<RawStatement>, InvalidPolicy> {
     let fields = Fields(Node::document(without_bom(text)).and_then(Node::members).ok_or(InvalidPolicy::Json)?);
     match fields.get("Version").map(Node::text) {
@@ -166,7 +164,6 @@ fn texts(value: Node<'_>) -> Result<Vec<String>, InvalidPolicy> {
     }
 }
 
-/// The fields of an object.
 struct Fields<'a>(Vec<(String, Node<'a>)>);
 
 impl<'a> Fields<'a> {

@@ -15,16 +15,13 @@ pub enum InvalidPolicy {
     /// The text is not a JSON object.
     #[error("This policy contains invalid Json")]
     Json,
-    /// A required field is missing.
     #[error("Missing required field {0}")]
     Missing(&'static str),
     /// The policy language version is unknown.
     #[error("The policy must contain a valid version string")]
     Version,
-    /// The document has an unknown field.
     #[error("Unknown field {0}")]
     UnknownField(String),
-    /// No statements.
     #[error("Could not parse the policy: Statement is empty!")]
     NoStatements,
     /// A statement is not an object, or repeats a field.
@@ -39,7 +36,6 @@ pub enum InvalidPolicy {
     /// Neither `Allow` nor `Deny`.
     #[error("Invalid effect: {0}")]
     Effect(String),
-    /// An empty list of actions.
     #[error("Missing required field Action cannot be empty!")]
     NoActions,
     /// An empty list of resources, which would match either nothing or everything.
@@ -51,21 +47,13 @@ pub enum InvalidPolicy {
     /// A condition operator is unknown or unsupported.
     #[error("Invalid Condition type : {0}")]
     Operator(String),
-    /// A condition key is unsupported.
     #[error("Condition key {0} is not supported")]
     Key(String),
     /// A value that cannot be compared by its operator.
     #[error("{value:?} is not a valid value for {operator}")]
-    Value {
-        /// The operator, as it was written.
-        operator: String,
-        /// The value.
-        value: String,
-    },
-    /// Policy variables are unsupported.
+    Value { operator: String, value: String },
     #[error("Policy variables are not supported: {0}")]
     Variable(String),
-    /// A resource is neither `*` nor an ARN.
     #[error("Resource {0} is neither * nor an ARN of six parts")]
     Resource(String),
     /// A principal is missing or malformed.
@@ -76,7 +64,6 @@ pub enum InvalidPolicy {
     Rule {
         /// Where the statement begins.
         at: Position,
-        /// The rule that it violates.
         rule: BrokenRule,
     },
 }
@@ -90,16 +77,13 @@ pub enum BrokenRule {
     /// Two statements have the same id.
     #[error("The Statement Ids in the policy are not unique")]
     RepeatedSid,
-    /// An action of another service.
     #[error("Action field includes AWS services that are inconsistent with specified vendor")]
     OtherService,
-    /// Actions contain wildcards.
     #[error("The resource policy cannot contain invalid actions: [{}].", .0.join(", "))]
     Wildcards(Vec<String>),
     /// Actions cannot be shared, or do not apply to this type of resource.
     #[error("The following action names are invalid: {}", Quoted(.0))]
     Actions(Vec<String>),
-    /// The principal is `*`.
     #[error("The resource policy cannot contain the wildcard principal.")]
     WildcardPrincipal,
     /// A principal is not an account, user or role.

@@ -37,7 +37,6 @@ impl Glob {
         reached >> form.len() & 1 == 1
     }
 
-    /// Ignores ASCII case.
     pub fn matches_ignore_case(&self, text: &str) -> bool {
         matches(&self.0, text, |wanted, found| wanted.eq_ignore_ascii_case(&found))
     }

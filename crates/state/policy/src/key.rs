@@ -77,7 +77,6 @@ impl Key {
         ABSENT.into_iter().any(|absent| name.starts_with(absent)).then_some(Key::Absent)
     }
 
-    /// The key's value in `request`, if it has one.
     pub fn value<'a>(&self, request: &'a Request<'_>) -> Option<Cow<'a, str>> {
         Some(match self {
             Key::PrincipalArn => user_arn(COMMON_PARTITION, request.account, request.user).into(),

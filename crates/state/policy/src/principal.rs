@@ -7,9 +7,7 @@ use anabranch_types::AccountId;
 /// A principal that a statement names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Principal {
-    /// An account as a whole.
     Account(AccountId),
-    /// A user of an account.
     User(AccountId, String),
     /// A role or a session. No caller is one.
     Role,

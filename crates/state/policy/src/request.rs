@@ -8,7 +8,6 @@ use std::net::IpAddr;
 pub struct Request<'a> {
     /// Such as `kinesis:PutRecords`.
     pub action: &'a str,
-    /// The resource that it acts on.
     pub resource: Resource<'a>,
     /// The account of the caller.
     pub account: AccountId,
@@ -18,20 +17,17 @@ pub struct Request<'a> {
     pub region: &'a Region,
     /// Where the call comes from.
     pub source: Source,
-    /// The current time.
     pub now: Timestamp,
     /// The resource's tags, if the resource exists.
     pub tags: Option<&'a Tags>,
 }
 
-/// The resource that a call acts on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resource<'a> {
     /// No stream in particular.
     Everything,
     /// A stream or a consumer.
     Named {
-        /// The owner.
         account: AccountId,
         /// The part of the ARN after the account: `stream/<name>`, followed for a consumer by
         /// `/consumer/<name>:<creation second>`.
@@ -44,11 +40,9 @@ pub enum Resource<'a> {
 pub struct Source {
     /// The peer's address, if known.
     pub address: Option<IpAddr>,
-    /// Whether the connection uses TLS.
     pub is_tls: bool,
 }
 
-/// The ARN of a user in `partition`.
 pub fn user_arn(partition: &str, account: AccountId, user: &str) -> String {
     format!("arn:{partition}:iam::{account}:user/{user}")
 }

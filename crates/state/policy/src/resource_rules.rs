@@ -8,7 +8,6 @@ use crate::document::RawStatement;
 use crate::error::{BrokenRule, InvalidPolicy};
 use std::collections::BTreeSet;
 
-/// The maximum size of a resource policy.
 pub const RESOURCE_POLICY_BYTES_MAX: usize = 20_000;
 
 /// The actions that a stream's policy may name.

@@ -37,7 +37,6 @@ pub enum Warning {
     /// The principal is a role or a session.
     #[error("principal {0:?} matches nothing: no caller has a role")]
     Role(String),
-    /// The principal is an unknown user.
     #[error("principal {0:?} matches nothing: there is no such user")]
     User(String),
 }

@@ -34,7 +34,6 @@ pub(crate) const CHUNK_HEADER_BYTES: usize = 8;
 pub struct Record {
     /// Its position in the shard.
     pub counter: Counter,
-    /// When it arrived.
     pub arrival: Timestamp,
     /// Its partition key in UTF-8. `None` if the record is encrypted.
     pub partition_key: Option<Bytes>,
@@ -47,18 +46,10 @@ pub struct Record {
 pub enum ChunkError {
     /// A newer version wrote it.
     #[error("chunk has version {found}, this node reads up to {CHUNK_VERSION}")]
-    Version {
-        /// The version found.
-        found: u8,
-    },
+    Version { found: u8 },
     /// Its checksum does not match.
     #[error("chunk checksum mismatch: stored {found:08x}, computed {computed:08x}")]
-    Checksum {
-        /// The checksum stored.
-        found: u32,
-        /// The checksum of the bytes.
-        computed: u32,
-    },
+    Checksum { found: u32, computed: u32 },
     /// Its key or its fields do not follow the layout.
     #[error("chunk is corrupt: {0}")]
     Malformed(#[from] Malformed),
@@ -137,7 +128,6 @@ impl ChunkReader {
         Ok(ChunkReader { key, value, at: CHUNK_HEADER_BYTES, next, left: records })
     }
 
-    /// The chunk's key.
     pub fn key(&self) -> ChunkKey {
         self.key
     }

@@ -18,13 +18,11 @@ use crate::codec::{Malformed, Reader, Writer};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardNo(pub u32);
 
-/// Bytes of a chunk's key.
 pub const CHUNK_KEY_BYTES: usize = 18;
 
 /// The key of one chunk. All records of a chunk share its arrival time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ChunkKey {
-    /// The shard.
     pub shard: ShardNo,
     /// The counter of the chunk's last record.
     pub last: Counter,
@@ -33,7 +31,6 @@ pub struct ChunkKey {
 }
 
 impl ChunkKey {
-    /// The key's bytes.
     pub fn encode(&self) -> [u8; CHUNK_KEY_BYTES] {
         let mut key = [0; CHUNK_KEY_BYTES];
         let mut rest = &mut key[..];
@@ -61,7 +58,6 @@ impl ChunkKey {
         Ok(ChunkKey { shard, last, arrival: reader.timestamp("arrival")? })
     }
 
-    /// All keys of `shard`.
     pub fn range(shard: ShardNo) -> Range<Vec<u8>> {
         ChunkKey::seek(shard, Counter::ZERO).to_vec()..ChunkKey::end_of(shard).to_vec()
     }

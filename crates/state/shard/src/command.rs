@@ -75,12 +75,10 @@ pub(crate) fn read_change(reader: &mut Reader<'_>, version: u8) -> Result<u64, M
     if change == 0 { Err(invalid) } else { Ok(change) }
 }
 
-/// A decoded command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
     /// Sets the policy and the generation, once.
     Init(Init),
-    /// Adds shards of one stream.
     CreateShards(CreateShards),
     /// Removes a stream with all its shards.
     DropStream(DropStream),
@@ -90,7 +88,6 @@ pub enum Command {
     Tick(Tick),
     /// Changes how long a stream keeps records.
     SetRetention(SetRetention),
-    /// Appends records.
     Put(Put),
     /// Switches to extents and retention classes.
     EnableExtents(EnableExtents),
@@ -111,18 +108,10 @@ pub enum ApplyError {
          this node knows commands {INIT} to {KIND_MAX}, this one up to version {}",
         newest_version(*.kind)
     )]
-    UnknownCommand {
-        /// The entry.
-        log_index: u64,
-        /// The kind found.
-        kind: u8,
-        /// The version found.
-        version: u8,
-    },
+    UnknownCommand { log_index: u64, kind: u8, version: u8 },
     /// Its bytes do not match the layout, because of corruption or a bug in the leader.
     #[error("log entry {log_index} is corrupt: {malformed}")]
     Malformed {
-        /// The entry.
         log_index: u64,
         /// The field and its offset.
         malformed: Malformed,

@@ -11,16 +11,12 @@ use std::collections::BTreeMap;
 /// One storage change. Rows live in the meta column family, and chunks in their bucket's.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mutation {
-    /// Writes a row.
     PutRow {
-        /// The row's key.
         key: Bytes,
-        /// The row.
         value: Bytes,
     },
     /// Removes a row, if it exists.
     DeleteRow {
-        /// The row's key.
         key: Bytes,
     },
     /// Removes the rows of a range of keys.
@@ -36,7 +32,6 @@ pub enum Mutation {
         bucket: BucketId,
         /// The encoded [`ChunkKey`](crate::ChunkKey).
         key: [u8; CHUNK_KEY_BYTES],
-        /// The chunk.
         value: Bytes,
     },
     /// Creates an empty bucket, unless it exists.
@@ -48,13 +43,10 @@ pub enum Mutation {
 /// Records that became readable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Appended {
-    /// The shard.
     pub shard: ShardNo,
     /// The newest of the records.
     pub last: Counter,
-    /// When they arrived.
     pub arrival: Timestamp,
-    /// How many.
     pub records: u32,
     /// Bytes of the chunks that hold them.
     pub chunk_bytes: u64,
@@ -67,9 +59,7 @@ pub struct Effects {
     pub mutations: Vec<Mutation>,
     /// Records that became readable.
     pub appended: Vec<Appended>,
-    /// Shards that were sealed.
     pub sealed: Vec<ShardNo>,
-    /// Streams that were dropped.
     pub dropped: Vec<StreamUid>,
     /// The latest value of each changed extent, so that a batch writes its row once. `None` deletes the row.
     extents: BTreeMap<(ShardNo, BucketId), Option<Extent>>,
@@ -78,7 +68,6 @@ pub struct Effects {
 }
 
 impl Effects {
-    /// Creates an empty set of effects.
     pub fn new() -> Self {
         Effects::default()
     }

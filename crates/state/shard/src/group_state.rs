@@ -119,12 +119,10 @@ impl GroupState {
         self.streams.values()
     }
 
-    /// A shard by its stream and id.
     pub fn shard(&self, stream: StreamUid, shard: ShardId) -> Option<&Shard> {
         self.numbers.get(&(stream, shard)).and_then(|no| self.shards.get(no))
     }
 
-    /// A shard by its number.
     pub fn shard_by_no(&self, no: ShardNo) -> Option<&Shard> {
         self.shards.get(&no)
     }

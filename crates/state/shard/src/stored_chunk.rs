@@ -33,17 +33,14 @@ impl StoredChunk {
         Ok(StoredChunk { first, last, arrival, checksum, value })
     }
 
-    /// The counter of its last record.
     pub fn last(&self) -> Counter {
         self.last
     }
 
-    /// When its records arrived.
     pub fn arrival(&self) -> Timestamp {
         self.arrival
     }
 
-    /// The number of its records.
     pub fn record_count(&self) -> u64 {
         self.last.bits() - self.first.bits() + 1
     }

@@ -8,9 +8,7 @@ use crate::query::{Query, Read};
 pub struct Access<'a> {
     /// The IAM action without its `dynamodb:` prefix, such as `PutItem`.
     pub action: &'static str,
-    /// The name of the table.
     pub table: Option<&'a str>,
-    /// The name of the index.
     pub index: Option<&'a str>,
 }
 

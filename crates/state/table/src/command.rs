@@ -31,7 +31,6 @@ pub enum Command {
     },
 }
 
-/// One change to a table's definition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TableChange {
     /// Adds a global secondary index, given the types of its key attributes, and fills it.
@@ -50,14 +49,12 @@ pub enum TableChange {
     RecoveryPeriod(Option<u32>),
     /// Adds or replaces tags.
     Tag(BTreeMap<String, String>),
-    /// Removes tags.
     Untag(Vec<String>),
 }
 
 /// A conditional write to one item.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Write {
-    /// The name of the table.
     pub table: String,
     /// The item and its change.
     pub action: WriteAction,
@@ -67,14 +64,12 @@ pub struct Write {
     pub return_old_on_failure: bool,
 }
 
-/// What a [`Write`] does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WriteAction {
     /// Creates or replaces the item.
     Put(Item),
     /// Changes the item with this key. Creates a missing item, unless the updates only remove data.
     Update(Item, Vec<Update>),
-    /// Deletes the item with this key.
     Delete(Item),
     /// Only checks the condition on the item with this key.
     Check(Item),
@@ -83,7 +78,6 @@ pub enum WriteAction {
 /// The attributes that a write returns.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReturnValues {
-    /// No attributes.
     #[default]
     None,
     /// The item before the write.

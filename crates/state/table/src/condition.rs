@@ -32,7 +32,6 @@ pub enum Condition {
     Or(Vec<Condition>),
 }
 
-/// An argument of a [`Condition`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operand {
     /// A constant.
@@ -46,22 +45,15 @@ pub enum Operand {
 /// A comparison. Only `NotEqual` holds for a missing operand or for operands of different types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Comparator {
-    /// `=`
     Equal,
-    /// `<>`
     NotEqual,
-    /// `<`
     Less,
-    /// `<=`
     LessOrEqual,
-    /// `>`
     Greater,
-    /// `>=`
     GreaterOrEqual,
 }
 
 impl Condition {
-    /// Whether `item` satisfies the condition.
     pub fn matches(&self, item: &Item) -> bool {
         let test = |a: &Operand, b: &Operand, holds: &dyn Fn(&Value, &Value) -> bool| {
             a.evaluate(item).zip(b.evaluate(item)).is_some_and(|(a, b)| holds(&a, &b))

@@ -12,23 +12,18 @@ use crate::value::ValueType;
 /// Everything about a table except its items.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableDefinition {
-    /// The name of the table.
     pub name: String,
     /// The types of the key attributes of the table and its indexes.
     pub attributes: BTreeMap<String, ValueType>,
-    /// The primary key.
     pub key: KeySchema,
-    /// The secondary indexes.
     pub indexes: Vec<IndexDefinition>,
     /// The recorded throughput; `None` is on-demand billing.
     pub throughput: Option<Throughput>,
-    /// Whether DeleteTable is rejected.
     pub deletion_protection: bool,
     /// The attribute that holds an item's expiry time in seconds since the Unix epoch.
     pub time_to_live: Option<String>,
     /// The recorded point-in-time recovery period in days. It has no effect.
     pub recovery_period: Option<u32>,
-    /// The tags.
     pub tags: BTreeMap<String, String>,
 }
 
@@ -44,22 +39,17 @@ pub struct KeySchema {
 /// A secondary index. It omits the items that lack one of its key attributes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexDefinition {
-    /// The name of the index.
     pub name: String,
     /// Whether the index is local. A read of a local index can return attributes that it does not project.
     pub local: bool,
-    /// The key of the index.
     pub key: KeySchema,
-    /// The attributes that the index returns.
     pub projection: IndexProjection,
     /// The recorded throughput.
     pub throughput: Option<Throughput>,
 }
 
-/// The attributes that an index returns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IndexProjection {
-    /// All attributes.
     All,
     /// The keys of the table and the index, and the named attributes.
     Keys(Vec<String>),
@@ -85,7 +75,6 @@ impl KeySchema {
 }
 
 impl TableDefinition {
-    /// Whether `index` returns the attribute `name`.
     pub(crate) fn projects(&self, index: &IndexDefinition, name: &String) -> bool {
         match &index.projection {
             IndexProjection::All => true,

@@ -8,7 +8,6 @@ use std::time::Duration;
 pub const QUOTA_BYTES: u64 = 64 << 20;
 /// The quota charged for each item, index entry and expiry entry in addition to its bytes.
 pub const ENTRY_OVERHEAD_BYTES: u64 = 96;
-/// The number of tables.
 pub const MAX_TABLES: usize = 1000;
 /// The global secondary indexes of one table.
 pub const MAX_GLOBAL_INDEXES: usize = 20;
@@ -16,15 +15,12 @@ pub const MAX_GLOBAL_INDEXES: usize = 20;
 pub const MAX_LOCAL_INDEXES: usize = 5;
 /// The non-key attributes that the indexes of one table project by name.
 pub const MAX_PROJECTED_ATTRIBUTES: usize = 100;
-/// The tags of one table.
 pub const MAX_TAGS: usize = 50;
 /// The size of an item, as [`item_size`](crate::item_size) counts it.
 pub const MAX_ITEM_BYTES: usize = 400 << 10;
 /// The levels of lists and maps in an attribute.
 pub const MAX_VALUE_DEPTH: usize = 32;
-/// The size of a partition key.
 pub const MAX_PARTITION_KEY_BYTES: usize = 2048;
-/// The size of a sort key.
 pub const MAX_SORT_KEY_BYTES: usize = 1024;
 /// The stored bytes after which a query, scan or batch read stops.
 pub const PAGE_BYTES: usize = 1 << 20;

@@ -11,19 +11,14 @@ use crate::value::{Item, Value};
 /// The first four variants name a table and return its description. They differ in the permission they need.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
-    /// DescribeTable.
     DescribeTable(String),
-    /// DescribeTimeToLive.
     DescribeTimeToLive(String),
-    /// DescribeContinuousBackups.
     DescribeContinuousBackups(String),
     /// ListTagsOfResource.
     ListTags(String),
-    /// ListTables.
     ListTables {
         /// The name after which the page starts.
         after: Option<String>,
-        /// The most names to return.
         limit: u32,
     },
     /// GetItem. Returns [`Response::Item`](crate::Response::Item).
@@ -48,9 +43,7 @@ pub enum Query {
 /// A read of one item.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Get {
-    /// The name of the table.
     pub table: String,
-    /// The key of the item.
     pub key: Item,
     /// The paths to return; `None` is all attributes.
     pub projection: Option<Vec<Path>>,
@@ -59,13 +52,11 @@ pub struct Get {
 /// The parameters that Query and Scan share.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Read {
-    /// The name of the table.
     pub table: String,
     /// The secondary index to read instead of the table.
     pub index: Option<String>,
     /// The condition that returned items satisfy.
     pub filter: Option<Condition>,
-    /// The attributes to return.
     pub select: Select,
     /// The most items to examine.
     pub limit: Option<u32>,
@@ -81,15 +72,12 @@ pub enum Select {
     /// All attributes of a table, or those that an index projects.
     #[default]
     Projected,
-    /// All attributes.
     All,
-    /// The given paths.
     Paths(Vec<Path>),
     /// No items, only their number.
     Count,
 }
 
-/// A condition on a key attribute.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyCondition {
     /// Any comparison but `NotEqual`.

@@ -13,7 +13,6 @@ use crate::value::Item;
 pub enum Response {
     /// A batch or transaction was written.
     Done,
-    /// The description of a table.
     Table(Box<TableDescription>),
     /// A page of table names, and whether more follow.
     TableNames(Vec<String>, bool),
@@ -28,11 +27,9 @@ pub enum Response {
 /// A table's definition and current size.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableDescription {
-    /// The definition.
     pub definition: TableDefinition,
     /// The creation time in milliseconds since the Unix epoch.
     pub created_millis: u64,
-    /// The size of the table.
     pub usage: Usage,
     /// The size of each index, by name.
     pub index_usage: BTreeMap<String, Usage>,
@@ -41,7 +38,6 @@ pub struct TableDescription {
 /// The size of a table or index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// The number of items.
     pub items: u64,
     /// Their size, as [`item_size`](crate::item_size) counts it.
     pub bytes: u64,
@@ -72,7 +68,6 @@ pub enum TableError {
     /// The named index, which was to be changed or deleted, does not exist.
     #[error("Requested resource not found: Index: {0} not found")]
     IndexNotFound(String),
-    /// The named table exists already.
     #[error("Table already exists: {0}")]
     TableExists(String),
     /// A condition did not hold. Carries the current item if the write requested it.

@@ -14,16 +14,13 @@ use crate::value::{Item, Value};
 pub struct Update {
     /// The value to change.
     pub path: Path,
-    /// The change.
     pub action: UpdateAction,
 }
 
-/// What an [`Update`] does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UpdateAction {
     /// Replaces the value. An index past the end of a list appends.
     Set(Term),
-    /// Removes the value.
     Remove,
     /// Adds to a number, a set or a list.
     Add(Value),
@@ -55,7 +52,6 @@ impl Update {
     }
 }
 
-/// Returns `old` with `updates` applied.
 pub(crate) fn apply(old: &Item, updates: &[Update]) -> Result<Item, TableError> {
     let mut budget = MAX_ITEM_BYTES;
     let mut results = Vec::new();

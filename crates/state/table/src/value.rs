@@ -79,7 +79,6 @@ impl ValueType {
         matches!(self, ValueType::String | ValueType::Number | ValueType::Binary)
     }
 
-    /// Whether the type is one of the three set types.
     pub fn is_set(self) -> bool {
         matches!(self, ValueType::StringSet | ValueType::NumberSet | ValueType::BinarySet)
     }
@@ -92,7 +91,6 @@ impl fmt::Display for ValueType {
 }
 
 impl Value {
-    /// Returns the type of the value.
     pub fn value_type(&self) -> ValueType {
         match self {
             Value::String(_) => ValueType::String,

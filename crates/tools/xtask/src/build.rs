@@ -45,7 +45,6 @@ impl<'a> Builder<'a> {
         self.cargo_with(&self.target, &[])
     }
 
-    /// Cargo in the [`TOOLING`] workspace.
     pub fn tooling_cargo(&self) -> Command {
         let mut cargo = self.cargo_with(&self.target.join("tooling"), &["--cfg", "tokio_unstable"]);
         cargo.current_dir(self.workspace.root().join(TOOLING));

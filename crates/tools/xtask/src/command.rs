@@ -33,7 +33,6 @@ options of bench quick and bench compare:
     --as-built          use the server and the load generator of the last build
     --trial             run each load once for a second";
 
-/// One command, parsed.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Command {
     Run { args: Vec<String> },
@@ -97,7 +96,6 @@ impl Command {
         }
     }
 
-    /// Runs the command.
     pub fn execute(self, workspace: &Workspace) -> anyhow::Result<()> {
         match self {
             Command::Run { args } => run::run(workspace, &args),

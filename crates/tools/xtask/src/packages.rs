@@ -5,7 +5,6 @@ use anyhow::Context;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One package of the workspace.
 #[derive(Debug, Clone)]
 pub struct Package {
     /// As Cargo.toml names it.

@@ -15,7 +15,6 @@ const FREE_PERCENT_MIN: u64 = 6;
 /// A rough upper bound on the data that a benchmark writes.
 const RUN_BYTES: u64 = 16 << 30;
 
-/// Prints the result of [`text`].
 pub fn print(folder: &Path) -> anyhow::Result<()> {
     eprintln!("   machine: {}", text(folder)?);
     Ok(())

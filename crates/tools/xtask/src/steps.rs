@@ -11,7 +11,6 @@ pub struct Steps {
 }
 
 impl Steps {
-    /// Begins the command.
     pub fn of(command: &'static str) -> Steps {
         Steps { command, started: Instant::now(), failed: Vec::new() }
     }

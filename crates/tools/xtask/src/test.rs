@@ -11,7 +11,6 @@ const NEXTEST_VERSION: &str = "0.9.132";
 /// Lists the tests of `tests/aws` that only the full tier runs.
 const SLOW: &str = "tests/aws/slow.txt";
 
-/// A part of the tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
     /// Unit and integration tests. The full tier adds rustdoc, the fuzz corpora and the load generator.
@@ -27,7 +26,6 @@ pub enum Part {
 }
 
 impl Part {
-    /// The part of this name.
     pub fn parse(name: &str) -> Option<Part> {
         Some(match name {
             "rust" => Part::Rust,

@@ -32,7 +32,6 @@ impl Workspace {
         Ok(Workspace { root: root.to_owned(), target })
     }
 
-    /// The workspace's directory.
     pub fn root(&self) -> &Path {
         &self.root
     }

@@ -10,7 +10,6 @@ use std::str::FromStr;
 pub struct Args(BTreeMap<String, String>);
 
 impl Args {
-    /// Parses the pairs.
     pub fn parse(mut words: impl Iterator<Item = String>) -> anyhow::Result<Args> {
         let mut pairs = BTreeMap::new();
         while let Some(word) = words.next() {

@@ -12,7 +12,6 @@ use anyhow::Context;
 use async_nats::Client;
 use std::net::SocketAddr;
 
-/// Connects to one server.
 async fn connect(address: SocketAddr) -> anyhow::Result<Client> {
     async_nats::connect(format!("nats://{address}")).await.with_context(|| format!("connect to {address}"))
 }

@@ -17,7 +17,6 @@ pub struct Counts {
     pub refused: u64,
     /// Requests with any other status.
     pub errors: u64,
-    /// The first error response.
     pub first_error: Option<String>,
     /// Open-loop requests that got no response in time.
     pub missed: u64,
@@ -98,7 +97,6 @@ impl Report {
         }
     }
 
-    /// Prints the report as JSON.
     pub fn print(&self) -> anyhow::Result<()> {
         println!("{}", serde_json::to_string(self)?);
         Ok(())

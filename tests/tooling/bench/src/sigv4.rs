@@ -5,7 +5,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// The access key of all benchmark requests.
 pub const ACCESS_KEY: &str = "benchaccesskey";
-/// Its secret key.
 pub const SECRET_KEY: &str = "bench-secret-key";
 
 const REGION: &str = "us-east-1";

@@ -12,7 +12,6 @@ usage: sim --seed N [--trace FILE] [--history FILE] [--plan] [--no-faults | --mo
        sim --seeds A..B
        sim [--full] [PART OF A CHECK'S NAME]";
 
-/// The mode to run in.
 #[derive(Debug)]
 pub enum Task {
     /// Run one seed in this process.

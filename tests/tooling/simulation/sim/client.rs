@@ -21,7 +21,6 @@ use std::time::Duration;
 
 /// How long a client waits for a response.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(12);
-/// The request's deadline on the node.
 pub const REQUEST_DEADLINE: Duration = Duration::from_secs(10);
 
 /// The state that all clients share.
@@ -39,7 +38,6 @@ struct Record {
     text: String,
 }
 
-/// The outcome of a put for one record.
 enum PutOutcome {
     /// Acknowledged.
     Stored { shard: ShardId, sequence: Sequence },
@@ -54,7 +52,6 @@ pub fn stream() -> StreamSelector {
     StreamSelector::by_name(stream_name())
 }
 
-/// The stream's name.
 pub fn stream_name() -> StreamName {
     StreamName::new("orders").expect("a valid name")
 }

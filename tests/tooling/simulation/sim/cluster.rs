@@ -36,7 +36,6 @@ const REPLACED_AFTER: Duration = Duration::from_secs(1);
 /// How often replicas are compared and the history is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A cluster and its clients.
 pub struct Cluster {
     sim: Sim<'static>,
     plan: Arc<Plan>,
@@ -125,12 +124,10 @@ impl Cluster {
         self.sim.elapsed()
     }
 
-    /// The client history.
     pub fn history(&self) -> &History {
         &self.history
     }
 
-    /// The clients' progress.
     pub fn progress(&self) -> MutexGuard<'_, Progress> {
         self.progress.lock()
     }

@@ -24,7 +24,6 @@ const PATHS: [(&str, &[&str]); 9] = [
 pub struct Coverage([u64; PATHS.len()]);
 
 impl Coverage {
-    /// Counts a log line.
     pub fn count(&mut self, line: &str) {
         for ((_, parts), count) in PATHS.iter().zip(&mut self.0) {
             *count += u64::from(parts.iter().all(|part| line.contains(part)));

@@ -23,7 +23,6 @@ const SINGLE_ROLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Shorter than the time after which the controller aborts a preparation.
 const COMPLETION_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A role in a reshard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// Drives the reshard. It runs on the catalog's leader.
@@ -40,7 +39,6 @@ impl Role {
     pub const ALL: [Role; 4] = [Role::Controller, Role::ParentLeader, Role::ChildLeader, Role::Gateway];
 }
 
-/// The steps of a reshard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
     /// The catalog has recorded it, but not every child exists in its group.

@@ -19,7 +19,6 @@ use turmoil::fs::shim::std::fs as disk;
 const PAGE_BYTES: usize = 4096;
 const SECTOR_BYTES: usize = 512;
 
-/// How a node crashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CrashKind {
     /// The page cache survives.
@@ -32,7 +31,6 @@ pub enum CrashKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sync {
     Works,
-    /// The next one fails.
     WillFail,
     /// A sync has failed. Its data may be lost, and the node must exit.
     Failed,
@@ -106,7 +104,6 @@ impl SimulatedDisk {
         state.crashed || state.sync == Sync::Failed
     }
 
-    /// Makes the next sync fail.
     pub fn fail_next_sync(&self) {
         self.0.lock().sync = Sync::WillFail;
     }

@@ -31,7 +31,6 @@ impl History {
         state.last_op
     }
 
-    /// Appends an event.
     pub fn record(&self, event: Event) {
         let mut state = self.0.lock();
         if let Some(out) = &mut state.out {

@@ -10,18 +10,15 @@ use turmoil::net::{TcpListener, TcpStream};
 /// The port for other nodes.
 pub const PEER_PORT: u16 = 4600;
 
-/// The port for clients.
 pub const CLIENT_PORT: u16 = 4567;
 
 /// The host of all clients.
 pub const CLIENTS: &str = "clients";
 
-/// The host name of a node.
 pub fn host(node: usize) -> String {
     format!("node-{node}")
 }
 
-/// The peer address of a node.
 pub fn peer_address(node: usize) -> String {
     format!("{}:{PEER_PORT}", host(node))
 }

@@ -40,7 +40,6 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The master key file, in the run's directory.
 pub const KEY_FILE: &str = "keys";
 const SUBSCRIPTION_DURATION: Duration = Duration::from_secs(2);
-/// The minimum retention period.
 const RETENTION: Duration = Duration::from_secs(24 * 3600);
 /// How often a scheduled clock jump is checked for.
 const CLOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -26,10 +26,8 @@ pub struct Observations {
     catch_ups: CatchUps,
 }
 
-/// An open shard and its leader.
 #[derive(Debug, Clone, Copy)]
 pub struct OpenShard {
-    /// Its lowest hash key.
     pub start: HashKey,
     /// The number of the node that leads its group.
     pub leader: usize,

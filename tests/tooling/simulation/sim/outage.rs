@@ -19,7 +19,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// The host of the probes.
 const PROBES: &str = "probes";
 /// Above the numbers of all other clients.
 const FIRST_PROBE: usize = 2_000;

@@ -23,7 +23,6 @@ const FIRST_OF_LAST_PRODUCERS: usize = 1_000;
 const FIRST_OF_LAST_READERS: usize = 1_000;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The phases of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     /// Nodes join.
@@ -36,7 +35,6 @@ pub enum Phase {
     Converged,
 }
 
-/// The clients' progress.
 #[derive(Default)]
 pub struct Progress {
     /// The stream exists.

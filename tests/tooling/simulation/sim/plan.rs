@@ -17,7 +17,6 @@ const RESHARDS_WITHIN: Duration = Duration::from_millis(500);
 /// More shards than one group gets of a stream, so that parents and children have different leaders.
 const SHARDS_OF_TWO_GROUPS: u32 = 5;
 
-/// The parameters of one run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub seed: u64,
@@ -63,13 +62,11 @@ pub struct Plan {
     pub coordinates: bool,
     /// Whether a node is restored from an old image of its disk, after the other faults.
     pub restores: bool,
-    /// The number of producers.
     pub producers: usize,
     /// Partition keys per producer.
     pub keys: usize,
     /// The maximum records per request.
     pub records_max: usize,
-    /// The maximum record size.
     pub record_bytes_max: usize,
     /// The maximum pause between a producer's requests.
     pub pause_max: Duration,
@@ -86,7 +83,6 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Draws the plan for `seed`.
     pub fn draw(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let millis =

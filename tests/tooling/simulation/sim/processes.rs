@@ -223,7 +223,6 @@ fn simulate(words: &[&str]) -> anyhow::Result<Output> {
     Command::new(this).args(words).output().context("start a child process")
 }
 
-/// Returns the failure report of a run.
 fn failure_report(run: &Output) -> String {
     let failure_report = text(&run.stdout);
     if failure_report.trim().is_empty() { last_lines(&text(&run.stderr), 20) } else { failure_report }

@@ -182,7 +182,6 @@ impl Position {
         for_checker(returned)
     }
 
-    /// Records the end of the shard and its children.
     pub fn end(&mut self, children: &[ChildShard]) {
         self.children = Some(children.iter().map(|child| child.id).collect());
     }

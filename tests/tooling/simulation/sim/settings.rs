@@ -33,7 +33,6 @@ pub struct Attempt {
     applied: Option<bool>,
 }
 
-/// One change of the stream.
 #[derive(Debug, Clone, Copy)]
 enum Change {
     /// Sets the retention period in hours.

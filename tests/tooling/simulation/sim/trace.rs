@@ -56,7 +56,6 @@ impl Trace {
         self.0.elapsed_us.store(elapsed.as_micros() as u64, Ordering::Relaxed);
     }
 
-    /// The last lines.
     pub fn last_lines(&self) -> Vec<String> {
         self.0.state.lock().last.iter().cloned().collect()
     }
@@ -66,7 +65,6 @@ impl Trace {
         self.0.state.lock().coverage
     }
 
-    /// Flushes the trace file.
     pub fn flush(&self) {
         if let Some(out) = &mut self.0.state.lock().out {
             // A failure shows as a truncated trace.

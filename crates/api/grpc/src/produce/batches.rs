@@ -10,7 +10,6 @@ pub(super) struct Batches {
     last: Option<u64>,
 }
 
-/// A batch in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Batch {
     /// The number of records without a result.

@@ -20,7 +20,6 @@ struct Account {
     owed: u64,
 }
 
-/// The client has exceeded its credits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a batch of {records} records and {bytes} bytes, with credits for {free_records} and {free_bytes}")]
 pub(super) struct InsufficientCredits {

@@ -50,14 +50,12 @@ impl OrderKey {
 pub(super) struct QueuedRecord {
     /// The client's number for the record.
     pub number: u64,
-    /// The number of its batch.
     pub batch: u64,
     pub key: OrderKey,
     /// The record with its hash key, or the reason that it can never be written.
     pub entry: Result<PutEntry, CallError>,
     /// When retries stop, on the monotonic clock.
     pub deadline: Duration,
-    /// The error of the last attempt.
     last_error: Option<ApiError>,
 }
 
@@ -99,7 +97,6 @@ pub(super) struct Call {
 pub(super) struct RecordResult {
     /// The client's number for the record.
     pub number: u64,
-    /// The number of its batch.
     pub batch: u64,
     pub outcome: Outcome,
 }

@@ -25,9 +25,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::{Code, Status, Streaming};
 
-/// The most records in one batch.
 const BATCH_RECORDS_MAX: usize = 5_000;
-/// The most results in one response.
 const RESULTS_MAX: usize = 1_000;
 /// The most lanes. With more shards, several share a lane.
 const LANES_MAX: u32 = 64;
@@ -130,7 +128,6 @@ impl From<CallError> for End {
     }
 }
 
-/// A call and its outcome.
 type Settled = (SequencedCall, Result<Vec<PutResult>, ApiError>);
 
 struct Session {

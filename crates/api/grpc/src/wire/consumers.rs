@@ -7,17 +7,14 @@ use anabranch_proto::v1 as proto;
 use anabranch_types::{ConsumerArn, ConsumerName};
 use proto::consumer_ref::By;
 
-/// Parses the consumer name in `field`.
 pub(crate) fn consumer_name_in(name: &str, field: &str) -> Result<ConsumerName, CallError> {
     ConsumerName::new(name).map_err(|_| CallError::field(field, NAME_RULE))
 }
 
-/// Parses the consumer ARN in `field`.
 pub(crate) fn consumer_arn_in(arn: &str, field: &str) -> Result<ConsumerArn, CallError> {
     ConsumerArn::parse(arn).map_err(|_| CallError::about(field, messages::invalid_consumer_arn()))
 }
 
-/// Reads the field `consumer`.
 pub(crate) fn consumer_in(
     consumer: Option<proto::ConsumerRef>,
     context: &RequestContext,

@@ -33,7 +33,6 @@ pub(crate) fn stored_out(stored: PutRecordOutput) -> proto::PutRecordResponse {
     proto::PutRecordResponse { shard_id: stored.shard.to_string(), sequence_number: stored.sequence_number.to_string() }
 }
 
-/// Reads the field `position`.
 pub(crate) fn position_in(position: Option<proto::StartingPosition>) -> Result<IteratorStart, CallError> {
     use proto::starting_position::Start;
     let number = |text: &str, field: &str| {

@@ -14,7 +14,6 @@ const TAGS_MAX: usize = 200;
 const TAG_KEYS_MAX: usize = 50;
 const KEY_RULE: &str = "must have 1 to 128 characters";
 
-/// Reads the field `resource`.
 pub(crate) fn resource_in(
     resource: Option<proto::ResourceRef>,
     context: &RequestContext,
@@ -45,7 +44,6 @@ pub(crate) fn tags_in(tags: Vec<proto::Tag>) -> Result<Tags, CallError> {
     tags.into_iter().enumerate().map(read).collect()
 }
 
-/// Reads the field `tag_keys`.
 pub(crate) fn tag_keys_in(keys: &[String]) -> Result<BTreeSet<TagKey>, CallError> {
     if !(1..=TAG_KEYS_MAX).contains(&keys.len()) {
         return Err(CallError::field("tag_keys", "must have 1 to 50 keys"));

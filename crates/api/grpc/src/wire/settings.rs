@@ -41,12 +41,10 @@ pub(crate) fn hours_in(retention: Option<prost_types::Duration>) -> Result<i64, 
     hours.ok_or_else(|| CallError::field("retention", "must be a number of whole hours"))
 }
 
-/// Reads the field `key_id`.
 pub(crate) fn kms_key_in(id: &str) -> Result<KmsKeyId, CallError> {
     KmsKeyId::new(id).map_err(|_| CallError::field("key_id", "must have 1 to 2,048 characters"))
 }
 
-/// Reads the field `metrics`.
 pub(crate) fn metrics_in(metrics: &[i32]) -> Result<ShardMetrics, CallError> {
     if metrics.is_empty() {
         return Err(CallError::field("metrics", "must name at least one metric"));

@@ -16,7 +16,6 @@ const EXPIRES_SECONDS_MAX: u64 = 604_800;
 /// Where the signature was found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Location {
-    /// In the `Authorization` header.
     Header {
         /// `x-amz-date` or `date`.
         date_header: &'static str,

@@ -8,7 +8,6 @@ use std::sync::Arc;
 pub struct SecretKey(Arc<str>);
 
 impl SecretKey {
-    /// Wraps a configured secret.
     pub fn new(text: impl Into<Arc<str>>) -> Self {
         SecretKey(text.into())
     }

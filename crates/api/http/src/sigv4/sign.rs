@@ -18,13 +18,9 @@ pub struct RequestSigner {
 /// A `POST` without a query, to be signed.
 #[derive(Debug, Clone, Copy)]
 pub struct Post<'a> {
-    /// The `Host` header.
     pub host: &'a str,
-    /// The request path.
     pub path: &'a str,
-    /// The media type of `body`.
     pub content_type: &'a str,
-    /// The whole body.
     pub body: &'a [u8],
 }
 
@@ -33,12 +29,10 @@ pub struct Post<'a> {
 pub struct SignedHeaders {
     /// `x-amz-date`.
     pub date: String,
-    /// `authorization`.
     pub authorization: String,
 }
 
 impl RequestSigner {
-    /// Signs as `access_key`.
     pub fn new(access_key: &str, secret: SecretKey, region: Region) -> Self {
         RequestSigner { access_key: access_key.to_owned(), secret, region }
     }

@@ -7,16 +7,10 @@ use std::path::PathBuf;
 pub enum TlsError {
     /// A PEM file is unreadable or lacks the expected item.
     #[error("cannot read {}: {cause}", path.display())]
-    UnreadablePem {
-        /// The file.
-        path: PathBuf,
-        /// The cause.
-        cause: rustls::pki_types::pem::Error,
-    },
+    UnreadablePem { path: PathBuf, cause: rustls::pki_types::pem::Error },
     /// The certificate or key is invalid, or they do not match.
     #[error("certificate or key cannot be used: {0}")]
     InvalidCertificate(#[from] rustls::Error),
-    /// The CA file for client certificates is unusable.
     #[error("the CA for client certificates cannot be used: {0}")]
     InvalidClientAuthority(#[from] rustls::server::VerifierBuilderError),
     /// A self-signed certificate cannot be generated, for example because a name is malformed.
@@ -27,7 +21,6 @@ pub enum TlsError {
     Unwritable {
         /// The file or directory.
         path: PathBuf,
-        /// The cause.
         cause: std::io::Error,
     },
 }

@@ -64,7 +64,6 @@ impl<'b> Read<'b> for Input<'b> {
     }
 }
 
-/// Decodes one body.
 pub(crate) struct Decoder<'b> {
     rest: Input<'b>,
     depth_left: u8,

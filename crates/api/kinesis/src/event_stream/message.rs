@@ -72,7 +72,6 @@ pub(crate) mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// A decoded message.
     #[derive(Debug, PartialEq, Eq)]
     pub(crate) struct DecodedMessage {
         pub(crate) headers: Vec<(String, String)>,

@@ -19,11 +19,9 @@ use serde_json::{Map, Value, json};
 /// An invalid request and its expected error.
 #[derive(Debug, Clone)]
 pub struct BadInput {
-    /// The operation to call.
     pub operation: Operation,
     /// The request body, which may be malformed.
     pub body: Encoded,
-    /// The expected error code.
     pub code: ErrorCode,
     /// The complete expected message, which may be empty.
     pub message: String,

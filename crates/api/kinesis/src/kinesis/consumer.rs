@@ -16,7 +16,6 @@ pub(super) fn selector(fields: &mut Fields) -> Result<ConsumerSelector, ApiError
     })
 }
 
-/// Takes `ConsumerARN`.
 pub(super) fn consumer_arn(fields: &mut Fields) -> Result<Option<ConsumerArn>, ApiError> {
     let parse = |arn: String| ConsumerArn::parse(&arn).map_err(|_| messages::invalid_consumer_arn());
     fields.text("ConsumerARN").map(parse).transpose()

@@ -35,7 +35,6 @@ pub(super) fn optional_stream(fields: &mut Fields) -> Result<Option<StreamSelect
     Ok(named.then_some(StreamSelector { name, arn }))
 }
 
-/// Takes `StreamARN`.
 pub(super) fn stream_arn(fields: &mut Fields) -> Result<Option<StreamArn>, ApiError> {
     let parse = |arn: String| StreamArn::parse(&arn).map_err(|_| messages::invalid_stream_arn("StreamARN"));
     fields.text("StreamARN").map(parse).transpose()
@@ -94,7 +93,6 @@ pub(super) fn kms_key(fields: &mut Fields) -> Result<KmsKeyId, ApiError> {
     Ok(KmsKeyId::new(&id).expect("the model's constraints on key ids match the type's"))
 }
 
-/// The stream that a selector names.
 pub(super) fn name_of(stream: &StreamSelector) -> &StreamName {
     let name = stream.name.as_ref().or(stream.arn.as_ref().map(|arn| &arn.name));
     name.expect("a selector has a name or an arn")

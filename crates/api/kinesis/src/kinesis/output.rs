@@ -31,12 +31,10 @@ pub(super) fn timestamp<S: Serializer>(timestamp: &Timestamp, serializer: S) -> 
     }
 }
 
-/// Serializes a value's `Display` form.
 pub(super) fn text<T: Display, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(value)
 }
 
-/// As [`text`], for an optional value.
 pub(super) fn optional_text<T: Display, S: Serializer>(value: &Option<T>, serializer: S) -> Result<S::Ok, S::Error> {
     match value {
         Some(value) => serializer.collect_str(value),
@@ -44,7 +42,6 @@ pub(super) fn optional_text<T: Display, S: Serializer>(value: &Option<T>, serial
     }
 }
 
-/// As [`timestamp`], for an optional value.
 pub(super) fn optional_timestamp<S: Serializer>(value: &Option<Timestamp>, serializer: S) -> Result<S::Ok, S::Error> {
     match value {
         Some(value) => timestamp(value, serializer),
@@ -80,7 +77,6 @@ impl From<WarmThroughput> for WireWarmThroughput {
     }
 }
 
-/// The `EncryptionType` of a stream.
 pub(super) const fn encryption_type(key: Option<&KmsKeyId>) -> &'static str {
     if key.is_some() { "KMS" } else { "NONE" }
 }

@@ -70,7 +70,6 @@ struct Exception<'a> {
     message: &'a str,
 }
 
-/// Appends the payload of an exception.
 pub(crate) fn encode_exception(encoding: Encoding, message: &str, payload: &mut Vec<u8>) {
     payload.extend_from_slice(&output::encode(encoding, &Exception { message }));
 }

@@ -24,7 +24,6 @@ pub(super) fn key(checked: &str) -> TagKey {
     TagKey::new(checked).expect("the model's constraints on keys match the type's")
 }
 
-/// One tag of a list.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Tag {

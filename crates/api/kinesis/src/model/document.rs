@@ -10,15 +10,12 @@ use std::collections::BTreeMap;
 pub(crate) enum Document {
     /// `null`. Only list and map entries can be null, because a null member counts as absent.
     Null,
-    /// A string.
     Text(String),
     /// A number, floored. The constraint check limits it to 32 bits.
     Integer(i64),
-    /// A boolean.
     Boolean(bool),
     /// Decoded bytes.
     Blob(Bytes),
-    /// A timestamp.
     Timestamp(Timestamp),
     /// A list. `kept` is shorter than `length` only if the list exceeds the model's limit.
     List {
@@ -34,7 +31,6 @@ pub(crate) enum Document {
         /// How many entries the request holds.
         length: usize,
     },
-    /// Named members.
     Structure(Fields),
 }
 
@@ -67,7 +63,6 @@ impl Fields {
         };
     }
 
-    /// The model of this structure.
     pub(super) fn structure(&self) -> &'static Structure {
         self.structure
     }

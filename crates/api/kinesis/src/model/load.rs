@@ -23,13 +23,11 @@ pub(crate) struct Model {
 }
 
 impl Model {
-    /// The input shape of `operation`.
     pub(crate) fn input(&self, operation: Operation) -> &Shape {
         let found = self.inputs.iter().find(|(candidate, _)| *candidate == operation);
         &found.expect("parse rejects a model that lacks an operation").1
     }
 
-    /// Every operation with its input shape.
     #[cfg(any(test, feature = "bad-inputs"))]
     pub(crate) fn inputs(&self) -> impl Iterator<Item = (Operation, &Shape)> {
         self.inputs.iter().map(|(operation, shape)| (*operation, shape))

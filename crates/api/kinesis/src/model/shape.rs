@@ -33,7 +33,6 @@ pub(crate) struct Shape {
 /// The type of a shape, with its constraints.
 #[derive(Debug)]
 pub(crate) enum Kind {
-    /// A string.
     Text {
         /// Characters.
         length: Bounds,
@@ -44,7 +43,6 @@ pub(crate) enum Kind {
     },
     /// A 32-bit integer.
     Integer(Bounds),
-    /// A boolean.
     Boolean,
     /// Bytes: base64 in JSON, and a byte string in CBOR.
     Blob(Bounds),
@@ -52,7 +50,6 @@ pub(crate) enum Kind {
     Timestamp,
     /// Entries of one shape.
     List {
-        /// The shape of each entry.
         element: Box<Shape>,
         /// Entries.
         length: Bounds,
@@ -61,12 +58,10 @@ pub(crate) enum Kind {
     Map {
         /// The shape of each key, a text.
         key: Box<Shape>,
-        /// The shape of each value.
         value: Box<Shape>,
         /// Entries.
         length: Bounds,
     },
-    /// Named members.
     Structure(Structure),
 }
 
@@ -84,7 +79,6 @@ impl Structure {
     }
 }
 
-/// One member of a structure.
 #[derive(Debug)]
 pub(crate) struct Member {
     /// Its name in requests: `StreamName`.

@@ -6,17 +6,12 @@ use anabranch_http::shortened;
 /// The type that a request has in place of the expected one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Found<'a> {
-    /// A string.
     Text(&'a str),
     /// Bytes, which JSON does not have.
     Bytes,
-    /// Any number.
     Number,
-    /// A boolean.
     Boolean,
-    /// A list.
     List,
-    /// An object.
     Object,
 }
 

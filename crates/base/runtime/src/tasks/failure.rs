@@ -12,25 +12,18 @@ pub enum OnFailure {
     Log,
 }
 
-/// A critical task failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("task {task} of {group} failed: {cause}")]
 pub struct TaskFailure {
-    /// The task's name.
     pub task: &'static str,
-    /// The name of its group.
     pub group: &'static str,
-    /// The cause.
     pub cause: FailureCause,
 }
 
-/// Why a task failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FailureCause {
-    /// It returned an error with this text.
     #[error("{0}")]
     Error(String),
-    /// It panicked with this message.
     #[error("panic: {0}")]
     Panic(String),
 }

@@ -36,7 +36,6 @@ fn with_causes(error: &dyn Error) -> String {
     text
 }
 
-/// The message of a panic.
 pub(super) fn panic_message(panic: &(dyn Any + Send)) -> String {
     if let Some(text) = panic.downcast_ref::<&'static str>() {
         return (*text).to_owned();

@@ -84,7 +84,6 @@ impl GroupOptions {
         if self.keeps_log_for_voters { u64::MAX } else { self.kept_entries }
     }
 
-    /// Converts the options to openraft's configuration.
     pub(crate) fn raft_config(&self, name: &str) -> Result<Arc<openraft::Config>, StartError> {
         let millis = |span: Duration| span.as_millis() as u64;
         let config = openraft::Config {

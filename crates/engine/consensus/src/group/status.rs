@@ -5,7 +5,6 @@ use anabranch_types::{GroupId, NodeId, ReplicaId};
 use openraft::{Instant, RaftMetrics, ServerState};
 use std::time::Duration;
 
-/// The role of a replica in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// Accepts proposals.
@@ -16,7 +15,6 @@ pub enum Role {
     Candidate,
     /// Replicates from the leader without voting.
     Learner,
-    /// Stopped.
     Stopped,
 }
 
@@ -48,17 +46,12 @@ impl Progress {
 /// The status of a replica at one point in time.
 #[derive(Debug, Clone)]
 pub struct GroupStatus {
-    /// The id of the group.
     pub group: GroupId,
-    /// The id of this replica.
     pub replica: ReplicaId,
-    /// Its role.
     pub role: Role,
     /// The current leader, if known.
     pub leader: Option<ReplicaId>,
-    /// The current term.
     pub term: u64,
-    /// The last index in its log.
     pub last_index: Option<u64>,
     /// The last applied index. Never above the commit index.
     pub applied_index: Option<u64>,
@@ -66,7 +59,6 @@ pub struct GroupStatus {
     pub flushed_index: Option<u64>,
     /// All replicas and their nodes.
     pub members: Vec<(ReplicaId, NodeId)>,
-    /// The members that vote.
     pub voters: Vec<ReplicaId>,
     /// Whether the membership in `members` and `voters` is committed. Until then another leader may undo it.
     pub is_committed: bool,
@@ -74,7 +66,6 @@ pub struct GroupStatus {
     pub is_joint: bool,
     /// The progress of the other replicas. Empty unless this replica leads.
     pub progress: Vec<Progress>,
-    /// Why it stopped.
     pub failure: Option<String>,
 }
 
@@ -84,7 +75,6 @@ impl GroupStatus {
         self.members.iter().find(|(id, _)| *id == replica).map(|(_, node)| *node)
     }
 
-    /// The leader's node, if known.
     pub fn leader_node(&self) -> Option<NodeId> {
         self.node_of(self.leader?)
     }

@@ -37,7 +37,6 @@ impl Retention {
         options.keeps_log_for_voters.then(|| Arc::new(retention))
     }
 
-    /// Records the positions that a leader reported.
     pub(crate) fn record(&self, reported: Positions) {
         let mut positions = self.positions.lock();
         for (voter, next) in reported {

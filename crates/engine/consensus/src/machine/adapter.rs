@@ -32,7 +32,6 @@ const APPLY_BYTES_MAX: usize = 4 << 20;
 /// Only tiny puts from about a thousand concurrent callers would produce enough rows to take longer.
 const APPLY_INLINE_BYTES: usize = 128 << 10;
 
-/// Where a snapshot's data is.
 #[derive(Debug, Clone)]
 pub(crate) enum SnapshotData {
     /// In the machine's own state on disk.

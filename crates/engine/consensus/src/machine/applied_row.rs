@@ -16,15 +16,11 @@ const VERSION: u8 = 1;
 const HAS_LAST: u8 = 1;
 const HAS_MEMBERSHIP: u8 = 2;
 
-/// The row cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppliedRowError {
     /// Written by a newer build (D15).
     #[error("applied row has version {found}, this build reads version {VERSION}")]
-    Version {
-        /// The version found.
-        found: u8,
-    },
+    Version { found: u8 },
     /// The row is truncated or invalid.
     #[error("applied row is malformed")]
     Malformed,
@@ -34,7 +30,6 @@ impl AppliedState {
     /// The row's key in a machine's metadata. Machines must not use it for other rows.
     pub const ROW_KEY: &'static [u8] = b"\x00applied";
 
-    /// Encodes the row.
     pub fn to_row(&self) -> Vec<u8> {
         let mut row = vec![VERSION, 0];
         if let Some(last) = self.last {

@@ -63,13 +63,11 @@ pub trait Import: Send {
 pub enum ImportStep {
     /// The page for this request.
     Fetch(Bytes),
-    /// Another step.
     Continue,
     /// Nothing. Once the import is dropped, its directory is ready for [`crate::Machine::install`].
     Done,
 }
 
-/// The progress of an [`Import`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ImportProgress {
     /// The part of [`Export::total_bytes`] that is verified or pulled.

@@ -19,7 +19,6 @@ use tokio::time::Instant;
 pub(crate) struct Checkpoint {
     pub id: SnapshotId,
     pub manifest: Manifest,
-    /// The encoded manifest.
     pub manifest_bytes: Bytes,
     /// The size of the state, for progress reports.
     pub total_bytes: u64,
@@ -45,13 +44,11 @@ impl Drop for CopyDir {
 /// A copy could not be created.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CheckpointError {
-    /// The machine failed.
     #[error("the state could not be copied: {0}")]
     Machine(String),
     /// The copy is empty, has unsupported content, or cannot be created now.
     #[error("the copy cannot be sent: {0}")]
     Unusable(&'static str),
-    /// The disk failed.
     #[error("the copy could not be read")]
     Io(#[from] io::Error),
 }

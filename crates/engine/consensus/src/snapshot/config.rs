@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// Options for snapshot transfer.
 #[derive(Debug, Clone)]
 pub struct SnapshotOptions {
     /// Holds `<group>.outgoing` and `<group>.incoming`. Must be on the same file system as the machines' state, because
@@ -29,9 +28,7 @@ pub struct SnapshotOptions {
     pub idle_max: Duration,
     /// How often a leader repeats its offer to poll the receiver's progress.
     pub offer_every: Duration,
-    /// The timeout for an offer.
     pub offer_timeout: Duration,
-    /// The timeout for fetching one piece.
     pub fetch_timeout: Duration,
     /// How often both sides log the progress of a pull.
     pub progress_every: Duration,

@@ -49,7 +49,6 @@ pub(crate) enum PullError {
     /// The manifest is corrupt or from a newer build.
     #[error(transparent)]
     Manifest(#[from] ManifestError),
-    /// The manifest does not match the offer.
     #[error("the manifest does not match the offered snapshot")]
     WrongSnapshot,
     /// A piece failed verification on every attempt.
@@ -61,7 +60,6 @@ pub(crate) enum PullError {
         /// The bytes still to pull.
         bytes: u64,
     },
-    /// The disk failed.
     #[error("the snapshot could not be stored: {0}")]
     Io(String),
     /// The group stopped, or the machine failed to install the state.

@@ -28,15 +28,11 @@ const NAME_BYTES_MAX: usize = 255;
 /// The smallest encoded file: name length, file length and checksum.
 const FILE_BYTES_MIN: usize = 2 + 8 + 4;
 
-/// A manifest cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ManifestError {
     /// Written by a newer build (D15).
     #[error("snapshot manifest has version {found}, this build reads versions up to {VERSION_PAGES}")]
-    Version {
-        /// The version found.
-        found: u8,
-    },
+    Version { found: u8 },
     /// The manifest is truncated, too long, corrupt or invalid.
     #[error("snapshot manifest is malformed: {0}")]
     Malformed(&'static str),
@@ -59,7 +55,6 @@ impl fmt::Display for SnapshotId {
     }
 }
 
-/// One file of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ManifestFile {
     /// A file name without directories.

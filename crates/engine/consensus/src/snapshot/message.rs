@@ -36,7 +36,6 @@ pub(crate) struct Offer {
     pub id: SnapshotId,
     /// The leader's node. A new replica has no membership to look it up in.
     pub node: NodeId,
-    /// Length of the manifest.
     pub manifest_bytes: u32,
     /// The size of the whole snapshot. Used only to log progress.
     pub total_bytes: u64,

@@ -230,7 +230,6 @@ impl Outgoing {
         Ok(piece)
     }
 
-    /// Whether to keep the copy.
     fn is_wanted(&self, copy: &Checkpoint, now: Instant) -> bool {
         let idle = now.saturating_duration_since(*copy.used.lock());
         self.leads.get().is_none_or(|leads| leads()) && idle < self.snapshots.0.options.idle_max

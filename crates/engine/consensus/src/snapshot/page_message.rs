@@ -12,7 +12,6 @@ use bytes::{Buf, BufMut, Bytes};
 
 const KIND_PAGE_FETCH: u8 = 9;
 
-/// A request for one page of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PageFetch {
     pub id: SnapshotId,

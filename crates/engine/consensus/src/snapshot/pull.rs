@@ -27,7 +27,6 @@ const ATTEMPTS_MAX: u32 = 5;
 /// The delay after the first failed attempt. It doubles each time.
 const FIRST_WAIT: Duration = Duration::from_millis(50);
 
-/// One running pull.
 pub(crate) struct Puller {
     pub snapshots: Snapshots,
     pub transport: Arc<dyn Transport>,

@@ -23,10 +23,8 @@ use tokio::time::Instant;
 /// A snapshot could not be sent. openraft retries.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SendError {
-    /// The node is not configured to transfer snapshots.
     #[error("{0} needs purged entries, but snapshot transfer is not enabled on this node")]
     NoSnapshots(Peer),
-    /// There is no flushed state to send.
     #[error("there is no state to send to {0}")]
     NoState(Peer),
     /// The copy was removed because it was idle or this replica lost leadership.

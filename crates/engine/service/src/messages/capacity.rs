@@ -35,7 +35,6 @@ pub fn not_committed(account: AccountId) -> ApiError {
     ApiError::new(ErrorCode::Validation, message)
 }
 
-/// The account's limit of on-demand streams is reached.
 pub fn on_demand_stream_limit(account: AccountId, region: &Region, current: u32, limit: u32) -> ApiError {
     let message = format!(
         "This request would exceed the limit of on-demand streams for the account {account} in {region}. Current \

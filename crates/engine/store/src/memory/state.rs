@@ -35,7 +35,6 @@ pub(super) struct State {
 }
 
 impl State {
-    /// A flushed state with this content.
     pub(super) fn with_content(meta: Entries, buckets: BTreeMap<u32, Entries>) -> Self {
         let buckets = buckets.into_iter().map(|(bucket, entries)| (bucket, Arc::new(entries))).collect();
         Self { meta: Arc::new(meta), buckets, ..Self::default() }
@@ -78,7 +77,6 @@ impl State {
         self.flushes += 1;
     }
 
-    /// The state at the last flush.
     pub(super) fn as_flushed(&self) -> State {
         let mut state = Self { meta: Arc::clone(&self.meta), buckets: self.buckets.clone(), ..Self::default() };
         for inverse in self.since_flush.iter().rev().cloned() {

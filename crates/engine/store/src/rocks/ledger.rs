@@ -17,7 +17,6 @@ use super::Db;
 pub(super) const LEDGER_FAMILY: &str = rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
 /// The column family that holds the owner's metadata.
 pub(super) const META_FAMILY: &str = "meta";
-/// Key of the format version.
 pub(super) const FORMAT_KEY: &[u8] = b"format";
 const RECORD_PREFIX: &[u8] = b"family/";
 const STATE_LIVE: u8 = 1;
@@ -44,7 +43,6 @@ impl FamilyNumber {
         [RECORD_PREFIX, &self.0.to_be_bytes()].concat()
     }
 
-    /// The number after this one.
     pub(super) fn next(self) -> Self {
         Self(self.0.checked_add(1).expect("fewer than 2^64 column families are ever created"))
     }
@@ -60,7 +58,6 @@ pub(super) enum Record {
 }
 
 impl Record {
-    /// The value of the record.
     pub(super) fn encode(self) -> [u8; 5] {
         let (state, bucket) = match self {
             Self::Live(bucket) => (STATE_LIVE, bucket),

@@ -14,7 +14,6 @@ use super::options::{SharedResources, write_options};
 use super::{Buckets, Db, FamilyPool, RocksStore, rewrite};
 use crate::{FORMAT_VERSION, OpenError, StoreOptions, directory};
 
-/// See [`RocksStore::open`].
 pub(super) fn open(dir: &Path, options: &StoreOptions, shared: &SharedResources) -> Result<RocksStore, OpenError> {
     let database = shared.database(options);
     let families = existing_families(dir, &database)?;

@@ -15,7 +15,6 @@ use crate::{Family, OpenError, SharedOptions, StoreOptions};
 const UNWRAPPED_SETTINGS: &str =
     "avoid_flush_during_shutdown=true;max_bgerror_resume_count=0;strict_bytes_per_sync=true";
 
-/// The rate limiter's refill period.
 const RATE_REFILL_PERIOD_US: i64 = 100_000;
 /// One in this many requests to the rate limiter ignores priority.
 const RATE_FAIRNESS: i32 = 10;
@@ -72,7 +71,6 @@ impl SharedResources {
         self.memtables.get_usage() as u64
     }
 
-    /// Options of a group's database.
     pub(super) fn database(&self, options: &StoreOptions) -> Options {
         let mut database = self.base.clone();
         database.create_if_missing(true);

@@ -9,7 +9,6 @@ use crate::StoreError;
 
 /// The limit on open SST files, in addition to those of the column family being read.
 const OPEN_FILES_MAX: i32 = 64;
-/// The readahead size.
 const READ_BYTES: usize = 4 << 20;
 
 /// Verifies every block of every SST file in `dir`, without changing anything. Fails as soon as `is_wanted` returns

@@ -179,7 +179,6 @@ pub fn value(store: &dyn Store, family: Family, key: &str) -> Option<String> {
     value.map(|value| String::from_utf8(value.to_vec()).expect("text values"))
 }
 
-/// Writes one batch built by `build`.
 pub fn write(store: &dyn Store, build: impl FnOnce(&mut Batch)) {
     let mut batch = Batch::new();
     build(&mut batch);

@@ -13,7 +13,6 @@ use crate::format::layout::{COUNT_MAX, Checksummer, FRAME_ALIGN, INDEX_MAX, u32_
 
 pub(crate) const FRAME_HEADER_BYTES: u64 = 48;
 
-/// The kind of change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FrameKind {
     /// An entry, with the caller's tag.

@@ -40,7 +40,6 @@ impl Checksummer {
         Self { base: crc32c::crc32c_append(crc32c::crc32c(&salt.to_le_bytes()), &segment.to_le_bytes()) }
     }
 
-    /// The checksum of `bytes` stored at `position`.
     pub(crate) fn crc(self, position: u64, bytes: &[u8]) -> u32 {
         crc32c::crc32c_append(crc32c::crc32c_append(self.base, &position.to_le_bytes()), bytes)
     }

@@ -39,7 +39,6 @@ struct Orphan {
     segments: BTreeSet<u64>,
 }
 
-/// The result of the replay.
 pub(crate) struct Replayed {
     pub groups: BTreeMap<GroupId, Group>,
     pub unknown: Option<Quarantine>,

@@ -9,7 +9,6 @@ use crate::format::layout::{BLOCK_BYTES, Checksummer, FRAME_ALIGN, Location, SEG
 use crate::format::roster::Roster;
 use crate::recovery::replay::Replay;
 
-/// One segment as it was read.
 pub(crate) struct SegmentImage<'a> {
     /// The whole file, possibly truncated.
     pub bytes: &'a [u8],
@@ -32,7 +31,6 @@ pub(crate) struct PlantedBugs {
     pub ignores_ordinals: bool,
 }
 
-/// The result of scanning a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Scanned {
     /// The offset after its last batch.

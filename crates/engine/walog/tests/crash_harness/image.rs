@@ -35,7 +35,6 @@ pub struct Piece {
     pub path: PathBuf,
     pub from: usize,
     pub bytes: usize,
-    /// The ordinal of its batch.
     pub ordinal: u64,
     pub hit: Hit,
 }

@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The load of shards, by stream and shard.
 pub type Loads = BTreeMap<(StreamUid, ShardId), ShardLoad>;
 
 /// The load of the open shards of `streams`. Omits groups that do not respond by `deadline`.

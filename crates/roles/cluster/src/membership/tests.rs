@@ -198,7 +198,6 @@ impl Fixture {
         self.catalog.shard_map().version()
     }
 
-    /// The group's status with these learners.
     fn status(&self, learners: &[u64]) -> GroupStatus {
         GroupStatus { group: GROUP, replica: self.leading, ..status(&[self.leading.0], learners, 0) }
     }

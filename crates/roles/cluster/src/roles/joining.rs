@@ -11,7 +11,6 @@ use futures::future::BoxFuture;
 pub struct JoinRequest {
     /// The caller. A new node uses [`NodeIdentity::joining`], with an incarnation created before its first request.
     pub caller: NodeIdentity,
-    /// Where the node listens.
     pub addresses: NodeAddresses,
     /// The highest feature level of its build.
     pub feature_level: u16,
@@ -19,7 +18,6 @@ pub struct JoinRequest {
     pub roles: NodeRoles,
 }
 
-/// The response to a [`JoinRequest`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JoinReply {
     /// The caller is a member.
@@ -27,20 +25,14 @@ pub enum JoinReply {
     /// The called node has not joined a cluster either.
     NoCluster,
     /// The catalog rejected the caller.
-    Rejected {
-        /// A human-readable reason.
-        reason: String,
-    },
+    Rejected { reason: String },
 }
 
 /// What a new node needs before the catalog's leader has replicated the catalog to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Welcome {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// The id of the new node.
     pub node: NodeId,
-    /// Its replica of the catalog.
     pub metadata_replica: ReplicaId,
 }
 

@@ -7,12 +7,10 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use std::num::NonZeroU32;
 
-/// The result of creating a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CreateStreamReply {
     /// The stream is ACTIVE.
     Created,
-    /// The name is taken.
     Exists,
     /// The account would have too many shards.
     ShardLimit {

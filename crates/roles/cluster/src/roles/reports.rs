@@ -9,13 +9,10 @@ use std::time::Duration;
 /// One replica of a group, as its node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupReport {
-    /// The group.
     pub group: GroupId,
-    /// This replica.
     pub replica: ReplicaId,
     /// All replicas that the group knows, this one included.
     pub members: Vec<MemberReport>,
-    /// The leader, if known.
     pub leader: Option<ReplicaId>,
     /// The newest term known here.
     pub term: u64,
@@ -35,9 +32,7 @@ pub struct GroupReport {
 /// One replica of a group, as another one sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemberReport {
-    /// The replica.
     pub replica: ReplicaId,
-    /// Its node.
     pub node: NodeId,
     /// Whether commits need its vote.
     pub votes: bool,
@@ -46,7 +41,6 @@ pub struct MemberReport {
 }
 
 impl GroupReport {
-    /// The report of a replica that corruption has stopped.
     pub fn stopped(group: GroupId, replica: ReplicaId, failure: String) -> Self {
         GroupReport {
             group,
@@ -62,7 +56,6 @@ impl GroupReport {
         }
     }
 
-    /// The leader's node, if known.
     pub fn leader_node(&self) -> Option<NodeId> {
         let leader = self.leader?;
         self.members.iter().find(|member| member.replica == leader).map(|member| member.node)
@@ -111,9 +104,7 @@ pub struct NodeUsage {
 /// The size and the traffic of one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaUsage {
-    /// The group.
     pub group: GroupId,
-    /// The bytes that it stores.
     pub disk_bytes: u64,
     /// A moving average of the writes and reads that it served as the leader.
     pub traffic_bytes_per_second: u64,
@@ -133,7 +124,6 @@ pub struct WallTimes {
 /// The write load of a stream's shards in one group, measured by the group's leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamLoad {
-    /// The stream.
     pub stream: StreamUid,
     /// How long the leader has been measuring. It measures only while it is queried regularly.
     pub watched_for: Duration,

@@ -16,13 +16,10 @@ use std::time::Duration;
 /// Identifies a shard by stream uid, independent of the stream's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ShardKey {
-    /// The stream.
     pub stream: StreamUid,
-    /// The shard.
     pub shard: ShardId,
 }
 
-/// A record to write.
 #[derive(Debug, Clone)]
 pub struct PutRecordIn {
     /// Its hash key, within its shard's range.
@@ -43,7 +40,6 @@ impl PutRecordIn {
 /// Records for one shard, in the client's order.
 #[derive(Debug, Clone)]
 pub struct PutItem {
-    /// The shard.
     pub shard: ShardKey,
     /// Its records, at least one.
     pub records: Vec<PutRecordIn>,
@@ -52,7 +48,6 @@ pub struct PutItem {
 /// Records of one client call for one group. The gateway calls this a part.
 #[derive(Debug, Clone)]
 pub struct PutRequest {
-    /// The group.
     pub group: GroupId,
     /// Stays the same however often the call is retried (I12).
     pub request_id: RequestId,
@@ -71,14 +66,12 @@ pub enum Attempt {
     Retry,
 }
 
-/// The result of writing one record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordResult {
     /// Durable on a majority.
     Stored {
         /// Its position in the shard, from which the gateway builds the sequence number.
         counter: Counter,
-        /// Its arrival time.
         arrival: Timestamp,
     },
     /// Not written: the shard's budget is exhausted.
@@ -104,7 +97,6 @@ pub struct PutReply {
     pub results: Vec<Vec<RecordResult>>,
 }
 
-/// Where to start reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadStart {
     /// After everything acknowledged so far.
@@ -113,16 +105,12 @@ pub enum ReadStart {
     AtTimestamp(Timestamp),
 }
 
-/// A request for records of one shard.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadRequest {
-    /// The group.
     pub group: GroupId,
-    /// The shard.
     pub shard: ShardKey,
     /// The first counter wanted.
     pub from: Counter,
-    /// Maximum number of records.
     pub records_max: usize,
     /// Maximum data and key bytes. The first record is returned even if it is larger.
     pub bytes_max: u64,
@@ -148,12 +136,10 @@ pub struct SubscriptionRead {
     pub begins: bool,
 }
 
-/// A record that was read.
 #[derive(Debug, Clone)]
 pub struct RecordOut {
     /// Its position in the shard.
     pub counter: Counter,
-    /// Its arrival time.
     pub arrival: Timestamp,
     /// Its partition key in UTF-8. `None` if the record is encrypted.
     pub partition_key: Option<Bytes>,
@@ -171,7 +157,6 @@ impl RecordOut {
 /// Records of one shard, by counter, without gaps.
 #[derive(Debug, Clone)]
 pub struct ReadReply {
-    /// The records.
     pub records: Vec<RecordOut>,
     /// Where the next read starts. Never below the request's `from` (I5).
     pub next: Counter,
@@ -184,7 +169,6 @@ pub struct ReadReply {
 /// Shards of one stream to be created in one group.
 #[derive(Debug, Clone)]
 pub struct NewShards {
-    /// The stream.
     pub stream: StreamUid,
     /// Its owner; kept so that a lost catalog can be rebuilt (D8).
     pub account: AccountId,
@@ -192,7 +176,6 @@ pub struct NewShards {
     pub name: StreamName,
     /// How long records are kept.
     pub retention: Duration,
-    /// The shards.
     pub shards: Vec<Shard>,
     /// The map version that set the retention. 0 for the initial retention.
     pub retention_change: MapVersion,
@@ -201,7 +184,6 @@ pub struct NewShards {
 /// How long a stream keeps its records from now on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NewRetention {
-    /// The stream.
     pub stream: StreamUid,
     /// How long records are kept.
     pub retention: Duration,

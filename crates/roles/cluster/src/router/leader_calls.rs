@@ -71,7 +71,6 @@ impl<N: ?Sized> Clone for LeaderCalls<N> {
 }
 
 impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
-    /// Creates a router over `nodes`.
     pub fn new(nodes: impl Nodes<N>, env: Env) -> Self {
         LeaderCalls { nodes: Arc::new(nodes), leaders: Arc::default(), env }
     }

@@ -72,12 +72,10 @@ impl PeerLinks {
         PeerLinks { common, links: Arc::default() }
     }
 
-    /// The storage role of `node`.
     pub fn storage(&self, node: NodeId) -> RemoteStorage {
         RemoteStorage::new(self.clone(), node)
     }
 
-    /// The metadata role of `node`.
     pub fn metadata(&self, node: NodeId) -> RemoteMetadata {
         RemoteMetadata::new(self.clone(), node)
     }

@@ -32,23 +32,13 @@ use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{Counter, ShardId, StreamUid};
 use std::time::Duration;
 
-/// A message is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CodecError {
-    /// A required field is missing.
     #[error("{field} is missing")]
-    Missing {
-        /// The field.
-        field: &'static str,
-    },
+    Missing { field: &'static str },
     /// A field's value breaks a rule.
     #[error("{field} is invalid: {reason}")]
-    Invalid {
-        /// The field.
-        field: &'static str,
-        /// The rule.
-        reason: String,
-    },
+    Invalid { field: &'static str, reason: String },
 }
 
 impl CodecError {
@@ -57,7 +47,6 @@ impl CodecError {
     }
 }
 
-/// The value of a required field.
 fn needed<T>(value: Option<T>, field: &'static str) -> Result<T, CodecError> {
     value.ok_or(CodecError::Missing { field })
 }

@@ -43,7 +43,6 @@ impl Identification {
         (HeaderName::from_static(CALLER), binary(&caller))
     }
 
-    /// The header for responses.
     pub(super) fn responder_header(&self) -> (HeaderName, HeaderValue) {
         let responder = proto::Answerer {
             cluster: Some(uint128(self.this.cluster.0)),

@@ -27,7 +27,6 @@ pub enum RejectedField {
     Secret,
     /// Without a secret, only loopback peers are allowed.
     Origin,
-    /// The message is invalid.
     Message,
     /// The node's memory budget is exhausted (D16).
     Memory,

@@ -20,7 +20,6 @@ pub struct SharedSecret {
     others: Vec<SharedSecret>,
 }
 
-/// The secret is too short.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the cluster secret must have at least {SECRET_BYTES_MIN} bytes, got {bytes}")]
 pub struct SecretTooShort {

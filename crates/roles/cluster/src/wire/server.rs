@@ -69,16 +69,13 @@ pub struct PeerServer {
 pub struct PeerServices {
     /// The replicas currently running.
     pub replicas: Replicas,
-    /// The storage role.
     pub storage: Role<dyn StorageNode>,
-    /// The metadata role.
     pub metadata: Role<dyn MetadataNode>,
     /// The handler of join requests.
     pub joining: Role<dyn JoinNode>,
 }
 
 impl PeerServer {
-    /// Creates the server of `this` node for the nodes in `peers`.
     pub fn new(
         this: NodeIdentity,
         served: PeerServices,
@@ -123,7 +120,6 @@ impl PeerServer {
     }
 }
 
-/// The status for an invalid message.
 fn malformed(error: CodecError) -> Status {
     Rejection::new(RejectedField::Message, error.to_string()).into_status()
 }

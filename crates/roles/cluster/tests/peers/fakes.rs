@@ -28,7 +28,6 @@ pub fn peer(group: u32) -> Peer {
 /// Responds to each message with its length and last byte.
 pub struct Echo(pub u32);
 
-/// The response of [`Echo`] to `message`.
 pub fn echoed(message: &[u8]) -> Bytes {
     Bytes::from(format!("{} {:?}", message.len(), message.last()))
 }

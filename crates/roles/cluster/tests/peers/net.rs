@@ -79,7 +79,6 @@ pub async fn pair(served: PeerServices) -> (Node, Node, Arc<Book>) {
     pair_with(served, [PeerOptions::default(), PeerOptions::default()]).await
 }
 
-/// A caller and a callee with these options.
 pub async fn pair_with(served: PeerServices, [caller, callee]: [PeerOptions; 2]) -> (Node, Node, Arc<Book>) {
     let book = Arc::new(Book::default());
     let caller = Node::start(1, &book, PeerServices::default(), caller).await;

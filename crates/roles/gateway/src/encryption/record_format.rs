@@ -41,7 +41,6 @@ pub(crate) struct RecordKeyId {
     salt: [u8; SALT],
 }
 
-/// A record cannot be decrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DecryptError {
     /// A newer build encrypted it.

@@ -20,7 +20,6 @@ type Shards = BTreeMap<ShardId, Counts>;
 /// One shard's counts since each metric was enabled.
 #[derive(Clone, Default)]
 struct Counts {
-    /// The counters.
     sums: BTreeMap<ShardMetric, u64>,
     /// The maximum iterator age of this minute and the previous one, keyed by minutes since node start. A reader at the
     /// tip thus cannot hide a lagging reader, and a departed reader ages out.
@@ -54,7 +53,6 @@ impl Counts {
         self.sums.is_empty() && self.ages_ms.is_empty()
     }
 
-    /// The value to export for `metric`.
     fn value(&self, metric: ShardMetric) -> Option<u64> {
         if metric == ShardMetric::IteratorAgeMilliseconds {
             return self.ages_ms.values().max().copied();

@@ -102,7 +102,6 @@ pub(crate) fn record_read(
     gateway.options.metrics.record(&map.stream.name, Scope::Stream, samples.chain(latency), Minute::of(gateway.now()));
 }
 
-/// Records the outcome of SubscribeToShard.
 pub(crate) fn record_subscribe(gateway: &Gateway, consumer: &ConsumerArn, outcome: &Result<(), NodeError>) {
     let success = matches!(outcome, Ok(()) | Err(NodeError::Throttled { .. }));
     let exceeded = matches!(outcome, Err(NodeError::SubscriptionInUse { .. }));

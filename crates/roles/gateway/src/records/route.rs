@@ -29,7 +29,6 @@ impl Part {
         (shards, records)
     }
 
-    /// The number of records.
     pub fn count(&self) -> usize {
         self.positions.iter().map(Vec::len).sum()
     }

@@ -9,7 +9,6 @@ use anabranch_catalog::{ShardFilter as CatalogFilter, StreamMap, StreamStatus, T
 use anabranch_types::{ShardId, StreamArn, Timestamp, limits};
 use std::sync::Arc;
 
-/// The parameters of one page.
 struct PageQuery {
     map: Arc<StreamMap>,
     filter: CatalogFilter,

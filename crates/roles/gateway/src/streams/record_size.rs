@@ -26,7 +26,6 @@ pub(crate) async fn update_max_record_size(
     Ok(())
 }
 
-/// Maps the catalog's error to an API error.
 fn to_api_error(
     context: &RequestContext,
     stream: &StreamName,

@@ -101,7 +101,6 @@ fn step_error(context: &RequestContext, map: &StreamMap, reason: &StepsError) ->
     }
 }
 
-/// The error for a stream that is not active.
 pub(crate) fn not_active(context: &RequestContext, map: &StreamMap, status: StreamStatus) -> ApiError {
     let state = crate::convert::status(status).as_str();
     messages::stream_not_active(&map.stream.name, context.account, state)

@@ -123,7 +123,6 @@ pub(super) async fn propose<C: Command<Output = Recorded>>(
     Ok(Ok(()))
 }
 
-/// Maps the catalog's error to an API error.
 pub(super) fn add_error(context: &RequestContext, stream: &StreamName, rejection: &TagStreamError) -> ApiError {
     match rejection {
         TagStreamError::NoStream { .. } => messages::stream_not_found(stream, context.account),

@@ -37,7 +37,6 @@ fn users() -> Arc<Users> {
     Arc::new(Users(BTreeMap::from([("root", None), ("producer", Some(PRODUCER)), ("guest", Some(nothing))])))
 }
 
-/// The context of a call by `user`.
 fn by(user: &str, request: u128) -> RequestContext {
     RequestContext { principal: Principal::of_access_key(user), ..call(request) }
 }

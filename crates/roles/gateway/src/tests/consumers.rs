@@ -25,7 +25,6 @@ fn consumer_name(name: &str) -> ConsumerName {
     ConsumerName::new(name).expect("valid")
 }
 
-/// A context with the given request id.
 fn call(request_id: u128) -> RequestContext {
     RequestContext { request_id: RequestId(request_id), ..context() }
 }

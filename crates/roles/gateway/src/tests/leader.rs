@@ -77,12 +77,10 @@ impl Harness {
     }
 }
 
-/// A CreateStream request for one shard.
 pub fn create_stream(name: &str) -> CreateStream {
     CreateStream::provisioned(StreamName::new(name).expect("valid"), NonZeroU32::MIN)
 }
 
-/// A context with the given request id.
 pub fn call(request: u128) -> RequestContext {
     RequestContext { request_id: RequestId(request), ..context() }
 }

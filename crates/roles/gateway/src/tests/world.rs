@@ -57,7 +57,6 @@ impl World {
         World::of_level(FEATURE_LEVEL)
     }
 
-    /// A cluster at `feature_level`.
     pub fn of_level(feature_level: u16) -> Self {
         let storage = Arc::new(FakeStorage::default());
         World { storage: Arc::clone(&storage), ..World::over(feature_level, storage) }
@@ -118,14 +117,12 @@ impl World {
         self.apply(command).uid
     }
 
-    /// Creates an active stream.
     pub fn active(&mut self, name: &str, shards: u32) -> Arc<StreamMap> {
         let uid = self.create(name, shards);
         self.activate(uid);
         self.gateway.view.load().map.stream(uid).cloned().expect("just created")
     }
 
-    /// Activates a stream.
     pub fn activate(&mut self, uid: StreamUid) {
         self.apply(ActivateStream { uid });
     }
@@ -164,13 +161,11 @@ impl World {
         self.gateway.view.load().map.stream(uid).cloned().expect("a stream")
     }
 
-    /// Rotates the token key.
     pub fn rotate(&mut self) {
         let secret = TokenSecret::new([self.metadata.log.lock().index as u8 + 1; 32]);
         self.apply(RotateTokenKey { secret, now: self.gateway.now() });
     }
 
-    /// Advances the clock.
     pub async fn pass(&self, span: Duration) {
         self.gateway.env.sleep(span).await;
     }

@@ -15,16 +15,13 @@ const VERSION: u8 = 1;
 const HEAD: usize = 1 + 4;
 const TAG: usize = 16;
 
-/// What a token is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// A shard iterator.
     Iterator,
     /// The next page of a list.
     Page,
 }
 
-/// The text is not a token of this cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("not a token of this cluster")]
 pub(crate) struct InvalidToken;
@@ -37,7 +34,6 @@ pub(crate) struct KeyExpired {
     pub issued_until: Timestamp,
 }
 
-/// Why a token cannot be decrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TokenError {
     /// This cluster did not issue it, or it was modified.
@@ -48,7 +44,6 @@ pub(crate) enum TokenError {
     KeyExpired(#[from] KeyExpired),
 }
 
-/// Encrypts `contents` under `key`.
 pub(crate) fn encrypt(purpose: Purpose, contents: &[u8], key: &TokenKey, random: &dyn Random) -> String {
     let mut nonce = [0u8; NONCE_LEN];
     random.fill(&mut nonce);

@@ -25,11 +25,19 @@ const KIND_CONSUMERS: u8 = 3;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Cursor {
     /// The shards after `after` that `filter` selects as of the first page.
-    Shards { stream: StreamUid, after: ShardId, as_of: Timestamp, filter: ShardFilter },
-    /// An account's streams after a name.
-    Streams { after: StreamName },
-    /// A stream's consumers after a name.
-    Consumers { stream: StreamUid, after: ConsumerName },
+    Shards {
+        stream: StreamUid,
+        after: ShardId,
+        as_of: Timestamp,
+        filter: ShardFilter,
+    },
+    Streams {
+        after: StreamName,
+    },
+    Consumers {
+        stream: StreamUid,
+        after: ConsumerName,
+    },
 }
 
 /// A cursor and when its token was issued.

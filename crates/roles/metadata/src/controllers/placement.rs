@@ -158,7 +158,6 @@ async fn record(service: &MetadataService, step: &Step) -> Result<Option<String>
     })
 }
 
-/// The current shard map.
 pub(crate) fn map_of(service: &MetadataService) -> std::sync::Arc<ShardMap> {
     std::sync::Arc::clone(&service.metadata.view.load().map)
 }

@@ -48,7 +48,6 @@ pub enum Call {
 pub struct World {
     pub env: Env,
     pub service: MetadataService,
-    /// The current catalog.
     pub catalog: ViewWatch,
     /// The catalog as the controllers see it.
     shown: ViewWatch,
@@ -106,7 +105,6 @@ impl World {
         C::decode_outcome(&outcome).unwrap().unwrap()
     }
 
-    /// Creates an active stream.
     pub async fn create(&self, name: &str, shards: u32) -> StreamUid {
         let (request, shards) = (self.new_request(), NonZeroU32::new(shards).unwrap());
         let created = self.service.create_stream(request, AccountId::DEFAULT, named(name), shards).await;

@@ -88,7 +88,6 @@ impl Budgets {
         }
     }
 
-    /// Admits one read call.
     pub fn admit_read(&self, shard: ShardNo, now: Duration) -> Result<(), Exceeded> {
         let Some(limits) = &self.limits else { return Ok(()) };
         let mut term_state = self.term_state.lock();

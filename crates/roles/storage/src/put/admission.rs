@@ -39,7 +39,6 @@ impl AdmittedPut {
         self.items.iter().map(|item| item.bytes).sum()
     }
 
-    /// Number of admitted records.
     pub fn records(&self) -> u64 {
         self.items.iter().map(|item| item.records).sum()
     }

@@ -8,7 +8,6 @@ use std::time::Duration;
 /// disk.
 const SPAN: Duration = Duration::from_secs(10);
 
-/// The tip of one group.
 pub(crate) struct Tip {
     marks: Mutex<Marks>,
 }

@@ -14,7 +14,6 @@ use std::time::Duration;
 /// How long a replica counts as verified. A repair that waits longer has it read again.
 const VALID_FOR: Duration = Duration::from_secs(120);
 
-/// The verifications of one node.
 #[derive(Default)]
 pub(crate) struct Verifications {
     /// When each result expires. `None` until its verification has finished.

@@ -33,7 +33,6 @@ const BUCKET_FLUSH_BYTES: u64 = 1 << 20;
 struct Held {
     /// It comes from this replica's own state and has not been read back yet.
     is_unverified: bool,
-    /// The bytes of its chunks.
     bytes: u64,
     /// It has every chunk whose counter is below this.
     below: u64,
@@ -100,7 +99,6 @@ struct Wanted {
     is_pulled_whole: bool,
 }
 
-/// A running import.
 pub(super) struct Importer {
     store: Arc<dyn Store>,
     summary: Summary,

@@ -18,7 +18,6 @@ const PAGE_LAST: u8 = 0;
 const PAGE_ENTRY: u8 = 1;
 const PAGE_NEXT: u8 = 2;
 
-/// Data of a snapshot cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("snapshot data is malformed: {0}")]
 pub(super) struct Malformed(pub &'static str);
@@ -116,7 +115,6 @@ impl Request {
     }
 }
 
-/// Encodes a page.
 #[derive(Default)]
 pub(super) struct PageWriter(Vec<u8>);
 
@@ -141,7 +139,6 @@ impl PageWriter {
     }
 }
 
-/// A decoded page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Page {
     pub entries: Vec<(Bytes, Bytes)>,

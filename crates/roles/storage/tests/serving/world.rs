@@ -38,7 +38,6 @@ pub const RETENTION: Duration = Duration::from_secs(24 * 3600);
 
 pub struct World {
     pub env: Env,
-    /// The clock of `env`.
     pub clock: Arc<SimulatedClock>,
     pub storage: Arc<Storage>,
     /// Reaches the nodes whose clocks are queried.

@@ -53,14 +53,11 @@ impl ReplicaState {
     }
 }
 
-/// One replica of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replica {
     /// Unique in the cluster and never used again.
     pub id: ReplicaId,
-    /// The node that holds it.
     pub node: NodeId,
-    /// Its membership state.
     pub state: ReplicaState,
 }
 

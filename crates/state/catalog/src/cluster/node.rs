@@ -75,7 +75,6 @@ impl Zone {
         Ok(Zone(name.to_owned()))
     }
 
-    /// Its name.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -106,7 +105,6 @@ pub struct NodeName(String);
 pub struct InvalidNodeName;
 
 impl NodeName {
-    /// The name as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -131,7 +129,6 @@ impl Field for NodeName {
     }
 }
 
-/// A node's lifecycle state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum NodeState {
     /// Leads groups, holds replicas and receives new ones.
@@ -154,7 +151,6 @@ variants!(NodeState {
 });
 
 impl NodeState {
-    /// Whether replicas stay on a node of this state.
     pub fn keeps_replicas(self) -> bool {
         match self {
             NodeState::Active | NodeState::Draining => true,
@@ -170,17 +166,13 @@ pub struct Node {
     pub id: NodeId,
     /// Identifies its data directory. Unique in the cluster.
     pub incarnation: Incarnation,
-    /// Where it listens.
     pub addresses: NodeAddresses,
     /// The highest feature level that its build supports. Never below the cluster's.
     pub feature_level: u16,
     /// When it joined.
     pub registered: Timestamp,
-    /// The node's lifecycle state.
     pub state: NodeState,
-    /// The node's zone.
     pub zone: Zone,
-    /// What it does.
     pub roles: NodeRoles,
     /// What people call it.
     pub name: NodeName,

@@ -20,7 +20,6 @@ impl TokenSecret {
         TokenSecret { bytes }
     }
 
-    /// The key itself.
     pub fn bytes(&self) -> &[u8; 32] {
         &self.bytes
     }
@@ -39,7 +38,6 @@ fields!(TokenSecret { bytes });
 pub struct TokenKey {
     /// Starts at 1 and increases with each rotation.
     pub id: u32,
-    /// The key material.
     pub secret: TokenSecret,
     /// When it came into use.
     pub created: Timestamp,
@@ -52,7 +50,6 @@ fields!(TokenKey { id, secret, created });
 pub enum KeyLookup<'k> {
     /// The key can decrypt tokens.
     Valid(&'k TokenKey),
-    /// The key was replaced and has expired.
     Expired {
         /// The latest time at which it can have issued a token.
         issued_until: Timestamp,

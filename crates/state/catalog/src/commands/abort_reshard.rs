@@ -16,7 +16,6 @@ use anabranch_types::{MapVersion, RequestId, StreamUid};
 /// children's ids are not reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AbortReshard {
-    /// The stream.
     pub uid: StreamUid,
     /// The client call that started the reshard.
     pub request: RequestId,
@@ -25,7 +24,6 @@ pub struct AbortReshard {
 fields!(AbortReshard { uid, request });
 
 command_errors! {
-    /// Why the command was rejected.
     AbortReshardError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -33,13 +31,11 @@ command_errors! {
         /// The reshard has finished or was aborted, or the stream is being deleted.
         #[error("the stream is not being resharded by call {request}")]
         4 => NotInProgress {
-            /// The call.
             request: RequestId,
         },
         /// Parents may already be sealed, so the round must complete.
         #[error("round {round} is sealing its parents")]
         5 => Sealing {
-            /// The round.
             round: MapVersion,
         },
     }

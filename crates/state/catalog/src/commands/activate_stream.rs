@@ -11,13 +11,11 @@ use anabranch_types::{MapVersion, StreamUid};
 /// Proposed once all groups of the stream have created its shards. Idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ActivateStream {
-    /// The stream.
     pub uid: StreamUid,
 }
 
 fields!(ActivateStream { uid });
 
-/// The stream is active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamActivated {
     /// The first map version with the stream's current state.
@@ -26,21 +24,13 @@ pub struct StreamActivated {
 
 fields!(StreamActivated { version });
 
-/// Why the command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ActivateStreamError {
-    /// The stream does not exist.
     #[error("there is no stream {uid}")]
-    NotFound {
-        /// The stream.
-        uid: StreamUid,
-    },
+    NotFound { uid: StreamUid },
     /// Its deletion began before it was active.
     #[error("stream {uid} is being deleted")]
-    Deleting {
-        /// The stream.
-        uid: StreamUid,
-    },
+    Deleting { uid: StreamUid },
 }
 
 variants!(ActivateStreamError { 1 => NotFound { uid }, 2 => Deleting { uid } });

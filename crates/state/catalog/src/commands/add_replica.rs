@@ -21,7 +21,6 @@ pub struct AddReplica {
 
 fields!(AddReplica { group, node });
 
-/// The group has one more replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaAdded {
     /// Its id, never used before.
@@ -31,7 +30,6 @@ pub struct ReplicaAdded {
 fields!(ReplicaAdded { replica });
 
 command_errors! {
-    /// Why the command was rejected.
     AddReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -43,7 +41,6 @@ command_errors! {
         /// because a node stores data by group id and must delete it first.
         #[error("node {node} has replica {replica} of the group, which is {state:?}")]
         6 => AlreadyThere {
-            /// The node.
             node: NodeId,
             /// The existing replica.
             replica: ReplicaId,

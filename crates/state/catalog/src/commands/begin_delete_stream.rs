@@ -12,9 +12,7 @@ use anabranch_types::{AccountId, GroupId, MapVersion, StreamName, StreamUid};
 /// even to a stream that is still being created (source: kinesalite; AWS does not specify this).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BeginDeleteStream {
-    /// The owner.
     pub account: AccountId,
-    /// The stream's name.
     pub name: StreamName,
 }
 
@@ -24,7 +22,6 @@ fields!(BeginDeleteStream { account, name });
 /// `FinishDeleteStream`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamDeleting {
-    /// The stream.
     pub uid: StreamUid,
     /// The groups that hold its shards, by id.
     pub groups: Vec<GroupId>,
@@ -34,10 +31,8 @@ pub struct StreamDeleting {
 
 fields!(StreamDeleting { uid, groups, version });
 
-/// Why the command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BeginDeleteStreamError {
-    /// The account has no stream of this name.
     #[error("there is no stream of this name")]
     NotFound,
 }

@@ -13,14 +13,12 @@ use anabranch_types::StreamUid;
 /// cannot delete a new stream of the same name (I12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BeginDeleteStreamByUid {
-    /// The stream.
     pub uid: StreamUid,
 }
 
 fields!(BeginDeleteStreamByUid { uid });
 
 command_errors! {
-    /// Why the command was rejected.
     BeginDeleteStreamByUidError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

@@ -17,7 +17,6 @@ use anabranch_types::{RequestId, ShardId, StreamUid, Timestamp};
 /// until the commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BeginReshard {
-    /// The stream.
     pub uid: StreamUid,
     /// The splits and merges. They must be disjoint, and there must be at least one.
     pub steps: Vec<ReshardStep>,
@@ -43,7 +42,6 @@ command_errors! {
         5 => ShardLimit {
             /// Open shards of the account.
             current: u32,
-            /// The limit.
             limit: u32,
             /// Additional shards requested.
             requested: u32,
@@ -51,7 +49,6 @@ command_errors! {
         /// The steps are invalid.
         #[error("{reason}")]
         6 => Steps {
-            /// The cause.
             reason: StepsError,
         },
     }

@@ -37,7 +37,6 @@ pub struct Bootstrap {
 
 fields!(Bootstrap { cluster, node, incarnation, addresses, feature_level, data_groups, token_secret, now });
 
-/// The cluster exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bootstrapped {
     /// The data groups, each with its one replica, for the node to start.
@@ -60,31 +59,16 @@ impl Field for Bootstrapped {
     }
 }
 
-/// Why the command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BootstrapError {
-    /// The cluster already exists.
     #[error("this catalog belongs to cluster {cluster} already")]
-    AlreadyBootstrapped {
-        /// The existing cluster.
-        cluster: ClusterId,
-    },
+    AlreadyBootstrapped { cluster: ClusterId },
     /// Too few or too many data groups.
     #[error("{requested} data groups requested, but the number must be 1 to {max}")]
-    GroupCount {
-        /// The requested number.
-        requested: u32,
-        /// The maximum.
-        max: u32,
-    },
+    GroupCount { requested: u32, max: u32 },
     /// The node id is not between 1 and 2^63, or the feature level is 0.
     #[error("node {node} with feature level {feature_level} cannot be the first node")]
-    Node {
-        /// The rejected node.
-        node: NodeId,
-        /// Its feature level.
-        feature_level: u16,
-    },
+    Node { node: NodeId, feature_level: u16 },
 }
 
 variants!(BootstrapError {

@@ -30,9 +30,7 @@ fields!(Ending { epoch, closed });
 /// scaled. In that case another round or `FinishScaling` follows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommitReshard {
-    /// The stream.
     pub uid: StreamUid,
-    /// The round.
     pub round: MapVersion,
     /// One for each parent, in any order.
     pub endings: Vec<Ending>,
@@ -43,7 +41,6 @@ pub struct CommitReshard {
 fields!(CommitReshard { uid, round, endings, now });
 
 command_errors! {
-    /// Why the command was rejected.
     CommitReshardError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -51,19 +48,16 @@ command_errors! {
         /// The round is committed or aborted, or the stream is being deleted.
         #[error("round {round} is not in progress")]
         4 => NotInProgress {
-            /// The round.
             round: MapVersion,
         },
         /// Sealing has not started.
         #[error("round {round} is in preparation")]
         5 => Preparing {
-            /// The round.
             round: MapVersion,
         },
         /// A parent may still be open.
         #[error("the ending of {shard} is missing")]
         6 => Missing {
-            /// The parent.
             shard: ShardId,
         },
         /// An ending is repeated, or is not a parent's.

@@ -18,7 +18,6 @@ use anabranch_types::{MapVersion, RequestId, StreamUid, Timestamp};
 /// progress or its shards are closed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContinueScaling {
-    /// The stream.
     pub uid: StreamUid,
     /// The request id of the UpdateShardCount call.
     pub request: RequestId,
@@ -30,7 +29,6 @@ pub struct ContinueScaling {
 
 fields!(ContinueScaling { uid, request, steps, now });
 
-/// The round is recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RoundBegun {
     /// The round's id, which is the first map version that contains it.
@@ -40,7 +38,6 @@ pub struct RoundBegun {
 fields!(RoundBegun { round });
 
 command_errors! {
-    /// Why the command was rejected.
     ContinueScalingError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -48,19 +45,16 @@ command_errors! {
         /// The reshard has finished or was aborted, or the stream is being deleted.
         #[error("the stream is not being scaled by call {request}")]
         4 => NotInProgress {
-            /// The call.
             request: RequestId,
         },
         /// One round at a time.
         #[error("round {round} is in progress")]
         5 => Round {
-            /// The round.
             round: MapVersion,
         },
         /// The steps are invalid.
         #[error("{reason}")]
         6 => Steps {
-            /// The cause.
             reason: StepsError,
         },
     }

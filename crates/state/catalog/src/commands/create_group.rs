@@ -21,7 +21,6 @@ pub struct CreateGroup {
 
 fields!(CreateGroup { node, known });
 
-/// There is one more group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GroupCreated {
     /// Its id, never used before.
@@ -31,7 +30,6 @@ pub struct GroupCreated {
 fields!(GroupCreated { group });
 
 command_errors! {
-    /// Why the command was rejected.
     CreateGroupError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -43,7 +41,7 @@ command_errors! {
         5 => Count {
             /// The number that the proposer saw.
             known: u32,
-            /// The number of bytes.
+            /// The number of data groups.
             there: u32,
         },
     }

@@ -20,21 +20,18 @@ pub struct CreateOnDemandStream {
     pub stream: CreateStream,
     /// The warm throughput in MiB/s, or 0 for none.
     pub warm_mibps: u32,
-    /// The account's limit of on-demand streams.
     pub stream_limit: u32,
 }
 
 fields!(CreateOnDemandStream { stream, warm_mibps, stream_limit });
 
 command_errors! {
-    /// Why the command was rejected.
     CreateOnDemandStreamError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         /// [`CreateStream`] rejects the stream.
         #[error("{reason}")]
         3 => Stream {
-            /// The cause.
             reason: CreateStreamError,
         },
         /// The account's limit of on-demand streams is reached.
@@ -42,13 +39,11 @@ command_errors! {
         4 => StreamLimit {
             /// On-demand streams of the account.
             current: u32,
-            /// The limit.
             limit: u32,
         },
         /// The warm throughput is too high.
         #[error("warm throughput is at most {max} MiB per second")]
         5 => WarmThroughput {
-            /// The maximum.
             max: u32,
         },
     }

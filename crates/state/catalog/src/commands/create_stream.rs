@@ -23,9 +23,7 @@ use std::num::NonZeroU32;
 /// same name used that second.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateStream {
-    /// The owner.
     pub account: AccountId,
-    /// The new stream's name.
     pub name: StreamName,
     /// How many shards tile the hash key space.
     pub shard_count: NonZeroU32,
@@ -42,7 +40,6 @@ fields!(CreateStream { account, name, shard_count, now, shard_limit, request });
 /// The call has created the stream. After a retry, the stream may already be deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamCreated {
-    /// The new stream.
     pub uid: StreamUid,
     /// The first map version with the stream's current state.
     pub version: MapVersion,
@@ -50,7 +47,6 @@ pub struct StreamCreated {
 
 fields!(StreamCreated { uid, version });
 
-/// Why the command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CreateStreamError {
     /// There is no cluster yet.
@@ -58,34 +54,21 @@ pub enum CreateStreamError {
     NotBootstrapped,
     /// The name is taken, possibly by a stream that is being deleted.
     #[error("the stream exists and is {status:?}")]
-    Exists {
-        /// The existing stream's status.
-        status: StreamStatus,
-    },
+    Exists { status: StreamStatus },
     /// The account would have too many shards.
     #[error("{requested} shards requested, but the account already has {current} of {limit}")]
     ShardLimit {
         /// Open shards of the account.
         current: u32,
-        /// The limit.
         limit: u32,
-        /// Shards requested.
         requested: u32,
     },
     /// One stream would have too many shards.
     #[error("{requested} shards requested, but a new stream has at most {limit}")]
-    StreamShardLimit {
-        /// Shards requested.
-        requested: u32,
-        /// The limit for a new stream.
-        limit: u32,
-    },
+    StreamShardLimit { requested: u32, limit: u32 },
     /// The creation second does not fit a sequence number, so the proposer's clock is centuries off.
     #[error("the creation second {created_s} does not fit a sequence number: check the node's clock")]
-    Time {
-        /// The creation second.
-        created_s: u64,
-    },
+    Time { created_s: u64 },
     /// The name may belong to a stream of the backup.
     #[error("a backup is being restored")]
     Restoring,

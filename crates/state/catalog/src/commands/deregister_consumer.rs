@@ -13,9 +13,7 @@ use anabranch_types::{ConsumerName, MapVersion, RequestId, StreamUid};
 /// that.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeregisterConsumer {
-    /// The stream.
     pub uid: StreamUid,
-    /// The consumer's name.
     pub name: ConsumerName,
     /// The consumer's id, which distinguishes it from others of the same name.
     pub id: MapVersion,
@@ -26,7 +24,6 @@ pub struct DeregisterConsumer {
 fields!(DeregisterConsumer { uid, name, id, request });
 
 command_errors! {
-    /// Why the command was rejected.
     DeregisterConsumerError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

@@ -13,7 +13,6 @@ use anabranch_types::{Incarnation, NodeId};
 /// Sent by a member at each start, after `RegisterNode` or `UpdateNode`, whose layouts have no zone. Idempotent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeNode {
-    /// The member.
     pub node: NodeId,
     /// Identifies the node's data directory.
     pub incarnation: Incarnation,
@@ -24,7 +23,6 @@ pub struct DescribeNode {
 fields!(DescribeNode { node, incarnation, zone });
 
 command_errors! {
-    /// Why the command was rejected.
     DescribeNodeError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

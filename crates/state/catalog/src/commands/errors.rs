@@ -16,7 +16,6 @@ macro_rules! command_errors {
             $(#[$more])*
             #[error("the cluster is at feature level {cluster}, the command needs level {needed}")]
             $tag => FeatureLevel {
-                /// The cluster's level.
                 cluster: u16,
                 /// The lowest level that has the command.
                 needed: u16,
@@ -30,7 +29,6 @@ macro_rules! command_errors {
             $(#[$more])*
             #[error("there is no group {group}")]
             $tag => NoGroup {
-                /// The group.
                 group: anabranch_types::GroupId,
             }
         }] $($rest)* }
@@ -42,9 +40,7 @@ macro_rules! command_errors {
             $(#[$more])*
             #[error("group {group} has no replica {replica}")]
             $tag => NoReplica {
-                /// The group.
                 group: anabranch_types::GroupId,
-                /// The replica.
                 replica: anabranch_types::ReplicaId,
             }
         }] $($rest)* }
@@ -56,7 +52,6 @@ macro_rules! command_errors {
             $(#[$more])*
             #[error("node {node} is not a member")]
             $tag => NoNode {
-                /// The node.
                 node: anabranch_types::NodeId,
             }
         }] $($rest)* }
@@ -68,7 +63,6 @@ macro_rules! command_errors {
             $(#[$more])*
             #[error("node {node} has incarnation {registered}")]
             $tag => Incarnation {
-                /// The node.
                 node: anabranch_types::NodeId,
                 /// The registered incarnation.
                 registered: anabranch_types::Incarnation,
@@ -94,7 +88,6 @@ macro_rules! command_errors {
             $(#[$more])*
             #[error("there is no stream {uid}")]
             $tag => NoStream {
-                /// The stream.
                 uid: anabranch_types::StreamUid,
             }
         }] $($rest)* }
@@ -105,7 +98,6 @@ macro_rules! command_errors {
             $(#[$more])*
             #[error("the stream is {status:?}")]
             $tag => Status {
-                /// The stream's status.
                 status: crate::stream::StreamStatus,
             }
         }] $($rest)* }
@@ -116,7 +108,6 @@ macro_rules! command_errors {
             $(#[$more])*
             #[error("stream {uid} is being deleted")]
             $tag => Deleting {
-                /// The stream.
                 uid: anabranch_types::StreamUid,
             }
         }] $($rest)* }
@@ -127,7 +118,6 @@ macro_rules! command_errors {
             $(#[$more])*
             #[error("there is no consumer {id}")]
             $tag => NoConsumer {
-                /// The consumer.
                 id: anabranch_types::MapVersion,
             }
         }] $($rest)* }
@@ -138,7 +128,6 @@ macro_rules! command_errors {
             $(#[$more])+
             #[error("node {node} is {state:?}")]
             $tag => NodeState {
-                /// The node that the command is about.
                 node: anabranch_types::NodeId,
                 /// The node's lifecycle state.
                 state: crate::cluster::node::NodeState,
@@ -151,7 +140,6 @@ macro_rules! command_errors {
             $(#[$more])+
             #[error("replica {replica} is {state:?}")]
             $tag => State {
-                /// The replica.
                 replica: anabranch_types::ReplicaId,
                 /// Its membership state.
                 state: crate::cluster::group::ReplicaState,
@@ -167,7 +155,7 @@ macro_rules! command_errors {
     // All variants are expanded. Emit the enum, its encoding and the conversions.
     (@next [$(#[$doc:meta])* $type:ident] [$({
         $($failure:ident)? $(#[$about:meta])+ $tag:literal => $variant:ident {
-            $($(#[$field_doc:meta])+ $field:ident: $field_type:ty,)+
+            $($(#[$field_doc:meta])* $field:ident: $field_type:ty,)+
         }
     })+]) => {
         $(#[$doc])*
@@ -176,7 +164,7 @@ macro_rules! command_errors {
             /// There is no cluster yet.
             #[error("the cluster is not bootstrapped")]
             NotBootstrapped,
-            $($(#[$about])+ $variant { $($(#[$field_doc])+ $field: $field_type,)+ },)+
+            $($(#[$about])+ $variant { $($(#[$field_doc])* $field: $field_type,)+ },)+
         }
 
         crate::codec::variants!($type { 1 => NotBootstrapped {}, $($tag => $variant { $($field),+ }),+ });

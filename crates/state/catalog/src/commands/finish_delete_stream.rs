@@ -14,13 +14,11 @@ use anabranch_types::{MapVersion, StreamUid};
 /// so that a new stream of the same name gets higher sequence numbers (D5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FinishDeleteStream {
-    /// The stream.
     pub uid: StreamUid,
 }
 
 fields!(FinishDeleteStream { uid });
 
-/// The stream is gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamDeleted {
     /// A map version without the stream.
@@ -29,23 +27,13 @@ pub struct StreamDeleted {
 
 fields!(StreamDeleted { version });
 
-/// Why the command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FinishDeleteStreamError {
-    /// Its deletion has not begun.
     #[error("stream {uid} is {status:?}, not being deleted")]
-    NotDeleting {
-        /// The stream.
-        uid: StreamUid,
-        /// The node's zone.
-        status: StreamStatus,
-    },
+    NotDeleting { uid: StreamUid, status: StreamStatus },
     /// No stream ever had this uid.
     #[error("there never was a stream {uid}")]
-    NeverExisted {
-        /// The stream.
-        uid: StreamUid,
-    },
+    NeverExisted { uid: StreamUid },
 }
 
 variants!(FinishDeleteStreamError { 1 => NotDeleting { uid, status }, 2 => NeverExisted { uid } });

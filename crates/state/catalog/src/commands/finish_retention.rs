@@ -15,7 +15,6 @@ use anabranch_types::{MapVersion, StreamUid};
 /// becomes active, unless it is being deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FinishRetention {
-    /// The stream.
     pub uid: StreamUid,
     /// The change: `RetentionChanges::last`.
     pub change: MapVersion,
@@ -24,7 +23,6 @@ pub struct FinishRetention {
 fields!(FinishRetention { uid, change });
 
 command_errors! {
-    /// Why the command was rejected.
     FinishRetentionError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -32,7 +30,6 @@ command_errors! {
         /// The stream never had this change.
         #[error("the stream's retention has no change {change}")]
         4 => NotInProgress {
-            /// The change.
             change: MapVersion,
         },
     }

@@ -14,7 +14,6 @@ use anabranch_types::{MapVersion, RequestId, StreamUid};
 /// Proposed by the reshard controller when no step is left. The stream becomes active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FinishScaling {
-    /// The stream.
     pub uid: StreamUid,
     /// The request id of the UpdateShardCount call.
     pub request: RequestId,
@@ -23,7 +22,6 @@ pub struct FinishScaling {
 fields!(FinishScaling { uid, request });
 
 command_errors! {
-    /// Why the command was rejected.
     FinishScalingError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -31,13 +29,11 @@ command_errors! {
         /// The reshard has finished or was aborted, or the stream is being deleted.
         #[error("the stream is not being scaled by call {request}")]
         4 => NotInProgress {
-            /// The call.
             request: RequestId,
         },
         /// A round is still in progress.
         #[error("round {round} is in progress")]
         5 => Round {
-            /// The round.
             round: MapVersion,
         },
         /// The target is not reached yet.

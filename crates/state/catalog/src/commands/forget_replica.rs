@@ -13,16 +13,13 @@ use anabranch_types::{GroupId, ReplicaId};
 /// Reported by the replica's node once it has deleted all of the replica's data. Idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ForgetReplica {
-    /// The replica's group.
     pub group: GroupId,
-    /// The replica.
     pub replica: ReplicaId,
 }
 
 fields!(ForgetReplica { group, replica });
 
 command_errors! {
-    /// Why the command was rejected.
     ForgetReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -30,9 +27,7 @@ command_errors! {
         /// No group ever had such a replica.
         #[error("group {group} never had a replica {replica}")]
         4 => NoReplica {
-            /// The group.
             group: GroupId,
-            /// The replica.
             replica: ReplicaId,
         },
         /// The replica is not retired, so its data must still exist.

@@ -13,7 +13,6 @@ use anabranch_types::{Incarnation, NodeId};
 /// Sent by a member at each start. Idempotent. Placement then moves away what the node has no role for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LabelNode {
-    /// The member.
     pub node: NodeId,
     /// Identifies the node's data directory.
     pub incarnation: Incarnation,

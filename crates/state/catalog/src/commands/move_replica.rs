@@ -26,7 +26,6 @@ pub struct MoveReplica {
 fields!(MoveReplica { group, replica, node });
 
 command_errors! {
-    /// Why the command was rejected.
     MoveReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -40,7 +39,6 @@ command_errors! {
         /// The node already has a replica of the group, which is not this one's replacement.
         #[error("node {node} has replica {there} of the group")]
         8 => AlreadyThere {
-            /// The node.
             node: NodeId,
             /// The existing replica.
             there: ReplicaId,

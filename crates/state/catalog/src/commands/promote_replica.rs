@@ -14,16 +14,13 @@ use anabranch_types::{GroupId, ReplicaId};
 /// `ReplicaJoined`. Idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PromoteReplica {
-    /// The replica's group.
     pub group: GroupId,
-    /// The replica.
     pub replica: ReplicaId,
 }
 
 fields!(PromoteReplica { group, replica });
 
 command_errors! {
-    /// Why the command was rejected.
     PromoteReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

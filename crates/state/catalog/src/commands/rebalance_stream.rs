@@ -19,7 +19,6 @@ use anabranch_types::{GroupId, HashKeyRange, RequestId, StreamUid, Timestamp};
 /// of [`StreamMap::rebalance_steps`] with [`crate::ContinueScaling`], until [`crate::FinishScaling`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RebalanceStream {
-    /// The stream.
     pub uid: StreamUid,
     /// At least one, and at most one per shard.
     pub moves: Vec<ShardMove>,
@@ -30,7 +29,6 @@ pub struct RebalanceStream {
 fields!(RebalanceStream { uid, moves, request });
 
 command_errors! {
-    /// Why the command was rejected.
     RebalanceStreamError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -41,7 +39,6 @@ command_errors! {
         /// The shards cannot be split and merged.
         #[error("{reason}")]
         6 => Steps {
-            /// The cause.
             reason: StepsError,
         },
     }

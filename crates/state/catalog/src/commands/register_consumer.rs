@@ -17,13 +17,10 @@ use anabranch_types::{ConsumerName, RequestId, StreamUid, Tags, Timestamp};
 /// have to wait.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterConsumer {
-    /// The stream.
     pub uid: StreamUid,
-    /// The new consumer's name.
     pub name: ConsumerName,
     /// The proposer's time.
     pub now: Timestamp,
-    /// The stream's consumer limit.
     pub consumer_limit: u32,
     /// The client's request id, for deduplication (I12).
     pub request: RequestId,
@@ -49,7 +46,6 @@ command_errors! {
         6 => Limit {
             /// Consumers of the stream.
             current: u32,
-            /// The limit.
             limit: u32,
         },
         /// The consumer would have too many tags.
@@ -57,7 +53,6 @@ command_errors! {
         7 => TagLimit {
             /// The resulting number of tags.
             requested: u32,
-            /// The limit.
             limit: u32,
         },
     }
@@ -79,7 +74,6 @@ impl RegisterConsumer {
         if current >= limit { Err(RegisterConsumerError::Limit { current, limit }) } else { Ok(()) }
     }
 
-    /// Registers the consumer with its tags.
     pub(crate) fn register(self, edit: &mut Edit<'_>, tags: Tags) -> Result<ConsumerChanged, RegisterConsumerError> {
         let uid = self.uid;
         let stream = find_stream(edit.catalog(), uid)?;

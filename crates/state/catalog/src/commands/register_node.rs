@@ -23,7 +23,6 @@ use anabranch_types::{GroupId, Incarnation, NodeId, Timestamp};
 pub struct RegisterNode {
     /// Identifies the node's data directory.
     pub incarnation: Incarnation,
-    /// Where the node listens.
     pub addresses: NodeAddresses,
     /// The highest feature level of the node's build.
     pub feature_level: u16,
@@ -33,7 +32,6 @@ pub struct RegisterNode {
 
 fields!(RegisterNode { incarnation, addresses, feature_level, now });
 
-/// The node is a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeRegistered {
     /// Its new or existing id.
@@ -43,21 +41,17 @@ pub struct NodeRegistered {
 fields!(NodeRegistered { node });
 
 command_errors! {
-    /// Why the command was rejected.
     RegisterNodeError {
         1 => NotBootstrapped,
         /// The node's build is too old for the cluster's feature level (D15).
         #[error("the cluster is at feature level {cluster}, but the node supports only {node}")]
         2 => FeatureLevel {
-            /// The cluster's level.
             cluster: u16,
-            /// The node's level.
             node: u16,
         },
         /// A member does not support multi-node clusters (D15).
         #[error("the cluster is at feature level {cluster}, nodes join from level {needed}")]
         3 => ClusterLevel {
-            /// The cluster's level.
             cluster: u16,
             /// The lowest level at which nodes join.
             needed: u16,

@@ -11,9 +11,7 @@ use crate::edit::Edit;
 /// uses a node at once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterNodeWithRoles {
-    /// The node.
     pub node: RegisterNode,
-    /// Its roles.
     pub roles: NodeRoles,
 }
 

@@ -13,9 +13,7 @@ use anabranch_types::Tags;
 /// support.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterTaggedConsumer {
-    /// The consumer.
     pub consumer: RegisterConsumer,
-    /// The initial tags.
     pub tags: Tags,
 }
 

@@ -14,21 +14,18 @@ use anabranch_types::{GroupId, NodeId, ReplicaId};
 /// their data was deleted. Its id is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RemoveNode {
-    /// The node.
     pub node: NodeId,
 }
 
 fields!(RemoveNode { node });
 
 command_errors! {
-    /// Why the command was rejected.
     RemoveNodeError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
         /// No member ever had this id.
         #[error("there never was a node {node}")]
         3 => NoNode {
-            /// The node.
             node: NodeId,
         },
         /// The node is neither decommissioning nor lost.
@@ -36,11 +33,9 @@ command_errors! {
         /// The node still has a replica of a group.
         #[error("node {node} holds replica {replica} of group {group}")]
         5 => Holds {
-            /// The node.
             node: NodeId,
             /// The first such group.
             group: GroupId,
-            /// Its replica.
             replica: ReplicaId,
         },
     }

@@ -12,7 +12,6 @@ use anabranch_types::{MapVersion, RequestId, StreamUid};
 /// Proposed for DeleteResourcePolicy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemovePolicy {
-    /// The stream.
     pub uid: StreamUid,
     /// The consumer, or `None` for the stream itself.
     pub consumer: Option<MapVersion>,
@@ -23,7 +22,6 @@ pub struct RemovePolicy {
 fields!(RemovePolicy { uid, consumer, request });
 
 command_errors! {
-    /// Why the command was rejected.
     RemovePolicyError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

@@ -17,16 +17,13 @@ use anabranch_types::{GroupId, NodeId, ReplicaId};
 /// majority remains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RemoveReplica {
-    /// The replica's group.
     pub group: GroupId,
-    /// The replica.
     pub replica: ReplicaId,
 }
 
 fields!(RemoveReplica { group, replica });
 
 command_errors! {
-    /// Why the command was rejected.
     RemoveReplicaError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -35,17 +32,13 @@ command_errors! {
         /// The group would have no voter left.
         #[error("replica {replica} is the last member of group {group}")]
         5 => LastMember {
-            /// The group.
             group: GroupId,
-            /// The replica.
             replica: ReplicaId,
         },
         /// A node that stays in the cluster needs its replica of the metadata group to read the catalog.
         #[error("node {node} needs replica {replica} to read the catalog")]
         6 => Observing {
-            /// The replica's node.
             node: NodeId,
-            /// The replica.
             replica: ReplicaId,
         },
         7 => Changing,

@@ -16,9 +16,7 @@ use std::collections::BTreeSet;
 /// are skipped. It drops no records, which groups do themselves (D8).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoveShards {
-    /// The stream.
     pub uid: StreamUid,
-    /// The shards.
     pub shards: Vec<ShardId>,
     /// The time according to a majority of the clocks.
     pub now: Timestamp,
@@ -27,7 +25,6 @@ pub struct RemoveShards {
 fields!(RemoveShards { uid, shards, now });
 
 command_errors! {
-    /// Why the command was rejected.
     RemoveShardsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -35,19 +32,16 @@ command_errors! {
         /// The stream never had such a shard.
         #[error("there never was a shard {shard}")]
         4 => NoShard {
-            /// The shard.
             shard: ShardId,
         },
         /// The shard is open or being prepared.
         #[error("shard {shard} is not closed")]
         5 => NotClosed {
-            /// The shard.
             shard: ShardId,
         },
         /// The shard may have a record that has not expired.
         #[error("shard {shard} is kept until after {until}")]
         6 => Kept {
-            /// The shard.
             shard: ShardId,
             /// The end of its retention.
             until: Timestamp,

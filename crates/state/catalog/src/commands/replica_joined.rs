@@ -13,16 +13,13 @@ use anabranch_types::{GroupId, ReplicaId};
 /// Reported by the group's leader once the committed membership has the replica as a voter. Idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaJoined {
-    /// The replica's group.
     pub group: GroupId,
-    /// The replica.
     pub replica: ReplicaId,
 }
 
 fields!(ReplicaJoined { group, replica });
 
 command_errors! {
-    /// Why the command was rejected.
     ReplicaJoinedError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

@@ -14,16 +14,13 @@ use anabranch_types::{GroupId, ReplicaId};
 /// Its node may then delete its data (D8). Idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaLeft {
-    /// The replica's group.
     pub group: GroupId,
-    /// The replica.
     pub replica: ReplicaId,
 }
 
 fields!(ReplicaLeft { group, replica });
 
 command_errors! {
-    /// Why the command was rejected.
     ReplicaLeftError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

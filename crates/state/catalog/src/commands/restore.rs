@@ -26,7 +26,6 @@ const REASON_CHARS_MAX: usize = 1_000;
 /// Begins a restore in a cluster that has no streams.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BeginRestore {
-    /// The id of the backup.
     pub backup: String,
     /// Above that of the cluster's previous restore. A repeated command keeps the first one's.
     pub generation: u8,
@@ -50,14 +49,12 @@ fields!(RestoreStream { image, retention_min });
 /// Publishes the restored streams, once their groups have all records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FinishRestore {
-    /// The id of the backup.
     pub backup: String,
 }
 
 fields!(FinishRestore { backup });
 
 command_errors! {
-    /// Why a command of a restore was rejected.
     RestoreError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -70,13 +67,11 @@ command_errors! {
         /// Another backup is being restored.
         #[error("backup {backup} is partly restored: finish that restore, or use a new cluster")]
         4 => OtherBackup {
-            /// Its id.
             backup: String,
         },
         /// The command is out of order, or its image is corrupt.
         #[error("cannot restore: {reason}")]
         5 => Invalid {
-            /// The cause.
             reason: String,
         },
     }

@@ -14,7 +14,6 @@ use anabranch_types::{DataKeyId, StreamUid, Timestamp, WrappedKey};
 /// Proposed by a gateway that finds the active data key too old. If several do, the first wins.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RotateDataKey {
-    /// The stream.
     pub uid: StreamUid,
     /// The key to retire.
     pub replaced: DataKeyId,
@@ -27,7 +26,6 @@ pub struct RotateDataKey {
 fields!(RotateDataKey { uid, replaced, wrapped, now });
 
 command_errors! {
-    /// Why the command was rejected.
     RotateDataKeyError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

@@ -22,13 +22,11 @@ fields!(RotateTokenKey { secret, now });
 /// The key is in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TokenKeyRotated {
-    /// The new key's id.
     pub id: u32,
 }
 
 fields!(TokenKeyRotated { id });
 
-/// Why the command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RotateTokenKeyError {
     /// There is no cluster yet.

@@ -13,7 +13,6 @@ use crate::stream::scaling_rules::ScalingRules;
 /// which older nodes support.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScaleStream {
-    /// The request.
     pub call: UpdateShardCount,
     /// The limits to apply.
     pub rules: ScalingRules,

@@ -18,16 +18,13 @@ use std::sync::Arc;
 /// [`crate::CommitReshard`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SealParents {
-    /// The stream.
     pub uid: StreamUid,
-    /// The round.
     pub round: MapVersion,
 }
 
 fields!(SealParents { uid, round });
 
 command_errors! {
-    /// Why the command was rejected.
     SealParentsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -35,7 +32,6 @@ command_errors! {
         /// The round is committed or aborted, or the stream is being deleted.
         #[error("round {round} is not in progress")]
         4 => NotInProgress {
-            /// The round.
             round: MapVersion,
         },
     }

@@ -21,7 +21,6 @@ pub struct SetBusyGroups {
 fields!(SetBusyGroups { groups });
 
 command_errors! {
-    /// Why the command was rejected.
     SetBusyGroupsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

@@ -21,18 +21,15 @@ use anabranch_types::{GroupId, Incarnation, NodeId};
 /// its replicas have nowhere to go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SetNodeState {
-    /// The node.
     pub node: NodeId,
     /// Identifies its data directory, so that the command cannot affect a successor.
     pub incarnation: Incarnation,
-    /// The node's lifecycle state.
     pub state: NodeState,
 }
 
 fields!(SetNodeState { node, incarnation, state });
 
 command_errors! {
-    /// Why the command was rejected.
     SetNodeStateError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -41,19 +38,16 @@ command_errors! {
         /// An operator cannot bring back a lost node.
         #[error("node {node} is lost")]
         5 => Lost {
-            /// The node.
             node: NodeId,
         },
         /// The node's replica of the metadata group is leaving or has left.
         #[error("node {node} has left the metadata group already")]
         6 => TooLate {
-            /// The node.
             node: NodeId,
         },
         /// No other node could lead groups or receive replicas.
         #[error("node {node} is the last active one")]
         7 => LastActive {
-            /// The node.
             node: NodeId,
         },
     }

@@ -14,7 +14,6 @@ use anabranch_types::{MapVersion, RequestId, StreamUid};
 /// Proposed for PutResourcePolicy, after the gateway has validated the text. Replaces any previous policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetPolicy {
-    /// The stream.
     pub uid: StreamUid,
     /// The consumer, or `None` for the stream itself.
     pub consumer: Option<MapVersion>,
@@ -27,7 +26,6 @@ pub struct SetPolicy {
 fields!(SetPolicy { uid, consumer, text, request });
 
 command_errors! {
-    /// Why the command was rejected.
     SetPolicyError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -38,9 +36,7 @@ command_errors! {
         /// The policy is too long.
         #[error("the policy has {bytes} bytes of {limit}")]
         6 => Size {
-            /// Its length.
             bytes: u32,
-            /// The limit.
             limit: u32,
         },
     }

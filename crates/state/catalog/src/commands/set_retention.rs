@@ -15,12 +15,9 @@ use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX};
 use anabranch_types::{RequestId, StreamUid};
 use std::time::Duration;
 
-/// The direction of a retention change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetentionDirection {
-    /// IncreaseStreamRetentionPeriod.
     Increase,
-    /// DecreaseStreamRetentionPeriod.
     Decrease,
 }
 
@@ -32,11 +29,8 @@ variants!(RetentionDirection { 1 => Increase {}, 2 => Decrease {} });
 /// Requesting the current period succeeds and changes nothing (source: kinesalite; AWS does not specify this).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SetRetention {
-    /// The stream.
     pub uid: StreamUid,
-    /// The new retention period.
     pub retention: Duration,
-    /// The allowed direction.
     pub direction: RetentionDirection,
     /// The client's request id, for deduplication (I12).
     pub request: RequestId,
@@ -63,13 +57,11 @@ command_errors! {
         /// An increase requests less than the current period.
         #[error("the requested retention period is below the current {current:?}")]
         6 => BelowCurrent {
-            /// The stream's retention.
             current: Duration,
         },
         /// A decrease requests more than the current period.
         #[error("the requested retention period is above the current {current:?}")]
         7 => AboveCurrent {
-            /// The stream's retention.
             current: Duration,
         },
     }

@@ -9,12 +9,9 @@ use crate::edit::Edit;
 use crate::stream::monitoring::MetricsCall;
 use anabranch_types::{MapVersion, RequestId, ShardMetrics, StreamUid};
 
-/// The direction of a retention change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MetricsChange {
-    /// EnableEnhancedMonitoring.
     Enable,
-    /// DisableEnhancedMonitoring.
     Disable,
 }
 
@@ -23,7 +20,6 @@ variants!(MetricsChange { 1 => Enable {}, 2 => Disable {} });
 /// Proposed for EnableEnhancedMonitoring and DisableEnhancedMonitoring. Each gateway applies it when it sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SetShardMetrics {
-    /// The stream.
     pub uid: StreamUid,
     /// The metrics to enable or disable.
     pub metrics: ShardMetrics,
@@ -40,9 +36,7 @@ fields!(SetShardMetrics { uid, metrics, direction, request });
 pub struct ShardMetricsSet {
     /// A map version that has the change.
     pub version: MapVersion,
-    /// The metrics enabled before the call.
     pub before: ShardMetrics,
-    /// The metrics enabled after the call.
     pub after: ShardMetrics,
 }
 

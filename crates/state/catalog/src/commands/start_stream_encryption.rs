@@ -20,7 +20,6 @@ use anabranch_types::{KmsKeyId, RequestId, StreamUid, Timestamp, WrappedKey};
 /// `FinishRetention`. See docs/internals/adr/0013-encryption.md.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartStreamEncryption {
-    /// The stream.
     pub uid: StreamUid,
     /// The master key, as the client named it.
     pub master: KmsKeyId,

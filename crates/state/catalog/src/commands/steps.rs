@@ -10,57 +10,36 @@ use crate::stream::shard::{Parents, Shard, joined};
 use anabranch_types::{HashKey, HashKeyRange, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
-/// Why a round's steps are invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StepsError {
     /// There is nothing to do.
     #[error("a round has at least one step")]
     NoSteps,
-    /// The stream has no such shard.
     #[error("there is no shard {shard}")]
-    NoShard {
-        /// The shard.
-        shard: ShardId,
-    },
+    NoShard { shard: ShardId },
     /// The shard was already split or merged.
     #[error("shard {shard} is closed")]
-    Closed {
-        /// The shard.
-        shard: ShardId,
-    },
-    /// A shard appears in two steps.
+    Closed { shard: ShardId },
     #[error("shard {shard} is in two steps")]
-    Repeated {
-        /// The shard.
-        shard: ShardId,
-    },
+    Repeated { shard: ShardId },
     /// The split point must exceed the first hash key by more than one, and be below the last. Source: AWS's error
     /// message.
     #[error("shard {shard} of {start} to {end} cannot be split at {at}")]
     HashKey {
-        /// The shard.
         shard: ShardId,
-        /// Its first hash key.
         start: HashKey,
-        /// Its last hash key.
         end: HashKey,
         /// The requested split point.
         at: HashKey,
     },
     /// Only neighbours can be merged.
     #[error("shards {parent} and {adjacent} are not adjacent")]
-    NotAdjacent {
-        /// The shard to merge.
-        parent: ShardId,
-        /// The other shard.
-        adjacent: ShardId,
-    },
+    NotAdjacent { parent: ShardId, adjacent: ShardId },
     /// The stream would have too many open shards.
     #[error("the stream would have {requested} open shards of {limit}")]
     StreamShardLimit {
         /// The resulting number of open shards.
         requested: u32,
-        /// The limit.
         limit: u32,
     },
     /// The stream would have too many shards, closed ones included, until some have expired.
@@ -68,21 +47,14 @@ pub enum StepsError {
     KeptShardLimit {
         /// The resulting number of shards.
         requested: u32,
-        /// The limit.
         limit: u32,
     },
     /// The stream's shard ids are used up.
     #[error("shard ids end at 2^31, the next is {next}")]
-    ShardIds {
-        /// The next id.
-        next: ShardId,
-    },
+    ShardIds { next: ShardId },
     /// The creation second does not fit a sequence number, so the proposer's clock is centuries off.
     #[error("the creation second {created_s} does not fit a sequence number: check the node's clock")]
-    Time {
-        /// The creation second.
-        created_s: u64,
-    },
+    Time { created_s: u64 },
 }
 
 variants!(StepsError {
@@ -98,7 +70,6 @@ variants!(StepsError {
     10 => Time { created_s },
 });
 
-/// The shards that a step names.
 fn parents_of(step: &ReshardStep) -> impl Iterator<Item = ShardId> {
     let (first, second) = match *step {
         ReshardStep::Split { parent, .. } => (parent, None),

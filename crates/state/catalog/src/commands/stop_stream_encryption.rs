@@ -13,7 +13,6 @@ use anabranch_types::{RequestId, StreamUid, Timestamp};
 /// is unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StopStreamEncryption {
-    /// The stream.
     pub uid: StreamUid,
     /// The proposer's time.
     pub now: Timestamp,

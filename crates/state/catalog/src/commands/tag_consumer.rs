@@ -12,19 +12,12 @@ use crate::stream::tagging::too_many;
 use anabranch_types::{ConsumerName, MapVersion, RequestId, StreamUid, TagKey, Tags};
 use std::collections::BTreeSet;
 
-/// A change of tags.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TagChange {
     /// Adds tags. Existing keys are overwritten.
-    Add {
-        /// The tags to add.
-        tags: Tags,
-    },
+    Add { tags: Tags },
     /// Removes tags. Unknown keys are ignored.
-    Remove {
-        /// The keys to remove.
-        keys: BTreeSet<TagKey>,
-    },
+    Remove { keys: BTreeSet<TagKey> },
 }
 
 variants!(TagChange { 1 => Add { tags }, 2 => Remove { keys } });
@@ -32,13 +25,10 @@ variants!(TagChange { 1 => Add { tags }, 2 => Remove { keys } });
 /// Proposed for TagResource and UntagResource with a consumer's ARN.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagConsumer {
-    /// The stream.
     pub uid: StreamUid,
-    /// The consumer's name.
     pub name: ConsumerName,
     /// The consumer's id, which distinguishes it from others of the same name.
     pub id: MapVersion,
-    /// The change.
     pub change: TagChange,
     /// The client's request id, for deduplication (I12).
     pub request: RequestId,
@@ -47,7 +37,6 @@ pub struct TagConsumer {
 fields!(TagConsumer { uid, name, id, change, request });
 
 command_errors! {
-    /// Why the command was rejected.
     TagConsumerError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -59,7 +48,6 @@ command_errors! {
         6 => TagLimit {
             /// The resulting number of tags.
             requested: u32,
-            /// The limit.
             limit: u32,
         },
     }

@@ -13,9 +13,7 @@ use anabranch_types::{RequestId, StreamUid, Tags};
 /// Proposed for AddTagsToStream, TagResource and the tags of CreateStream. Existing keys are overwritten.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagStream {
-    /// The stream.
     pub uid: StreamUid,
-    /// The tags to add.
     pub tags: Tags,
     /// The client's request id, for deduplication (I12).
     pub request: RequestId,
@@ -24,7 +22,6 @@ pub struct TagStream {
 fields!(TagStream { uid, tags, request });
 
 command_errors! {
-    /// Why the command was rejected.
     TagStreamError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
@@ -36,7 +33,6 @@ command_errors! {
         5 => TagLimit {
             /// The resulting number of tags.
             requested: u32,
-            /// The limit.
             limit: u32,
         },
     }

@@ -13,9 +13,7 @@ use std::collections::BTreeSet;
 /// Proposed for RemoveTagsFromStream and UntagResource. Unknown keys are ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UntagStream {
-    /// The stream.
     pub uid: StreamUid,
-    /// The keys to remove.
     pub keys: BTreeSet<TagKey>,
     /// The client's request id, for deduplication (I12).
     pub request: RequestId,
@@ -24,7 +22,6 @@ pub struct UntagStream {
 fields!(UntagStream { uid, keys, request });
 
 command_errors! {
-    /// Why the command was rejected.
     UntagStreamError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

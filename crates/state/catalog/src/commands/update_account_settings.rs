@@ -25,9 +25,7 @@ variants!(CommitmentChange { 1 => Begin {}, 2 => End {} });
 /// Proposed for UpdateAccountSettings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateAccountSettings {
-    /// The account.
     pub account: AccountId,
-    /// The change of its commitment.
     pub commitment: CommitmentChange,
     /// The proposer's time.
     pub now: Timestamp,
@@ -38,7 +36,6 @@ pub struct UpdateAccountSettings {
 fields!(UpdateAccountSettings { account, commitment, now, request });
 
 command_errors! {
-    /// Why the command was rejected.
     UpdateAccountSettingsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,

@@ -17,7 +17,6 @@ use anabranch_types::{RequestId, StreamUid};
 /// records are unaffected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateMaxRecordSize {
-    /// The stream.
     pub uid: StreamUid,
     /// The limit on a record's data and partition key.
     pub max_record_bytes: u64,

@@ -17,7 +17,6 @@ use anabranch_types::{Incarnation, NodeId};
 /// the old one is gone, and two members may swap addresses at a restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateNode {
-    /// The member.
     pub node: NodeId,
     /// Identifies the node's data directory.
     pub incarnation: Incarnation,
@@ -29,7 +28,6 @@ pub struct UpdateNode {
 
 fields!(UpdateNode { node, incarnation, addresses, feature_level });
 
-/// The member was updated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeUpdated {
     /// The cluster's feature level after the change.
@@ -39,13 +37,11 @@ pub struct NodeUpdated {
 fields!(NodeUpdated { feature_level });
 
 command_errors! {
-    /// Why the command was rejected.
     UpdateNodeError {
         1 => NotBootstrapped,
         /// No member has this id.
         #[error("node {node} is not a member")]
         2 => Unknown {
-            /// The node.
             node: NodeId,
         },
         /// This node's directory was re-created.
@@ -53,9 +49,7 @@ command_errors! {
         /// The node's build is too old for the cluster's feature level (D15).
         #[error("the cluster is at feature level {cluster}, but the node supports only {node}")]
         4 => FeatureLevel {
-            /// The cluster's level.
             cluster: u16,
-            /// The node's level.
             node: u16,
         },
     }

@@ -18,7 +18,6 @@ use std::num::NonZeroU32;
 /// runs rounds of splits and merges ([`crate::ContinueScaling`]), until [`crate::FinishScaling`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateShardCount {
-    /// The stream.
     pub uid: StreamUid,
     /// The target number of open shards.
     pub target: NonZeroU32,
@@ -74,7 +73,6 @@ command_errors! {
         9 => ShardLimit {
             /// Open shards of the account.
             current: u32,
-            /// The limit.
             limit: u32,
             /// Additional shards requested.
             requested: u32,

@@ -14,7 +14,6 @@ use anabranch_types::{RequestId, StreamMode, StreamUid, Timestamp};
 /// Proposed for UpdateStreamMode. It changes no shards. The controllers scale the stream afterwards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateStreamMode {
-    /// The stream.
     pub uid: StreamUid,
     /// The new mode. Requesting the current mode does not count as a change.
     pub mode: StreamMode,
@@ -44,13 +43,11 @@ command_errors! {
         5 => StreamLimit {
             /// On-demand streams of the account.
             current: u32,
-            /// The limit.
             limit: u32,
         },
         /// The warm throughput is too high.
         #[error("warm throughput is at most {max} MiB per second")]
         6 => WarmThroughput {
-            /// The maximum.
             max: u32,
         },
         /// The daily limit of mode changes is reached.

@@ -13,7 +13,6 @@ use anabranch_types::{RequestId, StreamMode, StreamUid};
 /// Proposed for UpdateStreamWarmThroughput. The controllers scale the stream afterwards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateWarmThroughput {
-    /// The stream.
     pub uid: StreamUid,
     /// The warm throughput in MiB/s, or 0 for none.
     pub warm_mibps: u32,
@@ -33,13 +32,11 @@ command_errors! {
         /// The stream is not on demand.
         #[error("the stream is {mode:?}")]
         5 => Mode {
-            /// The stream's mode.
             mode: StreamMode,
         },
         /// The warm throughput is too high.
         #[error("warm throughput is at most {max} MiB per second")]
         6 => WarmThroughput {
-            /// The maximum.
             max: u32,
         },
     }

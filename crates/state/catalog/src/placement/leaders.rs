@@ -15,10 +15,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// Balancing transfers per call. Each leaves its group without a leader for some milliseconds.
 const BALANCE_MOVES_MAX: usize = 4;
 
-/// A leadership transfer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderMove {
-    /// The group.
     pub group: GroupId,
     /// The member that should lead it.
     pub to: ReplicaId,
@@ -31,7 +29,6 @@ pub struct LeaderMove {
 pub enum ReplicaFault {
     /// Its node recently rejected writes, but accepts them now.
     RecentlyRejectedWrites,
-    /// Its node rejects writes.
     RejectsWrites,
     /// Part of its state is corrupt. It leads only as a last resort, since most of it is intact.
     Corrupt,

@@ -44,7 +44,6 @@ pub struct Diagnosis {
 }
 
 impl Diagnosis {
-    /// The condition of `replica`.
     pub fn condition(&self, replica: &Replica) -> ReplicaCondition {
         self.replicas.get(&replica.id).copied().unwrap_or_default()
     }

@@ -21,7 +21,6 @@ pub(super) struct MemberCounts {
     pub most: usize,
     /// Members on nodes that stay.
     pub kept: usize,
-    /// Members on departing nodes.
     pub departing: usize,
     /// Nodes that could accept another replica.
     pub free: usize,

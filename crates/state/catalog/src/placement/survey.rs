@@ -141,12 +141,10 @@ impl<'a> Survey<'a> {
         self.map.active_nodes(role).filter(|node| !self.is_down(node.id))
     }
 
-    /// Whether the node keeps its voter of `group`.
     pub fn keeps(&self, group: &Group, node: NodeId) -> bool {
         keeps(self.map, NodeRole::of_group(group.id), node)
     }
 
-    /// Whether the node stays in the cluster.
     pub fn stays(&self, node: NodeId) -> bool {
         self.map.node(node).is_some_and(|node| node.state.keeps_replicas())
     }

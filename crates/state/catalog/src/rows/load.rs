@@ -27,31 +27,17 @@ pub enum LoadError {
     /// A key is invalid or unknown.
     #[error("catalog row key {key:02x?} cannot be read: {reason}")]
     Key {
-        /// The key's bytes.
         key: Bytes,
         /// What is wrong with them.
         reason: DecodeError,
     },
     /// A value that cannot be read, or that belongs under another key.
     #[error("catalog row {key:02x?} cannot be read: {reason}")]
-    Value {
-        /// The key's bytes.
-        key: Bytes,
-        /// What is wrong with the value.
-        reason: DecodeError,
-    },
-    /// A key appears twice.
+    Value { key: Bytes, reason: DecodeError },
     #[error("catalog row {key:02x?} appears twice")]
-    Repeated {
-        /// The key's bytes.
-        key: Bytes,
-    },
-    /// Rows refer to a stream that has no row of its own.
+    Repeated { key: Bytes },
     #[error("rows refer to stream {uid}, which has no stream row")]
-    Orphans {
-        /// The stream that is missing.
-        uid: StreamUid,
-    },
+    Orphans { uid: StreamUid },
     /// Each row can be read, but together they break an invariant.
     #[error(transparent)]
     Broken(#[from] Violation),

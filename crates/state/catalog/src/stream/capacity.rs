@@ -15,7 +15,6 @@ variants!(StreamMode { 1 => Provisioned {}, 2 => OnDemand {} });
 /// The row of a stream whose mode was ever set.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Capacity {
-    /// The capacity mode.
     pub mode: StreamMode,
     /// The warm throughput in MiB/s, at most [`ON_DEMAND_SHARDS_MAX`]. 0 for a provisioned stream.
     pub warm_mibps: u32,

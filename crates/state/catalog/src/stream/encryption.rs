@@ -10,14 +10,12 @@ use crate::stream::daily_quota;
 use anabranch_types::{DataKeyId, KmsKeyId, RequestId, Timestamp, WrappedKey};
 use std::collections::BTreeMap;
 
-/// A data key of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamKey {
     /// Starts at 1 in each stream. Encrypted records carry it.
     pub id: DataKeyId,
     /// The key, wrapped by its master key.
     pub wrapped: WrappedKey,
-    /// When it was created.
     pub created: Timestamp,
 }
 
@@ -26,7 +24,6 @@ fields!(StreamKey { id, wrapped, created });
 /// The keys that encrypt a stream's new records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ActiveKey {
-    /// The data key.
     pub key: DataKeyId,
     /// The master key, as the client named it.
     pub master: KmsKeyId,
@@ -74,7 +71,6 @@ impl EncryptionSetting {
 }
 
 impl Encryption {
-    /// Adds a data key and returns its id.
     pub fn add(&mut self, wrapped: WrappedKey, created: Timestamp) -> DataKeyId {
         let id = DataKeyId(self.keys.last_key_value().map_or(1, |(last, _)| last.0 + 1));
         self.keys.insert(id, StreamKey { id, wrapped, created });

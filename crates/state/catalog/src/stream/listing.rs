@@ -13,7 +13,6 @@ use anabranch_types::{ShardId, Timestamp};
 pub enum ShardFilter {
     /// Retained shards whose ids follow the given one.
     AfterShardId(ShardId),
-    /// Open at the trim horizon.
     AtTrimHorizon,
     /// Every retained shard. This is the default.
     FromTrimHorizon,
@@ -29,7 +28,6 @@ pub enum ShardFilter {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the filter's timestamp {moment} is after now, {now}")]
 pub struct FutureTimestamp {
-    /// The filter's timestamp.
     pub moment: Timestamp,
     /// The caller's time.
     pub now: Timestamp,
@@ -38,7 +36,6 @@ pub struct FutureTimestamp {
 /// A page of shards, by id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardList<'a> {
-    /// The page.
     pub shards: Vec<&'a Shard>,
     /// Whether more matching shards follow.
     pub has_more: bool,

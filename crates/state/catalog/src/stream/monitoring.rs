@@ -8,7 +8,6 @@ use anabranch_types::{RequestId, ShardMetrics};
 /// The row of a stream whose metrics were ever changed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Monitoring {
-    /// The enabled shard-level metrics.
     pub metrics: ShardMetrics,
     /// The latest calls, oldest first, for deduplication (I12). At most [`RECENT_SETTING_CALLS_MAX`].
     pub recent: Vec<MetricsCall>,

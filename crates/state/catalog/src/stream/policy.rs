@@ -11,7 +11,6 @@ use anabranch_types::{MapVersion, RequestId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A resource policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResourcePolicy {
     /// Unique. It is the first map version that contains it.

@@ -12,9 +12,7 @@ use anabranch_types::{GroupId, HashKey, HashKeyRange, ShardId};
 /// An open shard whose range should continue in another group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShardMove {
-    /// The shard.
     pub shard: ShardId,
-    /// The target group.
     pub group: GroupId,
 }
 

@@ -15,23 +15,16 @@ use std::collections::BTreeSet;
 pub enum ReshardStep {
     /// Splits a shard in two. The lower child gets the lower id.
     Split {
-        /// The shard.
         parent: ShardId,
         /// The first hash key of the upper child.
         at: HashKey,
     },
     /// Merges two adjacent shards, given in either order.
-    Merge {
-        /// The shard to merge.
-        parent: ShardId,
-        /// Its neighbour.
-        adjacent: ShardId,
-    },
+    Merge { parent: ShardId, adjacent: ShardId },
 }
 
 variants!(ReshardStep { 1 => Split { parent, at }, 2 => Merge { parent, adjacent } });
 
-/// The stage of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RoundStage {
     /// The children are being created in their groups. No parent is sealed, so the round can be aborted.
@@ -50,7 +43,6 @@ pub struct Round {
     pub id: MapVersion,
     /// The client call that it belongs to.
     pub request: RequestId,
-    /// How far the round has progressed.
     pub stage: RoundStage,
     /// The future shards, by id. `opened` is the round's start time until the commit sets it.
     pub children: Vec<Shard>,

@@ -31,7 +31,6 @@ impl ScalingRules {
     pub const NONE: ScalingRules =
         ScalingRules { calls_per_day: 0, growth_max: 0, shrinking_max: 0, target_max: STREAM_SHARDS_MAX };
 
-    /// The highest allowed target.
     pub(crate) fn highest_target(&self) -> u32 {
         self.target_max.min(STREAM_SHARDS_MAX)
     }

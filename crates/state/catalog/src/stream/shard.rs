@@ -9,17 +9,9 @@ pub enum Parents {
     /// Created with its stream.
     None,
     /// One half of a split shard.
-    Split {
-        /// The shard that was split.
-        parent: ShardId,
-    },
+    Split { parent: ShardId },
     /// Two shards merged into one.
-    Merge {
-        /// The shard to merge.
-        parent: ShardId,
-        /// Its neighbour.
-        adjacent: ShardId,
-    },
+    Merge { parent: ShardId, adjacent: ShardId },
 }
 
 variants!(Parents { 0 => None {}, 1 => Split { parent }, 2 => Merge { parent, adjacent } });
@@ -41,7 +33,6 @@ impl Parents {
         }
     }
 
-    /// Whether `shard` is one of the parents.
     pub fn contain(self, shard: ShardId) -> bool {
         self.parent() == Some(shard) || self.adjacent() == Some(shard)
     }
@@ -63,9 +54,7 @@ fields!(Closed { ending, at });
 pub struct Shard {
     /// Unique in its stream and never used again.
     pub id: ShardId,
-    /// Its range of the hash key space.
     pub range: HashKeyRange,
-    /// Where it came from.
     pub parents: Parents,
     /// The data group that holds its records. It never changes (D11).
     pub group: GroupId,
@@ -96,7 +85,6 @@ impl Shard {
         self.closed.map(|closed| closed.ending)
     }
 
-    /// Whether it accepts records.
     pub fn is_open(&self) -> bool {
         self.closed.is_none()
     }

@@ -23,7 +23,6 @@ fn deregister(uid: StreamUid, name: &str, id: MapVersion, request: u128) -> Dere
     DeregisterConsumer { uid, name: consumer_name(name), id, request: RequestId(request) }
 }
 
-/// A world with an active stream.
 fn world() -> (World, StreamUid) {
     let mut world = World::bootstrapped();
     let uid = world.active("s", 1, START);

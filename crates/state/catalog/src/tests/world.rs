@@ -64,7 +64,6 @@ impl World {
         self.apply(command).expect("a new stream").uid
     }
 
-    /// Creates an active stream.
     pub fn active(&mut self, name: &str, shards: u32, now: Timestamp) -> StreamUid {
         let uid = self.create(name, shards, now);
         self.apply(ActivateStream { uid }).expect("a created stream");
@@ -150,7 +149,6 @@ impl World {
         self.catalog.shard_map().node(NodeId(id)).cloned().expect("a node of this world")
     }
 
-    /// The state of a group's replica on a node, if it has one.
     pub fn state_on(&self, group: u32, node: u64) -> Option<ReplicaState> {
         self.group(group).replicas.iter().find(|replica| replica.node == NodeId(node)).map(|replica| replica.state)
     }

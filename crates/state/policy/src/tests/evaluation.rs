@@ -6,7 +6,6 @@ const ALLOW_ALL: &str = r#"{"Statement": {"Effect": "Allow", "Action": "*", "Res
 const DENY_PUTS: &str = r#"{"Statement": {"Effect": "Deny", "Action": "kinesis:Put*", "Resource": "*"}}"#;
 const ALLOW_READS: &str = r#"{"Statement": {"Effect": "Allow", "Action": "kinesis:Get*", "Resource": "*"}}"#;
 
-/// A resource policy with this effect on puts by `principal`.
 fn resource_policy(effect: &str, principal: &str) -> String {
     let fields = format!(
         r#""Effect": "{effect}", "Principal": {{"AWS": "{principal}"}}, "Action": "kinesis:PutRecords", "Resource": "any""#

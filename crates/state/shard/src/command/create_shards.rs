@@ -25,35 +25,27 @@ use std::time::Duration;
 /// Adds shards. Identical shards that already exist are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateShards {
-    /// The incarnation of the stream.
     pub stream: StreamUid,
-    /// Its name.
     pub name: StreamName,
-    /// The account that owns it.
     pub account: AccountId,
-    /// When the stream was created.
     pub created: Timestamp,
     /// Its retention. For a known stream it applies only if `retention_change` is newer.
     pub retention: Duration,
-    /// The shards.
     pub shards: Vec<NewShard>,
     /// The number of the change that set the retention. 0 for the initial retention.
     pub retention_change: u64,
 }
 
-/// A shard to be added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NewShard {
     /// Its id and creation second, which is later than its parents'.
     pub epoch: ShardEpoch,
-    /// Its part of the hash key space.
     pub range: HashKeyRange,
     /// The shards that it was split or merged from, if any.
     pub parents: Parents,
 }
 
 impl CreateShards {
-    /// The command's bytes.
     pub fn encode(&self) -> Bytes {
         let mut out = vec![command::CREATE_SHARDS, command::version_for(self.retention_change)];
         out.put_u64(self.stream.0);

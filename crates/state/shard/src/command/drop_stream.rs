@@ -24,12 +24,10 @@ pub(crate) const DROPPED_MAX: usize = 4_096;
 /// Removes one incarnation of a stream. Nothing else ever removes shards (D8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DropStream {
-    /// The stream.
     pub stream: StreamUid,
 }
 
 impl DropStream {
-    /// The command's bytes.
     pub fn encode(&self) -> Bytes {
         let mut out = vec![command::DROP_STREAM, command::VERSION];
         out.put_u64(self.stream.0);

@@ -18,7 +18,6 @@ use bytes::Bytes;
 pub struct EnableExtents;
 
 impl EnableExtents {
-    /// The command's bytes.
     pub fn encode(&self) -> Bytes {
         vec![command::ENABLE_EXTENTS, command::VERSION].into()
     }

@@ -63,9 +63,7 @@ impl PrepareImport {
 /// Appends chunks to a shard. It skips those that the shard has and those that have expired, so it is idempotent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportChunks {
-    /// The stream.
     pub stream: StreamUid,
-    /// The shard.
     pub shard: ShardId,
     /// The leader's time, for the age of buckets.
     pub now: Timestamp,
@@ -74,7 +72,6 @@ pub struct ImportChunks {
 }
 
 impl ImportChunks {
-    /// The command's bytes.
     pub fn encode(&self) -> Bytes {
         let mut out = vec![command::IMPORT_CHUNKS, command::VERSION];
         out.put_u64(self.stream.0);

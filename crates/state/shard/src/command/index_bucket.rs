@@ -20,7 +20,6 @@ use bytes::{BufMut, Bytes};
 /// Indexes the newest unindexed bucket. It changes nothing if it names another bucket, or a chunk outside its bounds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IndexBucket {
-    /// The bucket.
     pub bucket: BucketId,
     /// For every shard with chunks in the bucket, ascending: the key of its last chunk, and an estimate of its bytes.
     /// The records of an omitted shard are lost.
@@ -28,7 +27,6 @@ pub struct IndexBucket {
 }
 
 impl IndexBucket {
-    /// The command's bytes.
     pub fn encode(&self) -> Bytes {
         let mut out = vec![command::INDEX_BUCKET, command::VERSION];
         out.put_u32(self.bucket.0);

@@ -14,7 +14,6 @@ use crate::group_state::row_key::RowKey;
 use anabranch_types::Counter;
 use bytes::Bytes;
 
-/// The newest version of the policy's row.
 pub(crate) const POLICY_ROW_VERSION: u8 = 1;
 
 /// Sets the policy and the generation of a group, once.

@@ -26,10 +26,7 @@ const OUTCOME_VERSION: u8 = 1;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     /// The group has this policy and generation.
-    Initialized {
-        /// The recovery generation.
-        generation: u8,
-    },
+    Initialized { generation: u8 },
     /// The shards exist. For an import, the counts are those of chunks.
     Created {
         /// Shards that this command created.
@@ -42,9 +39,7 @@ pub enum Outcome {
         /// Shards that this command removed.
         shards: u32,
     },
-    /// The shard is sealed.
     Sealed {
-        /// The shard.
         epoch: ShardEpoch,
         /// The time in its ending sequence number.
         closed: Timestamp,
@@ -53,14 +48,10 @@ pub enum Outcome {
     Ticked {
         /// At or after the time of the tick.
         trim_clock: Timestamp,
-        /// Buckets that were dropped.
         dropped_buckets: u32,
     },
     /// The stream keeps records this long.
-    RetentionSet {
-        /// Its retention.
-        retention: Duration,
-    },
+    RetentionSet { retention: Duration },
     /// The group records extents.
     Indexed {
         /// Extents describe the buckets from this id on.
@@ -79,7 +70,6 @@ pub enum Rejection {
     /// The group was initialized with another policy or generation.
     #[error("the group was initialized differently")]
     InitializedDifferently,
-    /// The group has no such stream or shard.
     #[error("the group has no such stream or shard")]
     NotFound,
     /// The stream was dropped; its uid is not used again.
@@ -88,7 +78,6 @@ pub enum Rejection {
     /// The shard exists with another range, parents, stream name or creation time.
     #[error("{0} exists and differs")]
     ShardDiffers(ShardId),
-    /// The retention exceeds the group's maximum.
     #[error("retention exceeds the group's maximum of {most:?}")]
     RetentionTooLong {
         /// The longest retention of the group.
@@ -105,7 +94,6 @@ impl Outcome {
         }
     }
 
-    /// The outcome's bytes.
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = vec![OUTCOME_VERSION];
         match *self {

@@ -50,7 +50,6 @@ pub struct PutRequest {
 /// Records of one shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PutItem {
-    /// The shard.
     pub shard: ShardNo,
     /// The lowest and the highest hash key of the records.
     pub hash_keys: HashKeyRange,
@@ -58,12 +57,10 @@ pub struct PutItem {
     pub chunks: Vec<PutChunk>,
 }
 
-/// One chunk of an item.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PutChunk {
     /// The record count in its header, at least 1.
     pub records: u16,
-    /// Its checksum.
     pub checksum: u32,
     /// The whole chunk, as a slice of the command.
     pub value: Bytes,

@@ -32,7 +32,6 @@ pub enum ItemOutcome {
         first: Counter,
         /// How many, 1 or more.
         records: u32,
-        /// When they arrived.
         arrival: Timestamp,
     },
     /// The shard is sealed. Nothing was written: send them to its children, under a new
@@ -44,7 +43,6 @@ pub enum ItemOutcome {
     OutOfRange,
 }
 
-/// The outcome of one request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RequestOutcome {
     /// Not applied, because it was issued outside the deduplication window (I12).

@@ -17,16 +17,13 @@ use bytes::{BufMut, Bytes};
 /// Closes a shard. Repeating it returns the original outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Seal {
-    /// The stream.
     pub stream: StreamUid,
-    /// The shard.
     pub shard: ShardId,
     /// The leader's time. It is raised if necessary, so that no record of the shard arrived later.
     pub closed: Timestamp,
 }
 
 impl Seal {
-    /// The command's bytes.
     pub fn encode(&self) -> Bytes {
         let mut out = vec![command::SEAL, command::VERSION];
         out.put_u64(self.stream.0);

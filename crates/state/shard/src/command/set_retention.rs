@@ -22,7 +22,6 @@ use std::time::Duration;
 /// Changes a stream's retention, up to the larger of the service's and the policy's maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SetRetention {
-    /// The stream.
     pub stream: StreamUid,
     /// How long records are kept from now on. Expired records stay expired.
     pub retention: Duration,

@@ -24,7 +24,6 @@ pub struct Tick {
 }
 
 impl Tick {
-    /// The command's bytes.
     pub fn encode(&self) -> Bytes {
         let mut out = vec![command::TICK, command::VERSION];
         out.timestamp(self.now);

@@ -19,7 +19,6 @@ const CHUNK_BYTES_SUM_MAX: u64 = 1 << 60;
 /// The chunks that one range of the log added for one retention class.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bucket {
-    /// Its id.
     pub id: BucketId,
     /// At or below the counter of every record in it.
     pub start: Counter,
@@ -31,7 +30,6 @@ pub struct Bucket {
     pub first_arrival: Timestamp,
     /// The latest arrival of a record in it.
     pub last_arrival: Timestamp,
-    /// Bytes of its chunks.
     pub chunk_bytes: u64,
 }
 
@@ -102,8 +100,6 @@ pub(crate) fn closed_row(bucket: &Bucket) -> Vec<u8> {
 /// The newest record of a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Newest {
-    /// Its counter.
     pub last: Counter,
-    /// When it arrived.
     pub arrival: Timestamp,
 }

@@ -41,7 +41,6 @@ impl OpenBucket {
     }
 }
 
-/// The group's buckets.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Buckets {
     /// By id.

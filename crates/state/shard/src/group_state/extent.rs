@@ -17,7 +17,6 @@ use bytes::{BufMut, Bytes};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// The newest version of an extent's row.
 pub(crate) const EXTENT_ROW_VERSION: u8 = 1;
 
 /// The records of one shard in one bucket.

@@ -19,7 +19,6 @@ use crate::group_state::row_key::RowKey;
 use anabranch_types::Counter;
 use bytes::{BufMut, Bytes};
 
-/// The newest version of the group's row.
 pub(crate) const GROUP_ROW_VERSION: u8 = 2;
 
 impl GroupState {

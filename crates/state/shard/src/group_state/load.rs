@@ -26,15 +26,12 @@ const NUMBERS_MAX: u32 = u32::MAX - (1 << 16);
 /// The stored rows are not a valid group state.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError<E> {
-    /// A row key is unknown to this version.
     #[error("row key {0:02x?} is unknown")]
     UnknownKey(Bytes),
     /// A newer version wrote the row.
     #[error("row {key:02x?} has version {found}, this node reads version {known}")]
     Version {
-        /// The row's key.
         key: Bytes,
-        /// The version found.
         found: u8,
         /// The version that this node knows.
         known: u8,
@@ -42,41 +39,27 @@ pub enum LoadError<E> {
     /// The row does not follow its layout.
     #[error("row {key:02x?} is corrupt: {malformed}")]
     Malformed {
-        /// The row's key.
         key: Bytes,
         /// The field and its offset.
         malformed: Malformed,
     },
     /// A row that other rows depend on is missing.
     #[error("{what} is missing")]
-    Missing {
-        /// The missing row.
-        what: String,
-    },
+    Missing { what: String },
     /// No sequence of commands could have written these rows.
     #[error("the rows contradict each other: {what}")]
-    Contradiction {
-        /// The contradiction.
-        what: String,
-    },
+    Contradiction { what: String },
     /// Looking up a shard's newest chunk failed.
     #[error("newest chunk of shard number {shard} in bucket {bucket}: {reason}")]
     NewestChunk {
-        /// The shard's number.
         shard: u32,
-        /// The bucket.
         bucket: u32,
         /// What went wrong.
         reason: E,
     },
     /// The store returned a key that is not a chunk key of that shard or a lower one.
     #[error("newest chunk {key:02x?} is not one of shard number {shard} or below")]
-    ForeignChunk {
-        /// The shard's number.
-        shard: u32,
-        /// The key.
-        key: Vec<u8>,
-    },
+    ForeignChunk { shard: u32, key: Vec<u8> },
 }
 
 impl GroupState {

@@ -17,7 +17,6 @@ use anabranch_types::{RequestId, Timestamp};
 use bytes::{BufMut, Bytes};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The newest version of a row of requests.
 pub(crate) const REQUESTS_ROW_VERSION: u8 = 1;
 /// Requests from the last tenth of the window may exceed the policy's bounds by the factor [`YOUNG_TIMES`]. Evicting
 /// them would raise the floor enough to reject a gateway whose clock is slightly behind. Apply depends on both values,

@@ -23,7 +23,6 @@ pub const ROWS_FROM: &[u8] = b"S";
 /// Above the last of the keys that belong to a group's state.
 pub const ROWS_TO: &[u8] = b"T";
 
-/// A decoded row key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RowKey {
     Group,

@@ -7,7 +7,6 @@ use crate::group_state::extent::Extent;
 use anabranch_types::{HashKeyRange, ShardEpoch, ShardId, StreamUid, Timestamp};
 use bytes::{BufMut, Bytes};
 
-/// The newest version of a shard's row.
 pub(crate) const SHARD_ROW_VERSION: u8 = 1;
 
 /// The shards that a shard took its hash keys from.
@@ -33,20 +32,15 @@ pub enum ShardState {
     },
 }
 
-/// One shard of the group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shard {
     /// Its number in the group; the key of its row.
     pub no: ShardNo,
-    /// Its stream.
     pub stream: StreamUid,
     /// Its id and creation second, which every sequence number carries.
     pub epoch: ShardEpoch,
-    /// Its part of the hash key space.
     pub range: HashKeyRange,
-    /// Where it came from.
     pub parents: Parents,
-    /// Whether it accepts records.
     pub state: ShardState,
     /// Its newest record, unless all have expired. Replicas may then differ in it. Not part of the row: load derives it
     /// from the extents, or from the chunks of unindexed buckets.

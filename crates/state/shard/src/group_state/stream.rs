@@ -11,16 +11,12 @@ use std::time::Duration;
 /// The newest version of a stream's row. Version 1 is version 2 without its last field.
 pub(crate) const STREAM_ROW_VERSION: u8 = 2;
 
-/// One incarnation of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stream {
     /// Which incarnation; the key of its row.
     pub uid: StreamUid,
-    /// Its name.
     pub name: StreamName,
-    /// The account that owns it.
     pub account: AccountId,
-    /// When it was created.
     pub created: Timestamp,
     /// How long it keeps records.
     pub retention: Duration,

@@ -10,7 +10,6 @@ use bytes::Bytes;
 /// A range of keys of one bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReadStep {
-    /// The bucket.
     pub bucket: BucketId,
     /// No chunk in the range ends below this counter.
     pub start: Counter,
@@ -32,7 +31,6 @@ impl ReadStep {
 /// A plan covers the records that were applied when it was created. Those that become invisible may be removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadPlan {
-    /// The shard.
     pub shard: ShardNo,
     /// No earlier record is served.
     pub from: Counter,

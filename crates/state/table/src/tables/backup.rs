@@ -5,7 +5,6 @@ use crate::response::TableError;
 use crate::row::{self, RowChange};
 
 impl Tables {
-    /// The number of tables.
     pub fn count(&self) -> usize {
         self.tables.len()
     }

@@ -38,7 +38,6 @@ impl Corpus {
         Ok(corpus)
     }
 
-    /// The target's name.
     pub fn target(&self) -> &str {
         &self.target
     }

@@ -18,7 +18,6 @@ pub struct Report {
 }
 
 impl Report {
-    /// Parses one line.
     pub fn take(&mut self, line: &str) {
         let words: Vec<&str> = line.split_whitespace().collect();
         if let Some(executions) =

@@ -12,7 +12,6 @@ pub struct ProductionFile<'a> {
     pub lines: Vec<&'a str>,
 }
 
-/// The production files among `files`.
 pub fn production(files: &[SourceFile]) -> Vec<ProductionFile<'_>> {
     let rust = || files.iter().filter(|file| is_production(&file.path));
     let test_modules: BTreeSet<PathBuf> = rust().flat_map(test_modules).collect();

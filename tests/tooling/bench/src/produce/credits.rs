@@ -3,7 +3,6 @@
 /// A `ProduceCredits` message, which adds to earlier grants.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Grant {
-    /// Records.
     #[prost(uint64, tag = "1")]
     pub records: u64,
     /// Bytes of data and partition keys.
@@ -11,7 +10,6 @@ pub struct Grant {
     pub bytes: u64,
 }
 
-/// The unspent credits.
 #[derive(Debug, Default)]
 pub struct Credits {
     records: u64,
@@ -19,7 +17,6 @@ pub struct Credits {
 }
 
 impl Credits {
-    /// Adds a grant.
     pub fn add(&mut self, grant: Grant) {
         self.records += grant.records;
         self.bytes += grant.bytes;

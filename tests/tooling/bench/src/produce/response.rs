@@ -20,7 +20,6 @@ pub struct Response {
 /// Part of a `ProduceStored`.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct Stored {
-    /// The record's number.
     #[prost(uint64, tag = "1")]
     pub number: u64,
 }
@@ -28,10 +27,8 @@ pub struct Stored {
 /// Part of a `ProduceFailed`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Failed {
-    /// The record's number.
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// The cause.
     #[prost(message, optional, tag = "2")]
     pub error: Option<anabranch_proto::v1::Error>,
     /// The earlier failed record that must be acknowledged instead of this one.

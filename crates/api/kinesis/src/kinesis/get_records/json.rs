@@ -37,7 +37,6 @@ pub(in crate::kinesis) fn event_bytes(event: &SubscribeToShardEvent) -> usize {
     RESPONSE_OVERHEAD_BYTES + records_bytes(&event.records)
 }
 
-/// Appends an event.
 pub(in crate::kinesis) fn encode_event(event: SubscribeToShardEvent, payload: &mut Vec<u8>) {
     encode_records(event.records, payload);
     if let Some(continuation) = event.continuation {

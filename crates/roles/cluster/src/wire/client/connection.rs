@@ -51,10 +51,8 @@ struct Session {
     puts: PutStream,
 }
 
-/// A call on a connection failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectionError {
-    /// It was not sent.
     #[error("not sent: {0}")]
     NotSent(hyper::Error),
     /// It may have been received.

@@ -35,7 +35,6 @@ impl Peers for SeedAddress {
 pub struct JoinFailed {
     /// The peer address that was called, as `host:port`.
     pub address: String,
-    /// The cause.
     pub reason: String,
 }
 
