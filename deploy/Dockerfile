@@ -1,7 +1,7 @@
 # From the sources, at the root of the repository:
-#   docker build --file deploy/Dockerfile --tag anabranch:0.1.0 .
+#   docker build --file deploy/Dockerfile --tag anabranch:0.2.0 .
 # From a binary DIR/anabranch:
-#   docker build --file deploy/Dockerfile --tag anabranch:0.1.0 --build-arg BINARY=prebuilt DIR
+#   docker build --file deploy/Dockerfile --tag anabranch:0.2.0 --build-arg BINARY=prebuilt DIR
 
 # Compiles the binary.
 ARG BUILD_IMAGE=rust:1.95-bookworm
