@@ -1,7 +1,7 @@
 //! `cargo xtask bench quick | compare`: benchmarks Anabranch and its rivals on this machine.
 //!
 //! `rows.rs` lists the figures and their targets, and `loads.rs` the loads that measure them.
-//! docs/benchmarks/README.md describes the method.
+//! docs/benchmarks/README.md describes the method. It gets the results of a comparison, but no targets.
 
 mod anabranch;
 mod deployment;
@@ -60,7 +60,7 @@ pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::R
         return Ok(());
     }
     if suite == Suite::Compare && harness.options.only.is_empty() {
-        page::publish(workspace, &text)?;
+        page::publish(workspace, &format!("{head}\n{}", tables::for_page(&rows, &loads, &samples)))?;
     }
     let missed = rows.iter().filter(|row| row.is_met(&samples) == Some(false)).count();
     ensure!(missed == 0, "missed targets: {missed}");

@@ -1,6 +1,6 @@
 //! Starts Anabranch nodes with `anabranch server`, which verifies signatures and reads the configuration variables.
 //!
-//! The configuration has only keys that release 0.1.0 knows, so that it can be the baseline.
+//! The configuration has only keys that the release with feature level 8 knows, so that it can be the baseline.
 
 use super::deployment::{Deployment, START_TIMEOUT};
 use super::loads::System;

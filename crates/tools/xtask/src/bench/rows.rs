@@ -34,6 +34,7 @@ fn common() -> Vec<Row> {
         row("put-1", "PutRecord, one node", OneNode, Work::PutRecord, Cpu).on(Ferrokinesis),
         row("cluster", "PutRecord, three nodes", ThreeNodes, Work::PutRecord, Rate),
         row("cluster", "PutRecord, three nodes", ThreeNodes, Work::PutRecord, Cpu).on(OneNode).at_most(2.5),
+        // This target assumes that the baseline is the release with feature level 8.
         row("cluster", "PutRecord, three nodes", ThreeNodes, Work::PutRecord, Cpu).baseline().at_most(0.5),
         row("put-100", "PutRecords of 100, one node", OneNode, Work::Put100, Rate).on(Ferrokinesis).at_least(2.5),
         row("put-500", "PutRecords of 500, one node", OneNode, Work::Put500, Rate).on(Ferrokinesis).at_least(3.0),
@@ -43,7 +44,7 @@ fn common() -> Vec<Row> {
         row("follow", "Catch-up by Follow, three nodes", ThreeNodes, Work::Follow, Rate)
             .against(ThreeNodes, Work::Read)
             .at_least(1.0),
-        row("idle", "1,000 idle subscribers in the group", OneGroup, Work::Subscribers, Cpu)
+        row("idle", "1,000 idle subscribers in the data group", OneGroup, Work::Subscribers, Cpu)
             .against(OneGroup, Work::NoSubscribers)
             .at_most(1.1),
     ]

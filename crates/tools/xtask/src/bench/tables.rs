@@ -6,19 +6,23 @@ use super::samples::{Build, Figure, Metric, Sample, Samples};
 use std::collections::BTreeSet;
 
 const DETAILS: [Metric; 5] = [Metric::P50, Metric::P99, Metric::Cpu, Metric::ClientCores, Metric::Failed];
+const RESULT_HEAD: [&str; 6] = ["row", "load", "unit", "result", "reference", "ratio"];
+
+/// Both tables for the benchmarks page. Targets and the baseline serve only our tuning, so they are left out.
+pub fn for_page(rows: &[Row], loads: &BTreeSet<Load>, samples: &Samples) -> String {
+    let rows = rows.iter().filter(|row| row.reference.is_none_or(|reference| reference.build == Build::Current));
+    let results = table(&RESULT_HEAD, rows.map(|row| result_cells(row, samples)));
+    format!("{results}\n{}", loads_of_builds(loads, &[Build::Current], samples))
+}
 
 /// Each row with its reference and verdict, and with the baseline if one was measured.
 pub fn rows(rows: &[Row], samples: &Samples) -> String {
     let has_baseline = samples.0.iter().any(|sample| sample.build == Build::Baseline);
-    let mut head = vec!["row", "load", "unit", "result", "reference", "ratio", "target", "verdict"];
+    let mut head = [RESULT_HEAD.as_slice(), &["target", "verdict"]].concat();
     if has_baseline {
         head.extend(["baseline", "result ÷ baseline"]);
     }
     let lines = rows.iter().map(|row| {
-        let result = samples.median(row.figure);
-        let reference = row
-            .reference
-            .map(|reference| format!("{} {}", reference_name(row.figure, reference), cell(samples.median(reference))));
         let target = row.target.map(|target| match target {
             Target::AtLeast(min) => format!("≥ {min}"),
             Target::AtMost(max) => format!("≤ {max}"),
@@ -29,10 +33,10 @@ pub fn rows(rows: &[Row], samples: &Samples) -> String {
             None if row.target.is_some() => "not measured",
             None => "",
         };
-        let mut line = Vec::from([row.name, row.title, row.figure.metric.field_and_unit().1].map(str::to_owned));
-        line.extend([cell(result), reference.unwrap_or_default(), cell(row.ratio(samples))]);
+        let mut line = result_cells(row, samples);
         line.extend([target.unwrap_or_default(), verdict.to_owned()]);
         if has_baseline {
+            let result = samples.median(row.figure);
             let baseline = samples.median(Figure { build: Build::Baseline, ..row.figure });
             line.extend([cell(baseline), cell(result.zip(baseline).map(|(result, baseline)| result / baseline))]);
         }
@@ -41,12 +45,26 @@ pub fn rows(rows: &[Row], samples: &Samples) -> String {
     table(&head, lines)
 }
 
+/// The cells under [`RESULT_HEAD`].
+fn result_cells(row: &Row, samples: &Samples) -> Vec<String> {
+    let reference = row
+        .reference
+        .map(|reference| format!("{} {}", reference_name(row.figure, reference), cell(samples.median(reference))));
+    let mut cells = Vec::from([row.name, row.title, row.figure.metric.field_and_unit().1].map(str::to_owned));
+    cells.extend([cell(samples.median(row.figure)), reference.unwrap_or_default(), cell(row.ratio(samples))]);
+    cells
+}
+
 /// Each load with its best client count, and the results of the other counts.
 pub fn loads(loads: &BTreeSet<Load>, samples: &Samples) -> String {
+    loads_of_builds(loads, &[Build::Current, Build::Baseline], samples)
+}
+
+fn loads_of_builds(loads: &BTreeSet<Load>, builds: &[Build], samples: &Samples) -> String {
     let mut head = vec!["system", "load", "clients", "records/s (range)"];
     head.extend(DETAILS.map(|metric| metric.field_and_unit().1));
     head.push("other client counts");
-    let cases = loads.iter().flat_map(|load| [(Build::Current, *load), (Build::Baseline, *load)]);
+    let cases = loads.iter().flat_map(|load| builds.iter().map(move |build| (*build, *load)));
     let lines = cases.filter_map(|(build, load)| {
         let best = samples.best_clients(build, load)?;
         let figure = |metric| Figure { build, load, metric };
@@ -133,17 +151,32 @@ mod tests {
         assert_eq!(seen, ["0.46", "12.3", "999", "1,000", "123,456", "1,234,567"]);
     }
 
-    #[test]
-    fn a_row_shows_its_ratio_verdict_and_baseline() {
+    fn cpu_samples() -> Samples {
         let sample = |build, system, cpu: u32| {
-            let report = json!({ "server_cpu_us_per_record": cpu });
+            let report = json!({ "records_per_second": 1000, "server_cpu_us_per_record": cpu });
             Sample { build, load: Load(system, Work::PutRecord), repeat: 0, clients: 64, report }
         };
-        let samples = Samples(vec![
+        Samples(vec![
             sample(Build::Current, System::OneNode, 50),
             sample(Build::Current, System::ThreeNodes, 150),
             sample(Build::Baseline, System::ThreeNodes, 300),
-        ]);
+        ])
+    }
+
+    #[test]
+    fn the_page_gets_results_without_targets_or_the_baseline() {
+        let selected = all_rows::select(Suite::Compare, &[]).expect("all rows");
+        let text = for_page(&selected, &all_rows::loads(&selected, Suite::Compare), &cpu_samples());
+        assert!(text.contains("| 150 | one node: 50.0 | 3.00 |\n"), "{text}");
+        assert!(text.contains("| three nodes | PutRecord | 64 |"), "{text}");
+        for word in ["target", "missed", "baseline"] {
+            assert!(!text.contains(word), "{word} in {text}");
+        }
+    }
+
+    #[test]
+    fn a_row_shows_its_ratio_verdict_and_baseline() {
+        let samples = cpu_samples();
         let text = rows(&all_rows::select(Suite::Quick, &[]).expect("all rows"), &samples);
         assert!(text.contains("| 150 | one node: 50.0 | 3.00 | ≤ 2.5 | **missed** | 300 | 0.50 |"), "{text}");
         assert!(text.contains("| 150 | baseline: 300 | 0.50 | ≤ 0.5 | met |"), "{text}");
