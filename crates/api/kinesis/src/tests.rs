@@ -2,16 +2,16 @@
 #![allow(clippy::disallowed_methods, reason = "clients run as tasks of their test, and time is paused")]
 
 mod event_streams;
-mod fake_backend;
 mod order_of_checks;
 
 use crate::*;
+use anabranch_api::testing::FakeKinesis;
+use anabranch_api::{ApiError, ErrorCode, ListStreamsOutput};
 use anabranch_http::testing::{ACCESS_KEY, ClientSigner, NOW, OneKey, read, unsigned};
 use anabranch_http::{Backend, HttpOptions, HttpServer, HttpTimeouts, Verification};
 use anabranch_runtime::Env;
 use anabranch_types::{AccountId, Timestamp};
 use bytes::Bytes;
-use fake_backend::FakeBackend;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use std::ops::Deref;
@@ -23,7 +23,7 @@ const ACCOUNT: &str = "000000000042";
 /// A server and the backend behind it.
 struct TestServer {
     http: Arc<HttpServer>,
-    backend: Arc<FakeBackend>,
+    backend: Arc<FakeKinesis>,
 }
 
 impl Deref for TestServer {
@@ -39,9 +39,18 @@ fn options() -> HttpOptions {
     HttpOptions::new(account, Verification::Full(Arc::new(OneKey)))
 }
 
+fn fake_backend() -> Arc<FakeKinesis> {
+    let fake = FakeKinesis::default();
+    fake.list_streams.returns(ListStreamsOutput { streams: Vec::new(), next_token: None });
+    fake.describe_stream.hang();
+    fake.put_record.hang();
+    fake.subscribe_to_shard.respond(|_| Err(ApiError::new(ErrorCode::ResourceInUse, "taken")));
+    Arc::new(fake)
+}
+
 fn server(options: HttpOptions) -> TestServer {
-    let backend = Arc::new(FakeBackend::default());
-    let service = KinesisService::<FakeBackend>::new(Backend::ready(Arc::clone(&backend)));
+    let backend = fake_backend();
+    let service = KinesisService::new(Backend::ready(backend.clone()));
     TestServer { http: Arc::new(HttpServer::new(service, options, Env::simulated(NOW, 1))), backend }
 }
 

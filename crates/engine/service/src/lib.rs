@@ -25,6 +25,8 @@ mod stream_selector;
 mod streams;
 mod tables;
 mod tags;
+#[cfg(feature = "testing")]
+pub mod testing;
 
 pub use account::*;
 pub use cloudwatch::*;

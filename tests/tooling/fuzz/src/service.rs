@@ -1,14 +1,16 @@
-//! A fake Kinesis service that records its requests and builds its responses from the fuzz input.
+//! Scripts the fake Kinesis service, so that it keeps its requests and builds its responses from the fuzz input.
 
 use crate::input::Input;
+use anabranch_api::testing::{FakeKinesis, Handler, subscription};
 use anabranch_api::*;
+use anabranch_http::Backend;
 use anabranch_types::{
     AccountId, ConsumerArn, ConsumerName, Counter, HashKey, HashKeyRange, KmsKeyId, Region, RequestId, SequenceNumber,
     ShardEpoch, ShardId, ShardMetrics, StreamArn, StreamMode, StreamName, TagKey, TagValue, Tags, Timestamp,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
-use std::fmt::Debug;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A follower would read forever, so reads hang after this many requests.
@@ -17,83 +19,44 @@ const READS_MAX: usize = 8;
 /// A request that the service received.
 #[derive(Debug, Clone)]
 pub enum ApiCall {
-    /// `CreateStream`.
     Create(CreateStream),
-    /// `DeleteStream`.
     Delete(DeleteStream),
-    /// `DescribeStream`.
     Describe(DescribeStream),
-    /// `DescribeStreamSummary`.
     Summarize(DescribeStreamSummary),
-    /// `ListStreams`.
     Streams(ListStreams),
-    /// `ListShards`.
     Shards(ListShards),
-    /// `SplitShard`.
     Split(SplitShard),
-    /// `MergeShards`.
     Merge(MergeShards),
-    /// `UpdateShardCount`.
     Scale(UpdateShardCount),
-    /// `IncreaseStreamRetentionPeriod`.
     Increase(IncreaseStreamRetentionPeriod),
-    /// `DecreaseStreamRetentionPeriod`.
     Decrease(DecreaseStreamRetentionPeriod),
-    /// `UpdateMaxRecordSize`.
     Resize(UpdateMaxRecordSize),
-    /// `PutRecord`.
     Put(PutRecord),
-    /// `PutRecords`.
     Puts(PutRecords),
-    /// `GetShardIterator`.
     Iterator(GetShardIterator),
-    /// `GetRecords`.
     Records(GetRecords),
-    /// `RegisterStreamConsumer`.
     RegisterConsumer(RegisterStreamConsumer),
-    /// `DeregisterStreamConsumer`.
     DeregisterConsumer(DeregisterStreamConsumer),
-    /// `DescribeStreamConsumer`.
     DescribeConsumer(DescribeStreamConsumer),
-    /// `ListStreamConsumers`.
     Consumers(ListStreamConsumers),
-    /// `SubscribeToShard`.
     Subscribe(SubscribeToShard),
-    /// `AddTagsToStream`.
     AddTags(AddTagsToStream),
-    /// `RemoveTagsFromStream`.
     RemoveTags(RemoveTagsFromStream),
-    /// `ListTagsForStream`.
     ListTags(ListTagsForStream),
-    /// `TagResource`.
     Tag(TagResource),
-    /// `UntagResource`.
     Untag(UntagResource),
-    /// `ListTagsForResource`.
     TagsOf(ListTagsForResource),
-    /// `DescribeLimits`.
     Limits,
-    /// `UpdateStreamMode`.
     Mode(UpdateStreamMode),
-    /// `UpdateStreamWarmThroughput`.
     Warm(UpdateStreamWarmThroughput),
-    /// `PutResourcePolicy`.
     PutPolicy(PutResourcePolicy),
-    /// `GetResourcePolicy`.
     GetPolicy(GetResourcePolicy),
-    /// `DeleteResourcePolicy`.
     DeletePolicy(DeleteResourcePolicy),
-    /// `StartStreamEncryption`.
     StartEncryption(StartStreamEncryption),
-    /// `StopStreamEncryption`.
     StopEncryption(StopStreamEncryption),
-    /// `EnableEnhancedMonitoring`.
     EnableMonitoring(EnableEnhancedMonitoring),
-    /// `DisableEnhancedMonitoring`.
     DisableMonitoring(DisableEnhancedMonitoring),
-    /// `DescribeAccountSettings`.
     AccountSettings,
-    /// `UpdateAccountSettings`.
     UpdateAccount(UpdateAccountSettings),
 }
 
@@ -103,20 +66,23 @@ pub enum ApiOutput {
     /// Any other operation.
     #[default]
     Other,
-    /// Of `GetRecords`.
     Records(GetRecordsOutput),
-    /// Of `PutRecords`.
     Puts(PutRecordsOutput),
-    /// Of `ListShards`.
     Shards(ListShardsOutput),
 }
 
-/// The service.
-#[derive(Default)]
+/// A backend, and the calls that it has received.
 pub struct Service {
+    pub kinesis: Arc<FakeKinesis>,
+    script: Arc<Script>,
+}
+
+/// The state that all handlers share.
+#[derive(Default)]
+struct Script {
+    bytes: Vec<u8>,
     calls: Mutex<Vec<ApiCall>>,
     last_output: Mutex<ApiOutput>,
-    script: Vec<u8>,
 }
 
 /// The account that owns the streams.
@@ -141,24 +107,189 @@ impl Service {
     /// Creates a service that builds its responses from `script`.
     #[must_use]
     pub fn scripted(script: &[u8]) -> Self {
-        Service { script: script.to_vec(), ..Service::default() }
+        let script = Arc::new(Script { bytes: script.to_vec(), ..Script::default() });
+        let service = Service { kinesis: Arc::default(), script };
+        service.script_streams();
+        service.script_records();
+        service.script_consumers();
+        service.script_settings();
+        service
+    }
+
+    /// The handle that an API frontend takes.
+    #[must_use]
+    pub fn backend(&self) -> Backend<dyn Kinesis> {
+        let kinesis: Arc<dyn Kinesis> = self.kinesis.clone();
+        Backend::ready(kinesis)
     }
 
     /// Returns the requests since the last call.
     pub fn take_calls(&self) -> Vec<ApiCall> {
-        std::mem::take(&mut self.calls.lock())
+        std::mem::take(&mut *self.script.calls.lock())
     }
 
     /// Returns the last output since the last call.
     pub fn take_output(&self) -> ApiOutput {
-        std::mem::take(&mut self.last_output.lock())
+        std::mem::take(&mut *self.script.last_output.lock())
     }
 
-    /// Records the request, and builds a response or an error from the script.
+    /// Sets `handler` to keep each request as `call`, and to build its output with `make`.
+    fn on<Request: Send + 'static, Output: Send + 'static>(
+        &self,
+        handler: &Handler<Request, Output>,
+        call: fn(Request) -> ApiCall,
+        make: fn(&mut Input<'_>) -> Output,
+    ) {
+        let script = Arc::clone(&self.script);
+        handler.respond(move |request| script.respond(call(request), make));
+    }
+
+    fn script_streams(&self) {
+        let fake = &self.kinesis;
+        self.on(&fake.create_stream, ApiCall::Create, |_| ());
+        self.on(&fake.delete_stream, ApiCall::Delete, |_| ());
+        self.on(&fake.split_shard, ApiCall::Split, |_| ());
+        self.on(&fake.merge_shards, ApiCall::Merge, |_| ());
+        self.on(&fake.describe_stream, ApiCall::Describe, |input| StreamDescription {
+            arn: arn(input),
+            status: status(input),
+            shards: many(input, shard),
+            has_more_shards: input.byte() & 1 != 0,
+            retention: Duration::from_secs(u64::from(input.u32())),
+            created: time(input),
+            mode: mode(input),
+            shard_metrics: metrics(input),
+            encryption_key: key(input),
+        });
+        self.on(&fake.describe_stream_summary, ApiCall::Summarize, |input| StreamDescriptionSummary {
+            arn: arn(input),
+            status: status(input),
+            retention: Duration::from_secs(u64::from(input.u32())),
+            created: time(input),
+            mode: mode(input),
+            shard_metrics: metrics(input),
+            encryption_key: key(input),
+            open_shard_count: input.u32(),
+            consumer_count: input.u32(),
+            max_record_kib: input.u32(),
+            warm_throughput: (input.byte() & 1 != 0).then(|| warm_throughput(input)),
+        });
+        self.on(&fake.list_streams, ApiCall::Streams, |input| ListStreamsOutput {
+            streams: many(input, summary),
+            next_token: next_token(input),
+        });
+        self.on(&fake.update_shard_count, ApiCall::Scale, |input| UpdateShardCountOutput {
+            arn: arn(input),
+            current: input.u32(),
+            target: input.u32(),
+        });
+        let script = Arc::clone(&self.script);
+        fake.list_shards.respond(move |request| {
+            let output = script.respond(ApiCall::Shards(request), |input| ListShardsOutput {
+                shards: many(input, shard),
+                next_token: next_token(input),
+            })?;
+            *script.last_output.lock() = ApiOutput::Shards(output.clone());
+            Ok(output)
+        });
+    }
+
+    fn script_records(&self) {
+        let fake = &self.kinesis;
+        self.on(&fake.put_record, ApiCall::Put, |input| PutRecordOutput {
+            shard: shard_id(input),
+            sequence_number: number(input),
+            is_encrypted: input.byte() & 1 != 0,
+        });
+        self.on(&fake.get_shard_iterator, ApiCall::Iterator, |input| ShardIterator(text(input)));
+        let script = Arc::clone(&self.script);
+        fake.put_records.respond(move |request| script.put_records(request));
+        let script = Arc::clone(&self.script);
+        fake.get_records.handle(move |request| script.get_records(request));
+    }
+
+    fn script_consumers(&self) {
+        let fake = &self.kinesis;
+        self.on(&fake.register_stream_consumer, ApiCall::RegisterConsumer, consumer);
+        self.on(&fake.deregister_stream_consumer, ApiCall::DeregisterConsumer, |_| ());
+        self.on(&fake.describe_stream_consumer, ApiCall::DescribeConsumer, consumer);
+        self.on(&fake.list_stream_consumers, ApiCall::Consumers, |input| ListStreamConsumersOutput {
+            consumers: many(input, consumer),
+            next_token: next_token(input),
+        });
+        self.on(&fake.subscribe_to_shard, ApiCall::Subscribe, |_| subscription([Ok(None)].into()));
+    }
+
+    fn script_settings(&self) {
+        let fake = &self.kinesis;
+        self.on(&fake.increase_stream_retention_period, ApiCall::Increase, |_| ());
+        self.on(&fake.decrease_stream_retention_period, ApiCall::Decrease, |_| ());
+        self.on(&fake.update_max_record_size, ApiCall::Resize, |_| ());
+        self.on(&fake.update_stream_mode, ApiCall::Mode, |_| ());
+        self.on(&fake.update_stream_warm_throughput, ApiCall::Warm, |input| UpdateStreamWarmThroughputOutput {
+            arn: arn(input),
+            warm_throughput: warm_throughput(input),
+        });
+        self.on(&fake.add_tags_to_stream, ApiCall::AddTags, |_| ());
+        self.on(&fake.remove_tags_from_stream, ApiCall::RemoveTags, |_| ());
+        self.on(&fake.list_tags_for_stream, ApiCall::ListTags, |input| ListTagsForStreamOutput {
+            tags: tags(input).into_iter().collect(),
+            has_more_tags: input.byte() & 1 != 0,
+        });
+        self.on(&fake.tag_resource, ApiCall::Tag, |_| ());
+        self.on(&fake.untag_resource, ApiCall::Untag, |_| ());
+        self.on(&fake.list_tags_for_resource, ApiCall::TagsOf, tags);
+        self.on(&fake.put_resource_policy, ApiCall::PutPolicy, |_| ());
+        self.on(&fake.get_resource_policy, ApiCall::GetPolicy, text);
+        self.on(&fake.delete_resource_policy, ApiCall::DeletePolicy, |_| ());
+        self.on(&fake.start_stream_encryption, ApiCall::StartEncryption, |_| ());
+        self.on(&fake.stop_stream_encryption, ApiCall::StopEncryption, |_| ());
+        self.on(&fake.enable_enhanced_monitoring, ApiCall::EnableMonitoring, monitoring);
+        self.on(&fake.disable_enhanced_monitoring, ApiCall::DisableMonitoring, monitoring);
+        self.on(&fake.describe_limits, |()| ApiCall::Limits, account_limits);
+        self.on(&fake.describe_account_settings, |()| ApiCall::AccountSettings, account_settings);
+        self.on(&fake.update_account_settings, ApiCall::UpdateAccount, account_settings);
+    }
+}
+
+impl Script {
+    /// Keeps the request, and builds a response or an error from the script.
     fn respond<T>(&self, call: ApiCall, make: impl FnOnce(&mut Input<'_>) -> T) -> Result<T, ApiError> {
         self.calls.lock().push(call);
-        let mut input = Input::new(&self.script);
+        let mut input = Input::new(&self.bytes);
         if input.byte() == 255 { Err(error(&mut input)) } else { Ok(make(&mut input)) }
+    }
+
+    fn put_records(&self, request: PutRecords) -> Result<PutRecordsOutput, ApiError> {
+        let count = request.entries.len();
+        let output = self.respond(ApiCall::Puts(request), |input| {
+            let mut one = || match input.byte() {
+                255 => Err(error(input)),
+                byte => {
+                    let (shard, sequence_number) = (shard_id(input), number(input));
+                    Ok(PutRecordOutput { shard, sequence_number, is_encrypted: byte & 1 != 0 })
+                }
+            };
+            PutRecordsOutput { results: (0..count).map(|_| one()).collect() }
+        })?;
+        *self.last_output.lock() = ApiOutput::Puts(output.clone());
+        Ok(output)
+    }
+
+    fn get_records(&self, request: GetRecords) -> Call<'static, GetRecordsOutput> {
+        if self.calls.lock().len() >= READS_MAX {
+            return Box::pin(std::future::pending());
+        }
+        let result = self.respond(ApiCall::Records(request), |input| GetRecordsOutput {
+            records: many(input, record),
+            next: (input.byte() & 1 != 0).then(|| ShardIterator(text(input))),
+            millis_behind_latest: input.u64(),
+            child_shards: many(input, child),
+        });
+        if let Ok(output) = &result {
+            *self.last_output.lock() = ApiOutput::Records(output.clone());
+        }
+        Box::pin(std::future::ready(result))
     }
 }
 
@@ -285,314 +416,19 @@ fn tags(input: &mut Input<'_>) -> Tags {
     many(input, tag).into_iter().collect()
 }
 
-impl Kinesis for Service {
-    type Subscription = ();
+fn summary(input: &mut Input<'_>) -> StreamSummary {
+    StreamSummary { arn: arn(input), status: status(input), mode: mode(input), created: time(input) }
+}
 
-    fn record_bytes_max(&self, _: &RequestContext, _: &StreamSelector) -> Option<u64> {
-        None
-    }
+fn next_token(input: &mut Input<'_>) -> Option<String> {
+    (input.byte() & 1 != 0).then(|| text(input))
+}
 
-    async fn create_stream(&self, _: &RequestContext, request: CreateStream) -> Result<(), ApiError> {
-        self.respond(ApiCall::Create(request), |_| ())
-    }
-
-    async fn delete_stream(&self, _: &RequestContext, request: DeleteStream) -> Result<(), ApiError> {
-        self.respond(ApiCall::Delete(request), |_| ())
-    }
-
-    async fn describe_stream(
-        &self,
-        _: &RequestContext,
-        request: DescribeStream,
-    ) -> Result<StreamDescription, ApiError> {
-        self.respond(ApiCall::Describe(request), |input| StreamDescription {
-            arn: arn(input),
-            status: status(input),
-            shards: many(input, shard),
-            has_more_shards: input.byte() & 1 != 0,
-            retention: Duration::from_secs(u64::from(input.u32())),
-            created: time(input),
-            mode: mode(input),
-            shard_metrics: metrics(input),
-            encryption_key: key(input),
-        })
-    }
-
-    async fn describe_stream_summary(
-        &self,
-        _: &RequestContext,
-        request: DescribeStreamSummary,
-    ) -> Result<StreamDescriptionSummary, ApiError> {
-        self.respond(ApiCall::Summarize(request), |input| StreamDescriptionSummary {
-            arn: arn(input),
-            status: status(input),
-            retention: Duration::from_secs(u64::from(input.u32())),
-            created: time(input),
-            mode: mode(input),
-            shard_metrics: metrics(input),
-            encryption_key: key(input),
-            open_shard_count: input.u32(),
-            consumer_count: input.u32(),
-            max_record_kib: input.u32(),
-            warm_throughput: (input.byte() & 1 != 0).then(|| warm_throughput(input)),
-        })
-    }
-
-    async fn list_streams(&self, _: &RequestContext, request: ListStreams) -> Result<ListStreamsOutput, ApiError> {
-        let one = |input: &mut Input<'_>| StreamSummary {
-            arn: arn(input),
-            status: status(input),
-            mode: mode(input),
-            created: time(input),
-        };
-        self.respond(ApiCall::Streams(request), |input| ListStreamsOutput {
-            streams: many(input, one),
-            next_token: (input.byte() & 1 != 0).then(|| text(input)),
-        })
-    }
-
-    async fn list_shards(&self, _: &RequestContext, request: ListShards) -> Result<ListShardsOutput, ApiError> {
-        let output = self.respond(ApiCall::Shards(request), |input| ListShardsOutput {
-            shards: many(input, shard),
-            next_token: (input.byte() & 1 != 0).then(|| text(input)),
-        })?;
-        *self.last_output.lock() = ApiOutput::Shards(output.clone());
-        Ok(output)
-    }
-
-    async fn split_shard(&self, _: &RequestContext, request: SplitShard) -> Result<(), ApiError> {
-        self.respond(ApiCall::Split(request), |_| ())
-    }
-
-    async fn merge_shards(&self, _: &RequestContext, request: MergeShards) -> Result<(), ApiError> {
-        self.respond(ApiCall::Merge(request), |_| ())
-    }
-
-    async fn update_shard_count(
-        &self,
-        _: &RequestContext,
-        request: UpdateShardCount,
-    ) -> Result<UpdateShardCountOutput, ApiError> {
-        self.respond(ApiCall::Scale(request), |input| UpdateShardCountOutput {
-            arn: arn(input),
-            current: input.u32(),
-            target: input.u32(),
-        })
-    }
-
-    async fn increase_stream_retention_period(
-        &self,
-        _: &RequestContext,
-        request: IncreaseStreamRetentionPeriod,
-    ) -> Result<(), ApiError> {
-        self.respond(ApiCall::Increase(request), |_| ())
-    }
-
-    async fn decrease_stream_retention_period(
-        &self,
-        _: &RequestContext,
-        request: DecreaseStreamRetentionPeriod,
-    ) -> Result<(), ApiError> {
-        self.respond(ApiCall::Decrease(request), |_| ())
-    }
-
-    async fn update_max_record_size(&self, _: &RequestContext, request: UpdateMaxRecordSize) -> Result<(), ApiError> {
-        self.respond(ApiCall::Resize(request), |_| ())
-    }
-
-    async fn put_record(&self, _: &RequestContext, request: PutRecord) -> Result<PutRecordOutput, ApiError> {
-        self.respond(ApiCall::Put(request), |input| PutRecordOutput {
-            shard: shard_id(input),
-            sequence_number: number(input),
-            is_encrypted: input.byte() & 1 != 0,
-        })
-    }
-
-    async fn put_records(&self, _: &RequestContext, request: PutRecords) -> Result<PutRecordsOutput, ApiError> {
-        let count = request.entries.len();
-        let output = self.respond(ApiCall::Puts(request), |input| {
-            let mut one = || match input.byte() {
-                255 => Err(error(input)),
-                byte => {
-                    let (shard, sequence_number) = (shard_id(input), number(input));
-                    Ok(PutRecordOutput { shard, sequence_number, is_encrypted: byte & 1 != 0 })
-                }
-            };
-            PutRecordsOutput { results: (0..count).map(|_| one()).collect() }
-        })?;
-        *self.last_output.lock() = ApiOutput::Puts(output.clone());
-        Ok(output)
-    }
-
-    async fn get_shard_iterator(
-        &self,
-        _: &RequestContext,
-        request: GetShardIterator,
-    ) -> Result<ShardIterator, ApiError> {
-        self.respond(ApiCall::Iterator(request), |input| ShardIterator(text(input)))
-    }
-
-    async fn get_records(&self, _: &RequestContext, request: GetRecords) -> Result<GetRecordsOutput, ApiError> {
-        if self.calls.lock().len() >= READS_MAX {
-            return std::future::pending().await;
-        }
-        let output = self.respond(ApiCall::Records(request), |input| GetRecordsOutput {
-            records: many(input, record),
-            next: (input.byte() & 1 != 0).then(|| ShardIterator(text(input))),
-            millis_behind_latest: input.u64(),
-            child_shards: many(input, child),
-        })?;
-        *self.last_output.lock() = ApiOutput::Records(output.clone());
-        Ok(output)
-    }
-
-    async fn register_stream_consumer(
-        &self,
-        _: &RequestContext,
-        request: RegisterStreamConsumer,
-    ) -> Result<Consumer, ApiError> {
-        self.respond(ApiCall::RegisterConsumer(request), consumer)
-    }
-
-    async fn deregister_stream_consumer(
-        &self,
-        _: &RequestContext,
-        request: DeregisterStreamConsumer,
-    ) -> Result<(), ApiError> {
-        self.respond(ApiCall::DeregisterConsumer(request), |_| ())
-    }
-
-    async fn describe_stream_consumer(
-        &self,
-        _: &RequestContext,
-        request: DescribeStreamConsumer,
-    ) -> Result<Consumer, ApiError> {
-        self.respond(ApiCall::DescribeConsumer(request), consumer)
-    }
-
-    async fn list_stream_consumers(
-        &self,
-        _: &RequestContext,
-        request: ListStreamConsumers,
-    ) -> Result<ListStreamConsumersOutput, ApiError> {
-        self.respond(ApiCall::Consumers(request), |input| ListStreamConsumersOutput {
-            consumers: many(input, consumer),
-            next_token: (input.byte() & 1 != 0).then(|| text(input)),
-        })
-    }
-
-    async fn subscribe_to_shard(&self, _: &RequestContext, request: SubscribeToShard) -> Result<(), ApiError> {
-        self.respond(ApiCall::Subscribe(request), |_| ())
-    }
-
-    async fn next_event(&self, _: &mut ()) -> Result<Option<SubscribeToShardEvent>, ApiError> {
-        Ok(None)
-    }
-
-    async fn add_tags_to_stream(&self, _: &RequestContext, request: AddTagsToStream) -> Result<(), ApiError> {
-        self.respond(ApiCall::AddTags(request), |_| ())
-    }
-
-    async fn remove_tags_from_stream(&self, _: &RequestContext, request: RemoveTagsFromStream) -> Result<(), ApiError> {
-        self.respond(ApiCall::RemoveTags(request), |_| ())
-    }
-
-    async fn list_tags_for_stream(
-        &self,
-        _: &RequestContext,
-        request: ListTagsForStream,
-    ) -> Result<ListTagsForStreamOutput, ApiError> {
-        self.respond(ApiCall::ListTags(request), |input| ListTagsForStreamOutput {
-            tags: tags(input).into_iter().collect(),
-            has_more_tags: input.byte() & 1 != 0,
-        })
-    }
-
-    async fn tag_resource(&self, _: &RequestContext, request: TagResource) -> Result<(), ApiError> {
-        self.respond(ApiCall::Tag(request), |_| ())
-    }
-
-    async fn untag_resource(&self, _: &RequestContext, request: UntagResource) -> Result<(), ApiError> {
-        self.respond(ApiCall::Untag(request), |_| ())
-    }
-
-    async fn list_tags_for_resource(&self, _: &RequestContext, request: ListTagsForResource) -> Result<Tags, ApiError> {
-        self.respond(ApiCall::TagsOf(request), tags)
-    }
-
-    async fn describe_limits(&self, _: &RequestContext) -> Result<AccountLimits, ApiError> {
-        self.respond(ApiCall::Limits, |input| AccountLimits {
-            open_shards: input.u32(),
-            shard_limit: input.u32(),
-            on_demand_streams: input.u32(),
-            on_demand_stream_limit: input.u32(),
-        })
-    }
-
-    async fn update_stream_mode(&self, _: &RequestContext, request: UpdateStreamMode) -> Result<(), ApiError> {
-        self.respond(ApiCall::Mode(request), |_| ())
-    }
-
-    async fn update_stream_warm_throughput(
-        &self,
-        _: &RequestContext,
-        request: UpdateStreamWarmThroughput,
-    ) -> Result<UpdateStreamWarmThroughputOutput, ApiError> {
-        self.respond(ApiCall::Warm(request), |input| UpdateStreamWarmThroughputOutput {
-            arn: arn(input),
-            warm_throughput: warm_throughput(input),
-        })
-    }
-
-    async fn put_resource_policy(&self, _: &RequestContext, request: PutResourcePolicy) -> Result<(), ApiError> {
-        self.respond(ApiCall::PutPolicy(request), |_| ())
-    }
-
-    async fn get_resource_policy(&self, _: &RequestContext, request: GetResourcePolicy) -> Result<String, ApiError> {
-        self.respond(ApiCall::GetPolicy(request), text)
-    }
-
-    async fn delete_resource_policy(&self, _: &RequestContext, request: DeleteResourcePolicy) -> Result<(), ApiError> {
-        self.respond(ApiCall::DeletePolicy(request), |_| ())
-    }
-
-    async fn start_stream_encryption(
-        &self,
-        _: &RequestContext,
-        request: StartStreamEncryption,
-    ) -> Result<(), ApiError> {
-        self.respond(ApiCall::StartEncryption(request), |_| ())
-    }
-
-    async fn stop_stream_encryption(&self, _: &RequestContext, request: StopStreamEncryption) -> Result<(), ApiError> {
-        self.respond(ApiCall::StopEncryption(request), |_| ())
-    }
-
-    async fn enable_enhanced_monitoring(
-        &self,
-        _: &RequestContext,
-        request: EnableEnhancedMonitoring,
-    ) -> Result<EnhancedMonitoringOutput, ApiError> {
-        self.respond(ApiCall::EnableMonitoring(request), monitoring)
-    }
-
-    async fn disable_enhanced_monitoring(
-        &self,
-        _: &RequestContext,
-        request: DisableEnhancedMonitoring,
-    ) -> Result<EnhancedMonitoringOutput, ApiError> {
-        self.respond(ApiCall::DisableMonitoring(request), monitoring)
-    }
-
-    async fn describe_account_settings(&self, _: &RequestContext) -> Result<AccountSettings, ApiError> {
-        self.respond(ApiCall::AccountSettings, account_settings)
-    }
-
-    async fn update_account_settings(
-        &self,
-        _: &RequestContext,
-        request: UpdateAccountSettings,
-    ) -> Result<AccountSettings, ApiError> {
-        self.respond(ApiCall::UpdateAccount(request), account_settings)
+fn account_limits(input: &mut Input<'_>) -> AccountLimits {
+    AccountLimits {
+        open_shards: input.u32(),
+        shard_limit: input.u32(),
+        on_demand_streams: input.u32(),
+        on_demand_stream_limit: input.u32(),
     }
 }

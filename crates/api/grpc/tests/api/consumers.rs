@@ -1,7 +1,8 @@
 //! Consumers and their subscriptions.
 
-use crate::fake::{ARN, CONSUMER, CREATED, Events, child, number, record};
+use crate::fake::{ARN, CONSUMER, CREATED, child, number, record};
 use crate::harness::{Harness, account, details, orders};
+use anabranch_api::testing::Events;
 use anabranch_api::{ApiError, ErrorCode, SubscribeToShardEvent};
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
 use anabranch_http::Verification;
@@ -80,7 +81,7 @@ fn event(nth: u64) -> SubscribeToShardEvent {
 }
 
 async fn subscribe(harness: &Harness, events: Events) -> Streaming<SubscribeToShardResponse> {
-    *harness.fake.events.lock().expect("the lock is not poisoned") = events;
+    harness.fake.publish(events);
     harness.consumers().await.subscribe_to_shard(from_latest()).await.expect("subscribed").into_inner()
 }
 

@@ -106,7 +106,7 @@ async fn the_clients_deadline_ends_a_call_and_reaches_the_backend() {
     let begun = harness.env.clock.monotonic();
     let status = harness.streams().await.describe_stream(request).await.expect_err("it takes three seconds");
     assert_eq!(status.code(), Code::DeadlineExceeded);
-    let deadline = harness.fake.contexts.lock().expect("the lock is not poisoned")[0].deadline;
+    let deadline = harness.fake.contexts()[0].deadline;
     assert_eq!(deadline - begun, Duration::from_secs(2));
 }
 

@@ -1,7 +1,8 @@
 //! Follow: wake-ups, flow control and endings.
 
-use crate::fake::{Fake, child, number, record};
+use crate::fake::{child, number, record};
 use crate::harness::{Harness, account, details, orders};
+use anabranch_api::testing::FakeKinesis;
 use anabranch_api::{ApiError, ErrorCode, GetRecords, GetRecordsOutput, Record, ShardIterator};
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
 use anabranch_http::Verification;
@@ -23,10 +24,10 @@ struct Shard {
 
 impl Shard {
     /// Connects the backend to an empty shard.
-    fn of(fake: &Fake) -> Shard {
+    fn of(fake: &FakeKinesis) -> Shard {
         let shard = Shard { state: watch::channel((Vec::new(), false)).0, reads: Arc::default() };
         let served = shard.clone();
-        fake.on_get(move |request| {
+        fake.get_records.handle(move |request| {
             let shard = served.clone();
             async move { shard.read(request).await }.boxed()
         });
@@ -180,7 +181,7 @@ async fn a_throttled_read_is_retried_after_the_hint() {
     let harness = Harness::open();
     let (calls, shard) = (Arc::new(Mutex::new(0)), Shard::of(&harness.fake));
     let (counted, served) = (Arc::clone(&calls), shard.clone());
-    harness.fake.on_get(move |request| {
+    harness.fake.get_records.handle(move |request| {
         let (calls, shard) = (Arc::clone(&counted), served.clone());
         async move {
             let nth = {
@@ -208,7 +209,7 @@ async fn an_expired_iterator_is_renewed_after_the_last_record() {
     let shard = Shard::of(&harness.fake);
     shard.write("one");
     let (expires, served) = (Arc::new(Mutex::new(true)), shard.clone());
-    harness.fake.on_get(move |request| {
+    harness.fake.get_records.handle(move |request| {
         let (expires, shard) = (Arc::clone(&expires), served.clone());
         async move {
             if request.iterator.0 == "1" && std::mem::take(&mut *expires.lock().expect("the lock is not poisoned")) {
@@ -230,7 +231,7 @@ async fn an_expired_iterator_is_renewed_after_the_last_record() {
 #[tokio::test(start_paused = true)]
 async fn a_failure_of_the_service_ends_the_call_with_its_name() {
     let harness = Harness::open();
-    harness.fake.on_get(|_| async { Err(ApiError::new(ErrorCode::ResourceNotFound, "gone")) }.boxed());
+    harness.fake.get_records.handle(|_| async { Err(ApiError::new(ErrorCode::ResourceNotFound, "gone")) }.boxed());
     let status = follow(&harness).await.message().await.expect_err("gone");
     assert_eq!((status.code(), details(&status).code.as_str()), (Code::NotFound, "ResourceNotFoundException"));
 }

@@ -1,7 +1,9 @@
 //! A test server and its clients.
 
-use crate::fake::Fake;
+use crate::fake::fake;
 use crate::net::Link;
+use anabranch_api::Kinesis;
+use anabranch_api::testing::FakeKinesis;
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
 use anabranch_http::testing::{NOW, NoService};
 use anabranch_http::{Backend, HttpOptions, HttpServer, Verification};
@@ -21,8 +23,8 @@ use tonic::Status;
 const WINDOW: u32 = 4 << 20;
 
 pub struct Harness {
-    pub fake: Arc<Fake>,
-    pub backend: Backend<Fake>,
+    pub fake: Arc<FakeKinesis>,
+    pub backend: Backend<dyn Kinesis>,
     pub server: Arc<HttpServer>,
     pub env: Env,
     /// The server's memory budget.
@@ -41,7 +43,7 @@ impl Harness {
 
     pub fn with(options: GrpcOptions) -> Harness {
         let harness = Harness::closed(options);
-        harness.backend.set(Arc::clone(&harness.fake));
+        harness.backend.set(harness.fake.clone());
         harness
     }
 
@@ -53,7 +55,7 @@ impl Harness {
         let backend = Backend::starting();
         let grpc = GrpcApi::new(backend.clone(), options, env.clone());
         let server = HttpServer::new(NoService, aws, env.clone()).with_protocol(grpc);
-        Harness { fake: Arc::new(Fake::new(env.clone())), backend, server: Arc::new(server), env, memory }
+        Harness { fake: fake(env.clone()), backend, server: Arc::new(server), env, memory }
     }
 
     pub async fn link(&self) -> Link {

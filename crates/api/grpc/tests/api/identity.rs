@@ -1,6 +1,6 @@
 //! Authentication by signature or client certificate, and anonymous calls.
 
-use crate::fake::Fake;
+use crate::fake::fake;
 use crate::harness::{Harness, account, details};
 use crate::net::Link;
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
@@ -48,7 +48,7 @@ fn signed(authorization: &str) -> [(&'static str, &str); 3] {
 async fn a_signed_call_is_served_as_its_signer() {
     let harness = Harness::with(strict());
     list(harness.link().await, &signed(&authorization(LIST, SECRET, "broker"))).await.expect("served");
-    let context = harness.fake.contexts.lock().expect("the lock is not poisoned")[0].clone();
+    let context = harness.fake.contexts()[0].clone();
     assert_eq!((&*context.principal.access_key, context.region.as_str()), (ACCESS_KEY, "eu-west-1"));
     assert_eq!(context.account, account());
 }
@@ -85,10 +85,8 @@ async fn without_verification_unsigned_calls_are_accepted_and_malformed_signatur
     list(harness.link().await, &[]).await.expect("anonymous calls are accepted");
     let any = authorization(LIST, "whatever", "anywhere");
     list(harness.link().await, &signed(&any)).await.expect("any credentials pass");
-    let principals: Vec<_> = {
-        let contexts = harness.fake.contexts.lock().expect("the lock is not poisoned");
-        contexts.iter().map(|context| context.principal.access_key.to_string()).collect()
-    };
+    let principals: Vec<_> =
+        harness.fake.contexts().iter().map(|context| context.principal.access_key.to_string()).collect();
     assert_eq!(principals, ["anonymous", ACCESS_KEY]);
     let status = list(harness.link().await, &signed("Bearer x")).await.expect_err("no signature of this kind");
     assert_eq!(status.code(), Code::Unauthenticated);
@@ -147,8 +145,8 @@ async fn a_client_certificate_of_the_configured_authority_is_a_credential() {
 
     let env = Env::simulated(NOW, 1);
     let aws = HttpOptions::new(account(), Verification::Full(Arc::new(OneKey)));
-    let fake = Arc::new(Fake::new(env.clone()));
-    let grpc = GrpcApi::<Fake>::new(Backend::ready(Arc::clone(&fake)), strict(), env.clone());
+    let fake = fake(env.clone());
+    let grpc = GrpcApi::new(Backend::ready(fake.clone()), strict(), env.clone());
     let server = Arc::new(HttpServer::new(NoService, aws, env.clone()).with_protocol(grpc));
     let (pipes, accepted) = mpsc::channel(1);
     tokio::spawn(server.serve(Pipes(accepted), Some(identity)));
@@ -175,7 +173,7 @@ async fn a_client_certificate_of_the_configured_authority_is_a_credential() {
         Link::over(encrypted, 1 << 20).await
     };
     list(connect(Some(certificate(&ours, "orders.example"))).await, &[]).await.expect("served");
-    let principal = fake.contexts.lock().expect("the lock is not poisoned")[0].principal.access_key.clone();
+    let principal = fake.contexts()[0].principal.access_key.clone();
     assert_eq!(&*principal, "orders.example");
 
     let without = connect(None).await;

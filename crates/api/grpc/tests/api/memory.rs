@@ -17,7 +17,7 @@ use tonic_prost::ProstCodec;
 /// Takes all free memory as soon as a put reaches the backend.
 fn exhaust_memory_during_puts(harness: &Harness) {
     let (memory, of_others) = (harness.memory.clone(), Mutex::new(Vec::new()));
-    harness.fake.on_put(move |request| {
+    harness.fake.put_records.handle(move |request| {
         let rest = memory.charge(memory.free_bytes()).expect("it is free");
         of_others.lock().expect("the lock is not poisoned").push(rest);
         let results = request.entries.iter().map(|_| Ok(stored(1, 0))).collect();

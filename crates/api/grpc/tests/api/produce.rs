@@ -1,8 +1,9 @@
 //! Produce streams: order, credits, failures and ends.
 
-use crate::fake::{Fake, stored};
+use crate::fake::stored;
 use crate::harness::{Harness, account, details, entry, orders};
 use crate::net::Link;
+use anabranch_api::testing::FakeKinesis;
 use anabranch_api::{ApiError, ErrorCode, PutRecords, PutRecordsOutput, PutResult, messages};
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
 use anabranch_http::Verification;
@@ -120,11 +121,11 @@ fn results_of(results: &[(u64, &str)]) -> Vec<(u64, String)> {
 type Written = Arc<Mutex<Vec<String>>>;
 
 /// Makes the backend accept and record every record that `outcome` does not reject.
-fn remember(fake: &Fake, outcome: impl Fn(&str, usize) -> PutResult + Send + Sync + 'static) -> Written {
+fn remember(fake: &FakeKinesis, outcome: impl Fn(&str, usize) -> PutResult + Send + Sync + 'static) -> Written {
     let written = Written::default();
     let log = Arc::clone(&written);
     let outcome = Arc::new(outcome);
-    fake.on_put(move |request: PutRecords| {
+    fake.put_records.handle(move |request: PutRecords| {
         let (log, outcome) = (Arc::clone(&log), Arc::clone(&outcome));
         async move {
             let mut log = log.lock().expect("the lock is not poisoned");
@@ -283,7 +284,7 @@ async fn an_idle_stream_is_not_evicted_for_an_open_failure() {
 fn gated_puts(harness: &Harness) -> Arc<Semaphore> {
     let gate = Arc::new(Semaphore::new(0));
     let waiting = Arc::clone(&gate);
-    harness.fake.on_put(move |request| {
+    harness.fake.put_records.handle(move |request| {
         let gate = Arc::clone(&waiting);
         async move {
             gate.acquire().await.expect("never closed").forget();
@@ -438,7 +439,7 @@ async fn records_are_checked_against_the_current_size_limit() {
 async fn a_pending_record_above_a_lowered_size_limit_fails_alone() {
     let harness = Harness::open();
     let limit = Arc::clone(&harness.fake.record_bytes_max);
-    harness.fake.on_put(move |request: PutRecords| {
+    harness.fake.put_records.handle(move |request: PutRecords| {
         limit.store(1_000, Ordering::Relaxed);
         let is_rejected = request.entries.iter().any(|entry| entry.data.len() > 1_000);
         let results = request.entries.iter().map(|_| Ok(stored(1, 0))).collect();
@@ -570,7 +571,7 @@ async fn a_client_that_never_reads_is_evicted_even_after_a_half_close() {
 async fn a_disconnect_ends_the_stream() {
     let harness = Harness::open();
     let tasks = harness.server.api_tasks();
-    harness.fake.on_put(|_| std::future::pending().boxed());
+    harness.fake.put_records.handle(|_| std::future::pending().boxed());
     let producer = Producer::open(harness.link().await).await;
     producer.send(batch(1, &[(1, "a")])).await;
     while harness.fake.count("PutRecords") == 0 {
@@ -640,7 +641,8 @@ async fn a_stream_that_is_deleted_ends_the_produce_stream() {
     let harness = Harness::open();
     harness
         .fake
-        .on_put(|_| async { Err(ApiError::new(ErrorCode::ResourceNotFound, "Stream orders is gone.")) }.boxed());
+        .put_records
+        .handle(|_| async { Err(ApiError::new(ErrorCode::ResourceNotFound, "Stream orders is gone.")) }.boxed());
     let producer = Producer::open(harness.link().await).await;
     producer.send(batch(1, &[(1, "a")])).await;
     let status = producer.end().await;

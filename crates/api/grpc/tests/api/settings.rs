@@ -149,6 +149,7 @@ async fn the_account_has_limits_and_settings() {
     let commitment = settings.into_inner().commitment.expect("a commitment");
     assert_eq!((commitment.status(), commitment.started), (CommitmentStatus::Disabled, None));
     assert_eq!(commitment.ended.expect("a time").seconds, i64::try_from(CREATED.as_secs()).expect("in range"));
+    harness.fake.forget_calls();
     let request = UpdateAccountSettingsRequest { commitment: CommitmentStatus::Disabled.into() };
     let commitment = client.update_account_settings(request).await.expect("updated").into_inner().commitment;
     let commitment = commitment.expect("a commitment");

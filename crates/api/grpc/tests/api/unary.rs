@@ -165,6 +165,6 @@ async fn every_response_carries_the_request_id_that_the_backend_saw() {
     let response = harness.streams().await.list_streams(ListStreamsRequest::default()).await.expect("listed");
     let results_of =
         response.metadata().get("x-amzn-requestid").expect("an id").to_str().expect("ASCII").replace('-', "");
-    let contexts = harness.fake.contexts.lock().expect("the lock is not poisoned");
+    let contexts = harness.fake.contexts();
     assert_eq!(results_of, contexts[0].request_id.to_string());
 }

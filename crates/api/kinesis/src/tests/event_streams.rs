@@ -11,7 +11,6 @@ use anabranch_types::{Counter, HashKeyRange, SequenceNumber, ShardEpoch, ShardId
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::{Value, json};
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -42,9 +41,17 @@ fn last() -> SubscribeToShardEvent {
     SubscribeToShardEvent { records: Vec::new(), continuation: None, child_shards: vec![child], ..event(b"") }
 }
 
+/// A server whose subscription ends after `events`.
 fn server_with(options: HttpOptions, events: Vec<Result<SubscribeToShardEvent, ApiError>>) -> TestServer {
     let server = server(options);
-    server.backend.events.lock().expect("no test panics in here").extend(events);
+    server.backend.publish(events.into_iter().map(|event| event.map(Some)).chain([Ok(None)]).collect());
+    server
+}
+
+/// A server whose subscription stays open after one event.
+fn endless_server() -> TestServer {
+    let server = server(options());
+    server.backend.publish([Ok(Some(event(b"hello")))].into());
     server
 }
 
@@ -195,8 +202,7 @@ async fn a_stream_ends_a_second_after_the_last_event_of_its_shard() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_ends_cleanly_when_the_node_drains() {
-    let server = server_with(options(), vec![Ok(event(b"hello"))]);
-    server.backend.is_endless.store(true, Ordering::Relaxed);
+    let server = endless_server();
     let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
     tokio::spawn(connection);
     let mut body = sender.send_request(subscribe(Encoding::Json)).await.expect("a response").into_body();
@@ -214,8 +220,7 @@ async fn a_node_ends_no_subscription_before_its_client_may_subscribe_again() {
     let failed = server_with(options(), vec![Err(ApiError::new(ErrorCode::InternalFailure, "corrupt"))]);
     let limited = HttpOptions { memory: MemoryBudget::new(1 << 20), ..options() };
     let without_memory = server_with(limited, vec![Ok(event(&vec![7; 2 << 20]))]);
-    let drained = server_with(options(), vec![Ok(event(b"hello"))]);
-    drained.backend.is_endless.store(true, Ordering::Relaxed);
+    let drained = endless_server();
     drained.api_tasks().shutdown(Duration::from_secs(1)).await.expect("nothing runs");
     for (server, decode) in [(failed, 2), (without_memory, 1), (drained, 2)] {
         let started = Instant::now();

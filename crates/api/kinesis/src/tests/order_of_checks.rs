@@ -147,7 +147,7 @@ async fn a_good_call_reaches_the_service_with_its_identity() {
     let response = server.handle(signed("ListStreams", "{}")).await;
     let request_id = response.headers()["x-amzn-requestid"].to_str().expect("ASCII").to_owned();
     assert_eq!(read(response).await.0, 200);
-    let contexts = server.backend.contexts.lock().expect("no test panics in here").clone();
+    let contexts = server.backend.contexts();
     let context = &contexts[0];
     assert_eq!(request_id.replace('-', ""), context.request_id.to_string());
     assert_eq!((&*context.principal.access_key, context.region.as_str()), (ACCESS_KEY, "us-east-1"));
@@ -190,7 +190,7 @@ async fn a_starting_node_serves_endpoints_and_rejects_calls() {
             EndpointResponse { status: http::StatusCode::OK, content_type: "text/plain", body: "ready\n".into() };
         Some(Box::pin(std::future::ready(ready)))
     });
-    let backend = Backend::<FakeBackend>::starting();
+    let backend = Backend::starting();
     let service = KinesisService::new(backend.clone());
     let server = HttpServer::new(service, HttpOptions { endpoints, ..options() }, Env::simulated(NOW, 1));
     let get = Request::builder().uri("/health/ready").body(Full::new(Bytes::new())).expect("well formed");
@@ -198,7 +198,7 @@ async fn a_starting_node_serves_endpoints_and_rejects_calls() {
     let (status, text) = read(server.handle(signed("ListStreams", "{}")).await).await;
     assert_eq!((status, text.contains("ServiceUnavailable")), (503, true), "{text}");
 
-    backend.set(FakeBackend::default());
+    backend.set(fake_backend());
     assert_eq!(read(server.handle(signed("ListStreams", "{}")).await).await.0, 200);
 }
 

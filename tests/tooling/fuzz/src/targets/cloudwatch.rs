@@ -51,8 +51,8 @@ pub fn requests(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let choice = usize::from(input.byte());
     let (node, action) = (Arc::new(OneNode::default()), ACTIONS[(choice >> 2) & 3]);
-    let backend = Backend::<OneNode>::ready(Arc::clone(&node));
-    let (cloudwatch, sts) = (CloudWatchService::new(backend.clone()), StsService::new(backend));
+    let cloudwatch = CloudWatchService::new(Backend::<dyn MetricService>::ready(node.clone()));
+    let sts = StsService::new(Backend::<dyn IdentityService>::ready(node.clone()));
     let service: &dyn Service = if choice & 3 == 3 { &sts } else { &cloudwatch };
     let request = match choice & 3 {
         1 => http::Request::post("/").header("x-amz-target", format!("GraniteServiceVersion20100801.{action}")),

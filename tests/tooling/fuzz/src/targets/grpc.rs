@@ -7,7 +7,7 @@ use crate::time;
 use crate::wire::{Client, PIPE_BYTES, framed, messages};
 use anabranch_aws_api::KinesisService;
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
-use anabranch_http::{Backend, HttpOptions, HttpServer, Verification};
+use anabranch_http::{HttpOptions, HttpServer, Verification};
 use anabranch_proto::v1 as proto;
 use anabranch_runtime::{Env, MemoryBudget};
 use anabranch_types::{HashKey, Timestamp};
@@ -88,7 +88,7 @@ pub fn calls(bytes: &[u8]) {
     }
     body.extend_from_slice(&if flags & 2 == 0 { framed(input.rest()) } else { Bytes::copy_from_slice(input.rest()) });
     time::run(async {
-        let service = Arc::new(Service::scripted(script));
+        let service = Service::scripted(script);
         let memory = MemoryBudget::new(MEMORY_BYTES);
         let mut client = connect(&service, &memory).await;
         let granted = if timeout.is_empty() { &b"1H"[..] } else { timeout };
@@ -109,9 +109,9 @@ pub fn calls(bytes: &[u8]) {
 }
 
 /// A connection to a port whose service is `service`.
-async fn connect(service: &Arc<Service>, memory: &MemoryBudget) -> Client {
+async fn connect(service: &Service, memory: &MemoryBudget) -> Client {
     let env = Env::simulated(NOW, 1);
-    let backend = Backend::<Service>::ready(Arc::clone(service));
+    let backend = service.backend();
     let grpc = GrpcApi::new(backend.clone(), GrpcOptions::new(account(), Verification::FormOnly), env.clone());
     let memory = memory.clone();
     let options = HttpOptions { memory, ..HttpOptions::new(account(), Verification::FormOnly) };

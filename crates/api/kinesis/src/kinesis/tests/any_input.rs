@@ -1,9 +1,10 @@
 //! Every input gets a response or a named error, and nothing panics (I10).
 
-use super::recorder::{Recorder, serve, serve_encoded};
+use super::recorder::{recorder, serve, serve_encoded};
 use crate::encoding::{Encoded, Encoding};
 use crate::kinesis::Operation;
 use crate::kinesis::bad_inputs::{encoded, good_input};
+use anabranch_api::testing::FakeKinesis;
 use anabranch_api::{ApiError, ErrorCode};
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -101,13 +102,13 @@ fn value() -> impl Strategy<Value = Value> {
 }
 
 fn check_json(operation: Operation, body: &[u8]) -> Result<(), TestCaseError> {
-    let service = Recorder::default();
+    let service = recorder();
     check_result(run(serve(&service, operation, body)).map(drop), &service)
 }
 
 fn check_cbor(operation: Operation, bytes: Vec<u8>) -> Result<(), TestCaseError> {
     let body = Encoded { encoding: Encoding::Cbor, bytes: Bytes::from(bytes) };
-    let service = Recorder::default();
+    let service = recorder();
     check_result(run(serve_encoded(&service, operation, body)).map(drop), &service)
 }
 
@@ -115,7 +116,7 @@ fn run<T>(call: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().build().expect("a runtime").block_on(call)
 }
 
-fn check_result(outcome: Result<(), ApiError>, service: &Recorder) -> Result<(), TestCaseError> {
+fn check_result(outcome: Result<(), ApiError>, service: &FakeKinesis) -> Result<(), TestCaseError> {
     match outcome {
         Ok(()) => prop_assert_eq!(service.seen().len(), 1),
         Err(error) => {

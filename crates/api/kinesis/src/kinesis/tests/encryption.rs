@@ -1,6 +1,6 @@
 //! The encryption of streams on the wire.
 
-use super::recorder::{Recorder, received, response, serve};
+use super::recorder::{received, recorder, response, serve};
 use crate::kinesis::Operation::*;
 use anabranch_api::messages;
 use serde_json::json;
@@ -17,7 +17,7 @@ async fn starting_and_stopping_encryption_pass_the_key() {
         assert_eq!(received(operation, body.clone()).await, expected);
         assert_eq!(response(operation, body).await, "");
         let body = json!({"StreamName": "orders", "EncryptionType": "NONE", "KeyId": "alias/aws/kinesis"});
-        let rejected = serve(&Recorder::default(), operation, body.to_string().as_bytes()).await;
+        let rejected = serve(&recorder(), operation, body.to_string().as_bytes()).await;
         assert_eq!(rejected, Err(messages::encryption_type_not_kms()));
     }
 }

@@ -1,6 +1,6 @@
 //! Every member of the model either changes the backend's request or is rejected by name.
 
-use super::recorder::{ARN, CONSUMER, Recorder, sequence_number, serve};
+use super::recorder::{ARN, CONSUMER, recorder, sequence_number, serve};
 use crate::kinesis::Operation::{self, *};
 use crate::kinesis::bad_inputs::good_input;
 use crate::model::{Kind, MODEL, Shape};
@@ -67,7 +67,7 @@ fn additions(shape: &Shape, base: &Value) -> Vec<(String, Value)> {
 }
 
 async fn received(operation: Operation, body: &Value) -> Result<String, String> {
-    let service = Recorder::default();
+    let service = recorder();
     match serve(&service, operation, body.to_string().as_bytes()).await {
         Ok(_) => Ok(service.seen().concat()),
         Err(rejection) => Err(rejection.message.into_owned()),

@@ -1,6 +1,6 @@
 //! Every invalid request gets its expected error and never reaches the backend.
 
-use super::recorder::{Recorder, serve, serve_encoded};
+use super::recorder::{recorder, serve, serve_encoded};
 use crate::kinesis::Operation::{self, *};
 use crate::kinesis::bad_inputs::{bad_inputs, good_input};
 use anabranch_api::{ApiError, ErrorCode};
@@ -11,7 +11,7 @@ fn beginning(body: &[u8]) -> String {
 
 #[tokio::test]
 async fn every_bad_input_gets_the_aws_message_and_never_reaches_the_backend() {
-    let service = Recorder::default();
+    let service = recorder();
     let inputs = bad_inputs("000000000042");
     assert!(inputs.len() > 1_000, "only {} inputs", inputs.len());
     for input in inputs {
@@ -27,7 +27,7 @@ async fn every_bad_input_gets_the_aws_message_and_never_reaches_the_backend() {
 #[tokio::test]
 async fn every_good_input_is_accepted() {
     for operation in Operation::ALL {
-        let service = Recorder::default();
+        let service = recorder();
         let response = serve(&service, *operation, good_input(*operation).to_string().as_bytes()).await;
         assert!(response.is_ok(), "{operation:?}: {response:?}");
         assert_eq!(service.seen().len(), 1);
@@ -35,7 +35,7 @@ async fn every_good_input_is_accepted() {
 }
 
 async fn rejection(operation: Operation, body: &str) -> ApiError {
-    serve(&Recorder::default(), operation, body.as_bytes()).await.expect_err("a bad request")
+    serve(&recorder(), operation, body.as_bytes()).await.expect_err("a bad request")
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! The backend calls for requests with all members set.
 
-use super::recorder::{Recorder, context, sequence_number, serve};
+use super::recorder::{context, recorder, sequence_number, serve};
 use crate::encoding::{Encoded, Encoding};
 use crate::kinesis::Operation::{self, *};
 use crate::kinesis::dispatch;
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use std::num::NonZeroU32;
 
 async fn received(operation: Operation, body: &str) -> String {
-    let service = Recorder::default();
+    let service = recorder();
     serve(&service, operation, body.as_bytes()).await.expect("a good request");
     service.seen().concat()
 }
@@ -279,7 +279,7 @@ async fn a_number_of_an_earlier_layout_is_no_bound() {
 fn a_request_can_be_served_on_any_thread() {
     fn is_send(_: impl Send) {}
     let body = Encoded { encoding: Encoding::Json, bytes: Bytes::new() };
-    is_send(dispatch(&Recorder::default(), &context(), PutRecords, body));
+    is_send(dispatch(&recorder(), &context(), PutRecords, body));
 }
 
 #[tokio::test]

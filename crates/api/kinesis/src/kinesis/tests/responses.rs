@@ -1,12 +1,12 @@
 //! Every operation's response, byte for byte.
 
-use super::recorder::{Recorder, sequence_number, serve};
+use super::recorder::{recorder, sequence_number, serve};
 use crate::kinesis::Operation;
 use crate::kinesis::bad_inputs::good_input;
 use anabranch_types::SequenceNumber;
 
 async fn response(operation: Operation, body: &str) -> String {
-    serve(&Recorder::default(), operation, body.as_bytes()).await.expect("a good request")
+    serve(&recorder(), operation, body.as_bytes()).await.expect("a good request")
 }
 
 async fn response_to_good_input(operation: Operation) -> String {

@@ -1,6 +1,6 @@
 //! Every response matches its published output shape.
 
-use super::recorder::{Recorder, serve};
+use super::recorder::{recorder, serve};
 use crate::kinesis::Operation;
 use crate::kinesis::bad_inputs::good_input;
 use serde_json::Value;
@@ -44,7 +44,7 @@ async fn every_response_fits_the_published_output_shape() {
             if limit && matches!(operation, Operation::GetRecords | Operation::ListStreams) {
                 request["Limit"] = 1.into();
             }
-            let body = serve(&Recorder::default(), *operation, request.to_string().as_bytes()).await.expect("good");
+            let body = serve(&recorder(), *operation, request.to_string().as_bytes()).await.expect("good");
             match model["operations"][operation.name()]["output"]["shape"].as_str() {
                 None => assert_eq!(body, "", "{operation:?}"),
                 // Its events are in `tests/event_streams.rs`.

@@ -1,18 +1,18 @@
 //! Tags and limits on the wire.
 
-use super::recorder::{ARN, Recorder, serve};
+use super::recorder::{ARN, recorder, serve};
 use crate::kinesis::Operation::{self, *};
 use anabranch_api::{ApiError, ErrorCode};
 use serde_json::json;
 
 async fn received(operation: Operation, body: serde_json::Value) -> String {
-    let service = Recorder::default();
+    let service = recorder();
     serve(&service, operation, body.to_string().as_bytes()).await.expect("a good request");
     service.seen().concat()
 }
 
 async fn response(operation: Operation, body: serde_json::Value) -> Result<String, ApiError> {
-    serve(&Recorder::default(), operation, body.to_string().as_bytes()).await
+    serve(&recorder(), operation, body.to_string().as_bytes()).await
 }
 
 const BY_NAME: &str = r#"StreamSelector { name: Some(StreamName("orders")), arn: None }"#;

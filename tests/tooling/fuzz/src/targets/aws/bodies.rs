@@ -37,12 +37,12 @@ fn serve_encoded(encoding: Encoding, operation: Operation, body: &[u8], script: 
     let service = Service::scripted(script);
     let context = context();
     let body = Encoded { encoding, bytes: Bytes::copy_from_slice(body) };
-    let dispatched = dispatch(&service, &context, operation, body).now_or_never();
+    let dispatched = dispatch(&*service.kinesis, &context, operation, body).now_or_never();
     let mut calls = service.take_calls();
     assert!(calls.len() <= 1, "one request was several: {calls:?}");
     let response = dispatched.expect("this service never waits").map(|response| match response {
         Output::Buffered(bytes) => bytes,
-        Output::Events(()) => Bytes::new(),
+        Output::Events(_) => Bytes::new(),
     });
     Served { response, call: calls.pop(), output: service.take_output() }
 }

@@ -8,7 +8,7 @@ use crate::time;
 use crate::wire::PIPE_BYTES;
 use anabranch_aws_api::KinesisService;
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
-use anabranch_http::{Backend, HttpOptions, HttpServer, Verification};
+use anabranch_http::{HttpOptions, HttpServer, Verification};
 use anabranch_runtime::Env;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -19,8 +19,8 @@ pub fn connections(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     time::run(async {
         let (env, verification) = (Env::simulated(NOW, 1), Verification::Full(Arc::new(OneKey)));
-        let service = Arc::new(Service::default());
-        let backend = Backend::<Service>::ready(Arc::clone(&service));
+        let service = Service::scripted(&[]);
+        let backend = service.backend();
         let grpc = GrpcApi::new(backend.clone(), GrpcOptions::new(account(), verification.clone()), env.clone());
         let options = HttpOptions::new(account(), verification);
         let frontend = Arc::new(HttpServer::new(KinesisService::new(backend), options, env).with_protocol(grpc));

@@ -5,7 +5,7 @@ use crate::input::Input;
 use crate::service::{Service, account};
 use crate::time;
 use anabranch_aws_api::KinesisService;
-use anabranch_http::{Backend, Credentials, HttpOptions, HttpServer, ResponseBody, SecretKey, Verification};
+use anabranch_http::{Credentials, HttpOptions, HttpServer, ResponseBody, SecretKey, Verification};
 use anabranch_runtime::Env;
 use anabranch_types::Timestamp;
 use bytes::Bytes;
@@ -31,8 +31,8 @@ impl Credentials for OneKey {
 fn send(request: Request<Full<Bytes>>) -> (Response<ResponseBody>, usize) {
     time::run(async {
         let options = HttpOptions::new(account(), Verification::Full(Arc::new(OneKey)));
-        let service = Arc::new(Service::default());
-        let kinesis = KinesisService::<Service>::new(Backend::ready(Arc::clone(&service)));
+        let service = Service::scripted(&[]);
+        let kinesis = KinesisService::new(service.backend());
         let frontend = HttpServer::new(kinesis, options, Env::simulated(NOW, 1));
         let response = frontend.handle(request).await;
         let calls = service.take_calls().len();

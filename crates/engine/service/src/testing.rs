@@ -1,0 +1,160 @@
+//! A fake Kinesis service for the tests of the API frontends and for the fuzzers. It needs the feature `testing`.
+
+use crate::*;
+use anabranch_types::Tags;
+use futures::future::{pending, ready};
+use parking_lot::Mutex;
+use std::any::Any;
+use std::collections::VecDeque;
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The results of [`Subscription::next_event`], in order.
+pub type Events = VecDeque<Result<Option<SubscribeToShardEvent>, ApiError>>;
+
+type Respond<Request, Output> = dyn Fn(Request) -> Call<'static, Output> + Send + Sync;
+
+/// How [`FakeKinesis`] responds to one operation. A test can replace it at any time.
+///
+/// By default, an operation without output succeeds, and any other fails with `InternalFailure`.
+pub struct Handler<Request, Output>(Mutex<Arc<Respond<Request, Output>>>);
+
+impl<Request: Send + 'static, Output: Send + 'static> Handler<Request, Output> {
+    /// Responds with a future, which may wait.
+    pub fn handle(&self, respond: impl Fn(Request) -> Call<'static, Output> + Send + Sync + 'static) {
+        *self.0.lock() = Arc::new(respond);
+    }
+
+    /// Responds at once.
+    pub fn respond(&self, respond: impl Fn(Request) -> Result<Output, ApiError> + Send + Sync + 'static) {
+        self.handle(move |request| Box::pin(ready(respond(request))));
+    }
+
+    /// Responds to every request with `output`.
+    pub fn returns(&self, output: Output)
+    where
+        Output: Clone + Sync,
+    {
+        self.respond(move |_| Ok(output.clone()));
+    }
+
+    /// Never responds.
+    pub fn hang(&self) {
+        self.handle(|_| Box::pin(pending()));
+    }
+}
+
+impl<Request: 'static, Output: Send + 'static> Default for Handler<Request, Output> {
+    fn default() -> Self {
+        Handler(Mutex::new(Arc::new(|_| {
+            let unit: Box<dyn Any> = Box::new(());
+            let missing = |_| ApiError::new(ErrorCode::InternalFailure, "the test set no handler for this operation");
+            Box::pin(ready(unit.downcast().map(|output| *output).map_err(missing)))
+        })))
+    }
+}
+
+/// The request is kept as text, because a clone would hold the memory that the frontend has charged for it.
+struct Received {
+    operation: Operation,
+    context: RequestContext,
+    request: String,
+}
+
+macro_rules! fake_kinesis {
+    (@request $name:ident) => { () };
+    (@request $name:ident $request:ident) => { $name };
+    ($(
+        $(#[$doc:meta])*
+        $name:ident $attributes:tt $subject:ident::$method:ident($($request:ident)?) -> $output:ty;
+    )*) => {
+        /// Records each call, and passes it to the [`Handler`] in the field of the operation's name.
+        #[derive(Default)]
+        pub struct FakeKinesis {
+            $(pub $method: Handler<fake_kinesis!(@request $name $($request)?), $output>,)*
+            /// The record size limit of every stream. Zero means that it is unknown.
+            pub record_bytes_max: Arc<AtomicU64>,
+            received: Mutex<Vec<Received>>,
+        }
+
+        impl Kinesis for FakeKinesis {
+            $(
+                fn $method<'a>(&'a self, context: &'a RequestContext, $($request: $name)?) -> Call<'a, $output> {
+                    Box::pin(self.call(Operation::$name, &self.$method, context, ($($request)?)))
+                }
+            )*
+
+            fn record_bytes_max(&self, _: &RequestContext, _: &StreamSelector) -> Option<u64> {
+                Some(self.record_bytes_max.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+            }
+
+            fn shard_loads<'a>(&'a self, _: &'a RequestContext, _: StreamSelector) -> Call<'a, Vec<ShardWriteLoad>> {
+                Box::pin(ready(Ok(Vec::new())))
+            }
+
+            fn rebalance_stream<'a>(&'a self, _: &'a RequestContext, _: StreamSelector) -> Call<'a, Rebalance> {
+                Box::pin(ready(Ok(Rebalance::default())))
+            }
+        }
+    };
+}
+
+kinesis_operations!(fake_kinesis);
+
+impl FakeKinesis {
+    /// The `Debug` output of every request, in order. It is `()` for an operation without parameters.
+    pub fn seen(&self) -> Vec<String> {
+        self.received.lock().iter().map(|call| call.request.clone()).collect()
+    }
+
+    /// The context of every call, in order.
+    pub fn contexts(&self) -> Vec<RequestContext> {
+        self.received.lock().iter().map(|call| call.context.clone()).collect()
+    }
+
+    /// The number of calls of the operation with this name.
+    pub fn count(&self, operation: &str) -> usize {
+        self.received.lock().iter().filter(|call| call.operation.name() == operation).count()
+    }
+
+    pub fn forget_calls(&self) {
+        self.received.lock().clear();
+    }
+
+    /// Accepts subscriptions. The next one delivers `events`.
+    pub fn publish(&self, events: Events) {
+        let events = Mutex::new(events);
+        self.subscribe_to_shard.respond(move |_| Ok(subscription(std::mem::take(&mut *events.lock()))));
+    }
+
+    async fn call<Request: Debug, Output>(
+        &self,
+        operation: Operation,
+        handler: &Handler<Request, Output>,
+        context: &RequestContext,
+        request: Request,
+    ) -> Result<Output, ApiError> {
+        self.received.lock().push(Received { operation, context: context.clone(), request: format!("{request:?}") });
+        let respond = Arc::clone(&handler.0.lock());
+        respond(request).await
+    }
+}
+
+/// A subscription that delivers `events` and then waits forever. `Ok(None)` ends it.
+pub fn subscription(events: Events) -> Box<dyn Subscription> {
+    Box::new(Playback(events))
+}
+
+struct Playback(Events);
+
+impl Subscription for Playback {
+    fn next_event(&mut self) -> Call<'_, Option<SubscribeToShardEvent>> {
+        Box::pin(async move {
+            match self.0.pop_front() {
+                Some(event) => event,
+                None => pending().await,
+            }
+        })
+    }
+}
