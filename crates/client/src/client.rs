@@ -72,7 +72,7 @@ impl Client {
         for index in (first..self.endpoints.len()).chain(0..first) {
             // A caller that gives up during this attempt must not leave the next caller with the same endpoint.
             self.current.lock().index = (index + 1) % self.endpoints.len();
-            match Connection::open(&self.endpoints[index], &self.config).await {
+            match Connection::open(&self.endpoints[index], index, &self.config).await {
                 Ok(connection) => {
                     *self.current.lock() = Current { index, connection: Some(connection.clone()) };
                     return Ok(connection);
@@ -83,14 +83,20 @@ impl Client {
         Err(Error::new(ErrorKind::Unavailable, format!("cannot connect to {}", causes.join("; "))))
     }
 
+    /// Gives up `connection`, so that the next [`connect`](Self::connect) starts at the next endpoint. It does nothing
+    /// if the client has already moved on. [`call`](Self::call) does this by itself.
+    pub fn fail_over(&self, connection: &Connection) {
+        let mut current = self.current.lock();
+        if current.connection.take_if(|other| Arc::ptr_eq(&other.identity, &connection.identity)).is_some() {
+            current.index = (current.index + 1) % self.endpoints.len();
+        }
+    }
+
     /// Converts the status of a call on `connection`. If the node is at fault, later calls go to the next endpoint.
     pub(crate) fn failed(&self, connection: &Connection, status: Status) -> Error {
         let error = Error::from(status);
-        let mut current = self.current.lock();
-        let is_current = |other: &mut Connection| Arc::ptr_eq(&other.identity, &connection.identity);
-        let is_node_fault = matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::UnknownOutcome);
-        if is_node_fault && current.connection.take_if(is_current).is_some() {
-            current.index = (current.index + 1) % self.endpoints.len();
+        if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::UnknownOutcome) {
+            self.fail_over(connection);
         }
         error
     }

@@ -32,6 +32,7 @@ const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 /// A server writes each frame with its own system call, and the default is 16 KiB.
 const FRAME_BYTES_MAX: u32 = 512 << 10;
 const CA_FILE_BYTES_MAX: u64 = 4 << 20;
+const PAYLOAD_HASH: &str = "x-amz-content-sha256";
 
 /// A connection to one endpoint, from [`Client::connect`](crate::Client::connect). Clones share it.
 ///
@@ -45,17 +46,24 @@ pub struct Connection {
 /// Allocated once per connection, so its address identifies the connection.
 #[derive(Debug)]
 pub(crate) struct Identity {
+    /// The position in `config.endpoints`.
+    index: usize,
     host: String,
     config: Arc<ClientConfig>,
 }
 
 impl Connection {
-    pub(crate) async fn open(endpoint: &Endpoint, config: &Arc<ClientConfig>) -> Result<Self, String> {
+    pub(crate) async fn open(endpoint: &Endpoint, index: usize, config: &Arc<ClientConfig>) -> Result<Self, String> {
         let connected = tokio::time::timeout(config.connect_timeout, endpoint.connect()).await;
         let connected = connected.map_err(|_| format!("no response in {:?}", config.connect_timeout))?;
         let channel = connected.map_err(|error| root_cause(&error))?;
         let host = endpoint.uri().authority().map(ToString::to_string).unwrap_or_default();
-        Ok(Connection { channel, identity: Arc::new(Identity { host, config: Arc::clone(config) }) })
+        Ok(Connection { channel, identity: Arc::new(Identity { index, host, config: Arc::clone(config) }) })
+    }
+
+    /// The entry of [`ClientConfig::endpoints`] that this connection leads to.
+    pub fn endpoint(&self) -> &str {
+        &self.identity.config.endpoints[self.identity.index]
     }
 
     /// The stub of `anabranch.v1.Streams`.
@@ -90,6 +98,8 @@ impl Connection {
 
     /// Sends a request whose gRPC headers and framing are the caller's, and returns the raw response.
     ///
+    /// The signature covers the body only if the request has its hash in the header `x-amz-content-sha256`.
+    ///
     /// # Errors
     /// If the connection fails. The call's status is in the response.
     pub async fn send<B>(&self, request: Request<B>) -> Result<Response<Body>, Error>
@@ -103,12 +113,14 @@ impl Connection {
     }
 
     fn sign(&self, request: &mut Request<Body>) {
-        let Identity { host, config } = &*self.identity;
+        let Identity { host, config, .. } = &*self.identity;
         let Some(key) = &config.credentials else { return };
         let signer =
             Signer::new(&key.access_key, key.secret_key.as_bytes(), &config.region, "kinesis", SystemTime::now());
-        let (hash, date) = (("x-amz-content-sha256", UNSIGNED_PAYLOAD), ("x-amz-date", signer.date()));
-        let authorization = signer.authorization(request.uri().path(), &[("host", host), hash, date], UNSIGNED_PAYLOAD);
+        let declared = request.headers_mut().remove(PAYLOAD_HASH);
+        let payload = declared.as_ref().and_then(|hash| hash.to_str().ok()).unwrap_or(UNSIGNED_PAYLOAD);
+        let (hash, date) = ((PAYLOAD_HASH, payload), ("x-amz-date", signer.date()));
+        let authorization = signer.authorization(request.uri().path(), &[("host", host), hash, date], payload);
         for (name, value) in [hash, date, ("authorization", &authorization)] {
             let value = HeaderValue::try_from(value).expect("Client::new checks the access key and the region");
             request.headers_mut().insert(name, value);
