@@ -58,19 +58,16 @@ use std::time::Duration;
 pub const LISTEN_DEFAULT: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 4567));
 /// The default address for clients over TLS.
 pub const TLS_LISTEN_DEFAULT: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 4568));
-/// The default data directory.
 pub const DATA_DIR_DEFAULT: &str = "./anabranch-data";
 /// The default number of data groups at bootstrap. Source: D1, two-core machines.
 pub const GROUPS_DEFAULT: u32 = 4;
 /// The maximum number of data groups at bootstrap. Source: D1, 32 replicas on 32 nodes.
 pub const GROUPS_MAX: u32 = 1_024;
-/// The default for [`NodeConfig::drain_timeout`].
 pub const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// The default for [`NodeConfig::snapshot_bytes_per_second`]. It leaves half of a 1 Gbit/s link to other traffic.
 pub const SNAPSHOT_BYTES_PER_SECOND_DEFAULT: u64 = 64 * MIB;
 /// The default for [`NodeConfig::replace_down_after`]. Long enough to reboot a machine or to move a volume.
 pub const REPLACE_DOWN_AFTER_DEFAULT: Duration = Duration::from_secs(900);
-/// The default log filter.
 pub const LOG_FILTER_DEFAULT: &str = "info,openraft=error";
 
 const MIB: u64 = 1024 * 1024;
@@ -128,7 +125,6 @@ pub struct NodeConfig {
     pub call_limits: CallLimits,
     /// The rates that apply when `call_limits` is on.
     pub calls_per_second: CallsPerSecond,
-    /// The account's quotas.
     pub quotas: QuotaConfig,
     /// How clients authenticate.
     pub access: Access,
@@ -143,13 +139,10 @@ pub struct NodeConfig {
     pub groups: u32,
     /// Streams that are created at start where they do not exist.
     pub streams: Vec<StreamSpec>,
-    /// The shared log.
     pub log: LogConfig,
     /// Stored records.
     pub storage: StorageConfig,
-    /// Memory budgets.
     pub memory: MemoryConfig,
-    /// Logs and traces.
     pub telemetry: TelemetryConfig,
     /// How long a stopping node may take to finish in-flight work.
     pub drain_timeout: Duration,
@@ -170,7 +163,6 @@ pub enum DataDirChoice {
 pub struct TlsFiles {
     /// The certificate, followed by its chain.
     pub certificate: PathBuf,
-    /// The private key.
     pub key: PathBuf,
     /// The CA that signs gRPC client certificates. With `None`, no client certificate is requested.
     pub client_authority: Option<PathBuf>,
@@ -183,7 +175,6 @@ pub enum ShardLimits {
     /// 1 MiB/s and 1,000 records/s in, 2 MiB/s and 5 calls/s out.
     #[default]
     Aws,
-    /// No limits.
     Off,
 }
 
@@ -193,7 +184,6 @@ pub enum ShardLimits {
 pub enum CallLimits {
     /// 5 CreateStream calls per second, 10 DescribeStream calls, and so on. `calls_per_second` overrides the rates.
     Aws,
-    /// No limits.
     Off,
 }
 
@@ -257,12 +247,10 @@ pub struct MemoryConfig {
     pub block_cache_bytes: u64,
 }
 
-/// Logs and traces.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TelemetryConfig {
     /// Which events are logged.
     pub log_filter: LogFilter,
-    /// Text or JSON.
     pub log_format: LogFormat,
     /// The OTLP/gRPC endpoint for traces. With `None`, the `OTEL_` variables apply.
     pub otlp_endpoint: Option<OtlpEndpoint>,

@@ -101,9 +101,6 @@ impl Opened {
     }
 
     /// Creates a directory under the system's temporary directory. It is deleted on drop.
-    ///
-    /// # Errors
-    /// [`DataDirError`].
     pub fn ephemeral(random: &dyn Random) -> Result<Self, DataDirError> {
         let mut opened = Opened::at(&std::env::temp_dir().join(format!("anabranch-{:032x}", random.u128())))?;
         match &mut opened {
@@ -126,31 +123,21 @@ impl Opened {
 
 impl EmptyDir {
     /// Durably gives the directory the identity of a new cluster's first node.
-    ///
-    /// # Errors
-    /// [`DataDirError`].
     pub fn bootstrap(self, random: &dyn Random) -> Result<DataDir, DataDirError> {
         self.assign_identity(Identity::new_cluster(random))
     }
 
     /// Returns the incarnation to join with. It is persisted, so it survives a crash.
-    ///
-    /// # Errors
-    /// [`DataDirError`].
     pub fn incarnation(&self, random: &dyn Random) -> Result<Incarnation, DataDirError> {
         identity::joining(&self.0.path, random)
     }
 
     /// Durably stores the identity that the cluster assigned.
-    ///
-    /// # Errors
-    /// [`DataDirError`].
     pub fn assign_identity(self, identity: Identity) -> Result<DataDir, DataDirError> {
         identity::write(&self.0.path, &identity)?;
         Ok(DataDir { locked: self.0, identity })
     }
 
-    /// The directory's path.
     pub fn path(&self) -> &Path {
         &self.0.path
     }
@@ -158,9 +145,6 @@ impl EmptyDir {
 
 impl DataDir {
     /// Opens the directory at `path`. An empty one becomes the first node of a new cluster.
-    ///
-    /// # Errors
-    /// [`DataDirError`].
     pub fn open(path: &Path, random: &dyn Random) -> Result<Self, DataDirError> {
         match Opened::at(path)? {
             Opened::Member(directory) => Ok(directory),
@@ -179,12 +163,10 @@ impl DataDir {
         path.join(IDENTITY_FILE).exists()
     }
 
-    /// The directory's path.
     pub fn path(&self) -> &Path {
         &self.locked.path
     }
 
-    /// The node's identity.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }
@@ -196,9 +178,6 @@ impl DataDir {
     }
 
     /// Whether the directory has the state of any group but the catalog.
-    ///
-    /// # Errors
-    /// [`DataDirError`].
     pub fn holds_data_replicas(&self) -> Result<bool, DataDirError> {
         let groups = self.path().join("groups");
         let names = fs::read_dir(&groups).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
@@ -213,9 +192,6 @@ impl DataDir {
     }
 
     /// Deletes what the node has stored, except its keys and certificate.
-    ///
-    /// # Errors
-    /// [`DataDirError`].
     pub fn reset(self) -> Result<EmptyDir, DataDirError> {
         for name in OF_IDENTITY {
             let path = self.path().join(name);
@@ -230,9 +206,6 @@ impl DataDir {
     }
 
     /// Moves the entries that [`DataDir::reset`] would delete into a subdirectory.
-    ///
-    /// # Errors
-    /// [`DataDirError`].
     pub fn set_aside(self) -> Result<EmptyDir, DataDirError> {
         let aside = self.path().join(format!("{ASIDE_PREFIX}{}", self.identity.node));
         create_durably(&aside).map_err(|source| DataDirError::io("create", &aside, source))?;
@@ -249,9 +222,6 @@ impl DataDir {
     }
 
     /// Durably records that the node has the catalog.
-    ///
-    /// # Errors
-    /// [`DataDirError`].
     pub fn mark_bootstrapped(&self) -> Result<(), DataDirError> {
         let mark = self.path().join(BOOTSTRAPPED_FILE);
         if mark.exists() {

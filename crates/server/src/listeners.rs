@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 use std::path::Path;
 use tokio::net::TcpListener;
 
-/// A port cannot be bound.
 #[derive(Debug, thiserror::Error)]
 pub enum ListenError {
     /// Another process listens there.
@@ -21,16 +20,12 @@ pub enum ListenError {
     Bind {
         /// The address as configured.
         address: SocketAddr,
-        /// The underlying error.
         #[source]
         source: std::io::Error,
     },
 }
 
 /// Listens on `address`. Port 0 picks a free port.
-///
-/// # Errors
-/// [`ListenError`].
 pub async fn listen(address: SocketAddr) -> Result<TcpListener, ListenError> {
     TcpListener::bind(address).await.map_err(|source| match source.kind() {
         ErrorKind::AddrInUse => ListenError::PortTaken { address },

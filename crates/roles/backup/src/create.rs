@@ -25,10 +25,8 @@ const SAVE_AFTER_BYTES: u64 = 8 * SEGMENT_BYTES as u64;
 /// The records of all streams.
 type Streams = BTreeMap<StreamUid, Records>;
 
-/// A new backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Created {
-    /// Its contents.
     #[serde(flatten)]
     pub backup: Summary,
     /// The records that this run uploaded.

@@ -1,25 +1,17 @@
 //! The errors of the backup commands.
 
-/// A backup command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The location or a setting of its store is invalid. No request was sent.
     #[error("{0}")]
     Settings(String),
-    /// The store failed.
     #[error("cannot access {location}: {reason}")]
-    Store {
-        /// The repository.
-        location: String,
-        /// The cause.
-        reason: String,
-    },
+    Store { location: String, reason: String },
     /// An object of a backup is missing or is not what was written.
     #[error("{object} {fault}: repair it from a copy, or use another backup")]
     Object {
         /// The object's location.
         object: String,
-        /// What is wrong with it.
         fault: String,
     },
     /// The cluster failed or rejected a call, or the cluster and the repository do not fit together.

@@ -45,9 +45,7 @@ pub enum S3Credentials {
     Missing,
     /// Static keys.
     Keys {
-        /// The access key ID.
         id: String,
-        /// The secret access key.
         secret: String,
         /// The session token of temporary keys.
         token: Option<String>,

@@ -80,11 +80,9 @@ pub struct Summary {
     pub cluster: String,
     /// The account of its cluster.
     pub account: String,
-    /// The number of streams.
     pub streams: u64,
     /// The number of DynamoDB tables.
     pub tables: u64,
-    /// The number of consumer groups.
     pub consumer_groups: u64,
     /// The number of records in its objects. Some may have expired.
     pub records: u64,

@@ -19,7 +19,6 @@ use std::time::Duration;
 /// A call carries table rows up to this size, and then one more row.
 const ROWS_BYTES: usize = 512 << 10;
 
-/// The choices of a restore.
 #[derive(Debug, Clone, Default)]
 pub struct RestoreOptions {
     /// The backup. The default is the one that is partly restored, or else the newest.
@@ -33,7 +32,6 @@ pub struct RestoreOptions {
 /// A finished restore.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Restored {
-    /// The backup.
     #[serde(flatten)]
     pub backup: Summary,
     /// The recovery generation of new records.

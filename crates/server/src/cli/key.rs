@@ -4,7 +4,6 @@ use super::typed_path;
 use clap::Subcommand;
 use std::path::PathBuf;
 
-/// The subcommands of `anabranch key`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum KeyCommand {
     /// Create a key file, or add a key to one, and print the key's ID. Existing keys never change.

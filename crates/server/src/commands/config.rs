@@ -9,9 +9,6 @@ use crate::node::check_certificates;
 use std::path::Path;
 
 /// Returns the configuration of `anabranch dev`, and prints its warnings.
-///
-/// # Errors
-/// [`ConfigError`].
 pub fn of_dev(args: DevArgs) -> Result<NodeConfig, ConfigError> {
     let environment = Environment::of_process();
     warn(unused_variables("dev", &environment));
@@ -21,9 +18,6 @@ pub fn of_dev(args: DevArgs) -> Result<NodeConfig, ConfigError> {
 }
 
 /// Returns the configuration of `anabranch server`, and prints its warnings.
-///
-/// # Errors
-/// [`ConfigError`].
 pub fn of_server(args: ServerArgs) -> Result<NodeConfig, ConfigError> {
     let (config, warnings) = load_server(args)?;
     warn(warnings);

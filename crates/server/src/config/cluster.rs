@@ -39,7 +39,6 @@ pub enum ClusterStart {
 pub struct StaticNode {
     /// The node ID, from 1.
     pub id: NodeId,
-    /// Its peer address.
     pub peer: HostPort,
 }
 

@@ -17,7 +17,6 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// Reads the environment of this process.
     pub fn of_process() -> Self {
         let variables = std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value));
         Environment {

@@ -10,22 +10,17 @@ use toml::de::{DeTable, DeValue};
 /// Characters from documents and web pages that look like the quotes and spaces of TOML.
 const PASTED: [char; 5] = ['\u{a0}', '\u{2018}', '\u{2019}', '\u{201c}', '\u{201d}'];
 
-/// The configuration is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    /// The file cannot be read.
     #[error("cannot read {path}", path = path.display())]
     Unreadable {
-        /// The file.
         path: PathBuf,
-        /// The underlying error.
         #[source]
         source: std::io::Error,
     },
     /// The file has a syntax error, an unknown key or an invalid value.
     #[error("{path}:{line}: {}{message}", key.as_ref().map(|key| format!("{key}: ")).unwrap_or_default(), path = path.display())]
     InFile {
-        /// The file.
         path: PathBuf,
         /// The line, from 1.
         line: usize,

@@ -10,7 +10,6 @@ use std::str::FromStr;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostPort(String);
 
-/// The text is not `HOST:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("an address must have the form HOST:PORT (got {0:?})")]
 pub struct InvalidHostPort(String);

@@ -26,7 +26,6 @@ pub struct PeerSecret(Vec<Vec<u8>>);
 /// The secret is invalid. The error never contains it.
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidPeerSecret {
-    /// The file cannot be read.
     #[error("names a file that cannot be read: {0}")]
     Unreadable(#[from] std::io::Error),
     /// The secret is too short or too long.
@@ -49,9 +48,6 @@ impl PeerSecret {
     }
 
     /// Reads the file at `path`.
-    ///
-    /// # Errors
-    /// [`InvalidPeerSecret`].
     pub fn from_file(path: &Path) -> Result<Self, InvalidPeerSecret> {
         let mut bytes = Vec::new();
         File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;

@@ -8,7 +8,6 @@ use std::path::PathBuf;
 pub struct PeerTlsConfig {
     /// This node's certificate, followed by its chain. The node presents it as a server and as a client.
     pub certificate: PathBuf,
-    /// The private key.
     pub key: PathBuf,
     /// The CAs that issue the certificates of all nodes.
     pub authority: PathBuf,

@@ -9,22 +9,18 @@ use std::str::FromStr;
 /// A stream to create where it does not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamSpec {
-    /// Its name.
     pub name: StreamName,
     /// The initial shard count, at most `SHARDS_PER_ACCOUNT_MAX`.
     pub shards: NonZeroU32,
 }
 
-/// The text is not `NAME:SHARDS`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidStreamSpec {
     /// There is no colon.
     #[error("a stream must have the form NAME:SHARDS (got {0:?})")]
     NoColon(String),
-    /// The stream name is invalid.
     #[error(transparent)]
     Name(#[from] InvalidStreamName),
-    /// The shard count is invalid.
     #[error("the shard count must be from 1 to {SHARDS_PER_ACCOUNT_MAX} (got {0:?})")]
     Shards(String),
 }

@@ -4,13 +4,11 @@ use anabranch_types::ClusterId;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
     /// Another process uses it.
     #[error("directory {path} is locked by {}", holder(*pid), path = path.display())]
     Locked {
-        /// The directory.
         path: PathBuf,
         /// The holder's pid, if it could be read.
         pid: Option<u32>,
@@ -25,32 +23,26 @@ pub enum DataDirError {
         /// The newest version that this build reads.
         known: u64,
     },
-    /// The identity file cannot be parsed.
     #[error("{path} is corrupt: {reason}. Restore it from a backup; a new identity would lose the directory's data", path = path.display())]
     Corrupt {
         /// The identity file.
         path: PathBuf,
-        /// What is wrong.
         reason: String,
     },
     /// The directory has files but no identity. Either the identity was lost or this is not a data directory.
     #[error("directory {path} contains {found:?} but no {missing}: use an empty directory or restore the file", path = path.display())]
     NoIdentity {
-        /// The directory.
         path: PathBuf,
         /// The file that should be there.
         missing: &'static str,
         /// One of the files that were found.
         found: String,
     },
-    /// An I/O error.
     #[error("cannot {action} {path}", path = path.display())]
     Io {
         /// The operation that failed.
         action: &'static str,
-        /// The file.
         path: PathBuf,
-        /// The underlying error.
         #[source]
         source: io::Error,
     },

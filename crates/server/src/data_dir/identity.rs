@@ -34,12 +34,9 @@ pub(super) const JOINING_FILE: &str = "joining.toml";
 /// The temporary file for writing [`JOINING_FILE`].
 pub(super) const JOINING_UNFINISHED_FILE: &str = "joining.toml.new";
 
-/// The identity of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
-    /// The cluster it belongs to.
     pub cluster: ClusterId,
-    /// The node ID.
     pub node: NodeId,
     /// Distinguishes this directory, and copies of it, from earlier directories of the node.
     pub incarnation: Incarnation,
@@ -83,9 +80,6 @@ impl Identity {
     }
 
     /// Checks that `met` is the directory's cluster.
-    ///
-    /// # Errors
-    /// [`ClusterMismatch`].
     pub fn check_cluster(&self, met: ClusterId) -> Result<(), ClusterMismatch> {
         if met == self.cluster { Ok(()) } else { Err(ClusterMismatch { directory: self.cluster, met }) }
     }

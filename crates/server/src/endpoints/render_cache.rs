@@ -39,9 +39,6 @@ impl RenderCache {
 
     /// Returns a body that is still fresh or whose rendering began after this call. The blocking task holds the lock,
     /// so a cancelled request does not cause a second, concurrent rendering.
-    ///
-    /// # Errors
-    /// [`RenderFailed`].
     pub(super) async fn get(&self) -> Result<Bytes, RenderFailed> {
         let requested_at = self.clock.monotonic();
         let mut last = Arc::clone(&self.last).lock_owned().await;

@@ -17,10 +17,8 @@ pub enum StartError {
     /// The users file became invalid after the configuration was checked.
     #[error(transparent)]
     Users(#[from] ConfigError),
-    /// The log cannot be opened.
     #[error("cannot open the log")]
     Log(#[from] anabranch_walog::OpenError),
-    /// Part of the log is corrupt.
     #[error("the log is corrupt: {reason}. Its files are preserved in {dir} and will not be served")]
     Quarantined {
         /// The corruption that was found.
@@ -28,22 +26,17 @@ pub enum StartError {
         /// The log's directory.
         dir: PathBuf,
     },
-    /// A group's state cannot be opened.
     #[error("cannot open the state of group {group}")]
     Store {
-        /// The group.
         group: GroupId,
-        /// The underlying error.
         #[source]
         source: anabranch_store::ProviderError,
     },
     /// The resources that all stores share cannot be created.
     #[error("cannot prepare the state stores")]
     SharedStore(#[source] anabranch_store::OpenError),
-    /// The catalog cannot be read.
     #[error("cannot read the catalog")]
     Catalog(#[from] anabranch_metadata::OpenError),
-    /// The metadata service did not start.
     #[error("the metadata service did not start")]
     Metadata(#[from] MetadataError),
     /// The data directory cannot be initialized.
@@ -55,7 +48,6 @@ pub enum StartError {
     /// The directory is empty, and neither bootstrap nor join is configured.
     #[error("{dir} belongs to no cluster: use --bootstrap to create a cluster, or --join to join an existing one")]
     NoCluster {
-        /// The data directory.
         dir: PathBuf,
     },
     /// The directory is empty, and members of an existing cluster call the node's peer address.
@@ -65,52 +57,41 @@ pub enum StartError {
          create a new cluster, stop the old nodes first"
     )]
     ClusterExists {
-        /// The data directory.
         dir: PathBuf,
         /// The address of a member.
         caller: std::net::IpAddr,
     },
-    /// The cluster rejected the node.
     #[error("the cluster rejected this node: {reason}")]
     Rejected {
-        /// The reason given.
         reason: String,
     },
-    /// The zone name is invalid.
     #[error(transparent)]
     Zone(#[from] anabranch_catalog::InvalidZone),
     /// The cluster does not know this node, or has a different node with its ID.
     #[error(transparent)]
     NotAMember(#[from] anabranch_metadata::NotAMember),
-    /// Replicas did not start.
     #[error("a replica did not start")]
     Hosting(#[from] HostingError),
     /// The catalog's replica stopped during startup.
     #[error("the catalog replica stopped: {reason}")]
     CatalogStopped {
-        /// The reason given.
         reason: String,
     },
     /// The node has had the catalog, but its log no longer contains it.
     #[error("the log in {dir} has lost the catalog of a cluster that exists: {DATA_LOSS_REMEDY}")]
     CatalogLost {
-        /// The data directory.
         dir: PathBuf,
     },
     /// The catalog records that a group holds shards, but its log and state are gone.
     #[error("group {group} holds shards, but its log and state in {dir} are gone: {DATA_LOSS_REMEDY}")]
     Lost {
-        /// The group.
         group: GroupId,
-        /// The data directory.
         dir: PathBuf,
     },
     /// A stream from `--stream` could not be created.
     #[error("stream {name} could not be created: {reason}")]
     Stream {
-        /// Its name.
         name: String,
-        /// The cause.
         reason: String,
     },
     /// The TLS certificate cannot be loaded or generated.
@@ -119,10 +100,8 @@ pub enum StartError {
     /// The files for TLS between nodes are invalid.
     #[error("cannot load the files of cluster.tls")]
     PeerTls(#[source] TlsError),
-    /// An address is invalid.
     #[error(transparent)]
     Address(#[from] anabranch_catalog::InvalidAddress),
-    /// A component panicked during startup.
     #[error("a component panicked during startup: {0}")]
     Panicked(String),
 }

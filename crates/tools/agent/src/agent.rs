@@ -24,7 +24,6 @@ const STREAM_BUFFER_BYTES_MIN: usize = 256 << 10;
 /// Why the agent failed. Its checkpoints remain valid.
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
-    /// The checkpoint file cannot be used.
     #[error(transparent)]
     Checkpoints(#[from] CheckpointError),
     /// A new flow cannot read its directory or one of its files. The text has the path and the cause.
@@ -35,7 +34,6 @@ pub enum AgentError {
     Rejected {
         /// The stream and the file pattern.
         flow: String,
-        /// The cluster's error.
         error: anabranch_client::Error,
     },
     /// A task panicked.
@@ -74,9 +72,6 @@ impl Agent {
     }
 
     /// Ships records until `stop` resolves. Then waits for the records in flight, and saves the checkpoints.
-    ///
-    /// # Errors
-    /// [`AgentError`].
     pub async fn run(self, stop: impl Future<Output = ()>) -> Result<(), AgentError> {
         let (agent, stopping, mut tasks) = (Arc::new(self), CancellationToken::new(), JoinSet::new());
         for flow in &agent.flows {

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 const VERSION: u32 = 1;
 
-/// The checkpoint file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckpointError {
     /// Another process holds the lock.
@@ -17,20 +16,10 @@ pub enum CheckpointError {
     Locked(PathBuf),
     /// The file has other content.
     #[error("cannot read the checkpoint file {path}: {reason}; set a different checkpointFile to start afresh")]
-    Invalid {
-        /// The checkpoint file.
-        path: PathBuf,
-        /// What is wrong with it.
-        reason: String,
-    },
+    Invalid { path: PathBuf, reason: String },
     /// A file operation failed.
     #[error("cannot use the checkpoint file {path}: {error}; set checkpointFile to a writable location")]
-    Io {
-        /// The checkpoint file.
-        path: PathBuf,
-        /// The operating system's error.
-        error: io::Error,
-    },
+    Io { path: PathBuf, error: io::Error },
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -3,7 +3,6 @@
 use crate::convert::Problem;
 use ::metrics::{Label, counter, describe_counter, describe_gauge, gauge};
 
-/// The metrics of one flow.
 pub(crate) struct FlowMetrics(Vec<Label>);
 
 impl FlowMetrics {

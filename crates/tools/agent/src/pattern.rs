@@ -26,7 +26,6 @@ pub(crate) struct FilePattern {
 /// How a file's name relates to the pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Selection {
-    /// It matches.
     Match,
     /// It is a matching name with a rotation number, a date or `.gz` added.
     Rotation,

@@ -10,7 +10,6 @@ use futures::future::join_all;
 use serde::Serialize;
 use std::time::Duration;
 
-/// Flags of `anabranch consumer`.
 #[derive(Debug, Args)]
 pub struct ConsumerArgs {
     #[command(subcommand)]

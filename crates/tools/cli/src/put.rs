@@ -24,7 +24,6 @@ const READ_AHEAD_BYTES: usize = 12 << 20;
 /// More receipts than the producer's buffer has records.
 const RECEIPTS_MAX: usize = 1 << 17;
 
-/// Flags of `anabranch put`.
 #[derive(Debug, Args)]
 pub struct PutArgs {
     /// Name or ARN of the stream.

@@ -17,7 +17,6 @@ use tokio_util::sync::CancellationToken;
 /// How long the last checkpoints may take. It exceeds the client's retry time.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(35);
 
-/// Flags of `anabranch tail`.
 #[derive(Debug, Args)]
 pub struct TailArgs {
     /// Name or ARN of the stream.
@@ -31,7 +30,6 @@ pub struct TailArgs {
     connection: Connection,
 }
 
-/// Flags of `anabranch consume`.
 #[derive(Debug, Args)]
 pub struct ConsumeArgs {
     /// Name or ARN of the stream.

@@ -15,7 +15,6 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const HOUR_SECONDS: u64 = 3_600;
 
-/// Flags of `anabranch stream`.
 #[derive(Debug, Args)]
 pub struct StreamArgs {
     #[command(subcommand)]

@@ -19,7 +19,6 @@ pub struct ConfigError {
     problem: String,
 }
 
-/// The settings of a [`Daemon`](crate::Daemon).
 #[derive(Debug)]
 pub struct Config {
     pub(crate) client: ClientConfig,

@@ -20,7 +20,6 @@ pub enum DaemonError {
     /// The processor of this shard failed.
     #[error("{0}: {1}")]
     Processor(String, ProcessorError),
-    /// The shutdown was not clean.
     #[error("the shutdown was not clean, so records after the last checkpoints will be delivered again: {0}")]
     Shutdown(anabranch_client::Error),
 }

@@ -25,10 +25,8 @@ const WATCHDOG: &str = "trap '' HUP INT TERM; read -r line; kill -s KILL 0";
 /// Why a record processor cannot continue.
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessorError {
-    /// The program did not start.
     #[error("cannot start {0:?}: {1}")]
     Start(String, io::Error),
-    /// The process ended.
     #[error("the processor ended unexpectedly ({0}); its output is in the log")]
     Exited(ExitStatus),
     /// The process still runs, but cannot communicate.

@@ -22,20 +22,16 @@ const LINE_BYTES_MAX: u64 = 1 << 20;
 pub(super) enum Event {
     /// Every group of a new cluster has all its replicas.
     Replicated,
-    /// A node is ready.
     Ready {
         /// The number of the node's directory.
         number: u8,
-        /// Its process ID.
         pid: u32,
-        /// Its ready line.
         ready: Ready,
     },
     /// A child exited.
     Ended {
         /// The number of the node's directory.
         number: u8,
-        /// The exit status.
         status: ExitStatus,
     },
     /// An externally started node exited.

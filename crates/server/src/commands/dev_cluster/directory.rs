@@ -57,7 +57,6 @@ impl ClusterDir {
         Ok(directory)
     }
 
-    /// The directory's path.
     pub(super) fn path(&self) -> &Path {
         &self.path
     }

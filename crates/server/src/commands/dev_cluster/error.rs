@@ -21,26 +21,19 @@ pub(super) enum ClusterError {
          then start more nodes with their own --data-dir, --listen and --peer-listen, and --join 127.0.0.1:4569. \
          For a new cluster, use another --data-dir", path = path.display()
     )]
-    SingleNode {
-        /// The directory.
-        path: PathBuf,
-    },
+    SingleNode { path: PathBuf },
     /// The directory holds more nodes than `--nodes`.
     #[error("directory {path} contains node {found}, so --nodes {nodes} is too few: use --nodes {found}", path = path.display())]
     TooFew {
-        /// The directory.
         path: PathBuf,
         /// The highest node number in it.
         found: u8,
         /// The value of `--nodes`.
         nodes: u8,
     },
-    /// The directory cannot be created.
     #[error("cannot create {path}", path = path.display())]
     Directory {
-        /// The directory.
         path: PathBuf,
-        /// The underlying error.
         #[source]
         source: io::Error,
     },
@@ -50,7 +43,6 @@ pub(super) enum ClusterError {
     /// `nodes.json` cannot be read or written.
     #[error(transparent)]
     PortsFile(#[from] PortsFileError),
-    /// No port is free.
     #[error(transparent)]
     NoFreePort(#[from] NoFreePort),
     /// A node's port cannot be bound.
@@ -60,7 +52,6 @@ pub(super) enum ClusterError {
         number: u8,
         /// Whether the port came from `nodes.json`.
         from_ports_file: bool,
-        /// The underlying error.
         #[source]
         source: ListenError,
     },
@@ -69,9 +60,7 @@ pub(super) enum ClusterError {
     Spawn {
         /// The number of the node's directory.
         number: u8,
-        /// The start command.
         start: String,
-        /// The underlying error.
         #[source]
         source: io::Error,
     },
@@ -83,9 +72,7 @@ pub(super) enum ClusterError {
     EndedEarly {
         /// The number of the node's directory.
         number: u8,
-        /// The exit status.
         status: ExitStatus,
-        /// The start command.
         start: String,
     },
     /// A process holds a node's directory but does not respond at the node's address.
@@ -99,10 +86,8 @@ pub(super) enum ClusterError {
         /// The node's URL.
         endpoint: String,
     },
-    /// All children have exited.
     #[error("all started nodes have exited")]
     AllEnded,
-    /// A node failed while draining.
     #[error("some nodes did not drain: {}", .0.join(", "))]
     NotDrained(Vec<String>),
 }

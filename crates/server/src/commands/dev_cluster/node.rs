@@ -53,7 +53,6 @@ pub(super) fn peer_ip(api: IpAddr) -> IpAddr {
 /// The contents of a node's ready line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Ready {
-    /// The node ID.
     pub(super) id: NodeId,
     /// `http://HOST:PORT`.
     pub(super) api: String,

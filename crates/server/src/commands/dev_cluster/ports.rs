@@ -48,7 +48,6 @@ pub(super) struct PortPlan {
     peer: Choice,
 }
 
-/// No port was free.
 #[derive(Debug, thiserror::Error)]
 #[error("no port from {first} to {last} is free on {ip}", first = FREE_RANGE.start, last = FREE_RANGE.end - 1)]
 pub(super) struct NoFreePort {
@@ -97,9 +96,6 @@ impl PortPlan {
 
     /// Returns the ports of node `number`. A random port is reused from `before`, or else picked now and added to
     /// `taken`. It never collides with the fixed port of any node, including nodes that are added later.
-    ///
-    /// # Errors
-    /// [`NoFreePort`].
     pub(super) fn ports(
         &self,
         number: u8,

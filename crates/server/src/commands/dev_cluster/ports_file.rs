@@ -19,36 +19,25 @@ const FORMAT_VERSION: u64 = 1;
 pub(super) const FILE: &str = "nodes.json";
 const UNFINISHED_FILE: &str = "nodes.json.new";
 
-/// The file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PortsFileError {
-    /// An I/O error.
     #[error("cannot {action} {path}", path = path.display())]
     Io {
         /// The operation that failed.
         action: &'static str,
-        /// The file.
         path: PathBuf,
-        /// The underlying error.
         #[source]
         source: io::Error,
     },
     /// A newer version of Anabranch wrote the file (D15).
     #[error("{path} has format {found}, but this version supports up to {FORMAT_VERSION}: upgrade Anabranch", path = path.display())]
     NewerFormat {
-        /// The file.
         path: PathBuf,
         /// Its version.
         found: u64,
     },
-    /// The file cannot be parsed.
     #[error("{path} is corrupt: {reason}. Delete it to assign new ports", path = path.display())]
-    Corrupt {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong.
-        reason: String,
-    },
+    Corrupt { path: PathBuf, reason: String },
 }
 
 #[derive(Deserialize)]
@@ -71,9 +60,6 @@ struct Entry {
 }
 
 /// Reads the ports by directory number. Returns an empty map if the file does not exist.
-///
-/// # Errors
-/// [`PortsFileError`].
 pub(super) fn read(directory: &Path) -> Result<BTreeMap<u8, Ports>, PortsFileError> {
     let path = directory.join(FILE);
     let bytes = match fs::read(&path) {

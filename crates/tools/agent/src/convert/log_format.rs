@@ -25,7 +25,6 @@ const SYSLOG_SENDER: &str = r"(?: <\d+\.\d+>)? (\S+) ([^\s\[:]+)(?:\[(\d+)\])?: 
 const SYSLOG_NAMES: &str = "timestamp hostname program processid message";
 const MESSAGE: &str = "((?s).*)";
 
-/// The log formats by name.
 pub(crate) const LOG_FORMATS: [(&str, LogFormat); 5] = [
     (
         "COMMONAPACHELOG",
