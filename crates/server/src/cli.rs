@@ -1,22 +1,13 @@
 //! The command line: its commands, and how flags become a configuration.
 //!
-//! Every option can also be set by the environment variable `ANABRANCH_<OPTION>`. A flag overrides the variable.
+//! Every option of `dev` and `server` can also be set by the environment variable `ANABRANCH_<OPTION>`. A flag
+//! overrides the variable. The commands that are clients of a cluster are in `anabranch-cli`.
 
-mod agent;
-mod backup;
-mod endpoint;
 mod key;
-mod multilang;
-mod operator;
 mod start;
 mod variables;
 
-pub use agent::AgentArgs;
-pub use backup::{BackupArgs, BackupCommand};
-pub use endpoint::{Endpoint, InvalidEndpoint};
 pub use key::KeyCommand;
-pub use multilang::MultilangArgs;
-pub use operator::{GroupCommand, HealthArgs, MoveArgs, NodeArgs, NodeCommand, ScaleInArgs, ShardCommand};
 pub use start::StartArgs;
 pub use variables::unused_variables;
 
@@ -32,56 +23,37 @@ use anabranch_http::TlsName;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint};
 use anabranch_types::{AccountId, Region};
 use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser};
-use clap::{Args, Parser, Subcommand, ValueEnum, value_parser};
+use clap::{Args, Parser, Subcommand, value_parser};
 use std::borrow::Cow;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::LazyLock;
+
+static VERSION: LazyLock<String> =
+    LazyLock::new(|| format!("{} (feature level {FEATURE_LEVEL})", env!("CARGO_PKG_VERSION")));
 
 /// A stream broker that is compatible with Amazon Kinesis Data Streams.
 #[derive(Debug, Parser)]
-#[command(name = "anabranch", version, arg_required_else_help = true)]
+#[command(name = "anabranch", version = VERSION.as_str(), arg_required_else_help = true)]
 pub struct Cli {
-    /// The command to run.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// The commands of the `anabranch` binary.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run a development node that needs no configuration and accepts any credentials.
     Dev(Box<DevArgs>),
     /// Run a node from a configuration file or ANABRANCH_SERVER_* variables. Clients must authenticate.
     Server(ServerArgs),
-    /// Manage, write and read streams.
     #[command(flatten)]
-    Data(anabranch_cli::Command),
+    Client(anabranch_cli::Command),
     /// Print a completion script for a shell.
     Completions {
         /// The shell.
         shell: clap_complete::Shell,
     },
-    /// Ship the lines of log files to streams, configured like the Kinesis Agent.
-    Agent(AgentArgs),
-    /// Run KCL record processors without Java, configured like KCL's MultiLangDaemon.
-    Multilang(MultilangArgs),
-    /// Show a node's status, its replication groups and shard placement.
-    Status(ClientArgs),
-    /// Check that every node is up and every group has a leader and all its replicas. Exits with 1 if not.
-    Health(HealthArgs),
-    /// List, drain or decommission the nodes of a cluster.
-    #[command(subcommand)]
-    Node(NodeCommand),
-    /// List or verify replication groups, or move a replica.
-    #[command(subcommand)]
-    Group(GroupCommand),
-    /// Find overloaded shards.
-    #[command(subcommand)]
-    Shard(ShardCommand),
-    /// Back up a cluster to a directory or an S3-compatible store, or restore a backup.
-    #[command(subcommand)]
-    Backup(BackupCommand),
     /// Work with the server's configuration file.
     #[command(subcommand)]
     Config(ConfigCommand),
@@ -90,7 +62,6 @@ pub enum Command {
     Key(KeyCommand),
 }
 
-/// The subcommands of `anabranch config`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum ConfigCommand {
     /// Print a complete example configuration.
@@ -99,7 +70,6 @@ pub enum ConfigCommand {
     Check(ServerArgs),
 }
 
-/// Flags of `anabranch dev`.
 #[derive(Debug, Clone, Args)]
 pub struct DevArgs {
     /// Data directory.
@@ -178,7 +148,6 @@ pub struct ClusterArgs {
     pub zone: String,
 }
 
-/// Flags for logs and traces.
 #[derive(Debug, Clone, Args)]
 pub struct TelemetryArgs {
     /// Log filter: a comma-separated list of LEVEL or TARGET=LEVEL. Logs go to stderr.
@@ -192,7 +161,6 @@ pub struct TelemetryArgs {
     pub otlp_endpoint: Option<OtlpEndpoint>,
 }
 
-/// Flags of `anabranch server`.
 #[derive(Debug, Clone, Args)]
 pub struct ServerArgs {
     /// Configuration file. `anabranch config example` prints an example. Variables such as
@@ -205,26 +173,6 @@ pub struct ServerArgs {
     /// How a node with an empty data directory gets a cluster.
     #[command(flatten)]
     pub cluster: StartArgs,
-}
-
-/// Flags of every command that sends requests to a node.
-#[derive(Debug, Clone, Args)]
-pub struct ClientArgs {
-    /// The node to connect to.
-    #[command(flatten)]
-    pub endpoint: Endpoint,
-    /// Output format.
-    #[arg(long, env = "ANABRANCH_OUTPUT", value_name = "FORMAT", value_enum, default_value_t = Output::Text)]
-    pub output: Output,
-}
-
-/// The output format of a command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Output {
-    /// Human-readable text.
-    Text,
-    /// One JSON document.
-    Json,
 }
 
 impl DevArgs {
@@ -303,9 +251,6 @@ impl ClusterArgs {
 
 impl ServerArgs {
     /// Reads the configuration file, and applies the variables and the command line's overrides.
-    ///
-    /// # Errors
-    /// [`ConfigError`].
     pub fn config(self, environment: Environment) -> Result<NodeConfig, ConfigError> {
         let overrides = ConfigOverrides {
             start: self.cluster.start,

@@ -17,8 +17,9 @@ mod render_cache;
 
 pub use render_cache::Render;
 
-use crate::health::{Health, ProbeResult};
+use crate::health::Health;
 use crate::operations::Operations;
+use anabranch_admin_api::ProbeResult;
 use anabranch_backup::BackupService;
 use anabranch_http::{AdminRoutes, EndpointFuture, EndpointResponse, EndpointRoutes};
 use anabranch_runtime::Clock;
@@ -52,9 +53,9 @@ impl Endpoints {
     /// The media type of `/metrics`. Source: Prometheus, "Exposition formats", text format 0.0.4.
     pub const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
     /// The media type of the calls of backups.
-    pub const BINARY_TYPE: &str = "application/octet-stream";
+    const BINARY_TYPE: &str = "application/octet-stream";
     /// The media type of every other endpoint.
-    pub const JSON_TYPE: &str = "application/json";
+    const JSON_TYPE: &str = "application/json";
 
     /// Creates endpoints that serve `health` and the output of `render_metrics`. Metrics are not cached.
     pub fn new(health: Health, render_metrics: Render, clock: Arc<dyn Clock>) -> Self {
@@ -128,7 +129,7 @@ impl Endpoints {
 
 impl fmt::Debug for Endpoints {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Pages").field("health", &self.health).finish_non_exhaustive()
+        f.debug_struct("Endpoints").field("health", &self.health).finish_non_exhaustive()
     }
 }
 

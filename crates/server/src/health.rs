@@ -2,6 +2,7 @@
 //!
 //! Components report their state here, and `endpoints.rs` serves it. Probes never contact peers or the disk.
 
+use anabranch_admin_api::ProbeResult;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,15 +34,6 @@ struct State {
     unready: BTreeMap<&'static str, String>,
 }
 
-/// The result of a health probe.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct ProbeResult {
-    /// Whether the probe passed.
-    pub ok: bool,
-    /// Why it failed. Empty if it passed.
-    pub reasons: Vec<String>,
-}
-
 impl Health {
     /// Creates the health of a starting node.
     pub fn new() -> Self {
@@ -55,7 +47,6 @@ impl Health {
         state.phase = state.phase.max(phase);
     }
 
-    /// The current phase.
     pub fn phase(&self) -> Phase {
         self.state.lock().phase
     }
@@ -65,7 +56,6 @@ impl Health {
         self.state.lock().unready.insert(part, reason.into());
     }
 
-    /// Marks `part` as ready.
     pub fn ready(&self, part: &'static str) {
         self.state.lock().unready.remove(part);
     }
@@ -74,9 +64,9 @@ impl Health {
     pub fn has_started(&self) -> ProbeResult {
         let state = self.state.lock();
         match (state.started, state.phase) {
-            (true, _) => ProbeResult::yes(),
-            (false, Phase::Draining) => ProbeResult::no("the node was stopped during startup"),
-            (false, Phase::Starting | Phase::Serving) => ProbeResult::no("the node is starting"),
+            (true, _) => passed(),
+            (false, Phase::Draining) => failed("the node was stopped during startup"),
+            (false, Phase::Starting | Phase::Serving) => failed("the node is starting"),
         }
     }
 
@@ -95,18 +85,16 @@ impl Health {
 
     /// The liveness probe. Always passes, because losing a quorum must not restart the surviving nodes.
     pub fn is_alive(&self) -> ProbeResult {
-        ProbeResult::yes()
+        passed()
     }
 }
 
-impl ProbeResult {
-    fn yes() -> Self {
-        ProbeResult { ok: true, reasons: Vec::new() }
-    }
+fn passed() -> ProbeResult {
+    ProbeResult { ok: true, reasons: Vec::new() }
+}
 
-    fn no(reason: &str) -> Self {
-        ProbeResult { ok: false, reasons: vec![reason.to_owned()] }
-    }
+fn failed(reason: &str) -> ProbeResult {
+    ProbeResult { ok: false, reasons: vec![reason.to_owned()] }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! This crate has no stream, storage or consensus logic. Start reading at [`commands::serve`], which runs a node, and
 //! [`node::Node::start`], which starts its components in order. [`cli`] and [`config`] define the settings.
-//! [`endpoints`] serves health, status, metrics and the admin API, which the other [`commands`] call.
+//! [`endpoints`] serves health, status, metrics and the admin API, which the commands of `anabranch-cli` call.
 
 pub mod cli;
 pub mod commands;
@@ -18,5 +18,4 @@ pub mod open_files;
 pub mod operations;
 pub mod parent;
 pub mod run;
-pub mod status;
 mod workers;

@@ -28,10 +28,7 @@ fn main() -> ExitCode {
             if let Some(failure) = error.downcast_ref::<anabranch_cli::Failure>() {
                 return ExitCode::from(failure.exit_code);
             }
-            let invalid = error.is::<ConfigError>()
-                || error.is::<anabranch_agent::ConfigError>()
-                || error.is::<anabranch_multilang::ConfigError>();
-            ExitCode::from(if invalid { WRONG_USAGE } else { FAILED })
+            ExitCode::from(if error.is::<ConfigError>() { WRONG_USAGE } else { FAILED })
         }
     }
 }
@@ -46,16 +43,8 @@ fn execute(command: Command) -> anyhow::Result<()> {
             }
         },
         Command::Server(args) => commands::serve::serve(&commands::config::of_server(args)?),
-        Command::Agent(args) => commands::agent::run(args),
-        Command::Multilang(args) => commands::multilang::run(args),
-        Command::Data(command) => Ok(anabranch_cli::run(command)?),
+        Command::Client(command) => Ok(anabranch_cli::run(command)?),
         Command::Completions { shell } => commands::completions::completions(shell),
-        Command::Status(args) => print(&commands::status::status(&args)?),
-        Command::Health(args) => commands::health::health(&args),
-        Command::Node(command) => print(&commands::node::node(&command)?),
-        Command::Group(command) => print(&commands::group::group(&command)?),
-        Command::Shard(command) => print(&commands::shard::shard(&command)?),
-        Command::Backup(command) => print(&commands::backup::backup(&command)?),
         Command::Config(ConfigCommand::Example) => print(EXAMPLE),
         Command::Config(ConfigCommand::Check(args)) => print(&commands::config::check(args)?),
         Command::Key(command) => print(&commands::key::key(&command)?),

@@ -5,7 +5,7 @@ use crate::config::NodeConfig;
 use crate::node::QUOTA_BYTES_MAX;
 use anabranch_cluster::PeerOptions;
 use anabranch_store::StoreOptions;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit};
 
 /// The data groups per node in a cluster of three or more, regardless of `groups`: two groups per node with three
 /// replicas each. Source: docs/internals/adr/0007-membership.md.
@@ -18,19 +18,6 @@ const OTHER_FILES: u64 = 256;
 const CLIENT_SHARE_DIVISOR: u64 = 8;
 /// A lower connection limit is logged as a warning.
 const CONNECTIONS_FEW: usize = 1_000;
-
-/// Raises the soft limit to the hard limit. The usual default of 1,024 is too low for a node with many groups and
-/// connections.
-pub fn raise_limit() {
-    let limit = getrlimit(Resource::Nofile);
-    if limit.current == limit.maximum {
-        return;
-    }
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    if let Err(error) = setrlimit(Resource::Nofile, raised) {
-        tracing::warn!(%error, "cannot raise the open file limit above {:?}", limit.current);
-    }
-}
 
 /// Returns the client connection limit: `wanted`, or less if the open file limit requires it.
 pub(crate) fn connections_max(config: &NodeConfig, wanted: usize) -> usize {
@@ -58,13 +45,6 @@ mod tests {
     use super::*;
     use crate::config::EXAMPLE;
     use std::path::Path;
-
-    #[test]
-    fn the_soft_limit_is_raised_to_the_hard_limit() {
-        raise_limit();
-        let limit = getrlimit(Resource::Nofile);
-        assert_eq!(limit.current, limit.maximum);
-    }
 
     #[test]
     fn clients_get_the_files_that_the_node_does_not_need() {

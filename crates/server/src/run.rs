@@ -2,9 +2,7 @@
 //!
 //! The caller supplies the drain function, so this module does not depend on the node's components.
 
-mod signals;
-
-pub use signals::{Signals, StopSignal};
+pub use anabranch_cli::{Signals, StopSignal};
 
 use crate::health::{Health, Phase};
 use anabranch_runtime::{Clock, Stragglers, TaskFailure, TaskGroup};
@@ -34,9 +32,6 @@ pub async fn start_unless_stopped<T>(signals: &mut Signals, start: impl Future<O
 }
 
 /// Runs until a signal arrives or one of `tasks` fails, then calls [`drain_unless_signalled`].
-///
-/// # Errors
-/// [`RunError`].
 pub async fn run_until_stopped<D, F>(
     mut signals: Signals,
     tasks: &TaskGroup,

@@ -15,7 +15,7 @@ use anabranch_gateway::AuthorizedGateway;
 use anabranch_runtime::Env;
 use anabranch_types::{AccountId, ClusterId, Counter, GroupId, Region, RequestId, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +54,6 @@ fn rejected(reason: impl ToString) -> CallFailed {
 
 /// The parts of a node that backups use. Any node serves them, whatever its roles.
 pub struct BackupService {
-    /// The cluster's id.
     pub cluster: ClusterId,
     /// The account that the node serves.
     pub account: AccountId,
@@ -66,16 +65,17 @@ pub struct BackupService {
     pub metadata: MetadataRouter,
     /// Writes to the coordination group.
     pub gateway: Arc<AuthorizedGateway>,
-    /// The node's clock and randomness.
     pub env: Env,
 }
 
 impl BackupService {
     /// Serves one encoded call of an operator.
-    ///
-    /// # Errors
-    /// [`CallFailed`].
-    pub async fn serve(&self, message: &Bytes) -> Result<Bytes, CallFailed> {
+    pub fn serve<'a>(&'a self, message: &'a Bytes) -> BoxFuture<'a, Result<Bytes, CallFailed>> {
+        // Boxed, so that this crate compiles the call and not the server crate.
+        Box::pin(self.dispatch(message))
+    }
+
+    async fn dispatch(&self, message: &Bytes) -> Result<Bytes, CallFailed> {
         let level = self.view.load().feature_level;
         if level < BACKUP_LEVEL {
             let reason = format!("the cluster is at feature level {level}, and backups need {BACKUP_LEVEL}");

@@ -1,4 +1,5 @@
 use super::*;
+use anabranch_cli::ClientArgs;
 use clap::CommandFactory;
 use clap::error::ErrorKind;
 
@@ -111,6 +112,22 @@ fn every_option_has_an_environment_variable_of_its_name() {
 }
 
 #[test]
+fn the_admin_options_without_a_variable_are_those_that_the_manual_lists() {
+    let (cli, manual) = (Cli::command(), include_str!("../../../../docs/reference/cli.md"));
+    let mut commands: Vec<_> = ["status", "health", "node", "group", "shard", "backup", "key"]
+        .map(|name| (name, cli.find_subcommand(name).expect(name)))
+        .to_vec();
+    while let Some((name, command)) = commands.pop() {
+        let row = manual.lines().find(|line| line.starts_with(&format!("| `{name}` | `--"))).unwrap_or_default();
+        for option in command.get_arguments() {
+            let Some(long) = option.get_long() else { continue };
+            assert_eq!(option.get_env().is_none(), row.contains(&format!("`--{long}`")), "{name} --{long}");
+        }
+        commands.extend(command.get_subcommands().map(|command| (name, command)));
+    }
+}
+
+#[test]
 fn a_usage_error_exits_with_2_and_states_the_rule() {
     for (flags, rule) in [
         (["--stream", "orders"], "a stream must have the form NAME:SHARDS (got \"orders\")"),
@@ -170,5 +187,5 @@ fn a_server_either_bootstraps_or_joins() {
 fn the_version_is_printed_with_exit_code_0() {
     let error = Cli::try_parse_from(["anabranch", "--version"]).expect_err("clap stops here");
     assert_eq!((error.kind(), error.exit_code()), (ErrorKind::DisplayVersion, 0));
-    assert_eq!(error.to_string(), format!("anabranch {}\n", env!("CARGO_PKG_VERSION")));
+    assert_eq!(error.to_string(), format!("anabranch {} (feature level {FEATURE_LEVEL})\n", env!("CARGO_PKG_VERSION")));
 }

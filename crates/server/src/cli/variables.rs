@@ -29,7 +29,7 @@ fn without_empty_variables(command: Command) -> Command {
 /// name of that command. The variables of client commands are left out, because a shell often has them set.
 pub fn unused_variables(running: &str, environment: &Environment) -> Option<String> {
     let mut known = BTreeSet::from([SECRET_VARIABLE.to_owned(), PARENT_VARIABLE.to_owned()]);
-    known.extend(super::backup::KEY_VARIABLES.map(str::to_owned));
+    known.extend(anabranch_cli::S3_KEY_VARIABLES.map(str::to_owned));
     let (cli, of_keys) = (Cli::command(), server_variables());
     let other = if running == "server" { "dev" } else { "server" };
     let mut commands: Vec<_> = cli.get_subcommands().filter(|command| command.get_name() != other).collect();

@@ -7,7 +7,6 @@ use crate::listeners;
 use crate::node::{
     Listeners, MemberCalls, Node, PeerTransport, join_or_bootstrap, reset_if_removed, serve_without_cluster,
 };
-use crate::open_files;
 use crate::run::{Signals, drain_unless_signalled, run_until_stopped, start_unless_stopped};
 use crate::workers;
 use anabranch_runtime::{Env, OnFailure};
@@ -77,7 +76,8 @@ async fn run_in(
     kept: &mut Option<DataDir>,
     metrics: Metrics,
 ) -> anyhow::Result<()> {
-    open_files::raise_limit();
+    tracing::info!(version = env!("CARGO_PKG_VERSION"), feature_level = config.feature_level, "starting the node");
+    anabranch_cli::raise_open_file_limit();
     listeners::warn_of_exposure(config);
     tracing::info!(budget_bytes = config.memory.budget_bytes, "set the memory budget");
     let health = Health::new();
@@ -86,6 +86,7 @@ async fn run_in(
     }
     let listeners = Listeners::bind(config).await?;
     crate::metrics::describe();
+    crate::metrics::node_feature_level(config.feature_level);
     fold_histograms(&env, &metrics);
     let render = Arc::new(move || metrics.render());
     let mut node = Node::new(env.clone(), config, &listeners, &health, render)?;

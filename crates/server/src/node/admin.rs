@@ -7,11 +7,11 @@ mod usage;
 pub(super) use report::Reporter;
 
 use super::monitor::Surveyor;
-use crate::operations::{
-    AppliedState, COMPARE_MAX, ClusterHealth, Comparison, HotShards, OperationError, OperationFuture, Operations,
-    ReplicaMove,
+use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
+use anabranch_admin_api::{
+    AppliedState, COMPARE_MAX, ClusterHealth, Comparison, GroupStatus, HotShards, NodeEntry, NodeList, NodeState,
+    ReplicaEntry, ReplicaState,
 };
-use crate::status::{GroupStatus, NodeEntry, NodeState, ReplicaEntry, ReplicaState};
 use anabranch_catalog::{Group, MoveReplica, NodeRole, Replica, ReplicaState as ReplicaPlace, SetNodeState};
 use anabranch_cluster::{
     MetadataNode, MetadataRouter, NodeError, Router, StateHash, ViewWatch, collect_reports, collect_usage, leaders_of,
@@ -54,9 +54,10 @@ impl Operations for NodeOperations {
         Box::pin(async move { Ok(surveyor.survey().await.health()) })
     }
 
-    fn nodes(&self) -> OperationFuture<'_, Vec<NodeEntry>> {
+    fn nodes(&self) -> OperationFuture<'_, NodeList> {
         Box::pin(async move {
-            let map = &self.view.load().map;
+            let view = self.view.load();
+            let map = &view.map;
             let usage = collect_usage(&self.router, map.nodes().map(|node| node.id).collect(), false, REPORT_TIMEOUT);
             let (reports, usage) = tokio::join!(collect_reports(&self.router, map, REPORT_TIMEOUT), usage);
             let leaders = leaders_of(&reports);
@@ -69,7 +70,7 @@ impl Operations for NodeOperations {
                 let pid = (node.id == self.this).then(std::process::id);
                 NodeEntry { pid, leads, ..node_entry(node, map, !reports.contains_key(&node.id), usage.get(&node.id)) }
             };
-            Ok(map.nodes().map(entry).collect())
+            Ok(NodeList { nodes: map.nodes().map(entry).collect(), cluster_feature_level: Some(view.feature_level) })
         })
     }
 

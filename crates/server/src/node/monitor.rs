@@ -33,7 +33,6 @@ pub(super) type DownNodes = Arc<Mutex<BTreeSet<NodeId>>>;
 /// The repairs that the monitor saw last, one sentence each. Clones share them.
 pub(super) type Repairs = Arc<Mutex<Vec<String>>>;
 
-/// The monitor of one node.
 pub(super) struct Monitor {
     pub surveyor: Surveyor,
     pub readiness: Readiness,
@@ -57,7 +56,9 @@ impl Monitor {
 
     async fn run(&mut self, mut is_ready: bool, env: &Env) {
         let (mut silent, mut leaderless) = (Lasting::<NodeId>::new(), Lasting::<GroupId>::new());
+        let mut level = None;
         loop {
+            self.publish_feature_level(&mut level);
             let (mut survey, now) = (self.surveyor.survey().await, env.clock.monotonic());
             // A node that is still starting does not warn of others that are starting too.
             let warns = is_ready;
@@ -85,6 +86,15 @@ impl Monitor {
             self.publish_repairs(survey.repairs());
             crate::metrics::cluster(&survey.health(), leaderless.reported.len());
             env.sleep(if is_ready { INTERVAL } else { STARTING_INTERVAL }).await;
+        }
+    }
+
+    /// Publishes the cluster's feature level, unless it is the `published` one.
+    fn publish_feature_level(&self, published: &mut Option<u16>) {
+        let level = self.surveyor.view.load().feature_level;
+        if published.replace(level) != Some(level) {
+            crate::metrics::cluster_feature_level(level);
+            tracing::info!(cluster_feature_level = level, "the cluster rejects builds below its feature level");
         }
     }
 

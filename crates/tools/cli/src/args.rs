@@ -1,6 +1,8 @@
 //! The options and values that several commands share.
 
 use anabranch_client::{Client, ClientConfig, Error, Start};
+use anabranch_runtime::TASK_SPAN_TARGET;
+use anabranch_telemetry::{LogFilter, LogFormat, Telemetry, TelemetryError, TelemetryOptions};
 use anabranch_types::ShardId;
 use clap::{Args, ValueEnum};
 use std::ffi::OsString;
@@ -47,6 +49,29 @@ pub(crate) enum ListingFormat {
     Text,
     /// One JSON document.
     Json,
+}
+
+#[derive(Debug, Clone, Args)]
+pub(crate) struct LogArgs {
+    /// Log filter: a comma-separated list of LEVEL or TARGET=LEVEL. Logs go to stderr.
+    #[arg(long, env = "ANABRANCH_LOG_FILTER", value_name = "FILTER", default_value = "info")]
+    log_filter: LogFilter,
+    /// Log format: text or json.
+    #[arg(long, env = "ANABRANCH_LOG_FORMAT", value_name = "FORMAT", default_value_t = LogFormat::Text)]
+    log_format: LogFormat,
+}
+
+impl LogArgs {
+    pub fn start(self) -> Result<Telemetry, TelemetryError> {
+        anabranch_telemetry::init(&TelemetryOptions {
+            log_filter: self.log_filter,
+            log_format: self.log_format,
+            otlp_endpoint: None,
+            service_name: "anabranch".to_owned(),
+            node: None,
+            untraced_targets: &[TASK_SPAN_TARGET],
+        })
+    }
 }
 
 /// Parses the value of `--from`.

@@ -1,28 +1,48 @@
-//! The commands that manage, write and read streams. The `anabranch` binary adds [`Command`] to its own.
+//! The commands that are clients of a cluster: the data commands, the admin commands, `agent` and `multilang`. The
+//! `anabranch` binary adds [`Command`] to its own.
 
 #![allow(clippy::disallowed_methods, reason = "a client never runs in the simulator, so it uses Tokio directly")]
 
+mod admin;
+mod agent;
 mod args;
 mod consumer;
 mod lines;
+mod multilang;
 mod output;
 mod printer;
+mod process;
 mod put;
 mod read;
 mod stream;
 
+pub use admin::{CallError, ClientArgs, S3_KEY_VARIABLES, fetch_status};
+pub use process::{Signals, StopSignal, raise_open_file_limit};
+
 use anabranch_client::{Error, ErrorKind};
 use args::Connection;
 use clap::Subcommand;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+const FAILED: u8 = 1;
+const WRONG_USAGE: u8 = 2;
 /// The exit code after a signal that left work undone.
 const INTERRUPTED: u8 = 130;
 
-/// The data commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    #[command(flatten)]
+    Data(DataCommand),
+    /// Ship the lines of log files to streams, configured like the Kinesis Agent.
+    Agent(agent::AgentArgs),
+    /// Run KCL record processors without Java, configured like KCL's MultiLangDaemon.
+    Multilang(multilang::MultilangArgs),
+    #[command(flatten)]
+    Admin(admin::AdminCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum DataCommand {
     /// Create, list, describe, reshard or delete streams.
     Stream(stream::StreamArgs),
     /// Write one record per line of files or standard input.
@@ -35,7 +55,6 @@ pub enum Command {
     Consumer(consumer::ConsumerArgs),
 }
 
-/// A failed command.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
@@ -50,35 +69,49 @@ pub struct Failure {
 struct Interrupted;
 
 /// Runs a command to its end.
-///
-/// # Errors
-/// A message that is safe for a terminal. It says what to do next, if that is known.
 pub fn run(command: Command) -> Result<(), Failure> {
+    let result = match command {
+        Command::Data(command) => return block_on(run_data(command)).map_err(|error| explain(&error)),
+        Command::Agent(args) => agent::run(args),
+        Command::Multilang(args) => multilang::run(args),
+        Command::Admin(command) => block_on(admin::run(command)),
+    };
+    result.map_err(|error| {
+        let is_invalid = error.is::<anabranch_agent::ConfigError>()
+            || error.is::<anabranch_multilang::ConfigError>()
+            || error.is::<admin::InvalidStore>();
+        Failure { message: format!("{error:#}"), exit_code: if is_invalid { WRONG_USAGE } else { FAILED } }
+    })
+}
+
+fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let result = runtime.block_on(command);
+    // A thread may be blocked on standard input or output, or in a name lookup that has timed out.
+    runtime.shutdown_background();
+    result
+}
+
+async fn run_data(command: DataCommand) -> anyhow::Result<()> {
     // The client library logs its retries.
     let log = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(std::io::stderr);
     drop(log.without_time().with_target(false).with_ansi(false).try_init());
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| explain(&error.into()))?;
-    let result = runtime.block_on(async {
-        match command {
-            Command::Stream(args) => stream::run(args).await,
-            Command::Put(args) => put::run(args).await,
-            Command::Tail(args) => read::tail(args).await,
-            Command::Consume(args) => read::consume(args).await,
-            Command::Consumer(args) => consumer::run(args).await,
-        }
-    });
-    // A thread may be blocked on standard input or output.
-    runtime.shutdown_background();
-    result.map_err(|error| explain(&error))
+    match command {
+        DataCommand::Stream(args) => stream::run(args).await,
+        DataCommand::Put(args) => put::run(args).await,
+        DataCommand::Tail(args) => read::tail(args).await,
+        DataCommand::Consume(args) => read::consume(args).await,
+        DataCommand::Consumer(args) => consumer::run(args).await,
+    }
 }
 
+/// Describes the failure of a data command in text that is safe for a terminal, with a remedy if one is known.
 fn explain(error: &anyhow::Error) -> Failure {
     let cause = error.downcast_ref::<Error>();
     let exit_code = match cause.map(Error::kind) {
-        Some(ErrorKind::Config) => 2,
+        Some(ErrorKind::Config) => WRONG_USAGE,
         _ if error.is::<Interrupted>() => INTERRUPTED,
-        _ => 1,
+        _ => FAILED,
     };
     let mut message = output::escape(format!("{error:#}").as_bytes());
     if let Some(hint) = cause.and_then(hint) {
@@ -120,15 +153,13 @@ fn hint(error: &Error) -> Option<&'static str> {
 
 /// Returns a token that SIGINT or SIGTERM cancels. A second signal ends the process at once.
 fn stop_on_signal() -> std::io::Result<CancellationToken> {
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut signals = Signals::install()?;
     let stop = CancellationToken::new();
     let token = stop.clone();
     tokio::spawn(async move {
         for _ in 0..2 {
-            tokio::select! {
-                _ = interrupt.recv() => token.cancel(),
-                _ = terminate.recv() => token.cancel(),
-            }
+            signals.next().await;
+            token.cancel();
         }
         std::process::exit(INTERRUPTED.into());
     });

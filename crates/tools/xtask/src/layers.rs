@@ -6,7 +6,7 @@ use crate::workspace::Workspace;
 use anyhow::bail;
 
 /// The first layer of tests and tools. They may use any crate, and no crate may use them.
-const TOOLS: u64 = 8;
+const TOOLS: u64 = 9;
 
 /// Edges inside a layer, or upwards, and why each is there.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[("anabranch-runtime", "anabranch-types", "the clock returns a Timestamp")];
@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     fn nothing_depends_on_tests_or_tools() {
-        let packages = Packages::from([package("tests", Some(8), &[]), package("tool", Some(9), &["tests"])]);
+        let packages = Packages::from([package("tests", Some(9), &[]), package("tool", Some(10), &["tests"])]);
         assert_eq!(findings(&packages).len(), 1);
     }
 

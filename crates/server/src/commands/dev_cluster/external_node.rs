@@ -2,10 +2,9 @@
 
 use super::child::Event;
 use super::node::{NodePlan, Ready};
-use crate::cli::Endpoint;
-use crate::commands::status::{StatusError, fetch_status};
 use crate::data_dir::is_held;
-use crate::status::NodeStatus;
+use anabranch_admin_api::NodeStatus;
+use anabranch_cli::{CallError, fetch_status};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::NodeId;
 use std::path::Path;
@@ -32,14 +31,13 @@ async fn wait(plan: &NodePlan, env: &Env) -> Event {
     let polling_since = env.clock.monotonic();
     let mut has_responded = false;
     loop {
-        match fetch_node_status(plan).await {
+        match fetch_status(plan.local_api()).await {
             Ok(status) if status.ready => {
                 if let Some((pid, ready)) = ready_of(&status) {
                     return Event::Ready { number, pid, ready };
                 }
             }
-            Ok(_) | Err(StatusError::NotReady { .. } | StatusError::NotANode { .. }) => has_responded = true,
-            Err(StatusError::Unreachable { .. }) => {
+            Err(CallError::Unreachable(_)) => {
                 // Probing briefly takes the lock, so only probe a node that does not respond.
                 if !is_held(Path::new(&plan.directory)).unwrap_or(true) {
                     return Event::Left { number };
@@ -48,18 +46,10 @@ async fn wait(plan: &NodePlan, env: &Env) -> Event {
                     return Event::Unresponsive { number };
                 }
             }
+            _ => has_responded = true,
         }
         env.sleep(POLL_INTERVAL).await;
     }
-}
-
-pub(super) async fn fetch_node_status(plan: &NodePlan) -> Result<NodeStatus, StatusError> {
-    let endpoint = Endpoint::from(plan.local_api());
-    let fetched = tokio::task::spawn_blocking({
-        let endpoint = endpoint.clone();
-        move || fetch_status(&endpoint)
-    });
-    fetched.await.unwrap_or_else(|error| Err(StatusError::NotANode { endpoint, reason: error.to_string() }))
 }
 
 /// Extracts the responding node's pid and addresses.

@@ -1,9 +1,9 @@
 //! Waits for a new cluster's groups to get their replicas. Until then a record is stored on only one disk.
 
 use super::child::Event;
-use super::external_node::fetch_node_status;
 use super::node::NodePlan;
-use crate::status::{NodeStatus, ReplicaState};
+use anabranch_admin_api::{NodeStatus, ReplicaState};
+use anabranch_cli::fetch_status;
 use anabranch_runtime::{Env, OnFailure};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -19,7 +19,7 @@ pub(super) fn watch(first: &NodePlan, nodes: usize, events: &mpsc::Sender<Event>
     let voters = if nodes < VOTERS { 1 } else { VOTERS };
     env.tasks.spawn("replicas", OnFailure::Log, async move {
         loop {
-            if fetch_node_status(&first).await.is_ok_and(|status| is_replicated(&status, voters)) {
+            if fetch_status(first.local_api()).await.is_ok_and(|status| is_replicated(&status, voters)) {
                 // The receiver is gone if the parent is exiting.
                 let _sent = events.send(Event::Replicated).await;
                 return;
@@ -30,7 +30,7 @@ pub(super) fn watch(first: &NodePlan, nodes: usize, events: &mpsc::Sender<Event>
 }
 
 fn is_replicated(status: &NodeStatus, voters: usize) -> bool {
-    let has = |replicas: &[crate::status::ReplicaEntry]| {
+    let has = |replicas: &[anabranch_admin_api::ReplicaEntry]| {
         replicas.iter().filter(|replica| replica.state == ReplicaState::Voter).count() >= voters
     };
     !status.groups.is_empty() && status.groups.iter().all(|group| has(&group.replicas))
@@ -39,7 +39,7 @@ fn is_replicated(status: &NodeStatus, voters: usize) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::{GroupStatus, ReplicaEntry};
+    use anabranch_admin_api::{GroupStatus, ReplicaEntry};
 
     fn status(groups: &[&[ReplicaState]]) -> NodeStatus {
         let replica = |state: &ReplicaState| ReplicaEntry { id: 1, node: 1, state: *state, lag_entries: None };
@@ -52,19 +52,7 @@ mod tests {
             flushed: None,
             failure: None,
         };
-        NodeStatus {
-            version: String::new(),
-            cluster: String::new(),
-            node: 1,
-            ready: true,
-            reasons: Vec::new(),
-            uptime_seconds: 0,
-            nodes: Vec::new(),
-            groups: groups.iter().map(group).collect(),
-            repairs: Vec::new(),
-            shards: Vec::new(),
-            streams: Vec::new(),
-        }
+        NodeStatus { groups: groups.iter().map(group).collect(), ..NodeStatus::default() }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 use super::*;
 use crate::health::{Health, Phase};
-use crate::operations::{ClusterHealth, Comparison, HotShards};
+use anabranch_admin_api::{ClusterHealth, Comparison, ErrorBody, GroupStatus, HotShards, NodeList, NodeState};
 use anabranch_runtime::Env;
 use anabranch_types::Timestamp;
 use parking_lot::Mutex;
@@ -14,8 +14,8 @@ impl Operations for RecordingCluster {
         Box::pin(ready(Ok(ClusterHealth::default())))
     }
 
-    fn nodes(&self) -> OperationFuture<'_, Vec<NodeEntry>> {
-        Box::pin(ready(Ok(Vec::new())))
+    fn nodes(&self) -> OperationFuture<'_, NodeList> {
+        Box::pin(ready(Ok(NodeList { nodes: Vec::new(), cluster_feature_level: Some(8) })))
     }
 
     fn set_node_state(&self, node: NodeId, state: NodeState) -> OperationFuture<'_, ()> {
@@ -57,7 +57,7 @@ async fn requests_reach_the_cluster() {
     let (endpoints, _) = endpoints();
     let request = Arc::new(RecordingCluster::default());
     endpoints.set_operations(Arc::clone(&request) as Arc<dyn Operations>);
-    assert_eq!(post(&endpoints, NODE_LIST, "{}").await, (200, r#"{"nodes":[]}"#.to_owned()));
+    assert_eq!(post(&endpoints, NODE_LIST, "{}").await, (200, r#"{"nodes":[],"cluster_feature_level":8}"#.to_owned()));
     assert_eq!(post(&endpoints, SHARD_HOT, "{}").await, (200, r#"{"shards":[],"unknown":2}"#.to_owned()));
     let drain = r#"{"node":3,"state":"draining"}"#;
     assert_eq!(post(&endpoints, NODE_STATE, drain).await, (200, "{}".to_owned()));

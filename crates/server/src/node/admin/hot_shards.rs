@@ -1,6 +1,6 @@
 //! Finds the overloaded shards of on-demand streams.
 
-use crate::operations::{HotKey, HotShard, HotShards};
+use anabranch_admin_api::{HotKey, HotShard, HotShards};
 use anabranch_catalog::{ShardMap, StreamMap};
 use anabranch_cluster::{Attempt, ReadRequest, ReadStart, Router, ShardKey, collect_loads, shards_with_loads};
 use anabranch_limiter::OpenShard;

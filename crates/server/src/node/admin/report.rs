@@ -6,7 +6,7 @@ use crate::data_dir::Identity;
 use crate::health::Health;
 use crate::listeners::Bound;
 use crate::node::monitor::{DownNodes, Repairs};
-use crate::status::{GroupStatus, NodeEntry, NodeState, NodeStatus, ReplicaEntry, ReplicaState, ShardEntry};
+use anabranch_admin_api::{GroupStatus, NodeEntry, NodeState, NodeStatus, ReplicaEntry, ReplicaState, ShardEntry};
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::{GroupReport, MemberReport, NodeUsage, Router, collect_usage};
 use anabranch_metadata::Metadata;
@@ -17,7 +17,6 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// Builds status reports.
 pub(in crate::node) struct Reporter {
     pub identity: Identity,
     pub bound: Bound,
@@ -71,6 +70,7 @@ impl Reporter {
         NodeStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: self.identity.cluster.to_string(),
+            cluster_feature_level: Some(view.feature_level),
             node: self.identity.node.0,
             ready: readiness.ok,
             reasons: readiness.reasons,
@@ -123,6 +123,7 @@ pub(super) fn node_entry(
         pid: None,
         name: node.name.as_str().to_owned(),
         roles: node.roles.iter().map(|role| role.name().to_owned()).collect(),
+        feature_level: Some(node.feature_level),
         peer: node.addresses.peer().to_owned(),
         down: is_silent && node.state != anabranch_catalog::NodeState::Lost,
         addresses: vec![url("http", node.addresses.client(), node)],

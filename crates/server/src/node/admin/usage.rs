@@ -1,6 +1,6 @@
 //! Sums up stored bytes by stream, for `/status` and `/metrics`.
 
-use crate::status::StreamEntry;
+use anabranch_admin_api::StreamEntry;
 use anabranch_catalog::{ShardMap, StreamMap};
 use anabranch_cluster::NodeUsage;
 use anabranch_types::{GroupId, NodeId, StreamUid};

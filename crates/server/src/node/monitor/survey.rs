@@ -1,6 +1,6 @@
 //! One round of questions to all nodes, and what the responses say about the cluster's health.
 
-use crate::operations::ClusterHealth;
+use anabranch_admin_api::ClusterHealth;
 use anabranch_catalog::{Group, Node, NodeState, PlacementOptions, Replica, ShardMap, members_wanted};
 use anabranch_cluster::{GroupReport, MetadataNode, MetadataRouter, Router, ViewWatch, collect_reports};
 use anabranch_types::{GroupId, MapVersion, NodeId};
@@ -13,7 +13,6 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// A replica that lacks more entries is catching up, and does not count as a copy.
 const LAG_ENTRIES_MAX: u64 = 1_024;
 
-/// Takes surveys.
 #[derive(Clone)]
 pub(in crate::node) struct Surveyor {
     pub view: ViewWatch,

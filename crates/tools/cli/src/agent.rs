@@ -1,14 +1,15 @@
 //! `anabranch agent`: ship files to streams until a stop signal.
 
-use crate::cli::AgentArgs;
-use crate::config::TelemetryConfig;
-use crate::open_files;
-use crate::run::Signals;
+use crate::args::LogArgs;
+use crate::process::{Signals, raise_open_file_limit};
 use anabranch_agent::{Agent, Config, Overrides, serve_metrics};
 use anabranch_telemetry::Metrics;
 use anyhow::Context;
+use clap::Args;
+use clap::builder::BoolishValueParser;
 use std::io::Write;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
@@ -16,23 +17,44 @@ use tokio::sync::Notify;
 /// The threads that read and convert files, sync checkpoints and resolve host names.
 const BLOCKING_THREADS_MAX: usize = 8;
 
+#[derive(Debug, Clone, Args)]
+pub struct AgentArgs {
+    /// Configuration file in the format of the Kinesis Agent's agent.json.
+    #[arg(long, env = "ANABRANCH_CONFIG", value_name = "FILE")]
+    config: PathBuf,
+    /// URL of a node, or several separated by commas [default: kinesis.endpoint in the configuration].
+    #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL")]
+    endpoint: Option<String>,
+    /// File that stores the read positions [default: checkpointFile in the configuration, or else
+    /// /var/lib/anabranch-agent/checkpoints.json].
+    #[arg(long, env = "ANABRANCH_CHECKPOINT_FILE", value_name = "FILE")]
+    checkpoint_file: Option<PathBuf>,
+    /// Serve Prometheus metrics at this address, without authentication. Port 0 picks a free port.
+    #[arg(long, env = "ANABRANCH_METRICS_LISTEN", value_name = "ADDRESS")]
+    metrics_listen: Option<SocketAddr>,
+    /// Validate the configuration, print its flows and its ignored options, and exit.
+    #[arg(long, env = "ANABRANCH_CHECK", value_parser = BoolishValueParser::new())]
+    check: bool,
+    #[command(flatten)]
+    logs: LogArgs,
+}
+
 /// Runs the agent, or only checks its configuration.
 ///
 /// # Errors
 /// The configuration is invalid, the agent failed, or a second signal interrupted its shutdown.
-pub fn run(args: AgentArgs) -> anyhow::Result<()> {
+pub(crate) fn run(args: AgentArgs) -> anyhow::Result<()> {
     let overrides = Overrides { endpoint: args.endpoint, checkpoint_file: args.checkpoint_file };
     let config = Config::load(&args.config, &overrides)?;
     if args.check {
         let warnings: String = config.warnings().iter().map(|warning| format!("warning: {warning}\n")).collect();
         return Ok(write!(std::io::stdout(), "{}{warnings}", config.summary())?);
     }
-    let logs = TelemetryConfig { log_filter: args.log_filter, log_format: args.log_format, otlp_endpoint: None };
-    let telemetry = anabranch_telemetry::init(&logs.options(None))?;
+    let telemetry = args.logs.start()?;
     for warning in config.warnings() {
         tracing::warn!("{warning}");
     }
-    open_files::raise_limit();
+    raise_open_file_limit();
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = builder.enable_all().max_blocking_threads(BLOCKING_THREADS_MAX).build()?;
     let result = runtime.block_on(ship(config, args.metrics_listen, telemetry.metrics()));

@@ -1,6 +1,5 @@
-use super::text::{size, uptime};
 use super::*;
-use crate::operations::{HotKey, HotShard, HotShards};
+use anabranch_admin_api::{HotKey, ShardEntry};
 
 fn replica(id: u64, node: u64, state: ReplicaState, lag_entries: Option<u64>) -> ReplicaEntry {
     ReplicaEntry { id, node, state, lag_entries }
@@ -13,6 +12,7 @@ fn node(id: u64, state: NodeState, replicas: Option<u32>, leads: Option<u32>) ->
         id,
         name,
         roles,
+        feature_level: Some(if id == 1 { 11 } else { 8 }),
         pid: (id == 1).then_some(42),
         addresses,
         state,
@@ -40,8 +40,9 @@ fn status() -> NodeStatus {
     };
     let shard = |n: u32| ShardEntry { stream: "orders".to_owned(), shard: format!("shardId-{n:012}"), group: 12 };
     NodeStatus {
-        version: "0.1.0".to_owned(),
+        version: "0.2.0".to_owned(),
         cluster: "00ff".repeat(8),
+        cluster_feature_level: Some(8),
         node: 1,
         ready: false,
         reasons: vec!["disk: nearly full".to_owned()],
@@ -57,11 +58,11 @@ fn status() -> NodeStatus {
 #[test]
 fn the_status_has_one_aligned_row_per_group() {
     let expected = "\
-cluster 00ff00ff00ff00ff00ff00ff00ff00ff
-node 1 is not ready (disk: nearly full), up 1d 2h, version 0.1.0
+cluster 00ff00ff00ff00ff00ff00ff00ff00ff, feature level 8
+node 1 is not ready (disk: nearly full), up 1d 2h, version 0.2.0
 
-NODE  PID  STATE   ZONE  REPLICAS  LEADS  STORED  FREE     NAME   ROLES    ADDRESSES
-1     42   active  -     2         -      1.5GiB  20.0GiB  pod-0  storage  http://127.0.0.1:4567
+NODE  PID  STATE   ZONE  REPLICAS  LEADS  STORED  FREE     NAME   ROLES    LEVEL  ADDRESSES
+1     42   active  -     2         -      1.5GiB  20.0GiB  pod-0  storage  11     http://127.0.0.1:4567
 
 GROUP    LEADER  TERM  APPLIED  FLUSHED  SHARDS  REPLICAS  STATE
 catalog  1       3     120      -        0       7@1       running
@@ -70,13 +71,13 @@ catalog  1       3     120      -        0       7@1       running
 STREAM  SHARDS  STORED
 orders  2       1.5GiB
 ";
-    assert_eq!(status().to_text(), expected);
+    assert_eq!(status_to_text(&status()), expected);
 }
 
 #[test]
 fn the_status_lists_the_repairs_before_its_tables() {
-    let text = NodeStatus { repairs: vec!["group 3 has a fault".to_owned()], ..status() }.to_text();
-    assert!(text.contains("version 0.1.0\nrepair: group 3 has a fault\n\nNODE"), "{text}");
+    let text = status_to_text(&NodeStatus { repairs: vec!["group 3 has a fault".to_owned()], ..status() });
+    assert!(text.contains("version 0.2.0\nrepair: group 3 has a fault\n\nNODE"), "{text}");
 }
 
 #[test]
@@ -85,12 +86,26 @@ fn the_node_table_shows_the_progress_of_a_drain() {
     let nodes =
         [zoned, node(2, NodeState::Draining, Some(4), Some(0)), node(3, NodeState::Decommissioning, Some(1), Some(0))];
     let expected = "\
-NODE  PID  STATE            ZONE    REPLICAS  LEADS  STORED  FREE     NAME   ROLES    ADDRESSES
-1     42   draining         rack-1  4         2      1.5GiB  20.0GiB  pod-0  storage  http://127.0.0.1:4567
-2     -    drained          -       4         0      -       -        pod-1  storage  http://127.0.0.1:4577
-3     -    decommissioning  -       1         0      -       -        pod-2  storage  http://127.0.0.1:4587
+NODE  PID  STATE            ZONE    REPLICAS  LEADS  STORED  FREE     NAME   ROLES    LEVEL  ADDRESSES
+1     42   draining         rack-1  4         2      1.5GiB  20.0GiB  pod-0  storage  11     http://127.0.0.1:4567
+2     -    drained          -       4         0      -       -        pod-1  storage  8      http://127.0.0.1:4577
+3     -    decommissioning  -       1         0      -       -        pod-2  storage  8      http://127.0.0.1:4587
 ";
     assert_eq!(nodes_to_text(&nodes), expected);
+}
+
+#[test]
+fn the_node_list_ends_with_the_feature_level_of_the_cluster() {
+    let text = node_list_to_text(&NodeList { nodes: status().nodes, cluster_feature_level: Some(8) });
+    assert!(text.ends_with("  11     http://127.0.0.1:4567\n\nthe cluster uses feature level 8\n"), "{text}");
+}
+
+#[test]
+fn no_feature_level_is_shown_if_an_older_node_reports_none() {
+    let json = r#"{"nodes": [{"id": 1, "pid": 7, "addresses": ["http://a:1"], "state": "active", "zone": ""}]}"#;
+    let text = node_list_to_text(&serde_json::from_str(json).expect("the new fields are optional"));
+    assert!(text.ends_with("  -      http://a:1\n"), "{text}");
+    assert!(!status_to_text(&NodeStatus { cluster_feature_level: None, ..status() }).contains("feature level"));
 }
 
 #[test]
@@ -117,7 +132,7 @@ fn the_json_output_round_trips() {
 #[test]
 fn the_text_sums_up_all_but_the_largest_streams() {
     let streams = (0..5_000).map(|nth| stream(&format!("s{nth}"), (nth < 4_999).then_some(1 << 10))).collect();
-    let text = NodeStatus { streams, ..status() }.to_text();
+    let text = status_to_text(&NodeStatus { streams, ..status() });
     assert!(text.lines().count() < 40 && text.contains("s19 ") && !text.contains("s20 "), "{text}");
     assert!(text.ends_with("and 4980 more with 4.9MiB; `--output json` lists all\n"), "{text}");
 }

@@ -1,10 +1,10 @@
-//! The signals that stop a node.
+//! The stop signals and the open file limit of a long-running command, such as a node or the agent.
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fmt;
 use std::io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// A signal that asks the node to stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StopSignal {
     /// SIGTERM, usually from a process supervisor.
@@ -31,9 +31,6 @@ pub struct Signals {
 
 impl Signals {
     /// Installs the handlers. Call it inside the async runtime, before opening anything.
-    ///
-    /// # Errors
-    /// An operating system error.
     pub fn install() -> io::Result<Self> {
         Ok(Signals { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
@@ -44,5 +41,30 @@ impl Signals {
             _ = self.terminate.recv() => StopSignal::Terminate,
             _ = self.interrupt.recv() => StopSignal::Interrupt,
         }
+    }
+}
+
+/// Raises the soft limit to the hard limit. The usual default of 1,024 is too low for a node with many groups and
+/// connections.
+pub fn raise_open_file_limit() {
+    let limit = getrlimit(Resource::Nofile);
+    if limit.current == limit.maximum {
+        return;
+    }
+    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
+    if let Err(error) = setrlimit(Resource::Nofile, raised) {
+        tracing::warn!(%error, "cannot raise the open file limit above {:?}", limit.current);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_soft_limit_is_raised_to_the_hard_limit() {
+        raise_open_file_limit();
+        let limit = getrlimit(Resource::Nofile);
+        assert_eq!(limit.current, limit.maximum);
     }
 }

@@ -1,41 +1,48 @@
 //! `anabranch node scale-in`: decommissions the nodes that a smaller StatefulSet will not have.
 
-use super::client::{CallError, Client};
+use super::ClientArgs;
+use super::client::CallError;
 use super::waiting::{Progress, wait_at_most};
-use crate::cli::{Output, ScaleInArgs};
-use crate::endpoints::admin::{Empty, NODE_LIST, NODE_STATE, NodeList, SetNodeState};
-use crate::status::{NodeEntry, NodeState};
+use anabranch_admin_api::{Empty, NODE_LIST, NODE_STATE, NodeEntry, NodeList, NodeState, SetNodeState};
 use anabranch_catalog::{NodeRole, PlacementOptions};
 use anabranch_runtime::Env;
+use clap::Args;
 use std::collections::BTreeSet;
 
-/// Runs the command and returns its output.
-///
-/// # Errors
-/// [`CallError`].
-pub(super) fn scale_in(args: &ScaleInArgs) -> anyhow::Result<String> {
-    let env = Env::system();
-    let client = Client::new(&args.client.endpoint, &env)?;
+#[derive(Debug, Clone, Args)]
+pub struct ScaleInArgs {
+    /// The nodes' names without their ordinals, such as the name of a StatefulSet.
+    prefix: String,
+    /// Keep the nodes with an ordinal below this.
+    #[arg(long, value_name = "COUNT")]
+    keep: u32,
+    /// Stop waiting after this time.
+    #[arg(long, value_name = "SECONDS")]
+    timeout: Option<u64>,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+pub(super) async fn scale_in(args: &ScaleInArgs) -> anyhow::Result<()> {
+    let client = args.client.client()?;
     let mut removed = BTreeSet::new();
-    let poll = || {
-        let NodeList { nodes } = client.call(NODE_LIST, &Empty {})?;
-        let leaving = select(&nodes, &args.prefix, args.keep)?;
+    let poll = async || {
+        let read = |NodeList { nodes, .. }| Ok(select(&nodes, &args.prefix, args.keep)?.into_iter().cloned().collect());
+        let leaving: Vec<NodeEntry> = client.call_and(NODE_LIST, &Empty {}, read).await?;
         for node in &leaving {
             removed.insert(node.id);
             if matches!(node.state, NodeState::Active | NodeState::Draining) {
                 let Empty {} =
-                    client.call(NODE_STATE, &SetNodeState { node: node.id, state: NodeState::Decommissioning })?;
+                    client.call(NODE_STATE, &SetNodeState { node: node.id, state: NodeState::Decommissioning }).await?;
             }
         }
         let left = leaving.iter().map(|node| format!("{} has {} replicas left", node.name, node.replicas.unwrap_or(0)));
         let left = left.collect::<Vec<_>>().join(", ");
         Ok(if leaving.is_empty() { Progress::Finished } else { Progress::At(left) })
     };
-    wait_at_most(args.timeout, &env, poll)??;
-    Ok(match args.client.output {
-        Output::Text => format!("{} nodes have left the cluster\n", removed.len()),
-        Output::Json => super::json(&serde_json::json!({ "removed": removed })),
-    })
+    wait_at_most(args.timeout, &Env::system(), poll).await?;
+    let text = format!("{} nodes have left the cluster", removed.len());
+    args.client.print(&serde_json::json!({ "removed": removed }), &text)
 }
 
 /// The nodes named `prefix-N` with N at least `keep`.

@@ -2,28 +2,23 @@
 //!
 //! 128-bit IDs are strings, because they do not fit in JSON numbers.
 
-mod table;
-mod text;
-
-pub use text::{comparisons_to_text, groups_to_text, hot_shards_to_text, nodes_to_text};
-
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The cluster, as one node sees it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// The program's version.
     pub version: String,
-    /// The cluster's id, 32 hexadecimal digits.
+    /// 32 hexadecimal digits.
     pub cluster: String,
+    /// The feature level that the cluster uses. Nodes before version 0.2.0 do not report it.
+    pub cluster_feature_level: Option<u16>,
     /// The ID of the reporting node.
     pub node: u64,
     /// Whether the node is ready for clients.
     pub ready: bool,
     /// Why it is not ready. Empty if it is.
     pub reasons: Vec<String>,
-    /// Seconds since it started.
     pub uptime_seconds: u64,
     /// All nodes of the cluster, ordered by ID.
     pub nodes: Vec<NodeEntry>,
@@ -39,17 +34,16 @@ pub struct NodeStatus {
     pub streams: Vec<StreamEntry>,
 }
 
-/// One node of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeEntry {
-    /// The node ID.
     pub id: u64,
     /// Its name, by default its host name. Empty while the cluster has nodes below feature level 10.
     #[serde(default)]
     pub name: String,
-    /// Its roles.
     #[serde(default)]
     pub roles: Vec<String>,
+    /// The highest feature level that its build supported when it last started.
+    pub feature_level: Option<u16>,
     /// Where other nodes reach it. Empty for a standalone node.
     #[serde(default)]
     pub peer: String,
@@ -60,7 +54,6 @@ pub struct NodeEntry {
     pub pid: Option<u32>,
     /// Where clients reach it.
     pub addresses: Vec<String>,
-    /// The state that was set for it.
     pub state: NodeState,
     /// Its failure domain. Empty if not set.
     pub zone: String,
@@ -105,11 +98,9 @@ impl fmt::Display for NodeState {
 pub struct GroupStatus {
     /// The group ID. The catalog is group 0.
     pub id: u32,
-    /// Every replica and its node.
     pub replicas: Vec<ReplicaEntry>,
     /// The leader's node ID, if known.
     pub leader: Option<u64>,
-    /// The current Raft term.
     pub term: u64,
     /// The last applied log index.
     pub applied: Option<u64>,
@@ -119,14 +110,11 @@ pub struct GroupStatus {
     pub failure: Option<String>,
 }
 
-/// One replica of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaEntry {
     /// The replica ID. IDs are never reused.
     pub id: u64,
-    /// The node it lives on.
     pub node: u64,
-    /// Whether it votes.
     pub state: ReplicaState,
     /// How many log entries it is behind, if known.
     pub lag_entries: Option<u64>,
@@ -147,23 +135,26 @@ pub enum ReplicaState {
 /// Where a shard lives.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardEntry {
-    /// The stream's name.
     pub stream: String,
-    /// The shard's id.
     pub shard: String,
-    /// The group that holds it.
     pub group: u32,
 }
 
 /// The size of a stream. It names no account, because `/status` needs no authentication.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StreamEntry {
-    /// The stream's name.
     pub name: String,
-    /// The number of open shards.
     pub open_shards: u32,
     /// The uncompressed bytes of one copy of its records. Unknown if no replica of one of its groups responds.
     pub stored_bytes: Option<u64>,
+}
+
+/// The body of the health endpoints, and of `/status` while the node is starting.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProbeResult {
+    pub ok: bool,
+    /// Why the probe failed. Empty if it passed.
+    pub reasons: Vec<String>,
 }
 
 impl NodeStatus {
@@ -174,6 +165,3 @@ impl NodeStatus {
         text
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,21 +1,18 @@
 //! Implements `--wait`: polls the cluster and reports progress on stderr.
 
 use super::client::CallError;
+use crate::output::note;
 use anabranch_runtime::Env;
-use std::io::{self, Write};
 use std::time::Duration;
 
-/// How often to poll.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often to repeat an unchanged progress message.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// How long to retry while the cluster is unavailable. A leader election takes far less.
 const UNAVAILABLE_MAX: Duration = Duration::from_secs(60);
 
-/// The progress of an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Progress {
-    /// The operation is complete.
     Finished,
     /// The operation is still running. The text describes its state.
     At(String),
@@ -27,13 +24,13 @@ pub(super) enum Progress {
 /// The first non-retryable error, or a retryable one after [`UNAVAILABLE_MAX`] without a successful poll.
 pub(super) async fn wait(
     env: &Env,
-    mut poll: impl FnMut() -> Result<Progress, CallError>,
+    mut poll: impl AsyncFnMut() -> Result<Progress, CallError>,
     mut report: impl FnMut(&str),
 ) -> Result<(), CallError> {
     let now = || env.clock.monotonic();
     let (mut responded_at, mut reported) = (now(), None);
     loop {
-        let text = match poll() {
+        let text = match poll().await {
             Ok(Progress::Finished) => return Ok(()),
             Ok(Progress::At(text)) => {
                 responded_at = now();
@@ -51,25 +48,20 @@ pub(super) async fn wait(
     }
 }
 
-/// As [`wait`], with progress on stderr and an optional time limit in `seconds`. The outer error is the runtime's.
-pub(super) fn wait_at_most(
+/// As [`wait`], with progress on stderr and an optional time limit in `seconds`.
+pub(super) async fn wait_at_most(
     seconds: Option<u64>,
     env: &Env,
-    mut poll: impl FnMut() -> Result<Progress, CallError>,
-) -> io::Result<Result<(), CallError>> {
+    mut poll: impl AsyncFnMut() -> Result<Progress, CallError>,
+) -> Result<(), CallError> {
     let started = env.clock.monotonic();
-    let limited = || match (poll(), seconds) {
+    let limited = async || match (poll().await, seconds) {
         (Ok(Progress::At(_)), Some(seconds)) if (env.clock.monotonic() - started).as_secs() >= seconds => {
             Err(CallError::TimedOut(seconds))
         }
         (result, _) => result,
     };
-    Ok(super::runtime()?.block_on(wait(env, limited, print_progress)))
-}
-
-/// Prints a line to stderr and ignores write errors.
-pub(super) fn print_progress(text: &str) {
-    let _written = writeln!(io::stderr(), "{text}");
+    wait(env, limited, note).await
 }
 
 #[cfg(test)]
@@ -78,15 +70,14 @@ mod tests {
     use anabranch_types::Timestamp;
 
     fn silent() -> CallError {
-        let endpoint = "http://127.0.0.1:1".parse().expect("an endpoint");
-        CallError::Unreachable { endpoint, source: io::ErrorKind::ConnectionRefused.into() }
+        CallError::Unreachable("connection refused".to_owned())
     }
 
     #[tokio::test(start_paused = true)]
     async fn progress_is_reported_on_change_and_repeated_periodically() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
         let (mut polls, mut reported) = (0, Vec::new());
-        let poll = || {
+        let poll = async || {
             polls += 1;
             Ok(match polls {
                 1..=2 => Progress::At("2 left".to_owned()),
@@ -102,13 +93,13 @@ mod tests {
     async fn an_unreachable_node_is_retried_for_a_limited_time() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
         let mut polls = 0;
-        let poll = || {
+        let poll = async || {
             polls += 1;
             if polls < 50 { Err(silent()) } else { Ok(Progress::Finished) }
         };
         wait(&env, poll, |_| ()).await.expect("the node responds eventually");
         let started = env.clock.monotonic();
-        let error = wait(&env, || Err(silent()), |_| ()).await.expect_err("the node never responds");
+        let error = wait(&env, async || Err(silent()), |_| ()).await.expect_err("the node never responds");
         assert!(error.is_retryable() && env.clock.monotonic() - started >= UNAVAILABLE_MAX, "{error}");
     }
 
@@ -116,7 +107,7 @@ mod tests {
     async fn a_leaving_node_fails_the_wait_only_if_no_other_node_responds() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
         let mut polls = 0;
-        let poll = || {
+        let poll = async || {
             polls += 1;
             match polls {
                 200 => Ok(Progress::Finished),
@@ -126,7 +117,7 @@ mod tests {
         };
         wait(&env, poll, |_| ()).await.expect("another node responds in between");
         let started = env.clock.monotonic();
-        let error = wait(&env, || Err(CallError::EndpointLeaving(3)), |_| ())
+        let error = wait(&env, async || Err(CallError::EndpointLeaving(3)), |_| ())
             .await
             .expect_err("only the leaving node responds");
         assert!(
@@ -138,7 +129,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_non_retryable_error_ends_the_wait() {
         let env = Env::simulated(Timestamp::EPOCH, 1);
-        let fatal = || CallError::Credentials("no");
-        assert!(wait(&env, || Err(fatal()), |_| ()).await.is_err());
+        let fatal = || CallError::Settings("no".to_owned());
+        assert!(wait(&env, async || Err(fatal()), |_| ()).await.is_err());
     }
 }

@@ -1,12 +1,48 @@
 //! `anabranch node`: lists nodes and changes their state.
 
-use super::client::{CallError, Client};
-use super::waiting::{Progress, print_progress, wait};
-use crate::cli::{ClientArgs, NodeArgs, NodeCommand, Output};
-use crate::endpoints::admin::{Empty, NODE_LIST, NODE_STATE, NodeList, SetNodeState};
-use crate::status::{NodeEntry, NodeState, nodes_to_text};
+use super::ClientArgs;
+use super::client::{AdminClient, CallError};
+use super::scale_in::{ScaleInArgs, scale_in};
+use super::text::node_list_to_text;
+use super::waiting::{Progress, wait_at_most};
+use anabranch_admin_api::{Empty, NODE_LIST, NODE_STATE, NodeEntry, NodeList, NodeState, SetNodeState};
 use anabranch_runtime::Env;
+use clap::{Args, Subcommand};
 use serde::Serialize;
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum NodeCommand {
+    /// List the nodes with their state, replica count and number of groups led.
+    Ls(ClientArgs),
+    /// Move leadership off a node and place no new replicas on it. Use before a temporary stop.
+    Drain(NodeArgs),
+    /// Cancel a drain or decommission and return the node to service.
+    Undrain(NodeArgs),
+    /// Move all replicas off a node. Use before removing it permanently.
+    Decommission(NodeArgs),
+    /// Decommission the nodes called PREFIX-N from some N on, and wait until they have left.
+    ScaleIn(ScaleInArgs),
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct NodeArgs {
+    /// Node ID or name, as shown by `anabranch node ls`.
+    #[arg(value_name = "NODE", value_parser = id_or_name)]
+    node: String,
+    /// Wait for completion and report progress on stderr.
+    #[arg(long)]
+    wait: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+fn id_or_name(text: &str) -> Result<String, &'static str> {
+    if text.is_empty() || text.parse() == Ok(0u64) {
+        Err("expected a name, or an ID of 1 or more")
+    } else {
+        Ok(text.to_owned())
+    }
+}
 
 /// The command's JSON output.
 #[derive(Debug, Serialize)]
@@ -17,52 +53,40 @@ struct Outcome {
     finished: bool,
 }
 
-/// Runs `command` and returns its output.
-///
-/// # Errors
-/// [`CallError`].
-pub fn node(command: &NodeCommand) -> anyhow::Result<String> {
-    Ok(match command {
-        NodeCommand::Ls(args) => list(args)?,
-        NodeCommand::Drain(args) => set_state(args, NodeState::Draining)?,
-        NodeCommand::Undrain(args) => set_state(args, NodeState::Active)?,
-        NodeCommand::Decommission(args) => set_state(args, NodeState::Decommissioning)?,
-        NodeCommand::ScaleIn(args) => super::scale_in::scale_in(args)?,
-    })
+pub(super) async fn run(command: NodeCommand) -> anyhow::Result<()> {
+    match command {
+        NodeCommand::Ls(args) => {
+            let list: NodeList = args.client()?.call(NODE_LIST, &Empty {}).await?;
+            args.print(&list, &node_list_to_text(&list))
+        }
+        NodeCommand::Drain(args) => set_state(&args, NodeState::Draining).await,
+        NodeCommand::Undrain(args) => set_state(&args, NodeState::Active).await,
+        NodeCommand::Decommission(args) => set_state(&args, NodeState::Decommissioning).await,
+        NodeCommand::ScaleIn(args) => scale_in(&args).await,
+    }
 }
 
-fn list(args: &ClientArgs) -> Result<String, CallError> {
-    let nodes: NodeList = Client::new(&args.endpoint, &Env::system())?.call(NODE_LIST, &Empty {})?;
-    Ok(match args.output {
-        Output::Text => nodes_to_text(&nodes.nodes),
-        Output::Json => super::json(&nodes),
-    })
-}
-
-fn set_state(args: &NodeArgs, state: NodeState) -> anyhow::Result<String> {
-    let env = Env::system();
-    let client = Client::new(&args.client.endpoint, &env)?;
+async fn set_state(args: &NodeArgs, state: NodeState) -> anyhow::Result<()> {
+    let client = args.client.client()?;
     let id = match args.node.parse() {
         Ok(id) => id,
-        Err(_) => find_named(&client.call::<NodeList>(NODE_LIST, &Empty {})?.nodes, &args.node)?,
-    };
-    let poll = || {
-        let NodeList { nodes } = client.call(NODE_LIST, &Empty {})?;
-        check_endpoint_stays(&nodes, id, state).map(|()| progress(&nodes, id, state))
+        Err(_) => find_named(&client.call::<NodeList>(NODE_LIST, &Empty {}).await?.nodes, &args.node)?,
     };
     if args.wait {
-        // Fail before changing anything if this endpoint cannot report completion.
-        poll()?;
+        // Fail before changing anything if no endpoint can report completion.
+        poll(&client, id, state).await?;
     }
-    let Empty {} = client.call(NODE_STATE, &SetNodeState { node: id, state })?;
+    let Empty {} = client.call(NODE_STATE, &SetNodeState { node: id, state }).await?;
     if args.wait {
-        super::runtime()?.block_on(wait(&env, poll, print_progress))?;
+        wait_at_most(None, &Env::system(), async || poll(&client, id, state).await).await?;
     }
     let done = Outcome { node: id, state, finished: args.wait || state == NodeState::Active };
-    Ok(match args.client.output {
-        Output::Text => format!("{}\n", to_text(&done)),
-        Output::Json => super::json(&done),
-    })
+    args.client.print(&done, &to_text(&done))
+}
+
+async fn poll(client: &AdminClient, id: u64, state: NodeState) -> Result<Progress, CallError> {
+    let read = |NodeList { nodes, .. }| check_endpoint_stays(&nodes, id, state).map(|()| progress(&nodes, id, state));
+    client.call_and(NODE_LIST, &Empty {}, read).await
 }
 
 /// The ID of the one node called `name`. A lost node does not count, because its successor has its name.
@@ -75,9 +99,6 @@ fn find_named(nodes: &[NodeEntry], name: &str) -> anyhow::Result<u64> {
 }
 
 /// Checks that the node that returned `nodes` will stay in the cluster to see node `id` reach `state`.
-///
-/// # Errors
-/// [`CallError::EndpointLeaving`].
 fn check_endpoint_stays(nodes: &[NodeEntry], id: u64, state: NodeState) -> Result<(), CallError> {
     // Only the responding node has a pid in the list.
     let leaves = |node: &&NodeEntry| node.pid.is_some() && (node.id == id || node.state == NodeState::Decommissioning);

@@ -1,26 +1,35 @@
 //! `anabranch multilang`: run KCL record processors until a stop signal.
 
-use crate::cli::MultilangArgs;
-use crate::config::TelemetryConfig;
-use crate::open_files;
-use crate::run::Signals;
+use crate::args::LogArgs;
+use crate::process::{Signals, raise_open_file_limit};
 use anabranch_multilang::{Config, Daemon};
+use clap::Args;
 use std::io::Write;
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// Runs the daemon.
-///
+#[derive(Debug, Clone, Args)]
+pub struct MultilangArgs {
+    /// Properties file in the format of KCL's MultiLangDaemon.
+    #[arg(short, long, env = "ANABRANCH_PROPERTIES_FILE", value_name = "FILE")]
+    properties_file: PathBuf,
+    /// URL of a node, or several separated by commas [default: kinesisEndpoint in the properties file].
+    #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL")]
+    endpoint: Option<String>,
+    #[command(flatten)]
+    logs: LogArgs,
+}
+
 /// # Errors
 /// The properties file is invalid, the daemon or a processor failed, or a second signal interrupted the shutdown.
-pub fn run(args: MultilangArgs) -> anyhow::Result<()> {
+pub(crate) fn run(args: MultilangArgs) -> anyhow::Result<()> {
     let config = Config::load(&args.properties_file, args.endpoint.as_deref())?;
-    let logs = TelemetryConfig { log_filter: args.log_filter, log_format: args.log_format, otlp_endpoint: None };
-    let _telemetry = anabranch_telemetry::init(&logs.options(None))?;
+    let _telemetry = args.logs.start()?;
     for warning in config.warnings() {
         tracing::warn!("{warning}");
     }
-    open_files::raise_limit();
+    raise_open_file_limit();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(work(config));
     runtime.shutdown_timeout(Duration::from_secs(1));

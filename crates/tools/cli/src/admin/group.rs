@@ -1,16 +1,52 @@
 //! `anabranch group`: lists and verifies replication groups, and moves replicas.
 
-use super::client::{CallError, Client};
-use super::waiting::{Progress, print_progress, wait};
-use crate::cli::{ClientArgs, GroupCommand, MoveArgs, Output};
-use crate::endpoints::admin::{Comparisons, Empty, GROUP_LIST, GROUP_MOVE, GROUP_VERIFY, GroupList, MoveReplica};
-use crate::status::{GroupStatus, ReplicaState, comparisons_to_text, groups_to_text};
+use super::ClientArgs;
+use super::client::CallError;
+use super::text::{comparisons_to_text, groups_to_text};
+use super::waiting::{Progress, wait_at_most};
+use anabranch_admin_api::{
+    Comparisons, Empty, GROUP_LIST, GROUP_MOVE, GROUP_VERIFY, GroupList, GroupStatus, MoveReplica, ReplicaState,
+};
 use anabranch_runtime::Env;
+use clap::{Args, Subcommand, value_parser};
 use serde::Serialize;
 use std::time::Duration;
 
 /// How long a node may lag in seeing a move that another node started. The endpoint may lead to several nodes.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum GroupCommand {
+    /// List the groups, with their leaders and replicas.
+    Ls(ClientArgs),
+    /// Compare the applied state of each group's replicas. Exits with 1 if they differ.
+    Verify(ClientArgs),
+    /// Move a replica of a group from one node to another.
+    Move(MoveArgs),
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct MoveArgs {
+    /// ID of a data group. The catalog cannot be moved: it has a replica on every node.
+    #[arg(value_name = "GROUP", value_parser = data_group)]
+    group: u32,
+    /// ID of the node that holds the replica.
+    #[arg(long, value_name = "NODE", value_parser = value_parser!(u64).range(1..))]
+    from: u64,
+    /// ID of the node to move the replica to.
+    #[arg(long, value_name = "NODE", value_parser = value_parser!(u64).range(1..))]
+    to: u64,
+    /// Wait for completion and report progress on stderr.
+    #[arg(long)]
+    wait: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+fn data_group(text: &str) -> Result<u32, &'static str> {
+    let rule = "expected a data group ID of 1 or more; the catalog has a replica on every node and cannot be moved";
+    text.parse().ok().filter(|group| *group > 0).ok_or(rule)
+}
 
 /// The command's JSON output.
 #[derive(Debug, Serialize)]
@@ -21,24 +57,15 @@ struct Outcome {
     finished: bool,
 }
 
-/// Runs `command` and returns its output.
-///
-/// # Errors
-/// [`CallError`].
-pub fn group(command: &GroupCommand) -> anyhow::Result<String> {
-    Ok(match command {
-        GroupCommand::Ls(args) => list(args)?,
-        GroupCommand::Verify(args) => verify(args)?,
-        GroupCommand::Move(args) => move_replica(args)?,
-    })
-}
-
-fn list(args: &ClientArgs) -> Result<String, CallError> {
-    let groups: GroupList = Client::new(&args.endpoint, &Env::system())?.call(GROUP_LIST, &Empty {})?;
-    Ok(match args.output {
-        Output::Text => groups_to_text(&groups.groups),
-        Output::Json => super::json(&groups),
-    })
+pub(super) async fn run(command: GroupCommand) -> anyhow::Result<()> {
+    match command {
+        GroupCommand::Ls(args) => {
+            let list: GroupList = args.client()?.call(GROUP_LIST, &Empty {}).await?;
+            args.print(&list, &groups_to_text(&list.groups))
+        }
+        GroupCommand::Verify(args) => verify(&args).await,
+        GroupCommand::Move(args) => move_replica(&args).await,
+    }
 }
 
 /// Replicas have different state at the same log index, which violates I9.
@@ -46,36 +73,29 @@ fn list(args: &ClientArgs) -> Result<String, CallError> {
 #[error("replicas of group {0} differ: stop writing to it and preserve the data directories of its nodes")]
 struct ReplicasDiffer(u32);
 
-fn verify(args: &ClientArgs) -> anyhow::Result<String> {
-    let Comparisons { groups } = Client::new(&args.endpoint, &Env::system())?.call(GROUP_VERIFY, &Empty {})?;
-    if let Some(differing) = groups.iter().find(|group| group.agree == Some(false)) {
+async fn verify(args: &ClientArgs) -> anyhow::Result<()> {
+    let compared: Comparisons = args.client()?.call(GROUP_VERIFY, &Empty {}).await?;
+    if let Some(differing) = compared.groups.iter().find(|group| group.agree == Some(false)) {
         anyhow::bail!(ReplicasDiffer(differing.group));
     }
-    Ok(match args.output {
-        Output::Text => comparisons_to_text(&groups),
-        Output::Json => super::json(&Comparisons { groups }),
-    })
+    args.print(&compared, &comparisons_to_text(&compared.groups))
 }
 
-fn move_replica(args: &MoveArgs) -> anyhow::Result<String> {
-    let env = Env::system();
-    let client = Client::new(&args.client.endpoint, &env)?;
-    let replica = MoveReplica { group: args.group, from: args.from, to: args.to };
-    let Empty {} = client.call(GROUP_MOVE, &replica)?;
-    if args.wait {
+async fn move_replica(args: &MoveArgs) -> anyhow::Result<()> {
+    let (client, env) = (args.client.client()?, Env::system());
+    let MoveArgs { group, from, to, wait, .. } = *args;
+    let replica = MoveReplica { group, from, to };
+    let Empty {} = client.call(GROUP_MOVE, &replica).await?;
+    if wait {
         let begun_at = env.clock.monotonic();
-        let poll = || {
-            let GroupList { groups } = client.call(GROUP_LIST, &Empty {})?;
+        let poll = async || {
+            let GroupList { groups } = client.call(GROUP_LIST, &Empty {}).await?;
             progress(&groups, replica, env.clock.monotonic() - begun_at)
         };
-        super::runtime()?.block_on(wait(&env, poll, print_progress))?;
+        wait_at_most(None, &env, poll).await?;
     }
-    let MoveReplica { group, from, to } = replica;
-    Ok(match (args.client.output, args.wait) {
-        (Output::Json, finished) => super::json(&Outcome { replica, finished }),
-        (Output::Text, true) => format!("group {group} has moved from node {from} to node {to}\n"),
-        (Output::Text, false) => format!("group {group} is moving from node {from} to node {to}\n"),
-    })
+    let text = format!("group {group} {} from node {from} to node {to}", if wait { "has moved" } else { "is moving" });
+    args.client.print(&Outcome { replica, finished: wait }, &text)
 }
 
 /// Returns the progress of a move that was requested `begun_ago`.
@@ -113,7 +133,15 @@ fn progress(groups: &[GroupStatus], replica: MoveReplica, begun_ago: Duration) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::ReplicaEntry;
+    use anabranch_admin_api::ReplicaEntry;
+
+    #[test]
+    fn the_catalog_group_cannot_be_moved() {
+        assert_eq!(data_group("4").ok(), Some(4));
+        for text in ["catalog", "0", "-1", "four"] {
+            assert!(data_group(text).is_err(), "{text}");
+        }
+    }
 
     fn group_with(replicas: &[(u64, ReplicaState, Option<u64>)]) -> Vec<GroupStatus> {
         let replica = |(index, (node, state, lag)): (usize, &(u64, ReplicaState, Option<u64>))| ReplicaEntry {

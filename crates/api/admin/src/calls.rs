@@ -1,0 +1,136 @@
+//! The paths, requests and responses of the admin API.
+
+use crate::{GroupStatus, NodeEntry, NodeState};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+pub const CLUSTER_HEALTH: &str = "/admin/v1/health";
+pub const NODE_LIST: &str = "/admin/v1/node/list";
+pub const NODE_STATE: &str = "/admin/v1/node/state";
+pub const GROUP_LIST: &str = "/admin/v1/group/list";
+pub const GROUP_VERIFY: &str = "/admin/v1/group/verify";
+pub const GROUP_MOVE: &str = "/admin/v1/group/move";
+pub const SHARD_HOT: &str = "/admin/v1/shard/hot";
+
+/// How long a node may take for [`GROUP_VERIFY`].
+pub const COMPARE_MAX: Duration = Duration::from_secs(22);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Empty {}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SetNodeState {
+    pub node: u64,
+    pub state: NodeState,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MoveReplica {
+    pub group: u32,
+    pub from: u64,
+    pub to: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeList {
+    /// Ordered by ID.
+    pub nodes: Vec<NodeEntry>,
+    /// As in [`NodeStatus`](crate::NodeStatus).
+    pub cluster_feature_level: Option<u16>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupList {
+    /// Ordered by ID.
+    pub groups: Vec<GroupStatus>,
+}
+
+/// All data groups, compared.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Comparisons {
+    /// Ordered by ID.
+    pub groups: Vec<Comparison>,
+}
+
+/// The body of an error response.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct ErrorBody {
+    pub error: String,
+    pub message: String,
+}
+
+/// A comparison of the applied state of a group's replicas (I9).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Comparison {
+    pub group: u32,
+    /// The replicas that responded.
+    pub replicas: Vec<AppliedState>,
+    /// True if all replicas have the same hash at the same log index. False if any two differ at one index. `None` if
+    /// neither was observed, because the group is busy or a replica did not respond.
+    pub agree: Option<bool>,
+}
+
+/// What one replica has applied.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AppliedState {
+    pub node: u64,
+    /// The last applied log index.
+    pub applied: u64,
+    /// The hash of all entries up to that index, as 16 hexadecimal digits.
+    pub hash: String,
+}
+
+/// The overloaded shards of on-demand streams.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HotShards {
+    /// Ordered by stream, then by hash key range.
+    pub shards: Vec<HotShard>,
+    /// The number of open on-demand shards with an unknown load, because their group did not respond or shard limits
+    /// are off.
+    pub unknown: u32,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HotShard {
+    pub stream: String,
+    pub shard: String,
+    /// The offered load, including throttled records, in percent of the shard's capacity.
+    pub load_percent: u64,
+    /// Throttled records per second.
+    pub refused_per_second: u64,
+    /// A key that exceeds a shard's capacity on its own. With `None`, an automatic split will relieve the shard.
+    pub hot_key: Option<HotKey>,
+}
+
+/// A key whose load a split cannot spread.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HotKey {
+    /// Its hash key, in decimal.
+    pub hash_key: String,
+    /// The key's offered load in percent of a shard's capacity.
+    pub load_percent: u64,
+    /// The partition key with this hash, if a recent record has one. Records with an explicit hash key may not.
+    pub partition_key: Option<String>,
+}
+
+/// The cluster's health, as one node sees it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct ClusterHealth {
+    /// The nodes that are not lost.
+    pub nodes: usize,
+    /// Those that do not respond, except gateways.
+    pub nodes_down: usize,
+    /// All groups, including the catalog.
+    pub groups: usize,
+    /// Those that cannot commit.
+    pub groups_without_leader: usize,
+    /// Those with fewer healthy replicas than the nodes allow.
+    pub groups_under_replicated: usize,
+    /// The most log entries that a voter of a data group lacks.
+    pub replica_lag_entries: u64,
+    /// One sentence per fault. Empty if the cluster is healthy.
+    pub problems: Vec<String>,
+}

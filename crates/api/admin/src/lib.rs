@@ -1,0 +1,23 @@
+//! The JSON documents that a node serves to the admin commands: those of the admin API, and `GET /status`.
+//!
+//! Commands and nodes of different versions work together. A response may gain optional fields, and nothing else may
+//! change. Every request is idempotent, so a command may repeat it on another node.
+//!
+//! ```text
+//! POST /admin/v1/health       {}                                    {"nodes": 3, …, "problems": []}
+//! POST /admin/v1/node/list    {}                                    {"nodes": [node, …], …}
+//! POST /admin/v1/node/state   {"node": 3, "state": "draining"}      {}
+//! POST /admin/v1/group/list   {}                                    {"groups": [group, …]}
+//! POST /admin/v1/group/verify {}                                    {"groups": [comparison, …]}
+//! POST /admin/v1/group/move   {"group": 4, "from": 1, "to": 3}      {}
+//! POST /admin/v1/shard/hot    {}                                    {"shards": [hot shard, …], "unknown": 0}
+//! POST /admin/v1/backup       binary, see `anabranch-backup`        binary
+//! ```
+//! Nodes and groups have the same form as in `/status`. An error is `{"error": code, "message": text}`, with 400
+//! BadRequest, 404 NotFound, 409 Refused, 501 NotServed or 503 Unavailable. The HTTP server authenticates the caller.
+
+mod calls;
+mod status;
+
+pub use calls::*;
+pub use status::*;

@@ -1,0 +1,171 @@
+//! The admin commands. They use a node's admin API and its `/status` endpoint.
+
+mod backup;
+mod client;
+mod group;
+mod health;
+mod node;
+mod scale_in;
+mod text;
+mod waiting;
+
+pub(crate) use backup::InvalidStore;
+pub use backup::S3_KEY_VARIABLES;
+pub use client::{CallError, fetch_status};
+
+use crate::args::Listing;
+use crate::output;
+use anabranch_admin_api::{Empty, HotShards, SHARD_HOT};
+use anabranch_client::{ClientConfig, Credentials};
+use clap::{Args, Subcommand};
+use client::AdminClient;
+use serde::Serialize;
+use std::ffi::OsString;
+use std::str::FromStr;
+
+#[derive(Debug, Subcommand)]
+pub enum AdminCommand {
+    /// Show a node's status, its replication groups and shard placement.
+    Status(ClientArgs),
+    /// Check that every node is up and every group has a leader and all its replicas. Exits with 1 if not.
+    Health(health::HealthArgs),
+    /// List, drain or decommission the nodes of a cluster.
+    #[command(subcommand)]
+    Node(node::NodeCommand),
+    /// List or verify replication groups, or move a replica.
+    #[command(subcommand)]
+    Group(group::GroupCommand),
+    /// Find overloaded shards.
+    #[command(subcommand)]
+    Shard(ShardCommand),
+    /// Back up a cluster to a directory or an S3-compatible store, or restore a backup.
+    #[command(subcommand)]
+    Backup(backup::BackupCommand),
+}
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum ShardCommand {
+    /// List the overloaded shards of on-demand streams, and keys that exceed a shard's capacity on their own.
+    Hot(ClientArgs),
+}
+
+pub(crate) async fn run(command: AdminCommand) -> anyhow::Result<()> {
+    match command {
+        AdminCommand::Status(args) => {
+            // `/status` needs no credentials, so invalid ones must not fail the command.
+            let status = args.client_with(ClientConfig::new(args.urls()))?.status().await?;
+            args.print(&status, &text::status_to_text(&status))
+        }
+        AdminCommand::Health(args) => health::run(args).await,
+        AdminCommand::Node(command) => node::run(command).await,
+        AdminCommand::Group(command) => group::run(command).await,
+        AdminCommand::Shard(ShardCommand::Hot(args)) => {
+            let report: HotShards = args.client()?.call(SHARD_HOT, &Empty {}).await?;
+            args.print(&report, &text::hot_shards_to_text(&report))
+        }
+        AdminCommand::Backup(command) => backup::run(&command).await,
+    }
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct ClientArgs {
+    /// URLs of nodes, separated by commas. The first that works is used.
+    #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL", default_value = "http://127.0.0.1:4567")]
+    endpoint: Vec<Urls>,
+    /// PEM file with CAs to trust for https://, in addition to the system's [default: $AWS_CA_BUNDLE].
+    #[arg(long, env = "ANABRANCH_CA_FILE", value_name = "FILE")]
+    ca_file: Option<OsString>,
+    #[command(flatten)]
+    listing: Listing,
+}
+
+impl ClientArgs {
+    fn urls(&self) -> impl Iterator<Item = &String> {
+        self.endpoint.iter().flat_map(|urls| &urls.0)
+    }
+
+    /// A client that signs with the environment's credentials, if there are any.
+    fn client(&self) -> Result<AdminClient, CallError> {
+        self.client_with(match Credentials::from_env()? {
+            Some(_) => ClientConfig::from_env(self.urls())?,
+            None => ClientConfig::new(self.urls()),
+        })
+    }
+
+    fn client_with(&self, mut config: ClientConfig) -> Result<AdminClient, CallError> {
+        let ca_files = [self.ca_file.clone(), std::env::var_os("AWS_CA_BUNDLE")];
+        config.ca_file = ca_files.into_iter().flatten().find(|path| !path.is_empty()).map(Into::into);
+        AdminClient::new(config)
+    }
+
+    /// Prints `value` as JSON, or else `text`.
+    fn print(&self, value: &impl Serialize, text: &str) -> anyhow::Result<()> {
+        output::list(self.listing, value, |_| text.trim_end().to_owned())
+    }
+}
+
+/// One or more URLs of the form `http://HOST:PORT` or `https://HOST[:PORT]`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Urls(Vec<String>);
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("an endpoint must have the form http://HOST:PORT or https://HOST[:PORT] (got {0:?})")]
+struct InvalidEndpoint(String);
+
+impl FromStr for Urls {
+    type Err = InvalidEndpoint;
+
+    fn from_str(list: &str) -> Result<Self, InvalidEndpoint> {
+        let invalid = |text: &str| InvalidEndpoint(text.chars().take(200).collect());
+        let items = list.split(',').map(str::trim).filter(|item| !item.is_empty());
+        let urls = items.map(|item| node_url(item).map(str::to_owned).ok_or_else(|| invalid(item)));
+        let urls: Vec<_> = urls.collect::<Result<_, _>>()?;
+        if urls.is_empty() { Err(invalid(list)) } else { Ok(Urls(urls)) }
+    }
+}
+
+fn node_url(text: &str) -> Option<&str> {
+    let url = text.trim_end_matches('/');
+    let (scheme, host) = url.split_once("://").filter(|(scheme, _)| matches!(*scheme, "http" | "https"))?;
+    let parsed: http::uri::Authority = host.parse().ok()?;
+    let has_port = parsed.port_u16().is_some() || (scheme == "https" && parsed.host() == host);
+    (has_port && !parsed.host().is_empty() && !host.contains('@')).then_some(url)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn host_and_port_make_an_endpoint() {
+        for text in
+            ["http://127.0.0.1:4567", "http://[::1]:4567", "http://node-1.example:80/", "https://a:1", "https://a"]
+        {
+            let urls: Urls = text.parse().expect(text);
+            assert_eq!(urls.0, [text.trim_end_matches('/')]);
+        }
+    }
+
+    #[test]
+    fn a_list_may_have_spaces_and_empty_items_but_no_invalid_one() {
+        assert_eq!("http://a:1, https://b,".parse::<Urls>().expect("a list").0, ["http://a:1", "https://b"]);
+        assert_eq!("http://a:1,b:2".parse::<Urls>(), Err(InvalidEndpoint("b:2".to_owned())));
+    }
+
+    #[test]
+    fn other_urls_are_rejected() {
+        for text in [
+            "",
+            "127.0.0.1:4567",
+            "https://a:b",
+            "https://u@a",
+            "http://a",
+            "http://:1",
+            "http://a:b",
+            "http://a:1/x",
+            "http://a b:1",
+        ] {
+            assert_eq!(text.parse::<Urls>(), Err(InvalidEndpoint(text.to_owned())));
+        }
+    }
+}

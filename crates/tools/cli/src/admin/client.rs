@@ -1,0 +1,227 @@
+//! Sends admin requests through the client library, which connects, signs and orders the endpoints.
+
+use crate::output::note;
+use anabranch_admin_api::{COMPARE_MAX, ErrorBody, GROUP_VERIFY, NodeStatus, ProbeResult};
+use anabranch_client::{Client, ClientConfig, Connection, ErrorKind};
+use anabranch_http::BACKUP_PATH;
+use anabranch_sigv4::sha256_hex;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http::{Request, StatusCode};
+use http_body_util::{BodyExt, Full, Limited};
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+/// The timeout for a request that a node completes immediately.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(90);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The status of 20,000 shards takes about 3 MiB.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+/// The responses of a backup hold megabytes, and the default window would limit them on a long link.
+const WINDOW_BYTES: u32 = 16 << 20;
+
+/// The TLS failures that a retry does not change, with their remedies. The client library has them only as text.
+const TLS_FAILURES: [(&str, &str); 7] = [
+    ("UnknownIssuer", "; pass the certificate of its CA with --ca-file"),
+    ("BadSignature", "; pass the certificate of its CA with --ca-file"),
+    ("received corrupt message", "; a port without TLS needs http://"),
+    ("HTTP/2 was not negotiated", "; a proxy must support HTTP/2"),
+    ("invalid peer certificate", ""),
+    ("received fatal alert", ""),
+    ("peer is incompatible", ""),
+];
+
+#[derive(Debug, thiserror::Error)]
+pub enum CallError {
+    #[error("{0}; check that the node is running")]
+    Unreachable(String),
+    /// The credentials, the CA file or the TLS settings are wrong.
+    #[error("{0}")]
+    Settings(String),
+    #[error("{endpoint} is not ready to report its status: {}", reasons.join("; "))]
+    NotReady { endpoint: String, reasons: Vec<String> },
+    #[error("{endpoint} rejected the request: {message}")]
+    Rejected { endpoint: String, code: String, message: String },
+    /// The response came from another program or an incompatible version.
+    #[error("unexpected response from {endpoint}, which may not be an Anabranch node: {reason}")]
+    NotANode { endpoint: String, reason: String },
+    /// The cluster started the operation and then abandoned it.
+    #[error("{0}")]
+    Aborted(String),
+    /// The time limit of `--timeout` has passed. The operation continues.
+    #[error("not finished after {0} s: run the command again to keep waiting")]
+    TimedOut(u64),
+    #[error("node {0} is leaving the cluster and cannot report completion: use --endpoint to connect to another node")]
+    EndpointLeaving(u64),
+}
+
+impl CallError {
+    pub(super) fn is_retryable(&self) -> bool {
+        match self {
+            CallError::Unreachable(_) | CallError::NotReady { .. } => true,
+            // The endpoint may be a load balancer in front of several nodes.
+            CallError::EndpointLeaving(_) => true,
+            CallError::Rejected { code, .. } => code == "Unavailable" || code == "ServiceUnavailable",
+            CallError::NotANode { .. } | CallError::Settings(_) | CallError::Aborted(_) | CallError::TimedOut(_) => {
+                false
+            }
+        }
+    }
+}
+
+impl From<anabranch_client::Error> for CallError {
+    fn from(error: anabranch_client::Error) -> Self {
+        let text = error.to_string();
+        match TLS_FAILURES.iter().find(|(failure, _)| text.contains(failure)) {
+            _ if error.kind() == ErrorKind::Config => CallError::Settings(text),
+            Some((_, remedy)) => CallError::Settings(text + remedy),
+            None => CallError::Unreachable(text),
+        }
+    }
+}
+
+/// Fetches the status of the node that listens on `address` without TLS.
+pub fn fetch_status(address: SocketAddr) -> BoxFuture<'static, Result<NodeStatus, CallError>> {
+    Box::pin(async move { AdminClient::new(ClientConfig::new([format!("http://{address}")]))?.status().await })
+}
+
+pub(super) struct AdminClient {
+    pub client: Client,
+    endpoints: usize,
+    /// The endpoint that the user expects responses from: the first, or the one that was last named on stderr.
+    expected: Mutex<String>,
+}
+
+impl AdminClient {
+    pub fn new(mut config: ClientConfig) -> Result<Self, CallError> {
+        config.window_bytes = WINDOW_BYTES;
+        let (endpoints, first) = (config.endpoints.len(), config.endpoints.first().cloned().unwrap_or_default());
+        Ok(AdminClient { client: Client::new(config)?, endpoints, expected: Mutex::new(first) })
+    }
+
+    pub async fn status(&self) -> Result<NodeStatus, CallError> {
+        let request = Request::get("/status").body(Full::default()).expect("a constant request is valid");
+        self.send(request, |endpoint, body| parse(endpoint, &body)).await
+    }
+
+    pub async fn call<O: DeserializeOwned>(&self, path: &str, input: &impl Serialize) -> Result<O, CallError> {
+        self.call_and(path, input, Ok).await
+    }
+
+    /// Passes the response to `read`. If that fails with a retryable error, the next endpoint gets the request.
+    pub async fn call_and<O: DeserializeOwned, T>(
+        &self,
+        path: &str,
+        input: &impl Serialize,
+        read: impl Fn(O) -> Result<T, CallError>,
+    ) -> Result<T, CallError> {
+        let body = serde_json::to_vec(input).expect("a request always serializes");
+        self.send(post(path, "application/json", body.into()), |endpoint, body| read(parse(endpoint, &body)?)).await
+    }
+
+    pub async fn call_backup(&self, message: Bytes) -> Result<Bytes, CallError> {
+        self.send(post(BACKUP_PATH, "application/octet-stream", message), |_, body| Ok(body)).await
+    }
+
+    /// Makes at most one attempt per endpoint. All requests are idempotent, so one with an unknown outcome is repeated
+    /// too. A node's rejection is final, unless the node is unavailable.
+    async fn send<T>(
+        &self,
+        request: Request<Full<Bytes>>,
+        read: impl Fn(&str, Bytes) -> Result<T, CallError>,
+    ) -> Result<T, CallError> {
+        let mut attempts = 0;
+        loop {
+            let connection = self.client.connect().await?;
+            let endpoint = connection.endpoint();
+            attempts += 1;
+            match attempt(&connection, request.clone()).await.and_then(|body| read(endpoint, body)) {
+                Err(error) if error.is_retryable() || matches!(error, CallError::NotANode { .. }) => {
+                    // With one endpoint this opens a new connection, which a load balancer may send to another node.
+                    self.client.fail_over(&connection);
+                    if attempts == self.endpoints {
+                        return Err(error);
+                    }
+                }
+                result => {
+                    let expected = std::mem::replace(&mut *self.expected.lock(), endpoint.to_owned());
+                    if expected != endpoint {
+                        note(&format!("WARNING: {expected} cannot serve the request; the response is from {endpoint}"));
+                    }
+                    return result;
+                }
+            }
+        }
+    }
+}
+
+/// A node accepts an admin request only if its signature covers the body.
+fn post(path: &str, content_type: &str, body: Bytes) -> Request<Full<Bytes>> {
+    let head = Request::post(path).header("content-type", content_type);
+    head.header("x-amz-content-sha256", sha256_hex(&body)).body(Full::new(body)).expect("paths are constants")
+}
+
+fn parse<O: DeserializeOwned>(endpoint: &str, body: &[u8]) -> Result<O, CallError> {
+    serde_json::from_slice(body)
+        .map_err(|error| CallError::NotANode { endpoint: endpoint.to_owned(), reason: error.to_string() })
+}
+
+/// Returns the timeout for `path`. It exceeds the node's own time limit for the operation.
+fn timeout(path: &str) -> Duration {
+    match path {
+        GROUP_VERIFY => COMPARE_MAX + TIMEOUT,
+        BACKUP_PATH => BACKUP_TIMEOUT,
+        _ => TIMEOUT,
+    }
+}
+
+/// Returns the body of a successful response.
+async fn attempt(connection: &Connection, request: Request<Full<Bytes>>) -> Result<Bytes, CallError> {
+    let (endpoint, timeout) = (connection.endpoint().to_owned(), timeout(request.uri().path()));
+    let fetch = async {
+        let (head, body) = connection.send(request).await.map_err(|error| error.to_string())?.into_parts();
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| error.to_string())?;
+        Ok::<_, String>((head.status, body.to_bytes()))
+    };
+    let no_response = |cause: String| CallError::Unreachable(format!("no response from {endpoint}: {cause}"));
+    let fetched = tokio::time::timeout(timeout, fetch).await;
+    let reason = match fetched.map_err(|_| no_response(format!("timed out after {timeout:?}")))? {
+        Ok((StatusCode::OK, body)) => return Ok(body),
+        Ok((status, body)) => match (serde_json::from_slice(&body), serde_json::from_slice(&body)) {
+            (Ok(ErrorBody { error, message }), _) => {
+                return Err(CallError::Rejected { endpoint, code: error, message });
+            }
+            (_, Ok(ProbeResult { reasons, .. })) => return Err(CallError::NotReady { endpoint, reasons }),
+            _ => format!("HTTP status {status}"),
+        },
+        Err(cause) => other_protocol(&endpoint).await.ok_or_else(|| no_response(cause))?.to_owned(),
+    };
+    Err(CallError::NotANode { endpoint, reason })
+}
+
+/// Detects a port that speaks TLS or only HTTP/1.1. Its error looks like that of a node that has just stopped, and
+/// `--wait` must not wait for it.
+async fn other_protocol(endpoint: &str) -> Option<&'static str> {
+    const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+    const TLS_ALERT: u8 = 21;
+    let address = endpoint.strip_prefix("http://")?;
+    let first_byte = async {
+        let mut stream = TcpStream::connect(address).await?;
+        stream.write_all(HTTP2_PREFACE).await?;
+        stream.read_u8().await
+    };
+    match tokio::time::timeout(PROBE_TIMEOUT, first_byte).await.ok()?.ok()? {
+        TLS_ALERT => Some("the response is not HTTP; a TLS port needs https://"),
+        b'H' => Some("the response is HTTP/1.1; a proxy must support HTTP/2"),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,95 @@
+//! `anabranch health`: reports whether the cluster is healthy, and what is wrong if it is not.
+
+use super::ClientArgs;
+use super::client::CallError;
+use super::waiting::{Progress, wait_at_most};
+use anabranch_admin_api::{CLUSTER_HEALTH, ClusterHealth, Empty};
+use anabranch_client::{Client, Producer, ProducerConfig, Reader, Start, UserRecord};
+use anabranch_runtime::Env;
+use anyhow::{Context, ensure};
+use clap::Args;
+use serde::Serialize;
+use std::time::Duration;
+
+/// How long the put and the read of `--round-trip` may take together.
+const ROUND_TRIP_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Clone, Args)]
+pub struct HealthArgs {
+    /// Wait until the cluster is healthy and report progress on stderr.
+    #[arg(long)]
+    wait: bool,
+    /// Stop waiting after this time.
+    #[arg(long, value_name = "SECONDS", requires = "wait")]
+    timeout: Option<u64>,
+    /// Also put and read a record in a temporary stream. The endpoint must be a gateway.
+    #[arg(long)]
+    round_trip: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+/// The command's JSON output.
+#[derive(Serialize)]
+struct Outcome<'a> {
+    healthy: bool,
+    #[serde(flatten)]
+    cluster: &'a ClusterHealth,
+}
+
+pub(super) async fn run(args: HealthArgs) -> anyhow::Result<()> {
+    let (client, env) = (args.client.client()?, Env::system());
+    let query = async || client.call::<ClusterHealth>(CLUSTER_HEALTH, &Empty {}).await;
+    let mut healthy = None;
+    if args.wait {
+        let poll = async || match query().await {
+            Ok(health) if health.problems.is_empty() => {
+                healthy = Some(health);
+                Ok(Progress::Finished)
+            }
+            Ok(health) => Ok(Progress::At(health.problems.join("; "))),
+            // The node may not have started yet.
+            Err(error) if error.is_retryable() => Ok(Progress::At(error.to_string())),
+            Err(error) => Err(error),
+        };
+        match wait_at_most(args.timeout, &env, poll).await {
+            Ok(()) | Err(CallError::TimedOut(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let health = match healthy {
+        Some(health) => health,
+        None => query().await?,
+    };
+    let is_healthy = health.problems.is_empty();
+    let mut text = health.problems.join("\n");
+    if is_healthy {
+        text = format!("healthy: {} nodes, {} groups", health.nodes, health.groups);
+        if args.round_trip {
+            round_trip(&client.client, &env).await?;
+            text += ", and a record was put and read";
+        }
+    }
+    args.client.print(&Outcome { healthy: is_healthy, cluster: &health }, &text)?;
+    ensure!(is_healthy, "the cluster is not healthy: see docs/operations/runbook.md");
+    Ok(())
+}
+
+/// Creates a stream, puts a record, reads it back and deletes the stream. An error names the step that failed.
+async fn round_trip(client: &Client, env: &Env) -> anyhow::Result<()> {
+    let stream = format!("anabranch-health-{:016x}", env.random.u128() as u64);
+    client.create_stream(&stream, 1).await.context("cannot create a stream")?;
+    let result = tokio::time::timeout(ROUND_TRIP_TIMEOUT, put_and_read(client, &stream)).await;
+    let deleted = client.delete_stream(&stream).await;
+    result.context("the record did not come back")??;
+    deleted.with_context(|| format!("cannot delete the stream {stream}"))
+}
+
+async fn put_and_read(client: &Client, stream: &str) -> anyhow::Result<()> {
+    let producer = Producer::new(client, ProducerConfig::new(stream));
+    let receipt = producer.put(UserRecord::new("health", stream.to_owned())).await?;
+    receipt.await.context("cannot put a record")?;
+    let batch = Reader::open(client, stream, Start::Oldest).await?.next().await.context("cannot read the record")?;
+    ensure!(batch.records.first().is_some_and(|record| record.data == stream), "the record came back changed");
+    Ok(())
+}
