@@ -3,7 +3,6 @@
 mod append_stream;
 
 use crate::group::Group;
-use crate::machine::Machine;
 use crate::message::positions::{decode_positions_request, positions_response};
 use crate::message::response::{append_response, transfer_response, vote_response};
 use crate::message::{Envelope, MessageError, decode_append_request, decode_transfer_request, decode_vote_request};

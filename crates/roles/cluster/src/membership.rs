@@ -15,7 +15,7 @@ use crate::error::NodeError;
 use crate::roles::metadata::{MetadataNode, propose};
 use crate::view::ViewWatch;
 use anabranch_catalog::{Group as GroupRow, ReplicaJoined, ReplicaLeft, ReplicaState};
-use anabranch_consensus::{Group, GroupStatus, Machine, MembersError, Progress, Role, TransferError};
+use anabranch_consensus::{Group, GroupStatus, MembersError, Progress, Role, TransferError};
 use anabranch_runtime::Env;
 use anabranch_types::{GroupId, MapVersion, NodeId, ReplicaId};
 use futures::future::BoxFuture;

@@ -104,6 +104,13 @@ impl Deref for Gateway {
     }
 }
 
+#[cfg(test)]
+impl Gateway {
+    pub(crate) fn options_mut(&mut self) -> &mut GatewayOptions {
+        &mut Arc::get_mut(&mut self.0).expect("the gateway is not shared yet").options
+    }
+}
+
 pub struct GatewayState {
     pub(crate) view: ViewWatch,
     pub(crate) router: Router,

@@ -5,7 +5,7 @@ use crate::controllers::{
     expired_shards, flush, leaders, on_demand, placement, reconcile, reshard, scrub, token_keys, usage,
 };
 use crate::error::GroupStopped;
-use crate::machine::{CatalogMachine, CatalogStore};
+use crate::machine::CatalogStore;
 use crate::propose::{check_gate, check_leader, not_leader, propose_encoded};
 use crate::{create_stream, delete_stream, set_retention};
 use anabranch_catalog::{CommandKind, Usage};

@@ -1,6 +1,5 @@
 //! Proposes typed catalog commands.
 
-use crate::machine::CatalogMachine;
 use anabranch_catalog::{Command, CommandKind, kind_of};
 use anabranch_cluster::{NodeError, Writable};
 use anabranch_consensus::{Group, ProposeError};

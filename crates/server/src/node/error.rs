@@ -47,9 +47,7 @@ pub enum StartError {
     Epochs(#[from] anabranch_cluster::EpochError),
     /// The directory is empty, and neither bootstrap nor join is configured.
     #[error("{dir} belongs to no cluster: use --bootstrap to create a cluster, or --join to join an existing one")]
-    NoCluster {
-        dir: PathBuf,
-    },
+    NoCluster { dir: PathBuf },
     /// The directory is empty, and members of an existing cluster call the node's peer address.
     #[error(
         "{dir} is empty, but a member of an existing cluster is calling this node from {caller}, so no new cluster was \
@@ -62,9 +60,7 @@ pub enum StartError {
         caller: std::net::IpAddr,
     },
     #[error("the cluster rejected this node: {reason}")]
-    Rejected {
-        reason: String,
-    },
+    Rejected { reason: String },
     #[error(transparent)]
     Zone(#[from] anabranch_catalog::InvalidZone),
     /// The cluster does not know this node, or has a different node with its ID.
@@ -74,26 +70,16 @@ pub enum StartError {
     Hosting(#[from] HostingError),
     /// The catalog's replica stopped during startup.
     #[error("the catalog replica stopped: {reason}")]
-    CatalogStopped {
-        reason: String,
-    },
+    CatalogStopped { reason: String },
     /// The node has had the catalog, but its log no longer contains it.
     #[error("the log in {dir} has lost the catalog of a cluster that exists: {DATA_LOSS_REMEDY}")]
-    CatalogLost {
-        dir: PathBuf,
-    },
+    CatalogLost { dir: PathBuf },
     /// The catalog records that a group holds shards, but its log and state are gone.
     #[error("group {group} holds shards, but its log and state in {dir} are gone: {DATA_LOSS_REMEDY}")]
-    Lost {
-        group: GroupId,
-        dir: PathBuf,
-    },
+    Lost { group: GroupId, dir: PathBuf },
     /// A stream from `--stream` could not be created.
     #[error("stream {name} could not be created: {reason}")]
-    Stream {
-        name: String,
-        reason: String,
-    },
+    Stream { name: String, reason: String },
     /// The TLS certificate cannot be loaded or generated.
     #[error("cannot load the certificate for the TLS port")]
     Tls(#[from] TlsError),

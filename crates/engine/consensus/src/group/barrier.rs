@@ -2,7 +2,6 @@
 
 use crate::error::BarrierError;
 use crate::group::Group;
-use crate::machine::Machine;
 use anabranch_types::ReplicaId;
 use openraft::ReadPolicy;
 use openraft::async_runtime::watch::WatchReceiver;

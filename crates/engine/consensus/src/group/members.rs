@@ -6,7 +6,6 @@
 use crate::error::{MembersError, TransferError};
 use crate::group::Group;
 use crate::group::status::{GroupStatus, Progress, Role};
-use crate::machine::Machine;
 use crate::raft_types::{Member, RaftTypes};
 use anabranch_types::{NodeId, ReplicaId};
 use futures::future::BoxFuture;

@@ -5,7 +5,6 @@
 //! receives heartbeats, and it resumes once it has space.
 
 use crate::group::Group;
-use crate::machine::Machine;
 use crate::message::response::append_response;
 use crate::message::{KIND_APPEND, decode_append_request};
 use crate::raft_types::RaftTypes;

@@ -4,7 +4,6 @@
 //! delay reads and expire the leader's lease. The response states less than that: the replica follows this leader, and
 //! has the leader's log up to the heartbeat's previous log id. It can be sent as soon as those two facts are durable.
 
-use crate::machine::Machine;
 use crate::machine::adapter::MachineAdapter;
 use crate::raft_types::{RaftLogId, RaftTypes, RaftVote};
 use openraft::Raft;

@@ -10,7 +10,6 @@ use super::pull::Puller;
 use super::staging::Staging;
 use crate::group::Group;
 use crate::log::codec::{decode_membership, to_raft_log_id};
-use crate::machine::Machine;
 use crate::machine::adapter::SnapshotData;
 use crate::machine::pages::Pages;
 use crate::message::MessageError;

@@ -142,7 +142,7 @@ async fn a_resource_policy_can_allow_and_deny() {
 async fn reads_are_authorized_by_the_iterators_stream_and_puts_by_their_connection() {
     let mut world = World::new();
     world.active("orders", 1);
-    let gateway = Arc::into_inner(world.gateway).expect("nobody else has it");
+    let gateway = world.gateway;
     let guard = AuthorizedGateway::new(gateway, Arc::new(AllowAll));
     let reader = RequestContext { principal: Principal::of_access_key("reader"), ..context() };
     let start = IteratorStart::TrimHorizon;
@@ -157,7 +157,7 @@ async fn reads_are_authorized_by_the_iterators_stream_and_puts_by_their_connecti
 
     let mut world = World::new();
     world.active("orders", 1);
-    let guard = AuthorizedGateway::new(Arc::into_inner(world.gateway).expect("nobody else has it"), users());
+    let guard = AuthorizedGateway::new(world.gateway, users());
     guard.put_record(&by("producer", 1), put("orders")).await.expect("PutRecord needs no TLS");
     let entries = vec![put("orders").entry];
     let request = PutRecords { stream: named("orders"), entries };
@@ -203,7 +203,7 @@ fn written_elsewhere() -> StreamArn {
 async fn an_anonymous_caller_may_name_a_stream_by_an_arn_of_any_account() {
     let mut world = World::new();
     world.active("orders", 1);
-    let guard = AuthorizedGateway::new(Arc::into_inner(world.gateway).expect("nobody else has it"), Arc::new(AllowAll));
+    let guard = AuthorizedGateway::new(world.gateway, Arc::new(AllowAll));
     let stream = StreamSelector { name: None, arn: Some(written_elsewhere()) };
     let summary = DescribeStreamSummary { stream: stream.clone() };
     let mut caller = context();

@@ -74,8 +74,7 @@ impl Kms for FakeKms {
 /// A stream `orders` over storage that keeps records.
 fn world() -> (World, Arc<FakeKms>) {
     let (mut world, fake_kms) = (World::new(), Arc::new(FakeKms::default()));
-    let gateway = Arc::get_mut(&mut world.gateway).expect("nobody else has it yet");
-    gateway.options.kms = Arc::clone(&fake_kms) as Arc<dyn Kms>;
+    world.gateway.options_mut().kms = Arc::clone(&fake_kms) as Arc<dyn Kms>;
     world.active("orders", 1);
     *world.storage.kept.lock() = Some(Vec::new());
     (world, fake_kms)
@@ -292,7 +291,7 @@ async fn decrypted_records_hold_memory_until_they_are_dropped() {
     const MEMORY_BYTES: usize = 10_000;
     let (mut world, _) = world();
     let memory = MemoryBudget::new(MEMORY_BYTES);
-    Arc::get_mut(&mut world.gateway).expect("nobody else has it yet").options.memory = memory.clone();
+    world.gateway.options_mut().memory = memory.clone();
     start(&world, 1, "alias/orders").await.expect("a key");
     put(&world, "orders", &["x".repeat(1_000).as_str()]).await.expect("stored");
     let records = read(&world).await.expect("below the limit");
@@ -308,7 +307,7 @@ async fn encrypted_records_hold_memory_until_their_group_responds() {
     const MEMORY_BYTES: usize = 10_000;
     let (mut world, _) = world();
     let memory = MemoryBudget::new(MEMORY_BYTES);
-    Arc::get_mut(&mut world.gateway).expect("nobody else has it yet").options.encryption_memory = memory.clone();
+    world.gateway.options_mut().encryption_memory = memory.clone();
     start(&world, 1, "alias/orders").await.expect("a key");
     let group = world.gateway.view.load().map.streams().next().expect("one").shards()[0].group;
     *world.storage.silent.lock() = Some(group);
@@ -340,7 +339,7 @@ async fn a_subscriber_sees_lag_while_its_records_cannot_be_decrypted() {
     const MEMORY_BYTES: usize = 10_000;
     let (mut world, _) = world();
     let memory = MemoryBudget::new(MEMORY_BYTES);
-    Arc::get_mut(&mut world.gateway).expect("nobody else has it yet").options.memory = memory.clone();
+    world.gateway.options_mut().memory = memory.clone();
     start(&world, 1, "alias/orders").await.expect("a key");
     put(&world, "orders", &["one"]).await.expect("stored");
     let stream = StreamArn::parse("arn:aws:kinesis:eu-west-1:000000000000:stream/orders").expect("an arn");
@@ -365,7 +364,7 @@ async fn a_record_rerouted_to_a_child_keeps_its_ciphertext() {
     start(&world, 1, "alias/orders").await.expect("a key");
     let uid = world.gateway.view.load().map.streams().next().expect("one").stream.uid;
     world.seal(uid, ReshardStep::Split { parent: ShardId(0), at: HashKey(1 << 127) });
-    let (gateway, asking) = (Arc::clone(&world.gateway), context());
+    let (gateway, asking) = (world.gateway.clone(), context());
     let entry = PutEntry {
         data: Bytes::from_static(b"x"),
         partition_key: PartitionKey::new("key".to_owned()).expect("valid"),

@@ -103,8 +103,8 @@ async fn i12_a_call_that_is_repeated_while_its_on_demand_stream_is_deleted_has_c
 #[tokio::test(start_paused = true)]
 async fn custom_on_demand_quotas_are_enforced_and_reported() {
     let mut harness = Harness::new();
-    harness.gateway.options.on_demand_streams_max = 1;
-    harness.gateway.options.mode_changes_per_day = 0;
+    harness.gateway.options_mut().on_demand_streams_max = 1;
+    harness.gateway.options_mut().mode_changes_per_day = 0;
     harness.create("orders").await;
     for request in 1..=6 {
         let mode = if request % 2 == 1 { StreamMode::OnDemand } else { StreamMode::Provisioned };

@@ -36,7 +36,7 @@ async fn put(world: &World, keys: &[u128]) -> Vec<PutResult> {
 /// Puts while the parents of `uid` are sealed, and opens the children a second later.
 async fn put_into_the_pause(world: &mut World, uid: StreamUid, keys: &[u128]) -> Vec<PutResult> {
     let request = PutRecords { stream: named("orders"), entries: keys.iter().copied().map(entry).collect() };
-    let (gateway, asking) = (Arc::clone(&world.gateway), context());
+    let (gateway, asking) = (world.gateway.clone(), context());
     let put = gateway.put_records(&asking, request);
     let committed = async {
         world.pass(Duration::from_secs(1)).await;

@@ -14,7 +14,7 @@ fn number(count: u32) -> NonZeroU32 {
 /// A gateway with `rules`, and a stream `orders` of four shards.
 fn with_orders(level: u16, rules: ScalingRules) -> Harness {
     let mut harness = Harness::at_level(level);
-    harness.gateway.options.scaling = rules;
+    harness.gateway.options_mut().scaling = rules;
     let create = CreateStream {
         account: AccountId::DEFAULT,
         name: StreamName::new("orders").expect("valid"),

@@ -3,7 +3,7 @@
 use super::world::{ScriptedReads, World, context};
 use anabranch_api::{
     ApiError, ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, SubscribeToShard,
-    SubscribeToShardEvent, Subscription, messages,
+    Subscription, messages,
 };
 use anabranch_catalog::{
     BeginReshard, CONTINUATION_LEVEL, CommitReshard, Ending, FEATURE_LEVEL, ReshardStep, SealParents,

@@ -30,7 +30,7 @@ use std::time::Duration;
 pub const START: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 
 pub struct World {
-    pub gateway: Arc<Gateway>,
+    pub gateway: Gateway,
     /// The storage that [`World::of_level`] uses.
     pub storage: Arc<FakeStorage>,
     pub metadata: FakeMetadata,
@@ -79,7 +79,7 @@ impl World {
         let router = Router::new(BTreeMap::from([(NodeId(1), storage)]), env.clone());
         let metadata = FakeMetadata { asked: Arc::default(), log: Arc::default(), view: view.clone() };
         let gateway = Gateway::new(view, router, Arc::new(metadata.clone()), env, options);
-        let mut world = World { gateway: Arc::new(gateway), storage: Arc::default(), metadata };
+        let mut world = World { gateway, storage: Arc::default(), metadata };
         world.apply(Bootstrap {
             cluster: ClusterId(7),
             node: NodeId(1),

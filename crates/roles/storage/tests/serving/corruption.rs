@@ -12,7 +12,7 @@ use anabranch_consensus::{
 };
 use anabranch_runtime::Env;
 use anabranch_runtime::fs::StdFs;
-use anabranch_storage::{HostParts, ShardMachine, Storage, StorageOptions};
+use anabranch_storage::{HostParts, Storage, StorageOptions};
 use anabranch_store::{
     Batch, Direction, Family, RocksProvider, SharedOptions, SharedResources, StateDirs, Store, StoreOptions,
 };
