@@ -98,7 +98,7 @@ impl Connection {
 
     /// Sends a request whose gRPC headers and framing are the caller's, and returns the raw response.
     ///
-    /// The signature covers the body only if the request has its hash in the header `x-amz-content-sha256`.
+    /// It is signed by [`ClientConfig::sign`].
     ///
     /// # Errors
     /// If the connection fails. The call's status is in the response.
@@ -111,12 +111,19 @@ impl Connection {
         std::future::poll_fn(|context| connection.poll_ready(context)).await.map_err(failed)?;
         connection.call(request.map(Body::new)).await.map_err(failed)
     }
+}
 
-    fn sign(&self, request: &mut Request<Body>) {
-        let Identity { host, config, .. } = &*self.identity;
-        let Some(key) = &config.credentials else { return };
+impl ClientConfig {
+    /// Signs a `POST` to `host`, if there are credentials. A [`Connection`] does this by itself.
+    ///
+    /// The signature covers the body only if the request has its hash in the header `x-amz-content-sha256`.
+    ///
+    /// # Panics
+    /// If [`Client::new`](crate::Client::new) would reject the access key or the region.
+    pub fn sign<B>(&self, host: &str, request: &mut Request<B>) {
+        let Some(key) = &self.credentials else { return };
         let signer =
-            Signer::new(&key.access_key, key.secret_key.as_bytes(), &config.region, "kinesis", SystemTime::now());
+            Signer::new(&key.access_key, key.secret_key.as_bytes(), &self.region, "kinesis", SystemTime::now());
         let declared = request.headers_mut().remove(PAYLOAD_HASH);
         let payload = declared.as_ref().and_then(|hash| hash.to_str().ok()).unwrap_or(UNSIGNED_PAYLOAD);
         let (hash, date) = ((PAYLOAD_HASH, payload), ("x-amz-date", signer.date()));
@@ -138,7 +145,7 @@ impl Service<Request<Body>> for Connection {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        self.sign(&mut request);
+        self.identity.config.sign(&self.identity.host, &mut request);
         self.channel.call(request)
     }
 }

@@ -1,8 +1,17 @@
 """The admin commands: lists of endpoints, and the feature levels that a rollback depends on."""
 
+import contextlib
+import http.client
+import http.server
 import re
+import ssl
+import subprocess
+import threading
 
-from cluster import free_address, page, wait_until
+import clients
+import pytest
+import servers
+from cluster import Cluster, free_address, page, wait_until
 from data_commands import Commands
 
 OLDER_LEVEL = 8
@@ -59,3 +68,52 @@ def _check_level(node, level, capfd):
         return all(f" {field}={level}" in "".join(log) for field in ("feature_level", "cluster_feature_level"))
 
     wait_until(is_logged, "both levels in the log")
+
+
+class _Http1Proxy(http.server.BaseHTTPRequestHandler):
+    """Forwards requests with their signed headers, as nginx does by default without HTTP/2."""
+
+    protocol_version = "HTTP/1.1"
+    # Otherwise the error for the preface of HTTP/2 has no status line.
+    default_request_version = "HTTP/1.1"
+
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        with contextlib.closing(http.client.HTTPConnection(self.server.node)) as node:
+            node.request(self.command, self.path, body, dict(self.headers))
+            response = node.getresponse()
+            content = response.read()
+        self.send_response(response.status)
+        self.send_header("content-length", str(len(content)))
+        self.end_headers()
+        self.wfile.write(content)
+
+    do_GET = do_POST
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def signed_commands_work_through_a_proxy_without_http2(scheme, tmp_path):
+    certificate, key, address = tmp_path / "proxy.pem", tmp_path / "proxy.key", free_address()
+    with contextlib.ExitStack() as stack:
+        cluster = Cluster(tmp_path / "cluster")
+        stack.callback(cluster.end)
+        servers.start(cluster, list(servers.of_one_list(cluster, {1: (address, free_address(), [])}).values()))
+        proxy = stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), _Http1Proxy))
+        proxy.node, variables = address, {}
+        if scheme == "https":
+            subject = ["-subj", "/CN=proxy", "-addext", "subjectAltName=IP:127.0.0.1"]
+            create = ["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-addext", "basicConstraints=CA:FALSE"]
+            subprocess.run([*create, *subject, "-out", certificate, "-keyout", key], check=True, capture_output=True)
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(certificate, key)
+            proxy.socket = context.wrap_socket(proxy.socket, server_side=True)
+            variables["ANABRANCH_CA_FILE"] = str(certificate)
+        threading.Thread(target=proxy.serve_forever).start()
+        stack.callback(proxy.shutdown)
+
+        url = f"{scheme}://127.0.0.1:{proxy.server_port}"
+        variables["AWS_ACCESS_KEY_ID"] = clients.ACCESS_KEY
+        anabranch = Commands(url, **variables, AWS_SECRET_ACCESS_KEY=clients.SECRET_KEY)
+        for command in (["health", "--wait"], ["status"], ["backup", "create", tmp_path / "backups"]):
+            anabranch.output(*command)
+        assert "signature" in Commands(url, **variables, AWS_SECRET_ACCESS_KEY="wrong").error("node", "ls")

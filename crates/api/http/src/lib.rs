@@ -47,6 +47,6 @@ pub use protocol::{ConnectionContext, Http2Protocol, ProtocolBody, ProtocolFutur
 pub use response::{ResponseBody, StreamingBody};
 pub use server::HttpServer;
 pub use service::{Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
-pub use sigv4::{Credentials, Post, RequestSigner, SecretKey, SignedHeaders, Signer, Verification, Verifier};
+pub use sigv4::{Credentials, SecretKey, Signer, Verification, Verifier};
 pub use text::shortened;
 pub use tls::{InvalidTlsName, TlsError, TlsIdentity, TlsName, read_authorities, read_certificates, read_key};

@@ -10,13 +10,11 @@ mod errors;
 mod keys;
 mod query;
 mod scope;
-mod sign;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use authorization::signing_name;
 pub use credentials::{Credentials, SecretKey, Verification};
-pub use sign::{Post, RequestSigner, SignedHeaders};
 
 use crate::dates::format_basic;
 use anabranch_api::{ApiError, AuthMethod};

@@ -1,4 +1,4 @@
-//! Linters for Python and shell. `ruff.toml` and `mypy.ini` exclude the Python files of release 0.1.0.
+//! Linters for Python and shell. `ruff.toml` and `mypy.ini` exclude the Python files of commit 3b9b263e.
 
 use crate::python;
 use crate::workspace::{self, Workspace};

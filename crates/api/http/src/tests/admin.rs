@@ -31,13 +31,12 @@ async fn response_to(server: &HttpServer, request: Request<Full<Bytes>>, from_th
 }
 
 fn signed_post(secret: &str, body: &'static str) -> Request<Full<Bytes>> {
-    let region = anabranch_types::Region::parse("us-east-1").expect("a region");
-    let signer = RequestSigner::new(ACCESS_KEY, SecretKey::new(secret), region);
-    let content_type = "application/json";
-    let post_of = Post { host: "broker", path: PATH, content_type, body: body.as_bytes() };
-    let signed = signer.sign(&post_of, NOW).expect("the request is valid HTTP");
-    let (date, authorization) = (signed.date.as_str(), signed.authorization.as_str());
-    post(&[("content-type", content_type), ("x-amz-date", date), ("authorization", authorization)], body)
+    let now = std::time::UNIX_EPOCH + std::time::Duration::from_secs(NOW.as_secs());
+    let signer = anabranch_sigv4::Signer::new(ACCESS_KEY, secret.as_bytes(), "us-east-1", "kinesis", now);
+    let (content_type, date) = (("content-type", "application/json"), ("x-amz-date", signer.date()));
+    let hash = anabranch_sigv4::sha256_hex(body.as_bytes());
+    let authorization = signer.authorization(PATH, &[content_type, ("host", "broker"), date], &hash);
+    post(&[content_type, date, ("authorization", &authorization)], body)
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! Sends admin requests through the client library, which connects, signs and orders the endpoints.
 
+mod http1;
+
 use crate::output::note;
 use anabranch_admin_api::{COMPARE_MAX, ErrorBody, GROUP_VERIFY, NodeStatus, ProbeResult};
 use anabranch_client::{Client, ClientConfig, Connection, ErrorKind};
@@ -9,10 +11,12 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
+use http1::Http1;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::net::SocketAddr;
+use std::sync::OnceLock;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -21,24 +25,31 @@ use tokio::net::TcpStream;
 const TIMEOUT: Duration = Duration::from_secs(10);
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(90);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const TLS_ALERT: u8 = 21;
 /// The status of 20,000 shards takes about 3 MiB.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// The responses of a backup hold megabytes, and the default window would limit them on a long link.
 const WINDOW_BYTES: u32 = 16 << 20;
 
 /// The TLS failures that a retry does not change, with their remedies. The client library has them only as text.
-const TLS_FAILURES: [(&str, &str); 7] = [
+const TLS_FAILURES: [(&str, &str); 6] = [
     ("UnknownIssuer", "; pass the certificate of its CA with --ca-file"),
     ("BadSignature", "; pass the certificate of its CA with --ca-file"),
     ("received corrupt message", "; a port without TLS needs http://"),
-    ("HTTP/2 was not negotiated", "; a proxy must support HTTP/2"),
     ("invalid peer certificate", ""),
     ("received fatal alert", ""),
     ("peer is incompatible", ""),
 ];
 
+/// The TLS failures of a server that lacks HTTP/2.
+const NO_HTTP2: [&str; 2] = ["HTTP/2 was not negotiated", "NoApplicationProtocol"];
+
+type Response = (StatusCode, Bytes);
+
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
+    #[error("{0}; a proxy must support HTTP/2")]
+    NoHttp2(String),
     #[error("{0}; check that the node is running")]
     Unreachable(String),
     /// The credentials, the CA file or the TLS settings are wrong.
@@ -68,9 +79,11 @@ impl CallError {
             // The endpoint may be a load balancer in front of several nodes.
             CallError::EndpointLeaving(_) => true,
             CallError::Rejected { code, .. } => code == "Unavailable" || code == "ServiceUnavailable",
-            CallError::NotANode { .. } | CallError::Settings(_) | CallError::Aborted(_) | CallError::TimedOut(_) => {
-                false
-            }
+            CallError::NoHttp2(_)
+            | CallError::NotANode { .. }
+            | CallError::Settings(_)
+            | CallError::Aborted(_)
+            | CallError::TimedOut(_) => false,
         }
     }
 }
@@ -80,6 +93,7 @@ impl From<anabranch_client::Error> for CallError {
         let text = error.to_string();
         match TLS_FAILURES.iter().find(|(failure, _)| text.contains(failure)) {
             _ if error.kind() == ErrorKind::Config => CallError::Settings(text),
+            _ if NO_HTTP2.iter().any(|failure| text.contains(failure)) => CallError::NoHttp2(text),
             Some((_, remedy)) => CallError::Settings(text + remedy),
             None => CallError::Unreachable(text),
         }
@@ -93,7 +107,9 @@ pub fn fetch_status(address: SocketAddr) -> BoxFuture<'static, Result<NodeStatus
 
 pub(super) struct AdminClient {
     pub client: Client,
-    endpoints: usize,
+    config: ClientConfig,
+    /// Set once an endpoint has turned out to lack HTTP/2.
+    http1: OnceLock<Http1>,
     /// The endpoint that the user expects responses from: the first, or the one that was last named on stderr.
     expected: Mutex<String>,
 }
@@ -101,12 +117,12 @@ pub(super) struct AdminClient {
 impl AdminClient {
     pub fn new(mut config: ClientConfig) -> Result<Self, CallError> {
         config.window_bytes = WINDOW_BYTES;
-        let (endpoints, first) = (config.endpoints.len(), config.endpoints.first().cloned().unwrap_or_default());
-        Ok(AdminClient { client: Client::new(config)?, endpoints, expected: Mutex::new(first) })
+        let expected = Mutex::new(config.endpoints.first().cloned().unwrap_or_default());
+        Ok(AdminClient { client: Client::new(config.clone())?, config, http1: OnceLock::new(), expected })
     }
 
     pub async fn status(&self) -> Result<NodeStatus, CallError> {
-        let request = Request::get("/status").body(Full::default()).expect("a constant request is valid");
+        let request = Request::get("/status").body(Bytes::new()).expect("a constant request is valid");
         self.send(request, |endpoint, body| parse(endpoint, &body)).await
     }
 
@@ -133,24 +149,31 @@ impl AdminClient {
     /// too. A node's rejection is final, unless the node is unavailable.
     async fn send<T>(
         &self,
-        request: Request<Full<Bytes>>,
+        request: Request<Bytes>,
         read: impl Fn(&str, Bytes) -> Result<T, CallError>,
     ) -> Result<T, CallError> {
         let mut attempts = 0;
         loop {
-            let connection = self.client.connect().await?;
-            let endpoint = connection.endpoint();
+            let (endpoint, connection, response) = match self.attempt(attempts, request.clone()).await {
+                Err(CallError::NoHttp2(_)) if self.http1.set(Http1::new(&self.config)?).is_ok() => {
+                    attempts = 0;
+                    continue;
+                }
+                // A concurrent request has switched the protocol.
+                Err(CallError::NoHttp2(_)) => continue,
+                attempt => attempt?,
+            };
             attempts += 1;
-            match attempt(&connection, request.clone()).await.and_then(|body| read(endpoint, body)) {
+            match response.and_then(|response| body_of(&endpoint, response)).and_then(|body| read(&endpoint, body)) {
                 Err(error) if error.is_retryable() || matches!(error, CallError::NotANode { .. }) => {
                     // With one endpoint this opens a new connection, which a load balancer may send to another node.
-                    self.client.fail_over(&connection);
-                    if attempts == self.endpoints {
+                    connection.inspect(|connection| self.client.fail_over(connection));
+                    if attempts == self.config.endpoints.len() {
                         return Err(error);
                     }
                 }
                 result => {
-                    let expected = std::mem::replace(&mut *self.expected.lock(), endpoint.to_owned());
+                    let expected = std::mem::replace(&mut *self.expected.lock(), endpoint.clone());
                     if expected != endpoint {
                         note(&format!("WARNING: {expected} cannot serve the request; the response is from {endpoint}"));
                     }
@@ -159,12 +182,47 @@ impl AdminClient {
             }
         }
     }
+
+    /// Sends the `nth` attempt. The outer error is about all endpoints, and the inner one about the returned one.
+    async fn attempt(
+        &self,
+        nth: usize,
+        request: Request<Bytes>,
+    ) -> Result<(String, Option<Connection>, Result<Response, CallError>), CallError> {
+        let limit = timeout(request.uri().path());
+        let timed_out = || format!("timed out after {limit:?}");
+        let no_response = |endpoint, cause| CallError::Unreachable(format!("no response from {endpoint}: {cause}"));
+        if let Some(http1) = self.http1.get() {
+            let endpoint = &self.config.endpoints[nth];
+            let response = tokio::time::timeout(limit, http1.fetch(endpoint, request)).await;
+            let response = response.unwrap_or_else(|_| Err(timed_out()));
+            return Ok((endpoint.clone(), None, response.map_err(|cause| no_response(endpoint.clone(), cause))));
+        }
+        let connection = self.client.connect().await?;
+        let endpoint = connection.endpoint().to_owned();
+        let fetch = async {
+            read_body(connection.send(request.map(Full::new)).await.map_err(|error| error.to_string())?).await
+        };
+        let response = match tokio::time::timeout(limit, fetch).await {
+            Err(_) => Err(no_response(endpoint.clone(), timed_out())),
+            Ok(Ok(response)) => Ok(response),
+            Ok(Err(cause)) => match first_byte(&endpoint).await {
+                Some(b'H') => return Err(CallError::NoHttp2(cause)),
+                Some(TLS_ALERT) => {
+                    let reason = "the response is not HTTP; a TLS port needs https://".to_owned();
+                    Err(CallError::NotANode { endpoint: endpoint.clone(), reason })
+                }
+                _ => Err(no_response(endpoint.clone(), cause)),
+            },
+        };
+        Ok((endpoint, Some(connection), response))
+    }
 }
 
 /// A node accepts an admin request only if its signature covers the body.
-fn post(path: &str, content_type: &str, body: Bytes) -> Request<Full<Bytes>> {
+fn post(path: &str, content_type: &str, body: Bytes) -> Request<Bytes> {
     let head = Request::post(path).header("content-type", content_type);
-    head.header("x-amz-content-sha256", sha256_hex(&body)).body(Full::new(body)).expect("paths are constants")
+    head.header("x-amz-content-sha256", sha256_hex(&body)).body(body).expect("paths are constants")
 }
 
 fn parse<O: DeserializeOwned>(endpoint: &str, body: &[u8]) -> Result<O, CallError> {
@@ -181,46 +239,39 @@ fn timeout(path: &str) -> Duration {
     }
 }
 
-/// Returns the body of a successful response.
-async fn attempt(connection: &Connection, request: Request<Full<Bytes>>) -> Result<Bytes, CallError> {
-    let (endpoint, timeout) = (connection.endpoint().to_owned(), timeout(request.uri().path()));
-    let fetch = async {
-        let (head, body) = connection.send(request).await.map_err(|error| error.to_string())?.into_parts();
-        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| error.to_string())?;
-        Ok::<_, String>((head.status, body.to_bytes()))
-    };
-    let no_response = |cause: String| CallError::Unreachable(format!("no response from {endpoint}: {cause}"));
-    let fetched = tokio::time::timeout(timeout, fetch).await;
-    let reason = match fetched.map_err(|_| no_response(format!("timed out after {timeout:?}")))? {
-        Ok((StatusCode::OK, body)) => return Ok(body),
-        Ok((status, body)) => match (serde_json::from_slice(&body), serde_json::from_slice(&body)) {
-            (Ok(ErrorBody { error, message }), _) => {
-                return Err(CallError::Rejected { endpoint, code: error, message });
-            }
-            (_, Ok(ProbeResult { reasons, .. })) => return Err(CallError::NotReady { endpoint, reasons }),
-            _ => format!("HTTP status {status}"),
-        },
-        Err(cause) => other_protocol(&endpoint).await.ok_or_else(|| no_response(cause))?.to_owned(),
-    };
-    Err(CallError::NotANode { endpoint, reason })
+async fn read_body<B>(response: http::Response<B>) -> Result<Response, String>
+where
+    B: hyper::body::Body<Error: Into<Box<dyn std::error::Error + Send + Sync>>>,
+{
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| error.to_string())?;
+    Ok((head.status, body.to_bytes()))
 }
 
-/// Detects a port that speaks TLS or only HTTP/1.1. Its error looks like that of a node that has just stopped, and
-/// `--wait` must not wait for it.
-async fn other_protocol(endpoint: &str) -> Option<&'static str> {
+/// Returns the body of a successful response.
+fn body_of(endpoint: &str, (status, body): Response) -> Result<Bytes, CallError> {
+    if status == StatusCode::OK {
+        return Ok(body);
+    }
+    let endpoint = endpoint.to_owned();
+    Err(match (serde_json::from_slice(&body), serde_json::from_slice(&body)) {
+        (Ok(ErrorBody { error, message }), _) => CallError::Rejected { endpoint, code: error, message },
+        (_, Ok(ProbeResult { reasons, .. })) => CallError::NotReady { endpoint, reasons },
+        _ => CallError::NotANode { endpoint, reason: format!("HTTP status {status}") },
+    })
+}
+
+/// The start of a plaintext port's response to HTTP/2. The error of a port that speaks TLS or only HTTP/1.1 looks like
+/// that of a node that has just stopped, and `--wait` must not wait for it.
+async fn first_byte(endpoint: &str) -> Option<u8> {
     const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-    const TLS_ALERT: u8 = 21;
     let address = endpoint.strip_prefix("http://")?;
     let first_byte = async {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(HTTP2_PREFACE).await?;
         stream.read_u8().await
     };
-    match tokio::time::timeout(PROBE_TIMEOUT, first_byte).await.ok()?.ok()? {
-        TLS_ALERT => Some("the response is not HTTP; a TLS port needs https://"),
-        b'H' => Some("the response is HTTP/1.1; a proxy must support HTTP/2"),
-        _ => None,
-    }
+    tokio::time::timeout(PROBE_TIMEOUT, first_byte).await.ok()?.ok()
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@ use anabranch_admin_api::{Empty, GROUP_LIST, NODE_LIST, NODE_STATE, NodeList};
 use anabranch_client::Credentials;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto::Builder;
 use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::net::{TcpListener, TcpSocket};
@@ -20,6 +21,10 @@ async fn listen() -> (TcpListener, String) {
 }
 
 async fn node(status: u16, body: &'static str) -> FakeNode {
+    server(Builder::new(TokioExecutor::new()).http2_only(), status, body).await
+}
+
+async fn server(builder: Builder<TokioExecutor>, status: u16, body: &'static str) -> FakeNode {
     let ((listener, url), requests) = (listen().await, Arc::<Mutex<Vec<_>>>::default());
     let seen = Arc::clone(&requests);
     let service = hyper::service::service_fn(move |request: Request<Incoming>| {
@@ -32,8 +37,7 @@ async fn node(status: u16, body: &'static str) -> FakeNode {
     });
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
-            tokio::spawn(server.serve_connection(TokioIo::new(stream), service.clone()));
+            tokio::spawn(builder.serve_connection(TokioIo::new(stream), service.clone()).into_owned());
         }
     });
     FakeNode { url, requests }
@@ -117,8 +121,9 @@ async fn a_starting_node_gives_its_reasons_instead_of_a_status() {
 
 #[tokio::test]
 async fn a_port_of_another_protocol_is_named_and_not_waited_for() {
-    let (tls_alert, http1) = (b"\x15\x03\x03\x00\x02\x02\x32", b"HTTP/1.1 400 Bad Request\r\n\r\n");
-    for (reply, remedy) in [(&tls_alert[..], "needs https://"), (&http1[..], "must support HTTP/2")] {
+    let tls_alert = b"\x15\x03\x03\x00\x02\x02\x32";
+    let http1 = b"HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\n\r\n";
+    for (reply, remedy) in [(&tls_alert[..], "needs https://"), (&http1[..], "HTTP status 400")] {
         let error = client([&other_server(reply).await]).status().await.expect_err(remedy);
         assert!(!error.is_retryable() && error.to_string().contains(remedy), "{error}");
     }

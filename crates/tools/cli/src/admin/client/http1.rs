@@ -1,0 +1,43 @@
+//! Reaches a node through a proxy that lacks HTTP/2, which the client library requires.
+
+use super::{CallError, Response, read_body};
+use anabranch_client::ClientConfig;
+use bytes::Bytes;
+use http::Request;
+use http_body_util::Full;
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::{Client, connect::HttpConnector};
+use hyper_util::rt::TokioExecutor;
+use std::sync::Arc;
+
+pub(super) struct Http1 {
+    client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    config: ClientConfig,
+}
+
+impl Http1 {
+    pub fn new(config: &ClientConfig) -> Result<Self, CallError> {
+        let invalid = |error: &dyn std::fmt::Display| CallError::Settings(error.to_string());
+        let mut roots = rustls::RootCertStore::empty();
+        if config.endpoints.iter().any(|url| url.starts_with("https://")) {
+            if let Some(path) = &config.ca_file {
+                roots = anabranch_http::read_authorities(path).map_err(|error| invalid(&error))?;
+            }
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        }
+        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
+        let tls = tls.with_safe_default_protocol_versions().map_err(|error| invalid(&error))?;
+        let tls = tls.with_root_certificates(roots).with_no_client_auth();
+        let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1().build();
+        Ok(Http1 { client: Client::builder(TokioExecutor::new()).build(connector), config: config.clone() })
+    }
+
+    pub async fn fetch(&self, endpoint: &str, mut request: Request<Bytes>) -> Result<Response, String> {
+        *request.uri_mut() = format!("{endpoint}{}", request.uri()).parse().map_err(|_| "the URL is invalid")?;
+        let host = request.uri().authority().map(ToString::to_string).unwrap_or_default();
+        request.headers_mut().insert("host", host.parse().map_err(|_| "the host is invalid")?);
+        self.config.sign(&host, &mut request);
+        let response = self.client.request(request.map(Full::new)).await;
+        read_body(response.map_err(|error| anyhow::Error::from(error).root_cause().to_string())?).await
+    }
+}
