@@ -30,6 +30,7 @@ struct State {
     phase: Phase,
     /// Whether the node ever reached `Serving`. It may start to drain before that.
     started: bool,
+    is_removed: bool,
     /// The components that cannot serve, with their reasons.
     unready: BTreeMap<&'static str, String>,
 }
@@ -58,6 +59,15 @@ impl Health {
 
     pub fn ready(&self, part: &'static str) {
         self.state.lock().unready.remove(part);
+    }
+
+    /// Records that the cluster has removed this node, whose view of it is therefore stale for ever.
+    pub fn set_removed(&self) {
+        self.state.lock().is_removed = true;
+    }
+
+    pub fn is_removed(&self) -> bool {
+        self.state.lock().is_removed
     }
 
     /// The startup probe. Once it passes, it passes until the process exits.

@@ -74,8 +74,6 @@ class _Http1Proxy(http.server.BaseHTTPRequestHandler):
     """Forwards requests with their signed headers, as nginx does by default without HTTP/2."""
 
     protocol_version = "HTTP/1.1"
-    # Otherwise the error for the preface of HTTP/2 has no status line.
-    default_request_version = "HTTP/1.1"
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
@@ -117,3 +115,33 @@ def signed_commands_work_through_a_proxy_without_http2(scheme, tmp_path):
         for command in (["health", "--wait"], ["status"], ["backup", "create", tmp_path / "backups"]):
             anabranch.output(*command)
         assert "signature" in Commands(url, **variables, AWS_SECRET_ACCESS_KEY="wrong").error("node", "ls")
+
+
+def groups_that_have_lost_their_majority_are_shown_without_a_leader(start_cluster):
+    cluster = start_cluster()
+    survivor, *lost = cluster.nodes.values()
+    anabranch = Commands(survivor.api)
+    anabranch.output("health", "--wait")
+
+    def states(*command):
+        lines = anabranch.output(*command).decode().splitlines()
+        rows = [line for line in lines if "@" in line]
+        return {(row.split()[1] == "-", row.count("down"), row.endswith("no leader")) for row in rows}
+
+    assert states("group", "ls") == states("status") == {(False, 0, False)}
+    for node in lost:
+        node.kill()
+    assert states("group", "ls") == {(True, 2, True)}
+    assert {group["leader"] for group in anabranch.json("group", "ls")["groups"]} == {None}
+    wait_until(lambda: states("status") == {(True, 2, True)}, "the next survey of the survivor")
+    cluster.start_all()
+
+
+def a_removed_node_is_passed_over(start_cluster):
+    cluster = start_cluster()
+    member, removed = cluster.nodes[1], cluster.add()
+    Commands(member.api).output("node", "decommission", removed.id, "--wait")
+    wait_until(lambda: "removed" in str(removed.status()["reasons"]), "the node to learn of its removal")
+    assert "was removed" in Commands(removed.api).error("group", "verify")
+    assert b"healthy: 3 nodes" in Commands(f"{removed.api},{member.api}").output("health", "--wait")
+    cluster.nodes.pop(removed.id).stop()

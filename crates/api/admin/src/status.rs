@@ -118,6 +118,9 @@ pub struct ReplicaEntry {
     pub state: ReplicaState,
     /// How many log entries it is behind, if known.
     pub lag_entries: Option<u64>,
+    /// Whether it fails to respond, so that the other fields are only what the cluster remembers.
+    #[serde(default)]
+    pub down: bool,
 }
 
 /// A replica's role in its group.

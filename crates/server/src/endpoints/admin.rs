@@ -107,6 +107,10 @@ fn to_response(result: Result<impl Serialize, OperationError>) -> EndpointRespon
 impl Endpoints {
     /// Returns the operations, or an error response if they are not set.
     fn operations(&self) -> Result<Arc<dyn Operations>, EndpointResponse> {
+        if self.health.is_removed() {
+            let reason = "this node was removed from the cluster: use another endpoint";
+            return Err(admin_error(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", reason));
+        }
         match (self.operations.get(), self.health.has_started().ok) {
             (Some(operations), _) => Ok(Arc::clone(operations)),
             (None, false) => Err(admin_error(

@@ -6,7 +6,7 @@ mod usage;
 
 pub(super) use report::Reporter;
 
-use super::monitor::Surveyor;
+use super::monitor::{Survey, Surveyor};
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
     AppliedState, COMPARE_MAX, ClusterHealth, Comparison, GroupStatus, HotShards, NodeEntry, NodeList, NodeState,
@@ -49,9 +49,7 @@ pub(super) struct NodeOperations {
 
 impl Operations for NodeOperations {
     fn health(&self) -> OperationFuture<'_, ClusterHealth> {
-        let surveyor =
-            Surveyor { view: self.view.clone(), router: self.router.clone(), metadata: self.metadata.clone() };
-        Box::pin(async move { Ok(surveyor.survey().await.health()) })
+        Box::pin(async move { Ok(self.survey().await.health()) })
     }
 
     fn nodes(&self) -> OperationFuture<'_, NodeList> {
@@ -99,17 +97,17 @@ impl Operations for NodeOperations {
 
     fn groups(&self) -> OperationFuture<'_, Vec<GroupStatus>> {
         Box::pin(async move {
-            let map = &self.view.load().map;
-            let mut reports = collect_reports(&self.router, map, REPORT_TIMEOUT).await;
-            // Data group reports omit the catalog, so add its report under an unused node ID.
-            reports.entry(NodeId(0)).or_default().push(self.own_metadata.report());
-            let leaders = leaders_of(&reports);
-            let any = |id: GroupId| reports.values().flatten().find(|report| report.group == id);
+            let (survey, catalog) = (self.survey().await, self.own_metadata.report());
             let status = |group: &Group| {
-                let reported = leaders.get(&group.id).map(|(_, report)| *report).or_else(|| any(group.id));
-                as_recorded(group, reported.map_or_else(|| unknown(group), |report| group_status(report.clone())))
+                let (confirmed, any) = match group.id {
+                    GroupId::METADATA => (survey.catalog_version.map(|_| &catalog), Some(&catalog)),
+                    id => (survey.leader(group), survey.reports.keys().find_map(|node| survey.report(*node, id))),
+                };
+                let status = confirmed.or(any).map_or_else(|| unknown(group), |report| group_status(report.clone()));
+                let leader = status.leader.filter(|_| confirmed.is_some());
+                as_recorded(group, GroupStatus { leader, ..status }, &survey)
             };
-            Ok(map.groups().map(status).collect())
+            Ok(survey.map.groups().map(status).collect())
         })
     }
 
@@ -160,6 +158,12 @@ impl Operations for NodeOperations {
 }
 
 impl NodeOperations {
+    async fn survey(&self) -> Survey {
+        Surveyor { view: self.view.clone(), router: self.router.clone(), metadata: self.metadata.clone() }
+            .survey()
+            .await
+    }
+
     /// Samples until two replicas differ or all are at the same log index, at most [`COMPARE_ATTEMPTS`] times.
     async fn compare_group(&self, row: &Group) -> Comparison {
         let voters: Vec<NodeId> = row.members().map(|member| member.node).collect();
@@ -201,7 +205,7 @@ fn unavailable(error: NodeError) -> OperationError {
 }
 
 /// Replaces the replicas in `status` with the catalog's, which include those that the leader has not added yet.
-fn as_recorded(group: &Group, status: GroupStatus) -> GroupStatus {
+fn as_recorded(group: &Group, status: GroupStatus, survey: &Survey) -> GroupStatus {
     let entry = |replica: &Replica| {
         let reported = status.replicas.iter().find(|reported| reported.id == replica.id.0);
         let is_moved = group.replacement.is_some_and(|moved| moved.old == replica.id);
@@ -213,7 +217,13 @@ fn as_recorded(group: &Group, status: GroupStatus) -> GroupStatus {
             None => ReplicaState::Learner,
         };
         let lag_entries = reported.and_then(|reported| reported.lag_entries);
-        ReplicaEntry { id: replica.id.0, node: replica.node.0, state, lag_entries }
+        ReplicaEntry {
+            id: replica.id.0,
+            node: replica.node.0,
+            state,
+            lag_entries,
+            down: !survey.is_running(group.id, replica),
+        }
     };
     let replicas = group.replicas.iter().filter(|replica| replica.state.is_running()).map(entry).collect();
     GroupStatus { replicas, ..status }

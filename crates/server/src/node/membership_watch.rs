@@ -42,6 +42,7 @@ pub(super) fn watch(
                 if is_gateway || may_rejoin && !was_member {
                     return Err(StartError::Rejected { reason: format!("{rejection}: start it again to rejoin") });
                 }
+                health.set_removed();
                 health.unready("cluster", format!("this node was removed from the cluster: {rejection}"));
                 tracing::error!(
                     %rejection,

@@ -42,7 +42,8 @@ mod tests {
     use anabranch_admin_api::{GroupStatus, ReplicaEntry};
 
     fn status(groups: &[&[ReplicaState]]) -> NodeStatus {
-        let replica = |state: &ReplicaState| ReplicaEntry { id: 1, node: 1, state: *state, lag_entries: None };
+        let replica =
+            |state: &ReplicaState| ReplicaEntry { id: 1, node: 1, state: *state, lag_entries: None, down: false };
         let group = |replicas: &&[ReplicaState]| GroupStatus {
             id: 1,
             replicas: replicas.iter().map(replica).collect(),

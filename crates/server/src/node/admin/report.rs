@@ -67,6 +67,12 @@ impl Reporter {
             })
         });
         let groups = std::iter::once(self.metadata.report()).chain(self.storage.reports());
+        let mut groups: Vec<GroupStatus> = groups.map(group_status).collect();
+        for replica in groups.iter_mut().flat_map(|group| &mut group.replicas) {
+            let node = NodeId(replica.node);
+            let is_lost = view.map.node(node).is_some_and(|node| node.state == anabranch_catalog::NodeState::Lost);
+            replica.down = is_lost || self.down.lock().contains(&node);
+        }
         NodeStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: self.identity.cluster.to_string(),
@@ -76,7 +82,7 @@ impl Reporter {
             reasons: readiness.reasons,
             uptime_seconds: self.env.clock.monotonic().as_secs(),
             nodes: view.map.nodes().map(entry).collect(),
-            groups: groups.map(group_status).collect(),
+            groups,
             repairs: self.repairs.lock().clone(),
             shards: shards.collect(),
             streams: stream_entries(&view.map, &usage),
@@ -98,7 +104,7 @@ pub(super) fn group_status(report: GroupReport) -> GroupStatus {
 
 fn replica(member: &MemberReport) -> ReplicaEntry {
     let state = if member.votes { ReplicaState::Voter } else { ReplicaState::Learner };
-    ReplicaEntry { id: member.replica.0, node: member.node.0, state, lag_entries: member.lag_entries }
+    ReplicaEntry { id: member.replica.0, node: member.node.0, state, lag_entries: member.lag_entries, down: false }
 }
 
 /// The URL of the listener of `node` on `address`. The host of its peer address replaces a wildcard.

@@ -1,7 +1,7 @@
 //! One round of questions to all nodes, and what the responses say about the cluster's health.
 
 use anabranch_admin_api::ClusterHealth;
-use anabranch_catalog::{Group, Node, NodeState, PlacementOptions, Replica, ShardMap, members_wanted};
+use anabranch_catalog::{Group, Node, NodeState, PlacementOptions, Replica, ReplicaState, ShardMap, members_wanted};
 use anabranch_cluster::{GroupReport, MetadataNode, MetadataRouter, Router, ViewWatch, collect_reports};
 use anabranch_types::{GroupId, MapVersion, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,6 +80,16 @@ impl Survey {
         self.leader(group)?.members.iter().find(|member| member.replica == replica.id)?.lag_entries
     }
 
+    /// Whether `replica` has just responded, and is neither stopped nor corrupt. For the catalog, only its node is asked. A node
+    /// creates the replica of a new learner only after it has seen it in the catalog.
+    pub fn is_running(&self, group: GroupId, replica: &Replica) -> bool {
+        let runs = match self.report(replica.node, group) {
+            Some(report) => report.failure.is_none(),
+            None => group == GroupId::METADATA || replica.state != ReplicaState::Member,
+        };
+        runs && self.reports.contains_key(&replica.node) && !self.is_lost(replica.node)
+    }
+
     fn is_healthy(&self, group: &Group, member: &Replica) -> bool {
         let runs = self.report(member.node, group.id).is_none_or(|report| report.failure.is_none());
         let is_current = self.lag(group, member).is_none_or(|lag| lag <= LAG_ENTRIES_MAX);
@@ -101,6 +111,10 @@ impl Survey {
         };
         let short: Vec<_> = map.groups().filter_map(shortage).collect();
         let lags = map.groups().flat_map(|group| group.members().filter_map(|member| self.lag(group, member)));
+        let restore = map.restore().filter(|_| map.is_restoring()).map(|restore| {
+            let remedy = "if `anabranch backup restore` is not running, run it again";
+            format!("backup {} is partly restored, so no stream is served: {remedy}", restore.backup.escape_debug())
+        });
         ClusterHealth {
             nodes: map.nodes().filter(|node| node.state != NodeState::Lost).count(),
             nodes_down: down.len(),
@@ -108,7 +122,7 @@ impl Survey {
             groups_without_leader: leaderless.len(),
             groups_under_replicated: short.len(),
             replica_lag_entries: lags.max().unwrap_or(0),
-            problems: [down, leaderless, short].concat(),
+            problems: [down, leaderless, short, Vec::from_iter(restore)].concat(),
         }
     }
 }

@@ -18,14 +18,10 @@ use serde::de::DeserializeOwned;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// The timeout for a request that a node completes immediately.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(90);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-const TLS_ALERT: u8 = 21;
 /// The status of 20,000 shards takes about 3 MiB.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// The responses of a backup hold megabytes, and the default window would limit them on a long link.
@@ -108,7 +104,7 @@ pub fn fetch_status(address: SocketAddr) -> BoxFuture<'static, Result<NodeStatus
 pub(super) struct AdminClient {
     pub client: Client,
     config: ClientConfig,
-    /// Set once an endpoint has turned out to lack HTTP/2.
+    /// Set once a request over HTTP/2 has failed.
     http1: OnceLock<Http1>,
     /// The endpoint that the user expects responses from: the first, or the one that was last named on stderr.
     expected: Mutex<String>,
@@ -175,7 +171,10 @@ impl AdminClient {
                 result => {
                     let expected = std::mem::replace(&mut *self.expected.lock(), endpoint.clone());
                     if expected != endpoint {
-                        note(&format!("WARNING: {expected} cannot serve the request; the response is from {endpoint}"));
+                        let advice = "give it as the only endpoint to see why";
+                        note(&format!(
+                            "WARNING: {expected} cannot serve the request ({advice}); the response is from {endpoint}"
+                        ));
                     }
                     return result;
                 }
@@ -191,12 +190,12 @@ impl AdminClient {
     ) -> Result<(String, Option<Connection>, Result<Response, CallError>), CallError> {
         let limit = timeout(request.uri().path());
         let timed_out = || format!("timed out after {limit:?}");
-        let no_response = |endpoint, cause| CallError::Unreachable(format!("no response from {endpoint}: {cause}"));
         if let Some(http1) = self.http1.get() {
-            let endpoint = &self.config.endpoints[nth];
+            let (endpoints, expected) = (&self.config.endpoints, self.expected.lock().clone());
+            let first = endpoints.iter().position(|endpoint| *endpoint == expected).unwrap_or(0);
+            let endpoint = &endpoints[(first + nth) % endpoints.len()];
             let response = tokio::time::timeout(limit, http1.fetch(endpoint, request)).await;
-            let response = response.unwrap_or_else(|_| Err(timed_out()));
-            return Ok((endpoint.clone(), None, response.map_err(|cause| no_response(endpoint.clone(), cause))));
+            return Ok((endpoint.clone(), None, response.unwrap_or_else(|_| Err(no_response(endpoint, timed_out())))));
         }
         let connection = self.client.connect().await?;
         let endpoint = connection.endpoint().to_owned();
@@ -204,16 +203,10 @@ impl AdminClient {
             read_body(connection.send(request.map(Full::new)).await.map_err(|error| error.to_string())?).await
         };
         let response = match tokio::time::timeout(limit, fetch).await {
-            Err(_) => Err(no_response(endpoint.clone(), timed_out())),
+            Err(_) => Err(no_response(&endpoint, timed_out())),
             Ok(Ok(response)) => Ok(response),
-            Ok(Err(cause)) => match first_byte(&endpoint).await {
-                Some(b'H') => return Err(CallError::NoHttp2(cause)),
-                Some(TLS_ALERT) => {
-                    let reason = "the response is not HTTP; a TLS port needs https://".to_owned();
-                    Err(CallError::NotANode { endpoint: endpoint.clone(), reason })
-                }
-                _ => Err(no_response(endpoint.clone(), cause)),
-            },
+            // Proxies without HTTP/2 fail in many ways. If a node has crashed instead, HTTP/1.1 does no harm.
+            Ok(Err(cause)) => return Err(CallError::NoHttp2(cause)),
         };
         Ok((endpoint, Some(connection), response))
     }
@@ -239,6 +232,10 @@ fn timeout(path: &str) -> Duration {
     }
 }
 
+fn no_response(endpoint: &str, cause: String) -> CallError {
+    CallError::Unreachable(format!("no response from {endpoint}: {cause}"))
+}
+
 async fn read_body<B>(response: http::Response<B>) -> Result<Response, String>
 where
     B: hyper::body::Body<Error: Into<Box<dyn std::error::Error + Send + Sync>>>,
@@ -259,19 +256,6 @@ fn body_of(endpoint: &str, (status, body): Response) -> Result<Bytes, CallError>
         (_, Ok(ProbeResult { reasons, .. })) => CallError::NotReady { endpoint, reasons },
         _ => CallError::NotANode { endpoint, reason: format!("HTTP status {status}") },
     })
-}
-
-/// The start of a plaintext port's response to HTTP/2. The error of a port that speaks TLS or only HTTP/1.1 looks like
-/// that of a node that has just stopped, and `--wait` must not wait for it.
-async fn first_byte(endpoint: &str) -> Option<u8> {
-    const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-    let address = endpoint.strip_prefix("http://")?;
-    let first_byte = async {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(HTTP2_PREFACE).await?;
-        stream.read_u8().await
-    };
-    tokio::time::timeout(PROBE_TIMEOUT, first_byte).await.ok()?.ok()
 }
 
 #[cfg(test)]

@@ -78,7 +78,11 @@ async fn verify(args: &ClientArgs) -> anyhow::Result<()> {
     if let Some(differing) = compared.groups.iter().find(|group| group.agree == Some(false)) {
         anyhow::bail!(ReplicasDiffer(differing.group));
     }
-    args.print(&compared, &comparisons_to_text(&compared.groups))
+    args.print(&compared, &comparisons_to_text(&compared.groups))?;
+    match compared.groups.iter().find(|group| group.replicas.is_empty()) {
+        Some(silent) => anyhow::bail!("no replica of group {} responds: run `anabranch health`", silent.group),
+        None => Ok(()),
+    }
 }
 
 async fn move_replica(args: &MoveArgs) -> anyhow::Result<()> {
@@ -149,6 +153,7 @@ mod tests {
             node: *node,
             state: *state,
             lag_entries: *lag,
+            down: false,
         };
         let replicas = replicas.iter().enumerate().map(replica).collect();
         vec![GroupStatus { id: 4, replicas, leader: None, term: 1, applied: None, flushed: None, failure: None }]

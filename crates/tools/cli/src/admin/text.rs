@@ -138,18 +138,23 @@ fn state_word(node: &NodeEntry) -> &'static str {
 /// Returns the ID, leader, term, applied index, flushed index, replicas and state.
 fn cells(group: &GroupStatus) -> [String; 7] {
     let replicas: Vec<_> = group.replicas.iter().map(replica_to_text).collect();
+    // A replica remembers its leader after that one, or the majority, has stopped.
+    let voters = || group.replicas.iter().filter(|replica| replica.state == ReplicaState::Voter);
+    let has_majority = voters().filter(|voter| voter.down).count() * 2 < voters().count().max(1);
+    let is_up = |node: &u64| !group.replicas.iter().any(|replica| replica.node == *node && replica.down);
+    let leader = group.leader.filter(|node| has_majority && is_up(node));
     [
         if group.id == 0 { "catalog".to_owned() } else { group.id.to_string() },
-        cell(group.leader),
+        cell(leader),
         group.term.to_string(),
         cell(group.applied),
         cell(group.flushed),
         replicas.join(", "),
-        group.failure.clone().unwrap_or_else(|| "running".to_owned()),
+        group.failure.clone().unwrap_or_else(|| if leader.is_some() { "running" } else { "no leader" }.to_owned()),
     ]
 }
 
-/// `7@1`, `8@2 (1200 behind)`, `9@3 (learner, 1200 behind)`, `10@4 (leaving)`.
+/// `7@1`, `8@2 (1200 behind)`, `9@3 (learner, 1200 behind)`, `10@4 (leaving)`, `11@5 (down)`.
 fn replica_to_text(replica: &ReplicaEntry) -> String {
     let state = match replica.state {
         ReplicaState::Voter => None,
@@ -157,7 +162,7 @@ fn replica_to_text(replica: &ReplicaEntry) -> String {
         ReplicaState::Leaving => Some("leaving".to_owned()),
     };
     let behind = replica.lag_entries.filter(|lag| *lag > 0).map(|lag| format!("{lag} behind"));
-    let notes: Vec<_> = state.into_iter().chain(behind).collect();
+    let notes: Vec<_> = state.into_iter().chain(replica.down.then(|| "down".to_owned())).chain(behind).collect();
     let place = format!("{}@{}", replica.id, replica.node);
     if notes.is_empty() { place } else { format!("{place} ({})", notes.join(", ")) }
 }

@@ -1,6 +1,6 @@
 //! Reaches a node through a proxy that lacks HTTP/2, which the client library requires.
 
-use super::{CallError, Response, read_body};
+use super::{CallError, Response, no_response, read_body};
 use anabranch_client::ClientConfig;
 use bytes::Bytes;
 use http::Request;
@@ -32,12 +32,21 @@ impl Http1 {
         Ok(Http1 { client: Client::builder(TokioExecutor::new()).build(connector), config: config.clone() })
     }
 
-    pub async fn fetch(&self, endpoint: &str, mut request: Request<Bytes>) -> Result<Response, String> {
-        *request.uri_mut() = format!("{endpoint}{}", request.uri()).parse().map_err(|_| "the URL is invalid")?;
+    pub async fn fetch(&self, endpoint: &str, mut request: Request<Bytes>) -> Result<Response, CallError> {
+        let invalid = || CallError::Settings(format!("the endpoint {endpoint:?} is invalid"));
+        *request.uri_mut() = format!("{endpoint}{}", request.uri()).parse().map_err(|_| invalid())?;
         let host = request.uri().authority().map(ToString::to_string).unwrap_or_default();
-        request.headers_mut().insert("host", host.parse().map_err(|_| "the host is invalid")?);
+        request.headers_mut().insert("host", host.parse().map_err(|_| invalid())?);
         self.config.sign(&host, &mut request);
-        let response = self.client.request(request.map(Full::new)).await;
-        read_body(response.map_err(|error| anyhow::Error::from(error).root_cause().to_string())?).await
+        let error = match self.client.request(request.map(Full::new)).await {
+            Ok(response) => return read_body(response).await.map_err(|cause| no_response(endpoint, cause)),
+            Err(error) => anyhow::Error::from(error),
+        };
+        // `--wait` must not wait for a port of another protocol.
+        if error.chain().any(|cause| cause.downcast_ref().is_some_and(hyper::Error::is_parse)) {
+            let reason = "the response is not HTTP; a TLS port needs https://".to_owned();
+            return Err(CallError::NotANode { endpoint: endpoint.to_owned(), reason });
+        }
+        Err(no_response(endpoint, error.root_cause().to_string()))
     }
 }

@@ -6,6 +6,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use std::convert::Infallible;
 use std::sync::Arc;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
 
 /// A node that gives the same response to every request.
@@ -21,10 +22,7 @@ async fn listen() -> (TcpListener, String) {
 }
 
 async fn node(status: u16, body: &'static str) -> FakeNode {
-    server(Builder::new(TokioExecutor::new()).http2_only(), status, body).await
-}
-
-async fn server(builder: Builder<TokioExecutor>, status: u16, body: &'static str) -> FakeNode {
+    let builder = Builder::new(TokioExecutor::new());
     let ((listener, url), requests) = (listen().await, Arc::<Mutex<Vec<_>>>::default());
     let seen = Arc::clone(&requests);
     let service = hyper::service::service_fn(move |request: Request<Incoming>| {

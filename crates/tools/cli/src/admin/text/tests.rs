@@ -2,7 +2,7 @@ use super::*;
 use anabranch_admin_api::{HotKey, ShardEntry};
 
 fn replica(id: u64, node: u64, state: ReplicaState, lag_entries: Option<u64>) -> ReplicaEntry {
-    ReplicaEntry { id, node, state, lag_entries }
+    ReplicaEntry { id, node, state, lag_entries, down: false }
 }
 
 fn node(id: u64, state: NodeState, replicas: Option<u32>, leads: Option<u32>) -> NodeEntry {
