@@ -190,8 +190,8 @@ impl Node {
             Reporter { identity, bound, metadata: metadata.clone(), storage, router, health, down, repairs, env };
         frontends.set_operations(roles.operations(metadata, &work));
         let kms = keys::open(config, directory, &view.load(), &work);
-        let gateway = gateway(config, view, &roles, (memory, kms, metrics), &work);
-        frontends.serve_calls(gateway, (config, &roles), reporter, &work);
+        let gateway = gateway(config, view, &roles, (memory, Arc::clone(&kms), metrics), &work);
+        frontends.serve_calls((gateway, kms), (config, &roles), reporter, &work);
         membership_watch::check_secret_at_start(net, &roles.metadata, &self.health).await;
         self.health.enter(Phase::Serving);
         Ok(bound)

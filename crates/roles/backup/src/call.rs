@@ -29,6 +29,8 @@ pub(crate) enum Call {
     SealShards(StreamUid),
     /// Publishes the restored streams and tables.
     FinishRestore { backup: String },
+    /// Unwraps the data keys of the image in the payload. The reply is an `Option<String>`: why one of them failed.
+    CheckKeys,
 }
 
 /// A cluster, including every change that was acknowledged before the call.

@@ -1,5 +1,6 @@
 //! The errors of the backup commands.
 
+/// A backup command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The location or a setting of its store is invalid. No request was sent.
@@ -7,19 +8,41 @@ pub enum BackupError {
     Settings(String),
     #[error("cannot access {location}: {reason}")]
     Store { location: String, reason: String },
-    /// An object of a backup is missing or is not what was written.
-    #[error("{object} {fault}: repair it from a copy, or use another backup")]
-    Object {
-        /// The object's location.
-        object: String,
-        fault: String,
-    },
+    /// An object of a backup is not what was written. The command that meets it adds the remedy.
+    #[error("{object} {fault}")]
+    Object { object: String, fault: Fault },
+    /// The location belongs to another cluster, so repeating the command cannot help.
+    #[error("{0}")]
+    NotOwner(String),
     /// The cluster failed or rejected a call, or the cluster and the repository do not fit together.
     #[error("{0}")]
     Failed(String),
 }
 
+/// What is wrong with an object.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Fault {
+    #[error("is missing")]
+    Missing,
+    #[error("is corrupt ({0})")]
+    Corrupt(String),
+    #[error("is corrupt or too new: it has format version {0}, this build reads {VERSION}", VERSION = crate::repository::VERSION)]
+    Version(u8),
+}
+
+pub(crate) fn failed<T>(reason: impl Into<String>) -> Result<T, BackupError> {
+    Err(BackupError::Failed(reason.into()))
+}
+
 /// The error for data that passed its checksum, or came from a node, and that this version cannot decode.
 pub(crate) fn unreadable(error: impl std::fmt::Display) -> BackupError {
     BackupError::Failed(format!("cannot decode backup data: {error}; use the same version as the cluster"))
+}
+
+/// Separates a fault of one object, which a command may survive, from a failure of the store.
+pub(crate) fn survivable<T>(result: Result<T, BackupError>) -> Result<Result<T, Fault>, BackupError> {
+    match result {
+        Err(BackupError::Object { fault, .. }) => Ok(Err(fault)),
+        other => other.map(Ok),
+    }
 }

@@ -6,24 +6,37 @@
 //! Start with `create.rs` and `restore.rs`. The objects are described in docs/internals/formats/backup.md.
 
 mod call;
+mod continuous;
 mod create;
 mod error;
+mod gap;
+mod import;
 mod job;
 mod location;
+mod lock;
 mod manifest;
+mod node;
+mod ownership;
 mod prune;
 mod repository;
 mod restore;
+mod segment;
 mod service;
+mod upload;
+mod verify;
 
 #[cfg(test)]
 mod tests;
 
-pub use create::Created;
-pub use error::BackupError;
-pub use job::{Job, Node};
+pub use create::{CreateOptions, Created};
+pub use error::{BackupError, Fault};
+pub use gap::{Gap, ShardGap};
+pub use job::Job;
 pub use location::{S3Credentials, S3Options};
 pub use manifest::Summary;
+pub use node::Node;
+pub use prune::{Keep, PruneOptions, Pruned};
 pub use repository::Repository;
 pub use restore::{RestoreOptions, Restored};
 pub use service::{BackupService, CallFailed};
+pub use verify::{CorruptObject, Verified};

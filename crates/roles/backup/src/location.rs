@@ -1,7 +1,7 @@
 //! Opens the store that a location names: a directory, or `s3://BUCKET/PREFIX`.
 
 use crate::error::BackupError;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
@@ -58,7 +58,7 @@ pub enum S3Credentials {
 pub(crate) fn open(location: &str, s3: &S3Options, may_create: bool) -> Result<Box<dyn ObjectStore>, BackupError> {
     match location.split_once("://") {
         Some(("s3", rest)) => open_bucket(rest, s3).map_err(BackupError::Settings),
-        None if !location.is_empty() => {
+        None if !location.is_empty() && !location.to_ascii_lowercase().starts_with("s3:") => {
             let failed = |reason: String| BackupError::Store { location: location.to_owned(), reason };
             if may_create {
                 // A backup holds the records of all streams.
@@ -86,6 +86,8 @@ fn open_bucket(bucket_and_prefix: &str, s3: &S3Options) -> Result<Box<dyn Object
     let mut client = ClientOptions::new().with_timeout(REQUEST_TIMEOUT).with_read_timeout(READ_TIMEOUT);
     // Not every compatible store has bulk deletes.
     let mut builder = AmazonS3Builder::new().with_bucket_name(bucket).with_disable_bulk_delete(true);
+    // A bucket with Object Lock rejects a put without a checksum.
+    builder = builder.with_checksum_algorithm(Checksum::SHA256);
     if let Some(endpoint) = &s3.endpoint {
         let uri = endpoint.parse::<http::Uri>().ok().filter(|uri| uri.host().is_some_and(|host| !host.is_empty()));
         let scheme = uri.as_ref().and_then(http::Uri::scheme_str).filter(|scheme| ["http", "https"].contains(scheme));

@@ -1,9 +1,12 @@
 //! The contents of a backup's objects, in the `postcard` encoding. A changed layout needs a new format version.
 
+use crate::error::{BackupError, unreadable};
+use anabranch_catalog::{Image, StreamMap};
 use anabranch_coordination::Snapshot;
 use anabranch_types::{ClusterId, Counter, ShardId, StreamUid, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// A backup. It exists once this is stored, and names every object that a restore needs.
@@ -19,8 +22,10 @@ pub(crate) struct Manifest {
     pub consumer_groups: u64,
     /// Holds a [`State`].
     pub state: ObjectRef,
-    pub streams: BTreeMap<StreamUid, Records>,
+    pub streams: Streams,
 }
+
+pub(crate) type Streams = BTreeMap<StreamUid, Records>;
 
 /// An object, and what it must contain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +55,7 @@ pub(crate) struct Records {
     pub shards: BTreeMap<ShardId, Position>,
 }
 
-/// An object with chunks of one stream: pages, each a `(ShardId, length)` and a list of chunks of that length.
+/// An object with chunks of one stream.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Segment {
     pub object: ObjectRef,
@@ -67,6 +72,13 @@ pub(crate) struct Position {
     pub arrival: Timestamp,
     /// The shard's records that arrived earlier had expired, and are not restored.
     pub visible_from: Timestamp,
+}
+
+/// The body of `generations/NUMBER`: the cluster that took the generation, and the newest backup at that time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Claim {
+    pub cluster: u128,
+    pub newest: String,
 }
 
 /// A backup, as the commands print it.
@@ -123,6 +135,12 @@ impl Records {
     }
 }
 
+/// Decodes an image of [`State::streams`].
+pub(crate) fn stream_of(uid: StreamUid, image: &[u8]) -> Result<Arc<StreamMap>, BackupError> {
+    let map = Image::decode(image).map_err(unreadable)?.load().map_err(unreadable)?;
+    map.stream(uid).cloned().ok_or_else(|| unreadable("an image lacks its stream"))
+}
+
 /// The last millisecond that RFC 3339 can express.
 const TIME_MAX_MS: u64 = 253_402_300_799_999;
 
@@ -138,4 +156,18 @@ pub(crate) fn id_at(time: Timestamp) -> String {
 /// Whether `text` has the form of an id. Other files in the location are never read or deleted.
 pub(crate) fn is_id(text: &str) -> bool {
     text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte }).eq(*b"00000000T000000.000Z")
+}
+
+/// The inverse of [`id_at`].
+pub(crate) fn time_of(id: &str) -> Option<Timestamp> {
+    let part = |from: usize, to: usize| id.get(from..to);
+    let text = format!("{}-{}-{}:{}:{}", part(0, 4)?, part(4, 6)?, part(6, 11)?, part(11, 13)?, part(13, id.len())?);
+    let since = humantime::parse_rfc3339(&text).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    Some(Timestamp::EPOCH.plus(since))
+}
+
+/// The id of the backup that uploaded the object `objects/ID/RANDOM`. `None` for any other file.
+pub(crate) fn uploader_of(name: &str) -> Option<&str> {
+    let (id, random) = name.split_once('/')?.1.split_once('/')?;
+    (is_id(id) && random.len() == 32 && random.bytes().all(|byte| byte.is_ascii_hexdigit())).then_some(id)
 }

@@ -1,39 +1,247 @@
-//! Deletes old backups, and the objects that no remaining backup uses.
+//! Deletes old backups of one cluster, and the objects that no remaining backup uses.
 
-use crate::error::BackupError;
+use crate::error::{BackupError, failed, survivable};
 use crate::job::Job;
-use crate::manifest::is_id;
-use crate::repository::{MANIFESTS, OBJECTS};
+use crate::lock::Lock;
+use crate::manifest::{Manifest, uploader_of};
+use crate::repository::{CORRUPT, MANIFESTS, OBJECTS, PIN, SKIPPED};
+use anabranch_types::{ClusterId, Timestamp};
 use futures::future::try_join_all;
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
+use std::time::Duration;
 
-/// How many objects are deleted at once.
 const DELETES_AT_ONCE: usize = 16;
+/// The lock is confirmed before this many deletes, and also if time has passed.
+const DELETES_PER_CONFIRMATION: usize = 16 * DELETES_AT_ONCE;
+const CONFIRMATION_TIME: Duration = Duration::from_secs(2);
+/// How long a pin keeps its backup.
+const PIN_TIME: Duration = Duration::from_secs(7 * 86_400);
+
+/// Which of a cluster's backups stay. A backup stays if either rule keeps it. Without rules, all stay.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Keep {
+    /// The newest so many.
+    pub count: Option<NonZeroUsize>,
+    /// Those that are at most this much older than the newest, which always stays.
+    pub duration: Option<Duration>,
+}
+
+/// The choices of `backup prune`.
+#[derive(Debug, Clone, Default)]
+pub struct PruneOptions {
+    pub keep: Keep,
+    /// The cluster whose backups `keep` applies to. It is required if the location has several.
+    pub cluster: Option<String>,
+    /// Backups to delete, even if they are unreadable, another cluster's or partly restored.
+    pub ids: Vec<String>,
+}
+
+/// What was deleted.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Pruned {
+    /// The ids of the backups.
+    pub deleted: Vec<String>,
+    pub deleted_objects: u64,
+    pub deleted_bytes: u64,
+}
+
+/// The names and sizes of objects that no backup will ever use again.
+pub(crate) type Garbage = BTreeMap<String, u64>;
+
+/// Each backup by id. `None` if its manifest is unreadable.
+type Owners = BTreeMap<String, Option<Backup>>;
+
+#[derive(Clone, Copy)]
+struct Backup {
+    cluster: u128,
+    created: Timestamp,
+    /// As far as `backup verify` has found.
+    is_corrupt: bool,
+}
 
 impl Job<'_> {
-    /// Keeps the newest `keep` backups up to `own`, and returns the ids of the deleted ones. Leaves the objects of a
-    /// backup that began later, which may still be running.
-    pub(crate) async fn prune(&self, keep: NonZeroUsize, own: &str) -> Result<Vec<String>, BackupError> {
-        let mut unused = self.repository.sizes(OBJECTS).await?;
-        unused.retain(|name, _| name.split('/').nth(1).is_some_and(|id| is_id(id) && id <= own));
-        let ids = self.repository.ids().await?;
-        let (old, kept) = ids.split_at(ids.partition_point(|id| id.as_str() <= own).saturating_sub(keep.get()));
-        // An unreadable manifest ends this before anything is deleted, because its objects are unknown.
-        for id in kept {
-            let unknown = |error| BackupError::Failed(format!("cannot delete old backups: {error}"));
-            for object in self.repository.manifest(id).await.map_err(unknown)?.objects() {
-                unused.remove(&object.name);
+    /// Deletes backups. It writes no data, so it works on a full disk.
+    ///
+    /// # Errors
+    /// [`BackupError`]. An interrupted run leaves every remaining backup whole.
+    pub async fn prune(&self, options: &PruneOptions) -> Result<Pruned, BackupError> {
+        self.locked(async |lock| {
+            let owners = self.owners().await?;
+            let ids: Vec<String> = owners.keys().cloned().collect();
+            options.ids.iter().try_for_each(|id| self.repository.find(&ids, Some(id)).map(drop))?;
+            let cluster = self.choose_cluster(&owners, options)?;
+            let (deleted, mut garbage) = self.delete_backups(lock, &owners, cluster, options).await?;
+            let (deleted_objects, deleted_bytes) = (garbage.len() as u64, garbage.values().sum());
+            self.delete_objects(lock, &mut garbage, Duration::MAX).await?;
+            Ok(Pruned { deleted, deleted_objects, deleted_bytes })
+        })
+        .await
+    }
+
+    /// Deletes the manifests of the cluster's backups that `keep` does not keep. Returns their ids.
+    pub(crate) async fn prune_own(
+        &self,
+        lock: &Lock<'_>,
+        cluster: u128,
+        keep: Keep,
+    ) -> Result<(Vec<String>, Garbage), BackupError> {
+        let owners = self.owners().await?;
+        let others = owners.values().flatten().filter(|backup| backup.cluster != cluster).count();
+        if others > 0 && keep != Keep::default() {
+            (self.report)(&format!("kept {others} backups of other clusters: `anabranch backup prune` deletes them"));
+        }
+        self.delete_backups(lock, &owners, Some(cluster), &PruneOptions { keep, ..Default::default() }).await
+    }
+
+    async fn owners(&self) -> Result<Owners, BackupError> {
+        let (mut owners, corrupt) = (Owners::new(), self.corrupt_objects().await?);
+        for id in self.repository.ids().await? {
+            let manifest = survivable(self.repository.manifest(&id).await)?;
+            let backup = |manifest: Manifest| {
+                let is_corrupt = manifest.objects().any(|object| corrupt.contains_key(&object.name));
+                Backup { cluster: manifest.cluster, created: manifest.created, is_corrupt }
+            };
+            owners.insert(id, manifest.ok().map(backup));
+        }
+        Ok(owners)
+    }
+
+    fn choose_cluster(&self, owners: &Owners, options: &PruneOptions) -> Result<Option<u128>, BackupError> {
+        let clusters = owners.values().flatten().map(|of| (ClusterId(of.cluster).to_string(), of.cluster));
+        let clusters: BTreeMap<String, u128> = clusters.collect();
+        let (location, names) = (&self.repository.location, clusters.keys().cloned().collect::<Vec<_>>().join(", "));
+        match &options.cluster {
+            Some(name) if !clusters.contains_key(name) => failed(format!(
+                "{location} has no backups of cluster {name:?}: `anabranch backup ls` lists its backups"
+            )),
+            Some(name) => Ok(clusters.get(name).copied()),
+            None if clusters.len() <= 1 => Ok(clusters.into_values().next()),
+            None if options.keep == Keep::default() => Ok(None),
+            None => failed(format!("{location} holds the backups of several clusters ({names}): pass --cluster")),
+        }
+    }
+
+    /// Manifests go first, so that an interruption leaves no incomplete backup.
+    async fn delete_backups(
+        &self,
+        lock: &Lock<'_>,
+        owners: &Owners,
+        cluster: Option<u128>,
+        options: &PruneOptions,
+    ) -> Result<(Vec<String>, Garbage), BackupError> {
+        let mut doomed: BTreeSet<&str> = options.ids.iter().map(String::as_str).collect();
+        let own = owners.iter().filter(|(id, _)| !doomed.contains(id.as_str()));
+        let own = own.filter_map(|(id, backup)| Some((id.as_str(), backup.filter(|of| Some(of.cluster) == cluster)?)));
+        let own: Vec<(&str, Backup)> = own.collect();
+        let intact = own.iter().rfind(|(_, backup)| !backup.is_corrupt).map(|(id, _)| *id);
+        for id in options.keep.expired(&own, self.env.clock.wall().min(lock.acquired())) {
+            if Some(id) == intact {
+                self.warn(format!("kept backup {id}, because all newer ones are corrupt"));
+            } else if is_pinned(lock, id) {
+                (self.report)(&format!(
+                    "kept backup {id} for an unfinished restore, or for records that the cluster lost"
+                ));
+            } else {
+                doomed.insert(id);
             }
         }
-        // Manifests go first, so that an interruption leaves no incomplete backup.
-        for id in old {
+        let garbage = self.garbage(owners, &doomed).await?;
+        for id in &doomed {
+            lock.confirm().await?;
             self.repository.delete(&format!("{MANIFESTS}/{id}")).await?;
         }
-        let unused: Vec<String> = unused.into_keys().collect();
-        for (nth, names) in unused.chunks(DELETES_AT_ONCE).enumerate() {
-            self.progress(|| format!("deleting unused objects: {} left", unused.len() - nth * DELETES_AT_ONCE));
-            try_join_all(names.iter().map(|name| self.repository.delete(name))).await?;
+        for (name, _) in pins(lock).filter(|(_, id)| doomed.contains(id) || !owners.contains_key(*id)) {
+            self.repository.delete(&name.replacen(PIN, SKIPPED, 1)).await?;
+            self.repository.delete(name).await?;
         }
-        Ok(old.to_vec())
+        if lock.top.contains_key(CORRUPT) {
+            let mut corrupt = self.corrupt_objects().await?;
+            corrupt.retain(|name, _| !garbage.contains_key(name));
+            // The disk may be full, and a stale entry is harmless.
+            let _stale = self.write_corrupt_objects(&corrupt).await;
+        }
+        Ok((doomed.into_iter().map(str::to_owned).collect(), garbage))
     }
+
+    /// The objects that are certainly unused once the `doomed` backups are gone.
+    async fn garbage(&self, owners: &Owners, doomed: &BTreeSet<&str>) -> Result<Garbage, BackupError> {
+        let mut unused = self.repository.sizes(OBJECTS).await?;
+        let (mut of_doomed, mut newest_unreadable) = (BTreeSet::new(), None);
+        for (id, owner) in owners {
+            let manifest = if owner.is_some() { Some(self.repository.manifest(id).await?) } else { None };
+            let objects = manifest.iter().flat_map(Manifest::objects);
+            if doomed.contains(id.as_str()) {
+                of_doomed.extend(objects.map(|object| object.name.clone()));
+            } else if manifest.is_some() {
+                objects.for_each(|object| _ = unused.remove(&object.name));
+            } else {
+                let remedy = format!("delete it with `anabranch backup prune --id {id}` if no other build can read it");
+                self.warn(format!(
+                    "kept backup {id} and all older objects, because its manifest is unreadable: {remedy}"
+                ));
+                newest_unreadable = Some(id.as_str());
+            }
+        }
+        let unfinished = self.repository.unfinished().await?.map(|(_, streams)| streams).unwrap_or_default();
+        unfinished
+            .values()
+            .flat_map(|records| &records.segments)
+            .for_each(|segment| _ = unused.remove(&segment.object.name));
+        // An object that no manifest names is left over from an interrupted run. Only a single cluster proves whose.
+        let clusters: BTreeSet<u128> = owners.values().flatten().map(|backup| backup.cluster).collect();
+        unused.retain(|name, _| {
+            let Some(uploader) = uploader_of(name) else { return false };
+            let is_ours = clusters.len() == 1 || of_doomed.contains(name) || doomed.contains(uploader);
+            is_ours && Some(uploader) > newest_unreadable
+        });
+        Ok(unused)
+    }
+
+    /// Deletes objects and removes them from `garbage`, until the monotonic time `until`. Always deletes some.
+    pub(crate) async fn delete_objects(
+        &self,
+        lock: &Lock<'_>,
+        garbage: &mut Garbage,
+        until: Duration,
+    ) -> Result<(), BackupError> {
+        let (mut deleted, mut confirmed) = (0, Duration::ZERO);
+        while !garbage.is_empty() && (deleted < DELETES_PER_CONFIRMATION || self.env.clock.monotonic() < until) {
+            if deleted % DELETES_PER_CONFIRMATION == 0 || self.env.clock.monotonic() > confirmed + CONFIRMATION_TIME {
+                confirmed = self.env.clock.monotonic();
+                lock.confirm().await?;
+            }
+            self.progress(|| format!("deleting unused objects: {} left", garbage.len()));
+            let names: Vec<_> = std::iter::from_fn(|| garbage.pop_first()).take(DELETES_AT_ONCE).collect();
+            try_join_all(names.iter().map(|(name, _)| self.repository.delete(name))).await?;
+            deleted += DELETES_AT_ONCE;
+        }
+        Ok(())
+    }
+}
+
+impl Keep {
+    /// The backups that no rule keeps. `backups` are oldest first. One from after `now` ages no other.
+    fn expired<'i>(self, backups: &[(&'i str, Backup)], now: Timestamp) -> Vec<&'i str> {
+        let Some((_, newest)) = backups.last().filter(|_| self != Keep::default()) else { return Vec::new() };
+        let old = &backups[..backups.len().saturating_sub(self.count.map_or(1, NonZeroUsize::get))];
+        let horizon = self.duration.map(|span| newest.created.min(now).minus(span));
+        old.iter().filter(|(_, old)| horizon.is_none_or(|horizon| old.created < horizon)).map(|(id, _)| *id).collect()
+    }
+}
+
+/// The name of the object that keeps backup `id` for `cluster`, which is restoring it or has lost its records.
+pub(crate) fn pin_name(id: &str, cluster: u128) -> String {
+    format!("{PIN}{id}-{cluster:032x}")
+}
+
+/// The name of each pin, and the id of its backup.
+fn pins<'l>(lock: &'l Lock<'_>) -> impl Iterator<Item = (&'l str, &'l str)> {
+    let pins = lock.top.keys().filter_map(|name| Some((name.as_str(), name.strip_prefix(PIN)?.split_once('-')?.0)));
+    pins.filter(|(_, id)| crate::manifest::is_id(id))
+}
+
+pub(crate) fn is_pinned(lock: &Lock<'_>, id: &str) -> bool {
+    pins(lock).any(|(name, pinned)| pinned == id && lock.age(name) < PIN_TIME)
 }

@@ -1,9 +1,10 @@
 //! Reads and writes the checksummed objects at one location.
 
-use crate::error::BackupError;
+use crate::error::{BackupError, Fault, failed, survivable};
 use crate::location::{self, S3Options};
-use crate::manifest::{Manifest, ObjectRef, Summary, is_id};
+use crate::manifest::{Claim, Manifest, ObjectRef, State, Streams, Summary, is_id};
 use anabranch_cluster::{pack, unpack};
+use anabranch_types::Timestamp;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use object_store::path::Path;
@@ -15,21 +16,32 @@ use std::collections::BTreeMap;
 pub(crate) const MANIFESTS: &str = "manifests";
 /// One folder per backup, with the objects that it uploaded.
 pub(crate) const OBJECTS: &str = "objects";
-/// One empty object per recovery generation that a restore or a backed-up cluster has used.
-pub(crate) const GENERATIONS: &str = "generations";
+/// One object per recovery generation that a restore or a backed-up cluster has used.
+const GENERATIONS: &str = "generations";
 /// The progress of an interrupted backup.
 pub(crate) const UNFINISHED: &str = "unfinished-backup";
+/// The objects that `backup verify` has found corrupt.
+pub(crate) const CORRUPT: &str = "corrupt-objects";
+/// The cluster that has last passed `--take-over`.
+pub(crate) const OWNER: &str = "owner";
+/// Starts the name of the list of the segments that an unfinished restore has skipped.
+pub(crate) const SKIPPED: &str = "skipped-";
+/// Starts the name of an empty object that keeps a backup from being pruned.
+pub(crate) const PIN: &str = "pin-";
 
 const MAGIC: [u8; 4] = *b"ANBK";
-const VERSION: u8 = 1;
+pub(crate) const VERSION: u8 = 1;
 /// The magic, the version and the checksum.
 const HEADER_BYTES: usize = 9;
 /// An object is read into memory. No backup writes one of nearly this size.
 const OBJECT_BYTES_MAX: u64 = 1 << 30;
 
+/// The time at which each object was last written, by the store's clock.
+pub(crate) type Listing = BTreeMap<String, Timestamp>;
+
 /// The backups in a directory or under a prefix of a bucket.
 pub struct Repository {
-    store: Box<dyn ObjectStore>,
+    pub(crate) store: Box<dyn ObjectStore>,
     pub(crate) location: String,
 }
 
@@ -49,7 +61,11 @@ impl Repository {
     pub async fn summaries(&self) -> Result<Vec<Result<Summary, BackupError>>, BackupError> {
         let mut summaries = Vec::new();
         for id in self.ids().await? {
-            summaries.push(self.manifest(&id).await.map(|manifest| manifest.summary()));
+            match self.manifest(&id).await {
+                // It was pruned after the listing.
+                Err(BackupError::Object { fault: Fault::Missing, .. }) => {}
+                manifest => summaries.push(manifest.map(|manifest| manifest.summary())),
+            }
         }
         Ok(summaries)
     }
@@ -61,6 +77,18 @@ impl Repository {
         Ok(ids.filter(|id| is_id(id)).map(str::to_owned).collect())
     }
 
+    /// Finds the backup `wanted`, or else the newest, among `ids`.
+    pub(crate) fn find<'i>(&self, ids: &'i [String], wanted: Option<&str>) -> Result<&'i String, BackupError> {
+        let location = &self.location;
+        match (ids.iter().rfind(|id| wanted.is_none_or(|wanted| *id == wanted)), wanted) {
+            (Some(id), _) => Ok(id),
+            (None, None) => failed(format!("{location} has no backups")),
+            (None, Some(id)) => {
+                failed(format!("{location} has no backup {id}: `anabranch backup ls` lists its backups"))
+            }
+        }
+    }
+
     pub(crate) async fn manifest(&self, id: &str) -> Result<Manifest, BackupError> {
         self.read_value(&format!("{MANIFESTS}/{id}")).await
     }
@@ -69,9 +97,58 @@ impl Repository {
         self.write(format!("{MANIFESTS}/{}", manifest.id), pack(manifest, &[])).await.map(drop)
     }
 
-    /// Makes later restores choose a higher recovery generation.
-    pub(crate) async fn record_generation(&self, generation: u8) -> Result<(), BackupError> {
-        self.write(format!("{GENERATIONS}/{generation}"), Bytes::new()).await.map(drop)
+    pub(crate) async fn state(&self, manifest: &Manifest) -> Result<State, BackupError> {
+        self.decode(&manifest.state.name, &self.read(&manifest.state).await?)
+    }
+
+    /// The cluster of an interrupted backup, and the records that it has uploaded.
+    pub(crate) async fn unfinished(&self) -> Result<Option<(u128, Streams)>, BackupError> {
+        Ok(survivable(self.read_value(UNFINISHED).await)?.ok())
+    }
+
+    /// Makes later restores choose a higher recovery generation. `ids` are the current backups.
+    pub(crate) async fn record_generation(
+        &self,
+        generation: u8,
+        cluster: u128,
+        ids: &[String],
+    ) -> Result<(), BackupError> {
+        let claim = Claim { cluster, newest: ids.last().cloned().unwrap_or_default() };
+        self.write(format!("{GENERATIONS}/{generation}"), pack(&claim, &[])).await.map(drop)
+    }
+
+    /// `None` if the generation is not recorded, and `Some(None)` if its record has no details.
+    pub(crate) async fn generation(&self, generation: u8) -> Result<Option<Option<Claim>>, BackupError> {
+        Ok(match survivable(self.read_value(&format!("{GENERATIONS}/{generation}")).await)? {
+            Err(Fault::Missing) => None,
+            claim => Some(claim.ok()),
+        })
+    }
+
+    pub(crate) async fn highest_generation(&self) -> Result<u8, BackupError> {
+        let names = self.sizes(GENERATIONS).await?;
+        Ok(names.keys().filter_map(|name| name.rsplit('/').next()?.parse().ok()).max().unwrap_or(0))
+    }
+
+    /// The objects that are in no folder.
+    pub(crate) async fn top(&self) -> Result<Listing, BackupError> {
+        let listed = self.store.list_with_delimiter(None).await.map_err(|error| self.failed(&error))?;
+        let modified = |object: &ObjectMeta| u64::try_from(object.last_modified.timestamp_millis()).unwrap_or(0);
+        let entry = |object: &ObjectMeta| (object.location.to_string(), Timestamp::from_millis(modified(object)));
+        Ok(listed.objects.iter().map(entry).collect())
+    }
+
+    /// Writes an object of no bytes, which needs no free block.
+    pub(crate) async fn touch(&self, name: &str) -> Result<(), BackupError> {
+        self.store.put(&Path::from(name), PutPayload::new()).await.map(drop).map_err(|error| self.failed(&error))
+    }
+
+    pub(crate) async fn exists(&self, name: &str) -> Result<bool, BackupError> {
+        match self.store.head(&Path::from(name)).await {
+            Ok(_) => Ok(true),
+            Err(object_store::Error::NotFound { .. }) => Ok(false),
+            Err(error) => Err(self.failed(&error)),
+        }
     }
 
     /// The names and sizes of all objects below `folder`.
@@ -87,7 +164,7 @@ impl Repository {
         manifest.objects().try_for_each(|object| match sizes.get(&object.name) {
             Some(bytes) if *bytes == object.bytes => Ok(()),
             Some(bytes) => Err(self.corrupt(&object.name, format!("it has {bytes} bytes, not {}", object.bytes))),
-            None => Err(self.fault(&object.name, "is missing".to_owned())),
+            None => Err(self.fault(&object.name, Fault::Missing)),
         })
     }
 
@@ -108,8 +185,11 @@ impl Repository {
 
     /// Reads an object that holds one value.
     pub(crate) async fn read_value<T: DeserializeOwned>(&self, name: &str) -> Result<T, BackupError> {
-        let (_, body) = self.read_any(name).await?;
-        unpack::<T>(&body).map(|(value, _)| value).map_err(|_| self.corrupt(name, "it cannot be decoded"))
+        self.decode(name, &self.read_any(name).await?.1)
+    }
+
+    fn decode<T: DeserializeOwned>(&self, name: &str, body: &Bytes) -> Result<T, BackupError> {
+        unpack::<T>(body).map(|(value, _)| value).map_err(|_| self.corrupt(name, "it cannot be decoded"))
     }
 
     async fn read_any(&self, name: &str) -> Result<(u32, Bytes), BackupError> {
@@ -118,7 +198,7 @@ impl Repository {
                 return Err(self.corrupt(name, format!("it has more than {OBJECT_BYTES_MAX} bytes")));
             }
             Ok(found) => found.bytes().await.map_err(|error| self.failed(&error))?,
-            Err(object_store::Error::NotFound { .. }) => return Err(self.fault(name, "is missing".to_owned())),
+            Err(object_store::Error::NotFound { .. }) => return Err(self.fault(name, Fault::Missing)),
             Err(error) => return Err(self.failed(&error)),
         };
         if object.len() < HEADER_BYTES || !object.starts_with(&MAGIC) {
@@ -126,8 +206,7 @@ impl Repository {
         }
         let version = object[MAGIC.len()];
         if version != VERSION {
-            let fault = format!("is corrupt or too new: it has format version {version}, this build reads {VERSION}");
-            return Err(self.fault(name, fault));
+            return Err(self.fault(name, Fault::Version(version)));
         }
         let body = object.slice(HEADER_BYTES..);
         let checksum = crc32c::crc32c(&body);
@@ -152,11 +231,15 @@ impl Repository {
     }
 
     fn corrupt(&self, name: &str, reason: impl std::fmt::Display) -> BackupError {
-        self.fault(name, format!("is corrupt ({reason})"))
+        self.fault(name, Fault::Corrupt(reason.to_string()))
     }
 
-    fn fault(&self, name: &str, fault: String) -> BackupError {
-        BackupError::Object { object: format!("{}/{name}", self.location.trim_end_matches('/')), fault }
+    fn fault(&self, name: &str, fault: Fault) -> BackupError {
+        BackupError::Object { object: self.path_of(name), fault }
+    }
+
+    pub(crate) fn path_of(&self, name: &str) -> String {
+        format!("{}/{name}", self.location.trim_end_matches('/'))
     }
 
     fn failed(&self, error: &object_store::Error) -> BackupError {

@@ -12,6 +12,7 @@ use anabranch_cluster::{
 };
 use anabranch_coordination::{Command as CoordinationCommand, Reply, Snapshot, decode, encode};
 use anabranch_gateway::AuthorizedGateway;
+use anabranch_kms::Kms;
 use anabranch_runtime::Env;
 use anabranch_types::{AccountId, ClusterId, Counter, GroupId, Region, RequestId, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
@@ -65,6 +66,7 @@ pub struct BackupService {
     pub metadata: MetadataRouter,
     /// Writes to the coordination group.
     pub gateway: Arc<AuthorizedGateway>,
+    pub kms: Arc<dyn Kms>,
     pub env: Env,
 }
 
@@ -89,6 +91,7 @@ impl BackupService {
             Call::ExportStream(uid) => return self.export_stream(uid).await,
             Call::ExportChunks(uid, shard, from) => return self.export_chunks(uid, shard, from).await,
             Call::ImportChunks(uid, shard) => return self.import_chunks(uid, shard, &payload).await,
+            Call::CheckKeys => return self.check_keys(&image()?).await,
             Call::BeginRestore { backup, .. } | Call::FinishRestore { backup } if backup.len() > ID_BYTES_MAX => {
                 return Err(rejected(format!("the id of a backup has at most {ID_BYTES_MAX} bytes")));
             }
@@ -191,6 +194,18 @@ impl BackupService {
             }
         }
         Ok(exported?)
+    }
+
+    async fn check_keys(&self, image: &Image) -> Result<Bytes, CallFailed> {
+        let map = image.load().map_err(rejected)?;
+        for stream in map.streams() {
+            for key in stream.data_keys() {
+                if let Err(error) = self.kms.unwrap_data_key(&key.wrapped, stream.stream.uid).await {
+                    return Ok(pack(&Some(error.to_string()), &[]));
+                }
+            }
+        }
+        Ok(pack(&None::<String>, &[]))
     }
 
     /// Returns once this node's view has the change.

@@ -21,6 +21,7 @@ use anabranch_dynamodb_api::DynamoDbService;
 use anabranch_gateway::{AuthorizedGateway, Gateway, Identities};
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
 use anabranch_http::{HttpOptions, HttpServer, TlsIdentity, TlsName, Verification};
+use anabranch_kms::Kms;
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
 use auth::AuthConfig;
 use backends::Backends;
@@ -159,7 +160,7 @@ impl Frontends {
     /// Enables `/status` and backups, and the client APIs if the node is a gateway.
     pub(super) fn serve_calls(
         &self,
-        gateway: Gateway,
+        (gateway, kms): (Gateway, Arc<dyn Kms>),
         (config, roles): (&NodeConfig, &Roles),
         reporter: Reporter,
         env: &Env,
@@ -174,7 +175,7 @@ impl Frontends {
             shard_metrics() + &lag_metrics() + &cloudwatch_metrics() + &reporter.usage_metrics()
         }));
         let gateway = Arc::new(AuthorizedGateway::new(gateway, Arc::clone(&self.identities)));
-        self.endpoints.set_backups(roles.backups(config, Arc::clone(&gateway), env));
+        self.endpoints.set_backups(roles.backups(config, Arc::clone(&gateway), kms, env));
         if config.roles.has(NodeRole::Gateway) {
             self.backends.set(&gateway);
         } else {

@@ -14,6 +14,7 @@ use anabranch_backup::BackupService;
 use anabranch_catalog::{LabelNode, UpdateNode, Zone};
 use anabranch_cluster::{JoinNode, MetadataNode, MetadataRouter, Router, StorageNode, ViewWatch, reconcile_members};
 use anabranch_gateway::AuthorizedGateway;
+use anabranch_kms::Kms;
 use anabranch_metadata::{Joining, Metadata, MetadataService, announce, announce_label};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_storage::{Hosting, Storage};
@@ -103,7 +104,13 @@ impl Roles {
     }
 
     /// Returns the service for the calls of backups and restores.
-    pub fn backups(&self, config: &NodeConfig, gateway: Arc<AuthorizedGateway>, env: &Env) -> BackupService {
+    pub fn backups(
+        &self,
+        config: &NodeConfig,
+        gateway: Arc<AuthorizedGateway>,
+        kms: Arc<dyn Kms>,
+        env: &Env,
+    ) -> BackupService {
         BackupService {
             cluster: self.identity.cluster,
             account: config.account,
@@ -111,6 +118,7 @@ impl Roles {
             router: self.router.clone(),
             metadata: self.metadata.clone(),
             gateway,
+            kms,
             env: env.clone(),
         }
     }

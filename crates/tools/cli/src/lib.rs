@@ -80,7 +80,8 @@ pub fn run(command: Command) -> Result<(), Failure> {
         let is_invalid = error.is::<anabranch_agent::ConfigError>()
             || error.is::<anabranch_multilang::ConfigError>()
             || error.is::<admin::InvalidStore>();
-        Failure { message: format!("{error:#}"), exit_code: if is_invalid { WRONG_USAGE } else { FAILED } }
+        let failed = if error.is::<Interrupted>() { INTERRUPTED } else { FAILED };
+        Failure { message: format!("{error:#}"), exit_code: if is_invalid { WRONG_USAGE } else { failed } }
     })
 }
 

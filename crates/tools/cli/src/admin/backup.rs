@@ -1,26 +1,23 @@
-//! `anabranch backup`: creates, lists and restores backups. Progress goes to stderr.
+//! `anabranch backup`. Progress goes to stderr.
+
+mod node;
+mod text;
 
 use super::ClientArgs;
-use super::client::{AdminClient, CallError};
 use crate::output::note;
 use anabranch_backup::{
-    BackupError, Created, Job, Node, Repository, RestoreOptions, Restored, S3Credentials, S3Options, Summary,
+    BackupError, CreateOptions, Created, Job, Keep, PruneOptions, Repository, RestoreOptions, S3Credentials, S3Options,
 };
 use anabranch_runtime::Env;
-use bytes::Bytes;
+use anyhow::ensure;
 use clap::builder::BoolishValueParser;
 use clap::{Args, Subcommand, value_parser};
-use futures::future::LocalBoxFuture;
-use std::cell::Cell;
+use node::RetryingNode;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-/// How long a call is retried while the cluster is unavailable. A node can restart in that time.
-const UNAVAILABLE_MAX: Duration = Duration::from_secs(120);
-/// The first pause between attempts. It doubles up to [`PAUSE_MAX`].
-const PAUSE_FIRST: Duration = Duration::from_millis(100);
-/// The longest pause between attempts. Only attempts that are this far apart are reported.
-const PAUSE_MAX: Duration = Duration::from_secs(3);
+const INTERVAL_MIN: Duration = Duration::from_secs(5);
+const INTERVAL_MAX: Duration = Duration::from_secs(86_400);
 
 /// The store's keys have no flags, because other users of the host can read a command line.
 pub const S3_KEY_VARIABLES: [&str; 3] =
@@ -30,14 +27,40 @@ pub const S3_KEY_VARIABLES: [&str; 3] =
 pub enum BackupCommand {
     /// Back up a running cluster. Only records that the location does not have yet are uploaded.
     Create {
-        /// Afterwards keep only this many backups, and delete the objects that only older ones use.
-        #[arg(long, value_name = "COUNT")]
-        keep: Option<NonZeroUsize>,
+        /// Keep running, and start a backup at this interval (5s to 24h). Each replaces the last; one per hour is kept.
+        #[arg(long, value_name = "DURATION", value_parser = interval)]
+        every: Option<Duration>,
+        #[command(flatten)]
+        keep: KeepArgs,
+        /// Back up although the location belongs to another cluster. A plain restore then restores this cluster.
+        #[arg(long)]
+        take_over: bool,
         #[command(flatten)]
         args: BackupArgs,
     },
     /// List the backups at a location, oldest first. Needs no cluster.
     Ls(BackupArgs),
+    /// Read every object of the backups, and exit with 1 if one is corrupt. Needs no cluster.
+    Verify {
+        /// ID of one backup [default: all].
+        #[arg(long)]
+        id: Option<String>,
+        #[command(flatten)]
+        args: BackupArgs,
+    },
+    /// Delete backups, and the objects that no backup uses. Needs no cluster and no free space.
+    Prune {
+        #[command(flatten)]
+        keep: KeepArgs,
+        /// The cluster whose backups --keep and --keep-for apply to, if the location has several.
+        #[arg(long, value_name = "ID")]
+        cluster: Option<String>,
+        /// Delete this backup, even if it is the newest or is unreadable. Can be repeated.
+        #[arg(long)]
+        id: Vec<String>,
+        #[command(flatten)]
+        args: BackupArgs,
+    },
     /// Restore a backup into a new, empty cluster. Run it again to continue after an interruption.
     Restore {
         /// ID of the backup [default: the newest].
@@ -46,12 +69,40 @@ pub enum BackupCommand {
         /// Raise shorter retention periods to this one (24 to 8760), so that the records of an old backup do not expire.
         #[arg(long, value_name = "HOURS", value_parser = value_parser!(u64).range(24..=8_760))]
         min_retention: Option<u64>,
-        /// Use this recovery generation (1 to 127) and write nothing to the location [default: the next unused one].
+        /// Use this recovery generation (1 to 127) and do not record it, as in a drill [default: the next unused one].
         #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u8).range(1..=127))]
         generation: Option<u8>,
+        /// Continue past corrupt objects and missing master keys. List what is left out, and then exit with 1.
+        #[arg(long)]
+        allow_gaps: bool,
         #[command(flatten)]
         args: BackupArgs,
     },
+}
+
+#[derive(Debug, Clone, Copy, Args)]
+pub struct KeepArgs {
+    /// Keep the cluster's newest COUNT backups. Delete its others, and the objects that only they use.
+    #[arg(long, value_name = "COUNT")]
+    keep: Option<NonZeroUsize>,
+    /// Keep its backups of this period before the newest one, such as 48h or 7d. A backup stays if either option keeps it.
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    keep_for: Option<Duration>,
+}
+
+impl From<KeepArgs> for Keep {
+    fn from(args: KeepArgs) -> Self {
+        Keep { count: args.keep, duration: args.keep_for }
+    }
+}
+
+fn duration(text: &str) -> Result<Duration, &'static str> {
+    let parsed = humantime::parse_duration(text).ok().filter(|span| !span.is_zero());
+    parsed.ok_or("use a number above 0 with a unit, such as 30s, 48h or 7d")
+}
+
+fn interval(text: &str) -> Result<Duration, &'static str> {
+    Some(duration(text)?).filter(|span| (INTERVAL_MIN..=INTERVAL_MAX).contains(span)).ok_or("use 5s to 24h")
 }
 
 #[derive(Debug, Clone, Args)]
@@ -95,65 +146,58 @@ impl BackupArgs {
 }
 
 pub(super) async fn run(command: &BackupCommand) -> anyhow::Result<()> {
-    let (BackupCommand::Create { args, .. } | BackupCommand::Ls(args) | BackupCommand::Restore { args, .. }) = command;
-    let may_create = matches!(command, BackupCommand::Create { .. });
-    let repository = match Repository::open(&args.location, &args.s3_options()?, may_create) {
+    use BackupCommand::{Create, Ls, Prune, Restore, Verify};
+    let (Create { args, .. } | Ls(args) | Verify { args, .. } | Prune { args, .. } | Restore { args, .. }) = command;
+    let repository = match Repository::open(&args.location, &args.s3_options()?, matches!(command, Create { .. })) {
         Err(BackupError::Settings(reason)) => return Err(InvalidStore(reason).into()),
         opened => opened?,
     };
-    let connect = || {
-        args.client.client().map(|client| RetryingNode { client, env: Env::system(), has_responded: Cell::new(false) })
-    };
-    match command {
-        BackupCommand::Ls(_) => list(&repository, &args.client).await,
-        BackupCommand::Create { keep, .. } => {
-            let node = connect()?;
-            let created = Job::new(&repository, &node, &node.env, &note).create(*keep).await?;
-            args.client.print(&created, &created_to_text(&created))
-        }
-        BackupCommand::Restore { id, min_retention, generation, .. } => {
-            let node = connect()?;
-            let retention_min = Duration::from_secs(min_retention.unwrap_or(0) * 3_600);
-            let options = RestoreOptions { id: id.clone(), generation: *generation, retention_min };
-            let restored = Job::new(&repository, &node, &node.env, &note).restore(&options).await?;
-            warnings(&restored).iter().for_each(|warning| note(&format!("WARNING: {warning}")));
-            let text = format!("restored backup {}: {}", restored.backup.id, contents(&restored.backup));
-            args.client.print(&restored, &text)
-        }
+    let (env, stop) = (Env::system(), crate::stop_on_signal()?);
+    let job = Job::new(&repository, &env, &note);
+    let result = stop.run_until_cancelled(execute(command, &job, &repository, &args.client)).await;
+    job.unlock().await;
+    match result {
+        Some(result) => result,
+        None if matches!(command, Create { every: Some(_), .. }) => Ok(()),
+        None => Err(crate::Interrupted.into()),
     }
 }
 
-struct RetryingNode {
-    client: AdminClient,
-    env: Env,
-    /// Nothing is retried until a node has responded, because the endpoints are probably wrong.
-    has_responded: Cell<bool>,
-}
-
-impl Node for RetryingNode {
-    fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
-        Box::pin(async move {
-            let env = &self.env;
-            let (until, mut pause) = (env.clock.monotonic() + UNAVAILABLE_MAX, PAUSE_FIRST);
-            loop {
-                let result = self.client.call_backup(message.clone()).await;
-                if !matches!(result, Err(CallError::Unreachable(_))) {
-                    self.has_responded.set(true);
-                }
-                let error = match result {
-                    Ok(reply) => return Ok(reply),
-                    Err(error) => error,
-                };
-                if !error.is_retryable() || !self.has_responded.get() || env.clock.monotonic() >= until {
-                    return Err(BackupError::Failed(error.to_string()));
-                }
-                if pause == PAUSE_MAX {
-                    note(&format!("{error}; retrying"));
-                }
-                env.sleep(pause).await;
-                pause = (pause * 2).min(PAUSE_MAX);
-            }
-        })
+async fn execute(
+    command: &BackupCommand,
+    job: &Job<'_>,
+    repository: &Repository,
+    client: &ClientArgs,
+) -> anyhow::Result<()> {
+    match command.clone() {
+        BackupCommand::Ls(_) => list(repository, client).await,
+        BackupCommand::Create { every, keep, take_over, .. } => {
+            let (node, options) = (RetryingNode::new(client.client()?), CreateOptions { keep: keep.into(), take_over });
+            let print = |created: &Created| client.print(created, &text::created(created));
+            let Some(interval) = every else { return print(&job.create(&node, options).await?) };
+            // Backups must not end because their reader has.
+            match job.create_every(&node, (interval, options), &|created| drop(print(created))).await? {}
+        }
+        BackupCommand::Verify { id, .. } => {
+            let verified = job.verify(id.as_deref()).await?;
+            client.print(&verified, &text::verified(&verified))?;
+            ensure!(verified.corrupt.is_empty(), "{}", text::VERIFY_REMEDY);
+            Ok(())
+        }
+        BackupCommand::Prune { keep, cluster, id, .. } => {
+            let pruned = job.prune(&PruneOptions { keep: keep.into(), cluster, ids: id }).await?;
+            client.print(&pruned, &text::pruned(&pruned))
+        }
+        BackupCommand::Restore { id, min_retention, generation, allow_gaps, .. } => {
+            let retention_min = Duration::from_secs(min_retention.unwrap_or(0) * 3_600);
+            let options = RestoreOptions { id, generation, retention_min, allow_gaps };
+            let restored = job.restore(&RetryingNode::new(client.client()?), &options).await?;
+            text::warnings(&restored).iter().for_each(|warning| note(&format!("WARNING: {warning}")));
+            client.print(&restored, &text::restored(&restored))?;
+            let is_whole = restored.gaps.is_empty() && restored.undecryptable_streams.is_empty();
+            ensure!(is_whole, "the restore has finished and the cluster serves its streams, but records are missing");
+            Ok(())
+        }
     }
 }
 
@@ -166,38 +210,5 @@ async fn list(repository: &Repository, args: &ClientArgs) -> anyhow::Result<()> 
             summary => backups.push(summary?),
         }
     }
-    let mut text =
-        format!("{:<22}{:>7}{:>8}{:>8}{:>14}{:>16}\n", "ID", "STREAMS", "TABLES", "GROUPS", "RECORDS", "BYTES");
-    for Summary { id, streams, tables, consumer_groups, records, bytes, .. } in &backups {
-        text += &format!("{id:<22}{streams:>7}{tables:>8}{consumer_groups:>8}{records:>14}{bytes:>16}\n");
-    }
-    args.print(&serde_json::json!({ "backups": backups }), &text)
-}
-
-fn contents(backup: &Summary) -> String {
-    let Summary { streams, tables, consumer_groups, records, bytes, .. } = backup;
-    format!("{streams} streams, {tables} tables, {consumer_groups} consumer groups, {records} records, {bytes} bytes")
-}
-
-fn created_to_text(created: &Created) -> String {
-    let Created { backup, uploaded_records, uploaded_bytes, deleted } = created;
-    let mut text = format!("created backup {}: {}\n", backup.id, contents(backup));
-    text += &format!("uploaded {uploaded_records} records, {uploaded_bytes} bytes\n");
-    text.extend(deleted.iter().map(|id| format!("deleted backup {id}\n")));
-    text
-}
-
-fn warnings(restored: &Restored) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if !restored.master_keys.is_empty() {
-        let keys = restored.master_keys.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-        let remedy = "every gateway needs the key file of the old cluster";
-        warnings.push(format!("the backup has encrypted records: {remedy}, with the master keys {keys}"));
-    }
-    if !restored.expired_streams.is_empty() {
-        let streams = restored.expired_streams.join(", ");
-        let remedy = "to keep them, restore into a new cluster with --min-retention";
-        warnings.push(format!("all records of {streams} are older than the retention period and expire now: {remedy}"));
-    }
-    warnings
+    args.print(&serde_json::json!({ "backups": backups }), &text::list(&backups))
 }

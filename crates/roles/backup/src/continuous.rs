@@ -1,0 +1,195 @@
+//! `backup create --every`: a backup every few seconds, with a bounded number of objects and requests.
+//!
+//! Each backup replaces the one before it. One per hour is kept instead, and so is the last one that has something which
+//! the next one lacks. Each backup adds a small segment per active stream. Those are merged by exporting their records
+//! again, which needs no reads from the location.
+
+use crate::create::{CreateOptions, Created};
+use crate::error::BackupError;
+use crate::job::Job;
+use crate::lock::Lock;
+use crate::manifest::{Manifest, Records, Streams, uploader_of};
+use crate::node::Node;
+use crate::prune::{Garbage, is_pinned};
+use crate::repository::MANIFESTS;
+use crate::upload::Upload;
+use anabranch_types::StreamUid;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::time::Duration;
+
+/// The time between the backups that are kept. Their segments are all merged, so they hold on to no small ones.
+const KEPT_INTERVAL: Duration = Duration::from_secs(3_600);
+
+/// After so many interleaved backups, a series ends. The other one then finds none, and continues.
+const INTERLEAVED_MAX: u32 = 3;
+
+/// The segments that each stream has got since its last merge.
+#[derive(Default)]
+pub(crate) struct Merges {
+    /// Each stream's records after that merge.
+    settled: Streams,
+    /// Whether to merge them whatever their size.
+    is_forced: bool,
+}
+
+impl Merges {
+    /// Notes the records that an upload starts from. After a repair, the earlier ones name a corrupt segment.
+    pub fn begin(&mut self, uid: StreamUid, records: &Records, is_repaired: bool) {
+        if is_repaired || !self.settled.contains_key(&uid) {
+            self.settle(uid, records);
+        }
+    }
+
+    pub fn settle(&mut self, uid: StreamUid, records: &Records) {
+        self.settled.insert(uid, records.clone());
+    }
+
+    /// If the stream's new segments should be merged, returns its records without them.
+    pub fn due(&mut self, uid: StreamUid, records: &Records, segment_bytes: u64) -> Option<Records> {
+        let settled = self.settled.get(&uid)?;
+        let newest = settled.segments.iter().filter_map(|segment| uploader_of(&segment.object.name)).max();
+        let new = records.segments.iter().rev().take_while(|segment| uploader_of(&segment.object.name) > newest);
+        let (count, bytes) = new.fold((0, 0), |(count, bytes), segment| (count + 1, bytes + segment.object.bytes));
+        if bytes < segment_bytes && !self.is_forced {
+            return None;
+        }
+        if count > (bytes / segment_bytes).max(1) {
+            return Some(settled.clone());
+        }
+        self.settle(uid, records);
+        None
+    }
+}
+
+/// The newest backup of the series, as the next one needs it.
+struct Previous {
+    manifest: Manifest,
+    retentions: BTreeMap<StreamUid, Duration>,
+    merges: Merges,
+    /// The newest backup that is not replaced. No other backup uses an object that a later one uploaded.
+    kept: String,
+    garbage: Garbage,
+}
+
+/// What outlasts a failed backup.
+#[derive(Default)]
+struct Series {
+    /// The monotonic time of the next hourly backup. Only those prune, so that failures do not push out the history.
+    prune_at: Duration,
+    /// How many backups in a row have found one of another command before them.
+    interleaved: u32,
+}
+
+impl Job<'_> {
+    /// Starts a backup every `interval`, and passes each to `done`. Reports a failure and continues, unless it is the
+    /// first backup's.
+    ///
+    /// # Errors
+    /// [`BackupError`] of the first backup, or [`BackupError::NotOwner`].
+    pub async fn create_every(
+        &self,
+        node: &dyn Node,
+        (interval, mut options): (Duration, CreateOptions),
+        done: &dyn Fn(&Created),
+    ) -> Result<Infallible, BackupError> {
+        let (mut previous, mut has_succeeded, mut series) = (None, false, Series::default());
+        loop {
+            let started = self.env.clock.monotonic();
+            self.postpone_progress();
+            let round = async |lock: &Lock<'_>| {
+                let (created, mut newest) = self.round(node, lock, (previous.take(), &mut series), options).await?;
+                done(&created);
+                // The rest can wait, so that a merge does not delay the next backup.
+                self.delete_objects(lock, &mut newest.garbage, started + interval / 2).await?;
+                Ok(newest)
+            };
+            match self.locked(round).await {
+                Ok(newest) => (previous, has_succeeded, options.take_over) = (Some(newest), true, false),
+                Err(error @ BackupError::NotOwner(_)) => return Err(error),
+                Err(error) if !has_succeeded => return Err(error),
+                Err(error) => (self.report)(&format!("ERROR: backup failed, and will be tried again: {error}")),
+            }
+            // Always pause, so that other commands can get the lock.
+            let left = (started + interval).saturating_sub(self.env.clock.monotonic());
+            self.env.sleep(left.max(interval / 5)).await;
+        }
+    }
+
+    async fn round(
+        &self,
+        node: &dyn Node,
+        lock: &Lock<'_>,
+        (previous, series): (Option<Previous>, &mut Series),
+        options: CreateOptions,
+    ) -> Result<(Created, Previous), BackupError> {
+        let (now, start) = (self.env.clock.monotonic(), self.start(node, lock).await?);
+        let is_interleaved = previous.as_ref().is_some_and(|previous| start.ids.last() > Some(&previous.manifest.id));
+        series.interleaved = if is_interleaved { series.interleaved + 1 } else { 0 };
+        if series.interleaved == INTERLEAVED_MAX {
+            let location = &self.repository.location;
+            return Err(BackupError::NotOwner(format!("another command keeps backing up to {location}: run only one")));
+        }
+        // Another command may have added or deleted backups, and the endpoint may lead to another cluster.
+        let mut previous = previous.filter(|previous| {
+            start.ids.last() == Some(&previous.manifest.id) && previous.manifest.cluster == start.cluster.id
+        });
+        let is_kept = previous.is_none() || now >= series.prune_at;
+        let base = match &previous {
+            Some(previous) => previous.manifest.streams.clone(),
+            None => self.base(&start, options.take_over).await?,
+        };
+        let settled = previous.as_mut().map(|previous| std::mem::take(&mut previous.merges.settled));
+        let mut merges = Merges { settled: settled.unwrap_or_default(), is_forced: is_kept };
+        let mut upload = Upload::new(self, node, &start, base);
+        upload.merges = Some(&mut merges);
+        let manifest = upload.all().await?;
+        if is_kept {
+            self.repository.check_objects(&manifest).await?;
+        }
+        self.commit(lock, &manifest, previous.is_none() || upload.saved_at > 0).await?;
+
+        let mut created = upload.created(&manifest);
+        let Upload { objects: mut replaced, retentions, has_diverged, .. } = upload;
+        if has_diverged {
+            self.pin_lost_records(&start).await?;
+        }
+        let (mut kept, mut garbage) = (String::new(), Garbage::new());
+        if let Some(previous) = previous {
+            let (old, has_more) = (&previous.manifest, has_diverged || previous.has_more_than(&manifest, &retentions));
+            if has_more || old.id == previous.kept || is_pinned(lock, &old.id) {
+                kept.clone_from(&old.id);
+            } else {
+                self.repository.delete(&format!("{MANIFESTS}/{}", old.id)).await?;
+                replaced.extend(old.objects().cloned());
+                kept = previous.kept;
+            }
+            garbage = previous.garbage;
+        }
+        replaced.retain(|object| uploader_of(&object.name) > Some(kept.as_str()));
+        let used: BTreeSet<&str> = manifest.objects().map(|object| object.name.as_str()).collect();
+        let unused = replaced.into_iter().filter(|object| !used.contains(object.name.as_str()));
+        garbage.extend(unused.map(|object| (object.name, object.bytes)));
+        if is_kept {
+            kept.clone_from(&manifest.id);
+        }
+        if now >= series.prune_at && !has_diverged {
+            let (deleted, unused) = self.prune_own(lock, manifest.cluster, options.keep).await?;
+            garbage.extend(unused);
+            (created.deleted, series.prune_at) = (deleted, now + KEPT_INTERVAL);
+        }
+        merges.settled.retain(|uid, _| manifest.streams.contains_key(uid));
+        Ok((created, Previous { manifest, retentions, merges, kept, garbage }))
+    }
+}
+
+impl Previous {
+    /// Whether a stream, table or consumer group was deleted, or a retention period shortened. That may be a mistake,
+    /// and this backup is then the way back.
+    fn has_more_than(&self, next: &Manifest, retentions: &BTreeMap<StreamUid, Duration>) -> bool {
+        let is_reduced = |uid| !next.streams.contains_key(uid) || retentions.get(uid) < self.retentions.get(uid);
+        self.manifest.streams.keys().any(is_reduced)
+            || next.tables < self.manifest.tables
+            || next.consumer_groups < self.manifest.consumer_groups
+    }
+}

@@ -1,0 +1,57 @@
+//! The connection of a backup command to the cluster.
+
+use crate::admin::client::{AdminClient, CallError};
+use crate::output::note;
+use anabranch_backup::{BackupError, Node};
+use anabranch_runtime::Env;
+use bytes::Bytes;
+use futures::future::LocalBoxFuture;
+use std::cell::Cell;
+use std::time::Duration;
+
+/// How long a call is retried while the cluster is unavailable. A node can restart in that time.
+const UNAVAILABLE_MAX: Duration = Duration::from_secs(120);
+/// The first pause between attempts. It doubles up to [`PAUSE_MAX`].
+const PAUSE_FIRST: Duration = Duration::from_millis(100);
+/// The longest pause between attempts. Only attempts that are this far apart are reported.
+const PAUSE_MAX: Duration = Duration::from_secs(3);
+
+pub(super) struct RetryingNode {
+    client: AdminClient,
+    env: Env,
+    /// Nothing is retried until a node has responded, because the endpoints are probably wrong.
+    has_responded: Cell<bool>,
+}
+
+impl RetryingNode {
+    pub fn new(client: AdminClient) -> Self {
+        RetryingNode { client, env: Env::system(), has_responded: Cell::new(false) }
+    }
+}
+
+impl Node for RetryingNode {
+    fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
+        Box::pin(async move {
+            let env = &self.env;
+            let (until, mut pause) = (env.clock.monotonic() + UNAVAILABLE_MAX, PAUSE_FIRST);
+            loop {
+                let result = self.client.call_backup(message.clone()).await;
+                if !matches!(result, Err(CallError::Unreachable(_))) {
+                    self.has_responded.set(true);
+                }
+                let error = match result {
+                    Ok(reply) => return Ok(reply),
+                    Err(error) => error,
+                };
+                if !error.is_retryable() || !self.has_responded.get() || env.clock.monotonic() >= until {
+                    return Err(BackupError::Failed(error.to_string()));
+                }
+                if pause == PAUSE_MAX {
+                    note(&format!("{error}; retrying"));
+                }
+                env.sleep(pause).await;
+                pause = (pause * 2).min(PAUSE_MAX);
+            }
+        })
+    }
+}

@@ -1,0 +1,81 @@
+//! The text output of the backup commands.
+
+use anabranch_backup::{CorruptObject, Created, Gap, Pruned, Restored, ShardGap, Summary, Verified};
+
+/// How many shards of a gap are printed. The JSON output has all.
+const SHARDS_MAX: usize = 10;
+
+pub(super) const VERIFY_REMEDY: &str = "the location has corrupt objects. If they break the newest backup, run \
+    `anabranch backup create` now, which uploads their records again. Older backups stay corrupt until they are pruned";
+
+pub(super) fn list(backups: &[Summary]) -> String {
+    let head = format!("{:<22}{:>7}{:>8}{:>8}{:>14}{:>16}", "ID", "STREAMS", "TABLES", "GROUPS", "RECORDS", "BYTES");
+    let rows =
+        backups.iter().map(|Summary { id, streams, tables, consumer_groups, records, bytes, cluster, .. }| {
+            format!("{id:<22}{streams:>7}{tables:>8}{consumer_groups:>8}{records:>14}{bytes:>16}  {cluster}\n")
+        });
+    format!("{head}  CLUSTER\n{}", rows.collect::<String>())
+}
+
+fn contents(backup: &Summary) -> String {
+    let Summary { streams, tables, consumer_groups, records, bytes, .. } = backup;
+    format!("{streams} streams, {tables} tables, {consumer_groups} consumer groups, {records} records, {bytes} bytes")
+}
+
+fn deleted(ids: &[String]) -> String {
+    ids.iter().map(|id| format!("deleted backup {id}\n")).collect()
+}
+
+pub(super) fn created(created: &Created) -> String {
+    let Created { backup, uploaded_records, uploaded_bytes, .. } = created;
+    let uploaded = format!("uploaded {uploaded_records} records, {uploaded_bytes} bytes");
+    format!("created backup {}: {}\n{uploaded}\n{}", backup.id, contents(backup), deleted(&created.deleted))
+}
+
+pub(super) fn pruned(Pruned { deleted: ids, deleted_objects, deleted_bytes }: &Pruned) -> String {
+    format!("{}deleted {deleted_objects} objects, {deleted_bytes} bytes", deleted(ids))
+}
+
+pub(super) fn verified(Verified { intact, objects, bytes, corrupt }: &Verified) -> String {
+    let mut text = String::new();
+    for CorruptObject { object, fault, stream, records, backups } in corrupt {
+        let holds = stream.as_ref().map(|stream| format!(" holds {records} records of {stream} and"));
+        text += &format!("{object} {fault}\n  it{} breaks {}\n", holds.unwrap_or_default(), backups.join(", "));
+    }
+    text + &format!("read {objects} objects, {bytes} bytes: {} backups are intact", intact.len())
+}
+
+pub(super) fn restored(restored: &Restored) -> String {
+    let mut text = format!("restored backup {}: {}\n", restored.backup.id, contents(&restored.backup));
+    for Gap { stream, object, fault, records, shards } in &restored.gaps {
+        text += &format!("gap in {stream}: {records} records were not restored, because {object} {fault}\n");
+        let shards = shards.as_deref().unwrap_or_default();
+        for ShardGap { shard_id, after, before } in shards.iter().take(SHARDS_MAX) {
+            let (after, before) = (after.as_deref().unwrap_or("its start"), before.as_deref().unwrap_or("its end"));
+            text += &format!("  {shard_id} may lack records between {after} and {before}\n");
+        }
+        if shards.len() > SHARDS_MAX {
+            text += &format!("  and so may {} more shards\n", shards.len() - SHARDS_MAX);
+        }
+    }
+    for (stream, reason) in &restored.undecryptable_streams {
+        text += &format!("gap in {stream}: its encrypted records are restored but cannot be read: {reason}\n");
+    }
+    text
+}
+
+pub(super) fn warnings(restored: &Restored) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if !restored.master_keys.is_empty() {
+        let keys = restored.master_keys.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+        let remedy = "every gateway needs the key file of the old cluster";
+        warnings.push(format!("the backup has encrypted records: {remedy}, with the master keys {keys}"));
+    }
+    for (stream, count) in &restored.expired_records {
+        let count = if restored.expired_streams.contains(stream) { format!("all {count}") } else { count.to_string() };
+        let remedy = "to keep them, restore into a new cluster with --min-retention";
+        warnings
+            .push(format!("{count} records of {stream} are older than its retention period and expire now: {remedy}"));
+    }
+    warnings
+}
