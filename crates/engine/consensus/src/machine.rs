@@ -58,6 +58,11 @@ pub trait Machine: Send + 'static {
     /// A [`MachineError`] stops the group. No later entries are applied.
     fn apply(&mut self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError>;
 
+    /// Whether applying `command` can take long although it is small. It is then applied on the blocking pool.
+    fn may_be_slow(&self, _command: &[u8]) -> bool {
+        false
+    }
+
     /// Returns a job that makes everything applied so far durable. The job returns what is durable, which may include
     /// later entries. The log may be purged up to that point.
     fn begin_flush(&mut self) -> FlushJob;

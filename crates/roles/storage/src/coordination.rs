@@ -20,6 +20,12 @@ use batcher::Batcher;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// The table queries and large messages that are processed at a time. This bounds their CPU and their decoded items.
+const WORK_SLOTS: usize = 2;
+/// Larger messages are decoded on the blocking pool. The replies to a full batch of lease renewals are smaller.
+const INLINE_BYTES: usize = 32 << 10;
 
 /// The volatile state of a replica of the coordination group.
 pub(crate) struct Coordination {
@@ -27,15 +33,17 @@ pub(crate) struct Coordination {
     /// The Raft term, and the deadlines that are valid in it.
     coordinator: Mutex<(u64, Coordinator)>,
     snapshot: export::HeldSnapshot,
+    work_slots: Arc<Semaphore>,
 }
 
 /// Lets `host` serve as the coordination group until the replica stops.
 pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch, router: Router) {
-    let (batcher, proposals) = Batcher::new(Arc::clone(host));
+    let (batcher, proposals) = Batcher::new(Arc::clone(host), view.clone());
     host.coordination.get_or_init(|| Coordination {
         batcher,
         coordinator: Mutex::default(),
         snapshot: Default::default(),
+        work_slots: Arc::new(Semaphore::new(WORK_SLOTS)),
     });
     let (host, env) = (Arc::clone(host), host.env.clone());
     let stopping = env.tasks.stopping();
@@ -46,48 +54,93 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch, router: Router) {
 }
 
 /// Applies an encoded [`Request`] and returns the encoded result.
-pub(crate) async fn execute(host: &HostedGroup, request: &[u8]) -> Result<Bytes, NodeError> {
+pub(crate) async fn execute(host: &HostedGroup, request: Bytes) -> Result<Bytes, NodeError> {
     host.check_leader()?;
     host.check_writable()?;
-    let (bytes, request): (_, Request) = (request.len(), decode(request).map_err(malformed)?);
-    let key = if let Command::Lease(key, _) = &request.command { Some(key.clone()) } else { None };
-    let executed = host.coordination()?.batcher.submit(request, bytes).await?;
+    let encoded = request.clone();
+    let lease_key = move || {
+        decode(&encoded)
+            .map(|Request { command, .. }| if let Command::Lease(key, _) = command { Some(key) } else { None })
+    };
+    let key = sized_work(host, request.len(), lease_key).await?.map_err(malformed)?;
+    let executed = host.coordination()?.batcher.submit(request).await?;
     if let (Some(key), Some(Reply::Done(Some(worker)) | Reply::Revoked(worker))) = (key, &executed.reply) {
-        renew(host, &key, *worker)?;
+        renew(host, &key, *worker).await?;
     }
     Ok(encode(&executed))
 }
 
 /// Evaluates an encoded [`Query`] and returns the encoded reply.
-pub(crate) async fn query(host: &HostedGroup, query: &[u8]) -> Result<Bytes, NodeError> {
-    let query = decode(query).map_err(malformed)?;
+pub(crate) async fn query(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, NodeError> {
+    // A table query waits in its encoded form, which can be a hundred times smaller.
+    let (bytes, copy) = (encoded.len(), encoded.clone());
+    let unless_table = move || decode(&copy).map(|query| Some(query).filter(|query| !matches!(query, Query::Table(_))));
+    let query = sized_work(host, bytes, unless_table).await?.map_err(malformed)?;
     host.read_barrier().await?;
     let shared = host.current.load();
-    let evaluate = || shared.coordination.read().query(&query);
+    let Some(query) = query else {
+        let evaluate = move || {
+            let reply = shared.coordination.read().query(&decode(&encoded).map_err(malformed)?);
+            Ok(encode(&reply))
+        };
+        return table_work(host, evaluate).await?;
+    };
+    let evaluate = || shared.coordination.with(|state| state.query(&query));
     match &query {
-        Query::Renew(key, worker) => renew(host, key, *worker)?,
+        Query::Renew(key, worker) => renew(host, key, *worker).await?,
         Query::Watch { known, wait, .. } => {
-            let is_news = |_: &u64| !matches!(evaluate(), Reply::Assignment(now) if now.fingerprint() == *known);
             let mut revisions = shared.coordination.lease_revisions();
+            let is_known = |reply| matches!(reply, Reply::Assignment(now) if now.fingerprint() == *known);
+            let news = async { while is_known(evaluate().await) && revisions.changed().await.is_ok() {} };
             // Without a change, the reply repeats the known assignment.
-            drop(tokio::time::timeout(*wait, revisions.wait_for(is_news)).await);
+            drop(tokio::time::timeout(*wait, news).await);
         }
         _ => {}
     }
-    Ok(encode(&evaluate()))
+    Ok(encode(&evaluate().await))
 }
 
-fn renew(host: &HostedGroup, key: &GroupKey, worker: WorkerId) -> Result<(), NodeError> {
+/// Runs `work` on the blocking pool, in its turn.
+async fn table_work<T: Send + 'static>(
+    host: &HostedGroup,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, NodeError> {
+    let slot = Arc::clone(&host.coordination()?.work_slots).acquire_owned().await;
+    let done = anabranch_runtime::blocking(move || {
+        // The work continues if the caller leaves, so it holds the slot itself.
+        let _slot = slot;
+        work()
+    });
+    done.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
+}
+
+/// Like [`table_work`], for work in proportion to a message of `bytes`. A small one is handled in place.
+async fn sized_work<T: Send + 'static>(
+    host: &HostedGroup,
+    bytes: usize,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, NodeError> {
+    if bytes <= INLINE_BYTES { Ok(work()) } else { table_work(host, work).await }
+}
+
+async fn renew(host: &HostedGroup, key: &GroupKey, worker: WorkerId) -> Result<(), NodeError> {
     with_coordinator(host, |coordinator, leases| coordinator.renew(leases, key, worker, host.env.clock.monotonic()))
+        .await
 }
 
-fn with_coordinator<T>(host: &HostedGroup, work: impl FnOnce(&mut Coordinator, &Leases) -> T) -> Result<T, NodeError> {
-    let (term, shared) = (host.group.term(), host.current.load());
-    let mut guard = host.coordination()?.coordinator.lock();
-    if guard.0 < term {
-        *guard = (term, Coordinator::default());
-    }
-    Ok(work(&mut guard.1, shared.coordination.read().leases()))
+async fn with_coordinator<T>(
+    host: &HostedGroup,
+    work: impl FnOnce(&mut Coordinator, &Leases) -> T,
+) -> Result<T, NodeError> {
+    let (coordinator, shared) = (&host.coordination()?.coordinator, host.current.load());
+    let result = shared.coordination.with(|state| {
+        let (term, mut guard) = (host.group.term(), coordinator.lock());
+        if guard.0 < term {
+            *guard = (term, Coordinator::default());
+        }
+        work(&mut guard.1, state.leases())
+    });
+    Ok(result.await)
 }
 
 fn malformed(error: anabranch_coordination::DecodeError) -> NodeError {

@@ -97,7 +97,8 @@ impl Machine for ShardMachine {
         let (mut effects, mut batch, mut applied) = (Effects::new(), Batch::new(), self.applied.clone());
         let has_raft_entry = entries.iter().any(|entry| !matches!(entry.payload, Payload::Command(_)));
         let latest = {
-            let mut state = shared.state.write();
+            // Async threads read the shards' state, so its lock is not held during table work.
+            let mut state = None;
             for entry in entries {
                 outcomes.push(match entry.payload {
                     Payload::Blank => Bytes::new(),
@@ -106,19 +107,21 @@ impl Machine for ShardMachine {
                         Bytes::new()
                     }
                     Payload::Command(command) if anabranch_coordination::is_entry(&command) => {
+                        state = None;
                         shared.coordination.apply(entry.id.index, &command, &mut batch)?
                     }
                     Payload::Command(command) => {
                         let index = entry.id.index;
                         #[cfg(feature = "planted-bugs")]
                         let index = planted::index_of(planted::Bug::AppliesByLocalCount, index);
-                        let outcome = state.apply(index, &command, &mut effects);
+                        let outcome =
+                            state.get_or_insert_with(|| shared.state.write()).apply(index, &command, &mut effects);
                         outcome.map_err(|error| MachineError(error.to_string()))?
                     }
                 });
                 applied.last = Some(entry.id);
             }
-            state.latest()
+            state.map_or_else(|| shared.state.read().latest(), |state| state.latest())
         };
         let changes = Changes::of(&effects, has_raft_entry);
         write_mutations(effects.take_mutations(), &mut batch);
@@ -128,6 +131,11 @@ impl Machine for ShardMachine {
         self.applied = applied;
         shared.publish(latest, changes);
         Ok(outcomes)
+    }
+
+    /// A small table command can examine large items, and any coordination entry may wait for a table query.
+    fn may_be_slow(&self, command: &[u8]) -> bool {
+        anabranch_coordination::is_entry(command)
     }
 
     fn begin_flush(&mut self) -> FlushJob {

@@ -238,11 +238,11 @@ impl StorageNode for Storage {
     }
 
     fn execute(&self, group: GroupId, request: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        Box::pin(async move { coordination::execute(&*self.host_of(group)?, &request).await })
+        Box::pin(async move { coordination::execute(&*self.host_of(group)?, request).await })
     }
 
     fn query(&self, group: GroupId, query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        Box::pin(async move { coordination::query(&*self.host_of(group)?, &query).await })
+        Box::pin(async move { coordination::query(&*self.host_of(group)?, query).await })
     }
 
     fn backup(&self, group: GroupId, call: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {

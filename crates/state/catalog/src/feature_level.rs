@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 11;
+pub const FEATURE_LEVEL: u16 = 12;
 
 /// Nodes can join and leave, and replicas have states.
 pub(crate) const MEMBERSHIP_LEVEL: u16 = 2;
@@ -54,3 +54,6 @@ pub const EXTENTS_LEVEL: u16 = 11;
 pub const REPAIR_LEVEL: u16 = 11;
 /// Backups can be created and restored.
 pub const BACKUP_LEVEL: u16 = 11;
+
+/// The work of each table command is bounded.
+pub const TABLE_WORK_LEVEL: u16 = 12;

@@ -42,7 +42,9 @@ pub use cluster::token_key::{KeyLookup, TokenKey, TokenKeys, TokenSecret};
 pub use codec::DecodeError;
 pub use command::{COMMAND_VERSION, Command, UnknownCommand, check_level, kind_of};
 pub use commands::*;
-pub use feature_level::{BACKUP_LEVEL, CONTINUATION_LEVEL, EXTENTS_LEVEL, FEATURE_LEVEL, REPAIR_LEVEL};
+pub use feature_level::{
+    BACKUP_LEVEL, CONTINUATION_LEVEL, EXTENTS_LEVEL, FEATURE_LEVEL, REPAIR_LEVEL, TABLE_WORK_LEVEL,
+};
 pub use image::Image;
 pub use placement::{Diagnosis, ReplicaCondition};
 pub use placement::{GroupUsage, Usage, busy_groups, pending_groups, plan_with, rebalance_moves, traffic_moves};

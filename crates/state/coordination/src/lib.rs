@@ -10,7 +10,9 @@ mod message;
 mod requests;
 mod state;
 
-pub use message::{Command, DecodeError, Entry, Executed, Query, Reply, Request, Snapshot, decode, encode, is_entry};
+pub use message::{
+    Command, DecodeError, Entry, EntryVersion, Executed, Query, Reply, Request, Snapshot, decode, encode, is_entry,
+};
 pub use state::{ROWS_FROM, ROWS_TO, State};
 
 #[cfg(test)]

@@ -8,8 +8,16 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The first two bytes of a log entry: a kind that no shard command has, and the version.
-const ENTRY_HEADER: [u8; 2] = [b'C', 1];
+/// The first byte of a log entry: a kind that no shard command has.
+const ENTRY_KIND: u8 = b'C';
+
+/// The second byte of a log entry. It selects the rules by which the entry is applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EntryVersion {
+    Unbounded = 1,
+    /// The [`Work`](anabranch_table::Work) of each request is bounded. Needs feature level 12.
+    Bounded = 2,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
@@ -118,17 +126,23 @@ pub struct DecodeError(pub(crate) String);
 
 /// Whether a logged command belongs to this state machine.
 pub fn is_entry(command: &[u8]) -> bool {
-    command.first() == ENTRY_HEADER.first()
+    command.first() == Some(&ENTRY_KIND)
 }
 
 impl Entry {
-    /// The logged bytes.
-    pub fn encode(&self) -> Bytes {
-        encode(&(ENTRY_HEADER, self))
+    /// Returns the logged bytes of an entry, given its encoded requests.
+    pub fn encode(version: EntryVersion, now: Timestamp, requests: &[Bytes]) -> Bytes {
+        let mut bytes = Vec::from(encode(&(ENTRY_KIND, version as u8, now, requests.len())));
+        requests.iter().for_each(|request| bytes.extend_from_slice(request));
+        bytes.into()
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Entry, DecodeError> {
-        decode(bytes.strip_prefix(&ENTRY_HEADER).ok_or_else(|| DecodeError("unknown entry version".to_owned()))?)
+    pub(crate) fn decode(bytes: &[u8]) -> Result<(EntryVersion, Entry), DecodeError> {
+        match bytes {
+            [ENTRY_KIND, 1, entry @ ..] => Ok((EntryVersion::Unbounded, decode(entry)?)),
+            [ENTRY_KIND, 2, entry @ ..] => Ok((EntryVersion::Bounded, decode(entry)?)),
+            _ => Err(DecodeError("unknown entry version".to_owned())),
+        }
     }
 }
 

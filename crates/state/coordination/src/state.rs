@@ -1,9 +1,9 @@
 //! Applies log entries and evaluates queries. The state is a pure function of the log (I9).
 
-use crate::message::{Command, DecodeError, Entry, Executed, Query, Reply, Request, Snapshot, encode};
+use crate::message::{Command, DecodeError, Entry, EntryVersion, Executed, Query, Reply, Request, Snapshot, encode};
 use crate::requests::Requests;
 use anabranch_lease::{Command as LeaseCommand, Leases};
-use anabranch_table::{RowChange, Tables};
+use anabranch_table::{RowChange, Tables, Work};
 use anabranch_types::{MapVersion, Timestamp};
 use bytes::Bytes;
 
@@ -35,27 +35,29 @@ impl State {
     /// # Errors
     /// When the entry cannot be read. Nothing has changed, and the node must stop.
     pub fn apply(&mut self, log_index: u64, entry: &[u8], changes: &mut Vec<RowChange>) -> Result<Bytes, DecodeError> {
-        let Entry { now, requests } = Entry::decode(entry)?;
-        let results: Vec<Executed> = requests.into_iter().map(|request| self.execute(request, now, changes)).collect();
+        let (version, Entry { now, requests }) = Entry::decode(entry)?;
+        let work = if version == EntryVersion::Bounded { Work::bounded } else { Work::unbounded };
+        let results: Vec<Executed> =
+            requests.into_iter().map(|request| self.execute(request, now, &work(), changes)).collect();
         self.applied = log_index;
         changes.push((APPLIED.to_vec(), Some(encode(&log_index).into())));
         Ok(encode(&results))
     }
 
-    fn execute(&mut self, request: Request, now: Timestamp, changes: &mut Vec<RowChange>) -> Executed {
+    fn execute(&mut self, request: Request, now: Timestamp, work: &Work, changes: &mut Vec<RowChange>) -> Executed {
         let mut reply = self.requests.reply_to(request.id);
         if reply.is_none() && self.requests.covers(request.after) {
             // Rejections are recorded too: a delayed attempt must not succeed after the client saw a rejection.
-            let first = reply.insert(self.run(request.command, now, changes));
+            let first = reply.insert(self.run(request.command, now, work, changes));
             prefixed(REQUESTS, changes, |changes| self.requests.record(request.id, first, changes));
         }
         Executed { sequence: self.requests.sequence(), reply }
     }
 
-    fn run(&mut self, command: Command, now: Timestamp, changes: &mut Vec<RowChange>) -> Reply {
+    fn run(&mut self, command: Command, now: Timestamp, work: &Work, changes: &mut Vec<RowChange>) -> Reply {
         match command {
             Command::Table(command) => {
-                Reply::Table(prefixed(TABLES, changes, |changes| self.tables.apply(command, now, changes)))
+                Reply::Table(prefixed(TABLES, changes, |changes| self.tables.apply_within(command, now, work, changes)))
             }
             Command::Lease(key, command) => {
                 let shard = if let LeaseCommand::Checkpoint { shard, .. } = command { Some(shard) } else { None };
@@ -67,7 +69,7 @@ impl State {
                 }
             }
             Command::Expire(before) => {
-                prefixed(TABLES, changes, |changes| self.tables.expire(before, changes));
+                prefixed(TABLES, changes, |changes| self.tables.expire_within(before, work, changes));
                 Reply::Done(None)
             }
             Command::Import { generation, map_version, rows } => {

@@ -2,6 +2,7 @@ use crate::*;
 use anabranch_lease::{Change, Checkpoint, Command as LeaseCommand, Epoch, GroupKey, Release, Start, WorkerId};
 use anabranch_table::Command as TableCommand;
 use anabranch_types::{Counter, MapVersion, SequenceNumber, ShardEpoch, ShardId, StreamUid, Timestamp};
+use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use std::collections::BTreeMap;
@@ -12,14 +13,14 @@ struct Replica {
     stored: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
-fn entry(id: u128, after: u64, command: Command) -> Entry {
-    Entry { now: Timestamp::from_millis(5), requests: vec![Request { id, after, command }] }
+fn entry(id: u128, after: u64, command: Command) -> Bytes {
+    Entry::encode(EntryVersion::Unbounded, Timestamp::from_millis(5), &[encode(&Request { id, after, command })])
 }
 
 impl Replica {
     fn execute(&mut self, id: u128, after: u64, command: Command) -> Executed {
         let mut changes = Vec::new();
-        let outcome = self.state.apply(self.state.applied() + 1, &entry(id, after, command).encode(), &mut changes);
+        let outcome = self.state.apply(self.state.applied() + 1, &entry(id, after, command), &mut changes);
         for (key, value) in changes {
             assert!((ROWS_FROM..ROWS_TO).contains(&key.as_slice()));
             match value {
@@ -86,7 +87,7 @@ fn the_stored_bytes_of_entries_and_rows_do_not_change() {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let mut lines = Vec::new();
     for (id, command) in (1..).zip(commands) {
-        lines.push(hex(&entry(id, 0, command.clone()).encode()));
+        lines.push(hex(&entry(id, 0, command.clone())));
         assert!(matches!(replica.execute(id, 0, command).reply, Some(Reply::Done(_))));
     }
     lines.extend(replica.stored.iter().map(|(key, value)| format!("{} {}", hex(key), hex(value))));
@@ -133,9 +134,36 @@ fn an_imported_group_keeps_its_checkpoint_and_fences_its_workers() {
 }
 
 #[test]
+fn only_an_entry_of_version_2_bounds_the_work_of_each_request() {
+    use anabranch_table::*;
+    let (name, text) = (|| "t".to_owned(), |bytes| Value::String("x".repeat(bytes)));
+    let create = TableCommand::CreateTable(TableDefinition {
+        name: name(),
+        attributes: [(name(), ValueType::String)].into(),
+        key: KeySchema { partition: name(), sort: None },
+        ..TableDefinition::default()
+    });
+    let put = |operands| {
+        let action = WriteAction::Put([(name(), text(1)), ("a".to_owned(), text(400_000))].into());
+        let sizes = Condition::In(Operand::Value(Value::Null), vec![Operand::Size(Path::new("a")); operands]);
+        let condition = Some(Condition::Not(Box::new(sizes)));
+        TableCommand::BatchWrite(vec![Write { table: name(), action, condition, return_old_on_failure: false }])
+    };
+    let commands = [create, put(0), put(100), put(100), put(200)].map(crate::Command::Table);
+    let requests = Vec::from_iter((1..).zip(commands).map(|(id, command)| encode(&Request { id, after: 0, command })));
+    for (version, header, accepted) in [(EntryVersion::Unbounded, 1, 5), (EntryVersion::Bounded, 2, 4)] {
+        let entry = Entry::encode(version, Timestamp::from_millis(7), &requests);
+        assert_eq!(entry[..4], [0x43, header, 7, 5]);
+        let results: Vec<Executed> = decode(&State::default().apply(1, &entry, &mut Vec::new()).unwrap()).unwrap();
+        let is_accepted = |result: &&Executed| matches!(result.reply, Some(Reply::Table(Ok(_))));
+        assert_eq!(results.iter().take_while(is_accepted).count(), accepted);
+    }
+}
+
+#[test]
 fn an_entry_or_row_of_a_newer_version_is_rejected() {
-    let mut newer = entry(1, 0, join()).encode().to_vec();
-    newer[1] += 1;
+    let mut newer = entry(1, 0, join()).to_vec();
+    newer[1] = 3;
     assert!(is_entry(&newer) && State::default().apply(1, &newer, &mut Vec::new()).is_err());
     assert!(State::default().load_row(b"Cx", b"").is_err());
 }
@@ -145,7 +173,7 @@ proptest! {
 
     #[test]
     fn a_corrupt_entry_is_applied_whole_or_changes_nothing(at in 2..17_usize, byte: u8) {
-        let (mut bytes, mut state, mut changes) = (entry(1, 0, join()).encode().to_vec(), State::default(), Vec::new());
+        let (mut bytes, mut state, mut changes) = (entry(1, 0, join()).to_vec(), State::default(), Vec::new());
         bytes[at] = byte;
         let is_applied = state.apply(1, &bytes, &mut changes).is_ok();
         prop_assert_eq!((state != State::default(), !changes.is_empty()), (is_applied, is_applied));

@@ -5,7 +5,9 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 
 use crate::path::Path;
+use crate::response::TableError;
 use crate::value::{Item, Value, ValueType};
+use crate::work::Work;
 
 /// A predicate on an item. A missing item has no attributes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,9 +56,15 @@ pub enum Comparator {
 }
 
 impl Condition {
-    pub fn matches(&self, item: &Item) -> bool {
+    pub(crate) fn matches(&self, item: &Item, work: &Work) -> Result<bool, TableError> {
+        let holds = self.holds(item, work);
+        work.check().map(|()| holds)
+    }
+
+    /// Past the limit of `work`, operands are not evaluated and the result is meaningless.
+    fn holds(&self, item: &Item, work: &Work) -> bool {
         let test = |a: &Operand, b: &Operand, holds: &dyn Fn(&Value, &Value) -> bool| {
-            a.evaluate(item).zip(b.evaluate(item)).is_some_and(|(a, b)| holds(&a, &b))
+            a.evaluate(item, work).zip(b.evaluate(item, work)).is_some_and(|(a, b)| holds(&a, &b))
         };
         let compare = |a, comparator: Comparator, b| test(a, b, &|a, b| comparator.holds(a, b));
         match self {
@@ -65,10 +73,10 @@ impl Condition {
             Condition::Between(a, low, high) => {
                 compare(a, Comparator::GreaterOrEqual, low) && compare(a, Comparator::LessOrEqual, high)
             }
-            Condition::In(a, candidates) => a.evaluate(item).is_some_and(|a| {
-                candidates.iter().filter_map(|b| b.evaluate(item)).any(|b| Comparator::Equal.holds(&a, &b))
+            Condition::In(a, candidates) => a.evaluate(item, work).is_some_and(|a| {
+                candidates.iter().filter_map(|b| b.evaluate(item, work)).any(|b| Comparator::Equal.holds(&a, &b))
             }),
-            Condition::Exists(path) => path.get(item).is_some(),
+            Condition::Exists(path) => work.spend(|| path.weight()) && path.get(item).is_some(),
             Condition::HasType(a, b) => test(
                 a,
                 b,
@@ -76,9 +84,9 @@ impl Condition {
             ),
             Condition::BeginsWith(a, b) => test(a, b, &begins_with),
             Condition::Contains(a, b) => test(a, b, &contains),
-            Condition::Not(inner) => !inner.matches(item),
-            Condition::And(all) => all.iter().all(|inner| inner.matches(item)),
-            Condition::Or(any) => any.iter().any(|inner| inner.matches(item)),
+            Condition::Not(inner) => !inner.holds(item, work),
+            Condition::And(all) => all.iter().all(|inner| inner.holds(item, work)),
+            Condition::Or(any) => any.iter().any(|inner| inner.holds(item, work)),
         }
     }
 
@@ -100,7 +108,15 @@ impl Condition {
 }
 
 impl Operand {
-    fn evaluate<'a>(&'a self, item: &'a Item) -> Option<Cow<'a, Value>> {
+    fn evaluate<'a>(&'a self, item: &'a Item, work: &Work) -> Option<Cow<'a, Value>> {
+        // No test costs more than its operands weigh.
+        let weight = || match self {
+            Operand::Value(value) => value.weight(),
+            Operand::Path(path) | Operand::Size(path) => path.weight() + path.get(item).map_or(0, Value::weight),
+        };
+        if !work.spend(weight) {
+            return None;
+        }
         let size = match self {
             Operand::Value(value) => return Some(Cow::Borrowed(value)),
             Operand::Path(path) => return path.get(item).map(Cow::Borrowed),

@@ -25,6 +25,7 @@ mod tables;
 mod tests;
 mod update;
 mod value;
+mod work;
 
 pub use access::Access;
 pub use command::{Command, ReturnValues, TableChange, Write, WriteAction};
@@ -38,3 +39,4 @@ pub use row::RowChange;
 pub use tables::Tables;
 pub use update::{Term, Update, UpdateAction};
 pub use value::{Item, Value, ValueType, item_size};
+pub use work::Work;

@@ -26,6 +26,10 @@ pub const MAX_SORT_KEY_BYTES: usize = 1024;
 pub const PAGE_BYTES: usize = 1 << 20;
 /// The size of an encoded command or query, and the stored bytes that one batch or transaction writes or returns.
 pub const MAX_OPERATION_BYTES: usize = 3 << 20;
+/// The [`Work`](crate::Work) of one request. A lease renewal needs about 7 KiB.
+pub const MAX_WORK_BYTES: usize = 64 << 20;
+/// The work of rebuilding the indexes and expiry times of a table. It suffices for a whole quota of leases.
+pub const MAX_REBUILD_WORK_BYTES: usize = 1 << 30;
 /// How long a client token deduplicates its transaction.
 pub const TOKEN_LIFETIME: Duration = Duration::from_secs(600);
 /// The number of client tokens. A further token evicts the oldest.

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::value::{Item, Value};
+use crate::value::{Item, SLOT_WEIGHT, Value};
 
 /// The location of a value in an item, such as `a.b[2]`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -53,6 +53,11 @@ impl Path {
     pub fn size(&self) -> usize {
         let step_size = |step: &Step| if let Step::Field(name) = step { 1 + name.len() } else { 1 };
         self.attribute.len() + self.steps.iter().map(step_size).sum::<usize>()
+    }
+
+    /// The work of following the path.
+    pub(crate) fn weight(&self) -> usize {
+        self.size() + (1 + self.steps.len()) * SLOT_WEIGHT
     }
 
     pub(crate) fn get<'a>(&self, item: &'a Item) -> Option<&'a Value> {

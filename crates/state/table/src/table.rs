@@ -8,7 +8,8 @@ use crate::definition::{IndexDefinition, TableDefinition};
 use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_EXPIRY_AGE};
 use crate::response::{Response, TableDescription, TableError, Usage};
 use crate::row;
-use crate::value::{Item, Value, item_size};
+use crate::value::{Item, SLOT_WEIGHT, Value, item_size, item_weight};
+use crate::work::Work;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Table {
@@ -70,16 +71,20 @@ impl Footprint {
 
 impl Derived {
     /// Stops early past the quota, which bounds the memory of a change that will be rejected.
-    pub fn new(definition: &TableDefinition, items: &BTreeMap<Vec<u8>, Vec<u8>>) -> Self {
+    pub fn new(
+        definition: &TableDefinition,
+        items: &BTreeMap<Vec<u8>, Vec<u8>>,
+        work: &Work,
+    ) -> Result<Self, TableError> {
         let indexes = definition.indexes.iter().map(|_| Index::default()).collect();
         let mut derived = Derived { indexes, ..Derived::default() };
         for (key, stored) in items {
-            derived.add(key, Footprint::new(definition, key, &decode_item(stored), stored.len()));
+            derived.add(key, examine(definition, key, stored, work)?.1);
             if derived.charge > crate::limits::QUOTA_BYTES {
                 break;
             }
         }
-        derived
+        Ok(derived)
     }
 
     fn add(&mut self, key: &[u8], footprint: Footprint) {
@@ -128,7 +133,7 @@ impl Table {
     pub fn new(definition: TableDefinition, created_millis: u64) -> Result<Self, TableError> {
         definition.validate()?;
         let items = BTreeMap::new();
-        Ok(Table { derived: Derived::new(&definition, &items), definition, created_millis, items })
+        Ok(Table { derived: Derived::new(&definition, &items, &Work::unbounded())?, definition, created_millis, items })
     }
 
     /// Returns the key and value of the definition's row.
@@ -153,11 +158,8 @@ impl Table {
     }
 
     /// Returns the item with an encoded key, and its footprint.
-    pub fn current(&self, key: &[u8]) -> Option<(Item, Footprint)> {
-        let stored = self.items.get(key)?;
-        let item = decode_item(stored);
-        let footprint = Footprint::new(&self.definition, key, &item, stored.len());
-        Some((item, footprint))
+    pub fn current(&self, key: &[u8], work: &Work) -> Result<Option<(Item, Footprint)>, TableError> {
+        self.items.get(key).map(|stored| examine(&self.definition, key, stored, work)).transpose()
     }
 
     pub fn replace(&mut self, Replacement { key, old, new }: Replacement) {
@@ -185,6 +187,22 @@ pub(crate) fn definition_charge(definition: &TableDefinition) -> u64 {
     row::encode(definition).len() as u64 + ENTRY_OVERHEAD_BYTES
 }
 
-pub(crate) fn decode_item(stored: &[u8]) -> Item {
-    row::decode(stored).expect("an item in memory was encoded or checked by this process")
+fn examine(
+    definition: &TableDefinition,
+    key: &[u8],
+    stored: &[u8],
+    work: &Work,
+) -> Result<(Item, Footprint), TableError> {
+    let item = decode_item(stored, work)?;
+    work.spend(|| definition.indexes.len() * item.len() * SLOT_WEIGHT);
+    let footprint = Footprint::new(definition, key, &item, stored.len());
+    Ok((item, footprint))
+}
+
+/// The limit is checked first, so that even the heaviest item can be read, replaced and deleted.
+pub(crate) fn decode_item(stored: &[u8], work: &Work) -> Result<Item, TableError> {
+    work.check()?;
+    let item = row::decode(stored).expect("an item in memory was encoded or checked by this process");
+    work.spend(|| item_weight(&item));
+    Ok(item)
 }

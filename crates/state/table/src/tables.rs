@@ -12,10 +12,11 @@ use anabranch_types::Timestamp;
 use self::tokens::Tokens;
 use crate::command::{Command, TableChange};
 use crate::definition::TableDefinition;
-use crate::limits::{EXPIRY_BATCH, MAX_TABLES, QUOTA_BYTES};
+use crate::limits::{EXPIRY_BATCH, MAX_REBUILD_WORK_BYTES, MAX_TABLES, QUOTA_BYTES};
 use crate::response::{Response, TableError, invalid};
 use crate::row::{self, RowChange};
 use crate::table::{Derived, Footprint, Replacement, Table, definition_charge};
+use crate::work::Work;
 
 /// All tables, in memory.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -35,13 +36,24 @@ impl Tables {
         now: Timestamp,
         changes: &mut Vec<RowChange>,
     ) -> Result<Response, TableError> {
+        self.apply_within(command, now, &Work::bounded(), changes)
+    }
+
+    /// Like [`apply`](Self::apply), with the limit of `work`.
+    pub fn apply_within(
+        &mut self,
+        command: Command,
+        now: Timestamp,
+        work: &Work,
+        changes: &mut Vec<RowChange>,
+    ) -> Result<Response, TableError> {
         match command {
             Command::CreateTable(definition) => self.create_table(definition, now, changes),
-            Command::ChangeTable(name, list) => self.change_table(&name, list, changes),
+            Command::ChangeTable(name, list) => self.change_table(&name, list, work, changes),
             Command::DeleteTable(name) => self.delete_table(&name, changes),
-            Command::Write(write, returned) => self.write(&write, returned, changes),
-            Command::BatchWrite(writes) => self.batch_write(&writes, changes),
-            Command::TransactWrite { writes, token } => self.transact_write(&writes, token, now, changes),
+            Command::Write(write, returned) => self.write(&write, returned, work, changes),
+            Command::BatchWrite(writes) => self.batch_write(&writes, work, changes),
+            Command::TransactWrite { writes, token } => self.transact_write(&writes, token, now, work, changes),
         }
     }
 
@@ -57,14 +69,19 @@ impl Tables {
 
     /// Removes up to [`EXPIRY_BATCH`] expired items, and as many expired client tokens.
     pub fn expire(&mut self, now: Timestamp, changes: &mut Vec<RowChange>) {
+        self.expire_within(now, &Work::bounded(), changes);
+    }
+
+    /// Like [`expire`](Self::expire). The batch ends at the limit of `work`.
+    pub fn expire_within(&mut self, now: Timestamp, work: &Work, changes: &mut Vec<RowChange>) {
         self.tokens.expire(now, changes);
         let expired =
             self.tables.iter().flat_map(|(name, table)| table.expired(now).map(move |key| (name, table, key)));
         let removals: Vec<_> = expired
             .take(EXPIRY_BATCH)
-            .map(|(name, table, key)| {
-                let old = table.current(key).map(|(_, footprint)| footprint);
-                (name.clone(), Replacement { key: key.clone(), old, new: None })
+            .map_while(|(name, table, key)| {
+                let old = table.current(key, work).ok()?.map(|(_, footprint)| footprint);
+                Some((name.clone(), Replacement { key: key.clone(), old, new: None }))
             })
             .collect();
         for (name, removal) in removals {
@@ -171,6 +188,7 @@ impl Tables {
         &mut self,
         name: &str,
         list: Vec<TableChange>,
+        work: &Work,
         changes: &mut Vec<RowChange>,
     ) -> Result<Response, TableError> {
         let table = self.table(name)?;
@@ -180,7 +198,8 @@ impl Tables {
         let mut definition = table.definition.clone();
         list.into_iter().try_for_each(|change| definition.change(change))?;
         definition.validate()?;
-        let derived = rederive.then(|| Derived::new(&definition, &table.items));
+        let work = work.with_limit(MAX_REBUILD_WORK_BYTES);
+        let derived = rederive.then(|| Derived::new(&definition, &table.items, &work)).transpose()?;
         let charge = definition_charge(&definition) + derived.as_ref().unwrap_or(&table.derived).charge;
         self.check_quota(table.charge(), charge)?;
         let old = self.remove_table(name);

@@ -4,6 +4,7 @@ mod format;
 mod limits;
 mod model;
 mod number;
+mod work;
 
 use std::collections::BTreeMap;
 

@@ -7,7 +7,11 @@ use serde::{Deserialize, Serialize};
 use crate::limits::MAX_ITEM_BYTES;
 use crate::path::{Path, Step};
 use crate::response::{TableError, invalid};
-use crate::value::{Item, Value};
+use crate::value::{Item, Value, item_weight};
+use crate::work::Work;
+
+/// The work of moving an element of a list, which does not touch its content.
+const MOVE_WEIGHT: usize = 4;
 
 /// A change to one path. The paths of one request do not overlap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,12 +56,12 @@ impl Update {
     }
 }
 
-pub(crate) fn apply(old: &Item, updates: &[Update]) -> Result<Item, TableError> {
+pub(crate) fn apply(old: &Item, updates: &[Update], work: &Work) -> Result<Item, TableError> {
     let mut budget = MAX_ITEM_BYTES;
     let mut results = Vec::new();
     for Update { path, action } in updates {
         let result = match (action, path.get(old)) {
-            (UpdateAction::Set(term), _) => Some(term.evaluate(old, &mut budget)?),
+            (UpdateAction::Set(term), _) => Some(term.evaluate(old, &mut budget, work)?),
             (UpdateAction::Remove, _) | (UpdateAction::Delete(_), None) => None,
             (UpdateAction::Add(value), None) => Some(value.clone()),
             (UpdateAction::Add(value), Some(current)) => Some(add(current, value)?),
@@ -68,16 +72,18 @@ pub(crate) fn apply(old: &Item, updates: &[Update]) -> Result<Item, TableError> 
     // List indexes refer to the old item. Removals therefore come last, from the highest index down.
     results.sort_by_key(|(path, _)| *path);
     let (stores, removals): (Vec<_>, Vec<_>) = results.into_iter().partition(|(_, result)| result.is_some());
+    work.charge(|| item_weight(old))?;
     let mut item = old.clone();
     for (path, result) in stores.into_iter().chain(removals.into_iter().rev()) {
-        store(&mut item, path, result, path.get(old).is_some())
+        store(&mut item, path, result, path.get(old).is_some(), work)
             .ok_or_else(|| invalid!("The document path provided in the update expression is invalid for update"))?;
+        work.check()?;
     }
     Ok(item)
 }
 
 /// Stores or removes the value at `path`. Returns `None` if the path's parent is not a matching map or list.
-fn store(item: &mut Item, path: &Path, value: Option<Value>, existed: bool) -> Option<()> {
+fn store(item: &mut Item, path: &Path, value: Option<Value>, existed: bool, work: &Work) -> Option<()> {
     let (map, name) = match path.steps.split_last() {
         None => (item, &path.attribute),
         Some((last, steps)) => {
@@ -89,7 +95,10 @@ fn store(item: &mut Item, path: &Path, value: Option<Value>, existed: bool) -> O
                     match (value, existed && index < list.len()) {
                         (Some(value), true) => list[index] = value,
                         (Some(value), false) => list.push(value),
-                        (None, true) => drop(list.remove(index)),
+                        (None, true) => {
+                            work.spend(|| (list.len() - index) * MOVE_WEIGHT);
+                            list.remove(index);
+                        }
                         (None, false) => {}
                     }
                     return Some(());
@@ -107,7 +116,7 @@ fn store(item: &mut Item, path: &Path, value: Option<Value>, existed: bool) -> O
 
 impl Term {
     /// `budget` bounds the bytes copied, since a short expression can name a large attribute many times.
-    fn evaluate(&self, item: &Item, budget: &mut usize) -> Result<Value, TableError> {
+    fn evaluate(&self, item: &Item, budget: &mut usize, work: &Work) -> Result<Value, TableError> {
         let source = match self {
             Term::Value(value) => value,
             Term::Path(path) => path.get(item).ok_or_else(|| {
@@ -115,11 +124,12 @@ impl Term {
             })?,
             Term::IfNotExists(path, default) => match path.get(item) {
                 Some(value) => value,
-                None => return default.evaluate(item, budget),
+                None => return default.evaluate(item, budget, work),
             },
             Term::ListAppend(a, b) | Term::Plus(a, b) | Term::Minus(a, b) => {
-                return match (self, a.evaluate(item, budget)?, b.evaluate(item, budget)?) {
+                return match (self, a.evaluate(item, budget, work)?, b.evaluate(item, budget, work)?) {
                     (Term::ListAppend(..), Value::List(mut a), Value::List(b)) => {
+                        work.charge(|| b.len() * MOVE_WEIGHT)?;
                         a.extend(b);
                         Ok(Value::List(a))
                     }
@@ -130,6 +140,7 @@ impl Term {
             }
         };
         *budget = budget.checked_sub(source.size()).ok_or_else(too_large)?;
+        work.charge(|| source.weight())?;
         Ok(source.clone())
     }
 }

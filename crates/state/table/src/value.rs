@@ -7,6 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::number::Number;
 
+/// The weight of a value, name or set member in addition to its bytes.
+pub(crate) const SLOT_WEIGHT: usize = 64;
+/// Sets and maps allocate a node of eleven slots for their first entry.
+const SET_WEIGHT: usize = 320;
+const MAP_WEIGHT: usize = 768;
+
 /// Attributes by name: an item, a key or the content of a map.
 pub type Item = BTreeMap<String, Value>;
 
@@ -122,6 +128,20 @@ impl Value {
         }
     }
 
+    /// Estimates the bytes of the decoded value in memory. The time to decode, copy or compare it is proportional.
+    pub fn weight(&self) -> usize {
+        SLOT_WEIGHT
+            + match self {
+                Value::Number(_) | Value::Bool(_) | Value::Null => 0,
+                Value::String(_) | Value::Binary(_) => self.size(),
+                Value::StringSet(set) => SET_WEIGHT + set.len() * SLOT_WEIGHT + self.size(),
+                Value::NumberSet(set) => SET_WEIGHT + set.len() * SLOT_WEIGHT,
+                Value::BinarySet(set) => SET_WEIGHT + set.len() * SLOT_WEIGHT + self.size(),
+                Value::List(list) => list.iter().map(Value::weight).sum(),
+                Value::Map(map) => item_weight(map),
+            }
+    }
+
     /// Returns the levels of lists and maps, 0 for other types.
     pub(crate) fn depth(&self) -> usize {
         match self {
@@ -135,4 +155,9 @@ impl Value {
 /// Returns the size of attributes in bytes by DynamoDB's rules: names plus values.
 pub fn item_size<'a>(attributes: impl IntoIterator<Item = (&'a String, &'a Value)>) -> usize {
     attributes.into_iter().map(|(name, value)| name.len() + value.size()).sum()
+}
+
+/// Like [`Value::weight`].
+pub(crate) fn item_weight(item: &Item) -> usize {
+    MAP_WEIGHT + item.iter().map(|(name, value)| SLOT_WEIGHT + name.len() + value.weight()).sum::<usize>()
 }

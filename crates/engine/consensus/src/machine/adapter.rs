@@ -81,7 +81,13 @@ impl MachineAdapter {
     async fn apply_batch(&self, batch: Batch) -> io::Result<()> {
         let Batch { entries, responders, bytes } = batch;
         let started = Instant::now();
-        let outcomes = if bytes <= APPLY_INLINE_BYTES {
+        let may_be_slow = || {
+            let machine = self.machine.lock();
+            entries
+                .iter()
+                .any(|entry| matches!(&entry.payload, Payload::Command(command) if machine.may_be_slow(command)))
+        };
+        let outcomes = if bytes <= APPLY_INLINE_BYTES && !may_be_slow() {
             self.machine.lock().apply(entries)
         } else {
             let machine = Arc::clone(&self.machine);
@@ -205,8 +211,12 @@ impl RaftSnapshotBuilder<RaftTypes> for Flush {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<RaftTypes, SnapshotData>, io::Error> {
-        // The job runs outside the lock, so applies continue during the flush.
-        let job = self.machine.lock().begin_flush();
+        let machine = Arc::clone(&self.machine);
+        // A slow apply may hold the lock. The job runs outside it, so applies continue during the flush.
+        let job = move || {
+            let job = machine.lock().begin_flush();
+            job()
+        };
         let started = Instant::now();
         let flushed = anabranch_runtime::blocking(job).await.map_err(io::Error::other)?.map_err(machine_failed)?;
         metrics::flushed(started.elapsed());

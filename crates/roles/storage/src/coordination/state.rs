@@ -7,11 +7,12 @@ use anabranch_store::{Batch, Direction, Family, Store};
 use bytes::Bytes;
 use parking_lot::{RwLock, RwLockReadGuard};
 use std::ops::ControlFlow;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 /// Written only by the group's state machine. It is empty in a data group.
 pub(crate) struct CoordinationState {
     state: RwLock<State>,
+    write_finished: Notify,
     lease_revision: watch::Sender<u64>,
 }
 
@@ -26,6 +27,7 @@ impl CoordinationState {
         Ok(CoordinationState {
             lease_revision: watch::Sender::new(state.leases().revision()),
             state: RwLock::new(state),
+            write_finished: Notify::new(),
         })
     }
 
@@ -33,6 +35,7 @@ impl CoordinationState {
     pub fn apply(&self, log_index: u64, entry: &[u8], batch: &mut Batch) -> Result<Bytes, MachineError> {
         let mut changes = Vec::new();
         let outcome = self.state.write().apply(log_index, entry, &mut changes);
+        self.write_finished.notify_waiters();
         for (key, value) in changes {
             match value {
                 Some(value) => batch.put(Family::Meta, &key, &value),
@@ -44,6 +47,18 @@ impl CoordinationState {
         outcome.map_err(|error| MachineError(format!("log entry {log_index}: {error}")))
     }
 
+    /// Runs a short read. It waits for an apply without blocking the thread.
+    pub async fn with<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        loop {
+            let write_finished = self.write_finished.notified();
+            if let Some(state) = self.state.try_read() {
+                return read(&state);
+            }
+            write_finished.await;
+        }
+    }
+
+    /// Blocks during an apply, so it is only for the blocking pool.
     pub fn read(&self) -> RwLockReadGuard<'_, State> {
         self.state.read()
     }

@@ -5,6 +5,7 @@ use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, Router, ViewWatch, lineage};
 use anabranch_coordination::{Command, Request, encode};
 use anabranch_lease::{Change, Command as LeaseCommand, GroupKey};
+use anabranch_types::Timestamp;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,7 +40,8 @@ async fn plan(host: &HostedGroup, view: &ViewWatch) -> Result<(), NodeError> {
         return Ok(());
     }
     let shards = |stream| map.stream(stream).map(|stream| lineage(stream));
-    let plans = with_coordinator(host, |coordinator, leases| coordinator.plan(leases, map.version(), shards, now))?;
+    let plans =
+        with_coordinator(host, |coordinator, leases| coordinator.plan(leases, map.version(), shards, now)).await?;
     let proposals = plans.into_iter().map(|(key, command)| async move {
         submit(host, Command::Lease(key.clone(), command.clone())).await.map(|()| log(&key, &command))
     });
@@ -60,21 +62,23 @@ fn log(key: &GroupKey, command: &LeaseCommand) {
 
 /// Like records, items expire by the time that a majority of the nodes has reached, never by one clock (I11).
 pub(super) async fn expire_items(host: &HostedGroup, router: Router) {
-    let has_expired = |now| host.current.load().coordination.read().tables().has_expired(now);
     loop {
         host.env.sleep(ITEM_CHECK_EVERY).await;
         super::export::drop_abandoned(host);
-        if !host.group.is_leader() || !has_expired(host.env.now()) {
+        if !host.group.is_leader() || !has_expired(host, host.env.now()).await {
             continue;
         }
         let Some(now) = router.agreed_time(host.id()).await else { continue };
-        while has_expired(now) && submit(host, Command::Expire(now)).await.is_ok() {}
+        while has_expired(host, now).await && submit(host, Command::Expire(now)).await.is_ok() {}
     }
 }
 
+async fn has_expired(host: &HostedGroup, now: Timestamp) -> bool {
+    host.current.load().coordination.with(|state| state.tables().has_expired(now)).await
+}
+
 async fn submit(host: &HostedGroup, command: Command) -> Result<(), NodeError> {
-    let after = host.current.load().coordination.read().sequence();
+    let after = host.current.load().coordination.with(|state| state.sequence()).await;
     let request = Request { id: host.env.random.u128(), after, command };
-    let bytes = encode(&request).len();
-    host.coordination()?.batcher.submit(request, bytes).await.map(drop)
+    host.coordination()?.batcher.submit(encode(&request)).await.map(drop)
 }

@@ -7,14 +7,15 @@ use super::Tables;
 use crate::definition::{IndexDefinition, IndexProjection, KeySchema};
 use crate::key::segment_range;
 use crate::limits::{MAX_OPERATION_BYTES, PAGE_BYTES};
-use crate::path::project;
+use crate::path::{Path, project};
 use crate::query::{Get, Query, Read, Segment, Select};
 use crate::response::{Page, Response, TableError, invalid, invalid_parameter};
 use crate::table::{Index, Table, decode_item};
 use crate::value::Item;
+use crate::work::Work;
 
 impl Tables {
-    /// Evaluates a query. The work and the response are bounded by the limits of a page.
+    /// Evaluates a query. Its work is bounded, because queries are not logged and need no feature level.
     pub fn query(&self, query: &Query) -> Result<Response, TableError> {
         match query {
             Query::DescribeTable(name)
@@ -55,6 +56,7 @@ impl Tables {
     /// Checks all keys, then reads as many leading items as fit in `budget` stored bytes, and at least one.
     fn get_many(&self, gets: &[Get], budget: usize) -> Result<Vec<Option<Item>>, TableError> {
         let (mut targets, mut items, mut bytes) = (BTreeSet::new(), Vec::new(), 0);
+        let work = Work::bounded();
         for get in gets {
             let table = self.table(&get.table)?;
             let key = table.definition.encode_exact_key(&get.key)?;
@@ -64,10 +66,11 @@ impl Tables {
             }
             bytes += stored.map_or(0, Vec::len);
             if bytes <= budget || items.is_empty() {
-                items.push(stored.map(|stored| match &get.projection {
-                    Some(paths) => project(&decode_item(stored), paths),
-                    None => decode_item(stored),
-                }));
+                items.push(match (stored, &get.projection) {
+                    (Some(stored), Some(paths)) => Some(project(&decode_item(stored, &work)?, paths)),
+                    (Some(stored), None) => Some(decode_item(stored, &work)?),
+                    (None, _) => None,
+                });
             }
         }
         Ok(items)
@@ -147,27 +150,32 @@ impl<'a> Source<'a> {
             Some((_, index)) => Box::new(index.entries.range(bounds).map(|(entry, offset)| &items[&entry[*offset..]])),
             None => Box::new(items.range(bounds).map(|(_, stored)| stored)),
         };
-        Ok(Response::Page(if forward { self.collect(stored) } else { self.collect(stored.rev()) }))
+        if forward { self.collect(stored) } else { self.collect(stored.rev()) }.map(Response::Page)
     }
 
-    fn collect(&self, stored: impl Iterator<Item = &'a Vec<u8>>) -> Page {
+    /// A page ends once half of the work is used, which leaves the other half for its last item.
+    fn collect(&self, stored: impl Iterator<Item = &'a Vec<u8>>) -> Result<Page, TableError> {
         let Read { filter, select, limit, .. } = self.read;
         let (mut page, mut items, mut bytes) = (Page::default(), Vec::new(), 0);
+        let work = Work::bounded();
         for stored in stored {
-            let mut item = decode_item(stored);
+            let mut item = decode_item(stored, &work)?;
             page.scanned += 1;
             bytes += stored.len();
-            if Some(page.scanned) == *limit || bytes >= PAGE_BYTES {
+            if Some(page.scanned) == *limit || bytes >= PAGE_BYTES || work.is_half_used() {
                 let key = item.iter().filter(|(name, _)| self.is_key(name));
                 page.last_key = Some(key.map(|(name, value)| (name.clone(), value.clone())).collect());
             }
             self.restrict(&mut item, |index| !index.local);
-            if filter.as_ref().is_none_or(|filter| filter.matches(&item)) {
+            if filter.as_ref().map_or(Ok(true), |filter| filter.matches(&item, &work))? {
                 page.count += 1;
                 self.restrict(&mut item, |index| index.local && *select == Select::Projected);
                 match select {
                     Select::Projected | Select::All => items.push(item),
-                    Select::Paths(paths) => items.push(project(&item, paths)),
+                    Select::Paths(paths) => {
+                        work.spend(|| paths.iter().map(Path::weight).sum());
+                        items.push(project(&item, paths));
+                    }
                     Select::Count => {}
                 }
             }
@@ -175,7 +183,7 @@ impl<'a> Source<'a> {
                 break;
             }
         }
-        Page { items: (*select != Select::Count).then_some(items), ..page }
+        Ok(Page { items: (*select != Select::Count).then_some(items), ..page })
     }
 
     /// Drops the attributes that the index does not project, if there is an index and `applies` to it.

@@ -14,16 +14,18 @@ use crate::row::{self, RowChange};
 use crate::table::{Footprint, Replacement, Table};
 use crate::update::{self, UpdateAction};
 use crate::value::{Item, item_size};
+use crate::work::Work;
 
 impl Tables {
     pub(super) fn write(
         &mut self,
         write: &Write,
         returned: ReturnValues,
+        work: &Work,
         changes: &mut Vec<RowChange>,
     ) -> Result<Response, TableError> {
         let table = self.table(&write.table)?;
-        let (replacement, attributes) = table.plan(write, table.target(&write.action)?, returned)?;
+        let (replacement, attributes) = table.plan(write, table.target(&write.action)?, returned, work)?;
         self.commit_all(Vec::from_iter(replacement.map(|replacement| (write, replacement))), changes)?;
         Ok(Response::Item(attributes))
     }
@@ -31,9 +33,10 @@ impl Tables {
     pub(super) fn batch_write(
         &mut self,
         writes: &[Write],
+        work: &Work,
         changes: &mut Vec<RowChange>,
     ) -> Result<Response, TableError> {
-        let (planned, errors) = self.plan_all(writes, "Provided list of item keys contains duplicates")?;
+        let (planned, errors) = self.plan_all(writes, work, "Provided list of item keys contains duplicates")?;
         if let Some(error) = errors.into_iter().flatten().next() {
             return Err(error);
         }
@@ -46,6 +49,7 @@ impl Tables {
         writes: &[Write],
         token: Option<String>,
         now: Timestamp,
+        work: &Work,
         changes: &mut Vec<RowChange>,
     ) -> Result<Response, TableError> {
         let digest = Md5::digest(row::encode(&writes)).into();
@@ -53,7 +57,7 @@ impl Tables {
             return if earlier == digest { Ok(Response::Done) } else { Err(TableError::TokenMismatch) };
         }
         let (planned, errors) =
-            self.plan_all(writes, "Transaction request cannot include multiple operations on one item")?;
+            self.plan_all(writes, work, "Transaction request cannot include multiple operations on one item")?;
         if errors.iter().any(Option::is_some) {
             return Err(TableError::TransactionCanceled(errors));
         }
@@ -68,6 +72,7 @@ impl Tables {
     fn plan_all<'a>(
         &self,
         writes: &'a [Write],
+        work: &Work,
         duplicate_message: &str,
     ) -> Result<(Planned<'a>, Vec<Option<TableError>>), TableError> {
         let (mut planned, mut errors, mut targets) = (Vec::new(), Vec::new(), BTreeSet::new());
@@ -79,7 +84,7 @@ impl Tables {
                 return Err(invalid!("{duplicate_message}"));
             }
             let stored_bytes = table.items.get(&key).map_or(0, Vec::len);
-            errors.push(match table.plan(write, key, ReturnValues::None) {
+            errors.push(match table.plan(write, key, ReturnValues::None, work) {
                 Ok((replacement, _)) => {
                     written_bytes += replacement.iter().flat_map(|r| &r.new).map(|(new, _)| new.len()).sum::<usize>();
                     planned.extend(replacement.map(|replacement| (write, replacement)));
@@ -90,7 +95,8 @@ impl Tables {
                     returned_bytes += stored_bytes;
                     Some(TableError::ConditionFailed(fits.then_some(old)))
                 }
-                Err(error) => Some(error),
+                // The limit rejects the whole request. It is no cancellation reason of one write.
+                Err(error) => work.check().map(|()| Some(error))?,
             });
             if written_bytes > MAX_OPERATION_BYTES {
                 return Err(invalid!("One request can write at most {} MiB of items", MAX_OPERATION_BYTES >> 20));
@@ -158,16 +164,19 @@ impl Table {
         write: &Write,
         key: Vec<u8>,
         returned: ReturnValues,
+        work: &Work,
     ) -> Result<(Option<Replacement>, Option<Item>), TableError> {
-        let (old, old_footprint) = self.current(&key).unzip();
-        if write.condition.as_ref().is_some_and(|condition| !condition.matches(old.as_ref().unwrap_or(&Item::new()))) {
+        let (old, old_footprint) = self.current(&key, work)?.unzip();
+        if let Some(condition) = &write.condition
+            && !condition.matches(old.as_ref().unwrap_or(&Item::new()), work)?
+        {
             return Err(TableError::ConditionFailed(old.filter(|_| write.return_old_on_failure)));
         }
         let (new, updates) = match &write.action {
             WriteAction::Put(item) => (Some(item.clone()), [].as_slice()),
             WriteAction::Update(key, updates) => {
                 let base = old.as_ref().unwrap_or(key);
-                let item = update::apply(base, updates)?;
+                let item = update::apply(base, updates, work)?;
                 if item_size(&item) > MAX_ITEM_BYTES {
                     return Err(update::too_large());
                 }

@@ -100,7 +100,7 @@ proptest! {
 
         for (condition, filter) in key_conditions(&a, &b) {
             let mut expected = items("p");
-            expected.retain(|item| filter.matches(item));
+            expected.retain(|item| filter.matches(item, &Work::unbounded()).unwrap());
             if !forward {
                 expected.reverse();
             }

@@ -1,0 +1,101 @@
+//! The bound on the work of a request.
+
+use super::*;
+use crate::limits::MAX_WORK_BYTES;
+
+fn key(n: usize) -> Item {
+    item([("k", text(&n.to_string()))])
+}
+
+fn with_items(count: usize, value: &Value) -> Replica {
+    let mut replica = Replica::with_table(definition("t"));
+    for n in 0..count {
+        let attributes = item([("a", value.clone()), ("v", number(1))]);
+        replica.apply(single(WriteAction::Put(key(n).into_iter().chain(attributes).collect()))).unwrap();
+    }
+    replica
+}
+
+fn large_text() -> Value {
+    text(&"x".repeat(400_000))
+}
+
+/// 7 bytes of item size and 961 bytes of weight per map.
+fn small_maps(count: usize) -> Value {
+    Value::List(vec![Value::Map(item([("a", Value::Null)])); count])
+}
+
+/// Holds, after it has examined the attribute `a` that many times.
+fn examining(times: usize) -> Option<Condition> {
+    let sizes = vec![Operand::Size(Path::new("a")); times];
+    Some(Condition::Not(Box::new(Condition::In(Operand::Value(number(0)), sizes))))
+}
+
+#[track_caller]
+fn assert_past_the_limit(result: Result<Response, TableError>) {
+    assert!(matches!(result, Err(TableError::Validation(message)) if message.contains("work limit of 64 MiB")));
+}
+
+#[test]
+fn the_weights_and_the_last_accepted_condition_do_not_change() {
+    let sets = [
+        Value::StringSet(["ab".to_owned()].into()),
+        Value::NumberSet([1.into()].into()),
+        Value::BinarySet([vec![7]].into()),
+    ];
+    assert_eq!(sets.map(|set| set.weight()), [450, 448, 449]);
+    assert_eq!([text("abc"), number(1), small_maps(1)].map(|value| value.weight()), [67, 64, 1025]);
+    let check = |times| {
+        let write = Write { condition: examining(times), ..write(WriteAction::Check(key(0))) };
+        with_items(1, &large_text()).apply(Command::Write(Box::new(write), ReturnValues::None))
+    };
+    assert_eq!(check(166), Ok(Response::Item(None)));
+    assert_past_the_limit(check(167));
+}
+
+#[test]
+fn the_parts_of_a_transaction_share_the_limit_and_a_rejected_one_changes_nothing() {
+    let mut replica = with_items(4, &large_text());
+    let delete = |n| Write { condition: examining(50), ..write(WriteAction::Delete(key(n))) };
+    let command = Command::TransactWrite { writes: (0..4).map(delete).collect(), token: Some("x".to_owned()) };
+    assert_past_the_limit(replica.apply(command.clone()));
+    replica.assert_restart_changes_nothing();
+    let unbounded = replica.tables.apply_within(command, Timestamp::EPOCH, &Work::unbounded(), &mut Vec::new());
+    assert_eq!((unbounded, replica.scan().len()), (Ok(Response::Done), 0));
+}
+
+#[test]
+fn an_update_is_charged_for_its_copies_and_for_the_elements_that_it_moves() {
+    let copy = |name| Update { path: Path::new(name), action: UpdateAction::Set(Term::Path(Path::new("a"))) };
+    let copies = WriteAction::Update(key(0), ["b", "c", "d", "e"].map(copy).into());
+    assert_past_the_limit(with_items(1, &small_maps(12_000)).apply(single(copies)));
+
+    let path = |index| Path { steps: vec![Step::Index(index)], ..Path::new("a") };
+    let removals = (0..500).map(|index| Update { path: path(index), action: UpdateAction::Remove }).collect();
+    let mut replica = with_items(1, &Value::List(vec![Value::Null; 100_000]));
+    assert_past_the_limit(replica.apply(single(WriteAction::Update(key(0), removals))));
+}
+
+#[test]
+fn a_costly_filter_shortens_pages_unless_one_item_exceeds_the_limit() {
+    let replica = with_items(100, &text(&"x".repeat(4000)));
+    let pages = replica.pages(Read { filter: examining(400), ..read() }, |read| Query::Scan(read, None));
+    assert!(pages.len() > 3 && pages.concat().len() == 100);
+    let scan = Query::Scan(Read { filter: examining(200), ..read() }, None);
+    assert_past_the_limit(with_items(1, &large_text()).tables.query(&scan));
+}
+
+#[test]
+fn items_that_weigh_more_than_the_limit_can_be_read_and_deleted_and_expire_one_by_one() {
+    let heavy = Value::List(vec![Value::BinarySet([vec![7]].into()); 150_000]);
+    assert!(heavy.weight() > MAX_WORK_BYTES);
+    let mut replica = with_items(3, &heavy);
+    let get = |n| Get { table: "t".to_owned(), key: key(n), projection: Some(vec![Path::new("v")]) };
+    replica.tables.query(&Query::Get(get(0))).unwrap();
+    assert_past_the_limit(replica.tables.query(&Query::TransactGet(vec![get(0), get(1)])));
+    replica.apply(single(WriteAction::Delete(key(0)))).unwrap();
+    replica.apply(change(TableChange::TimeToLive("v".to_owned(), true))).unwrap();
+    replica.now_secs = 2;
+    replica.expire();
+    assert_eq!(replica.store.len(), 2, "the table and one item remain");
+}

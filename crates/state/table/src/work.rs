@@ -1,0 +1,66 @@
+//! Bounds the work of one request.
+//!
+//! Work is counted in bytes of decoded data (see [`Value::weight`](crate::Value::weight)), never in time, so that all
+//! replicas reject the same commands. A change to what a command is charged needs a feature level.
+
+use std::cell::Cell;
+
+use crate::limits::MAX_WORK_BYTES;
+use crate::response::{TableError, invalid};
+
+/// The work that one request has done.
+#[derive(Debug)]
+pub struct Work {
+    limit_bytes: Option<usize>,
+    used_bytes: Cell<usize>,
+}
+
+impl Work {
+    /// Allows [`MAX_WORK_BYTES`].
+    pub fn bounded() -> Self {
+        Work { limit_bytes: Some(MAX_WORK_BYTES), used_bytes: Cell::new(0) }
+    }
+
+    /// For commands that were logged before feature level 12.
+    pub fn unbounded() -> Self {
+        Work { limit_bytes: None, used_bytes: Cell::new(0) }
+    }
+
+    /// Returns a new count with another limit, unless this one has none.
+    pub(crate) fn with_limit(&self, bytes: usize) -> Self {
+        Work { limit_bytes: self.limit_bytes.and(Some(bytes)), used_bytes: Cell::new(0) }
+    }
+
+    /// Adds to the count, and returns whether it is within the limit. Weighing is work too, so it stops at the limit.
+    pub(crate) fn spend(&self, bytes: impl FnOnce() -> usize) -> bool {
+        if self.limit_bytes.is_some() && !self.is_exceeded() {
+            self.used_bytes.set(self.used_bytes.get() + bytes());
+        }
+        !self.is_exceeded()
+    }
+
+    pub(crate) fn is_exceeded(&self) -> bool {
+        self.limit_bytes.is_some_and(|limit| self.used_bytes.get() > limit)
+    }
+
+    pub(crate) fn is_half_used(&self) -> bool {
+        self.limit_bytes.is_some_and(|limit| self.used_bytes.get() > limit / 2)
+    }
+
+    /// Like [`Work::spend`], with the error for the client.
+    pub(crate) fn charge(&self, bytes: impl FnOnce() -> usize) -> Result<(), TableError> {
+        self.spend(bytes);
+        self.check()
+    }
+
+    pub(crate) fn check(&self) -> Result<(), TableError> {
+        match self.limit_bytes {
+            Some(limit) if self.is_exceeded() => Err(invalid!(
+                "The request exceeds the work limit of {} MiB of data examined or copied; use fewer or smaller items, \
+                 or shorter expressions",
+                limit >> 20
+            )),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,65 @@
+"""The most expensive valid table requests are bounded in work and in memory."""
+
+import boto3
+import clients
+import pytest
+from botocore.config import Config
+from botocore.exceptions import ClientError
+
+TABLE = "heavy"
+KEYS = [{"k": {"S": str(number)}} for number in range(4)]
+
+
+def _client(node):
+    keys = {"aws_access_key_id": clients.ACCESS_KEY, "aws_secret_access_key": clients.SECRET_KEY}
+    config = Config(retries={"total_max_attempts": 1}, parameter_validation=False)
+    return boto3.client("dynamodb", endpoint_url=node.api, region_name=clients.REGION, config=config, **keys)
+
+
+def _with_items(node, value):
+    """Returns a client for a new table, in which each of KEYS has `value` as its attribute `a`."""
+    db = _client(node)
+    db.create_table(
+        TableName=TABLE,
+        BillingMode="PAY_PER_REQUEST",
+        KeySchema=[{"AttributeName": "k", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "k", "AttributeType": "S"}],
+    )
+    for key in KEYS:
+        db.put_item(TableName=TABLE, Item=key | {"a": value})
+    return db
+
+
+def _examining(parameter, hundreds):
+    """An expression that holds after it has examined the attribute `a` that many hundred times."""
+    tests = [":z IN (" + ",".join(["size(a)"] * 100) + ")"] * hundreds
+    expression = " OR ".join([*tests, "attribute_exists(a)"])
+    return {"TableName": TABLE, parameter: expression, "ExpressionAttributeValues": {":z": {"N": "0"}}}
+
+
+def _rejected(naming, call, **request):
+    with pytest.raises(ClientError) as failure:
+        call(**request)
+    error = failure.value.response["Error"]
+    assert error["Code"] == "ValidationException" and naming in error["Message"], error
+
+
+def _deletions():
+    return [{"Delete": _examining("ConditionExpression", 1) | {"Key": key}} for key in KEYS]
+
+
+def a_request_past_the_work_limit_is_rejected_and_changes_nothing(own_node):
+    db = _with_items(own_node, {"S": "x" * 400_000})
+    _rejected("work limit of 64 MiB", db.transact_write_items, TransactItems=_deletions())
+    _rejected("work limit of 64 MiB", db.scan, **_examining("FilterExpression", 2))
+    assert db.describe_table(TableName=TABLE)["Table"]["ItemCount"] == len(KEYS)
+    db.transact_write_items(TransactItems=_deletions()[:1])
+    assert db.describe_table(TableName=TABLE)["Table"]["ItemCount"] == len(KEYS) - 1
+
+
+def a_write_from_before_feature_level_12_is_replayed_without_the_limit(start_node, tmp_path):
+    older = start_node("--feature-level", "11", data_dir=tmp_path / "upgraded")
+    _with_items(older, {"S": "x" * 400_000}).transact_write_items(TransactItems=_deletions())
+    older.kill()
+    db = _client(start_node(data_dir=tmp_path / "upgraded"))
+    assert db.describe_table(TableName=TABLE)["Table"]["ItemCount"] == 0
