@@ -46,7 +46,7 @@ pub use feature_level::{
     BACKUP_LEVEL, CONTINUATION_LEVEL, EXTENTS_LEVEL, FEATURE_LEVEL, REPAIR_LEVEL, TABLE_WORK_LEVEL,
 };
 pub use image::Image;
-pub use placement::{Diagnosis, ReplicaCondition};
+pub use placement::{Diagnosis, ReplicaCondition, avoidable_zone_majorities};
 pub use placement::{GroupUsage, Usage, busy_groups, pending_groups, plan_with, rebalance_moves, traffic_moves};
 pub use placement::{LeaderMove, PlacementOptions, ReplicaFault, Step, leader_moves, members_wanted, plan};
 pub use recorded::Recorded;

@@ -19,6 +19,7 @@ mod shards;
 mod stored_bytes;
 mod survey;
 mod usage;
+mod zones;
 
 pub use leaders::{LeaderMove, ReplicaFault, leader_moves, traffic_moves};
 pub use new_group::pending_groups;
@@ -26,6 +27,7 @@ pub use rebalance::rebalance_moves;
 pub use repair::{Diagnosis, ReplicaCondition};
 pub(crate) use shards::{place_children, place_stream};
 pub use usage::{GroupUsage, Usage, busy_groups};
+pub use zones::avoidable_zone_majorities;
 
 use crate::cluster::group::Group;
 use crate::cluster::node::NodeState;

@@ -1,7 +1,8 @@
 //! One round of questions to all nodes, and what the responses say about the cluster's health.
 
 use anabranch_admin_api::ClusterHealth;
-use anabranch_catalog::{Group, Node, NodeState, PlacementOptions, Replica, ReplicaState, ShardMap, members_wanted};
+use anabranch_catalog::{Group, Node, NodeState, PlacementOptions, Replica, ReplicaState, ShardMap};
+use anabranch_catalog::{avoidable_zone_majorities, members_wanted};
 use anabranch_cluster::{GroupReport, MetadataNode, MetadataRouter, Router, ViewWatch, collect_reports};
 use anabranch_types::{GroupId, MapVersion, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -110,6 +111,11 @@ impl Survey {
                 .then(|| format!("{} has {healthy} of {wanted} healthy replicas", describe_group(group.id)))
         };
         let short: Vec<_> = map.groups().filter_map(shortage).collect();
+        let crowded = avoidable_zone_majorities(map, &PlacementOptions::default(), &self.down).into_iter();
+        let crowded = crowded.map(|(group, zone)| {
+            let remedy = "wait for a voter to move to another zone";
+            format!("{} has a majority of its voters in zone {zone}: {remedy}", describe_group(group))
+        });
         let lags = map.groups().flat_map(|group| group.members().filter_map(|member| self.lag(group, member)));
         let restore = map.restore().filter(|_| map.is_restoring()).map(|restore| {
             let remedy = "if `anabranch backup restore` is not running, run it again";
@@ -122,7 +128,7 @@ impl Survey {
             groups_without_leader: leaderless.len(),
             groups_under_replicated: short.len(),
             replica_lag_entries: lags.max().unwrap_or(0),
-            problems: [down, leaderless, short, Vec::from_iter(restore)].concat(),
+            problems: [down, leaderless, short, crowded.collect(), Vec::from_iter(restore)].concat(),
         }
     }
 }

@@ -1,7 +1,7 @@
 use super::*;
 use anabranch_catalog::{
-    AddReplica, Bootstrap, Catalog, Command, CreateStream, FEATURE_LEVEL, NodeAddresses, PromoteReplica, RegisterNode,
-    RemoveReplica, ReplicaCondition, ReplicaJoined, TokenSecret,
+    AddReplica, Bootstrap, Catalog, Command, CreateStream, DescribeNode, FEATURE_LEVEL, NodeAddresses, PromoteReplica,
+    RegisterNode, RemoveReplica, ReplicaCondition, ReplicaJoined, TokenSecret, Zone,
 };
 use anabranch_cluster::{GroupReport, MemberReport};
 use anabranch_types::{AccountId, ClusterId, Incarnation, ReplicaId, RequestId, StreamName, Timestamp};
@@ -91,6 +91,31 @@ fn health_names_down_nodes_lagging_replicas_and_lost_quorums() {
         "group 1 has 1 of 3 healthy replicas",
     ];
     assert_eq!(problems([Some(9), None, None]), alone);
+}
+
+#[test]
+fn health_names_a_zone_with_a_majority_only_if_a_third_zone_exists() {
+    let problems = |zones: [&str; 4]| {
+        let (mut catalog, addresses) = (catalog(3), NodeAddresses::new("n4:1", "").expect("valid"));
+        let (feature_level, now) = (FEATURE_LEVEL, Timestamp::EPOCH);
+        let fourth = RegisterNode { incarnation: Incarnation(4), addresses, feature_level, now };
+        let described = (1..).zip(zones).map(|(node, zone): (u64, _)| {
+            let zone = Zone::new(zone).expect("valid");
+            DescribeNode { node: NodeId(node), incarnation: Incarnation(node.into()), zone }.encode()
+        });
+        for (index, command) in (100..).zip(std::iter::once(fourth.encode()).chain(described)) {
+            catalog.apply(index, &command, &mut Vec::new()).expect("a command of this build");
+        }
+        survey(&catalog, [Some(9); 3]).health().problems
+    };
+    let crowded = [
+        "the catalog has a majority of its voters in zone a: wait for a voter to move to another zone",
+        "group 1 has a majority of its voters in zone a: wait for a voter to move to another zone",
+    ];
+    assert_eq!(problems(["a", "a", "b", "c"]), crowded);
+    for zones in [[""; 4], ["a"; 4], ["a", "a", "a", "b"], ["a", "a", "b", "b"], ["a", "b", "c", "a"]] {
+        assert_eq!(problems(zones), Vec::<String>::new(), "{zones:?}");
+    }
 }
 
 #[test]

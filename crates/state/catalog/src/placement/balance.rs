@@ -47,9 +47,8 @@ impl<'a> Survey<'a> {
         let kept = self.kept(group);
         let spread = self.spread(&kept);
         let most = spread.values().copied().max()?;
-        let better = |node: &NodeId| replicas_in_domain(&spread, self.failure_domain(*node)) + 2 <= most;
-        let mut candidates: Vec<NodeId> = self.free_for(group).into_iter().filter(better).collect();
-        candidates.retain(|node| !self.overflows(*node, group.id));
+        let (mut candidates, free) = (self.better_zone_nodes(group), self.free_for(group));
+        candidates.retain(|node| free.contains(node) && !self.overflows(*node, group.id));
         if candidates.is_empty() {
             return None;
         }

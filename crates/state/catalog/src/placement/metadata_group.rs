@@ -4,7 +4,8 @@
 //! metadata role becomes an observer again, because a node without its replica cannot read the catalog. A departing
 //! node keeps its replica until it holds nothing else, because the catalog tells it what to delete.
 //!
-//! A voter on a dead node becomes an observer too, after another has been promoted. Its node can therefore return.
+//! A voter on a dead node becomes an observer too, after another has been promoted. Its node can therefore return. A
+//! vote moves to another zone in the same order.
 
 use super::replicas::MemberCounts;
 use super::survey::Survey;
@@ -36,9 +37,7 @@ impl<'a> Survey<'a> {
         let working = self.working(&kept);
         let has_replacement = kept.len() == self.voters_wanted && working.len() < kept.len() && !free.is_empty();
         if kept.len() < count.wanted() || has_replacement {
-            let node = self.best(id, &self.spread(&working), &free)?;
-            let replica = group.replica_on(node)?.id;
-            return Some(Step::PromoteReplica { group: id, replica });
+            return self.promotion(group, &working, &free);
         }
         if let Some(voter) = self.surplus_voter(group, &kept) {
             return Some(Step::DemoteReplica { replica: voter.id });
@@ -47,12 +46,21 @@ impl<'a> Survey<'a> {
         let observers = observers.filter(|observer| !self.stays(observer.node));
         let removable_members = self.removable_members(group, &count).into_iter();
         let may_go = |replica: &&Replica| self.stays(replica.node) || self.can_drop_catalog(replica.node);
-        let gone =
-            removable_members.chain(observers).filter(may_go).find(|replica| self.can_lose(group, replica.id))?;
+        let gone = removable_members.chain(observers).filter(may_go).find(|replica| self.can_lose(group, replica.id));
+        let Some(gone) = gone else {
+            // Once the new voter has joined, one in the fullest zone is the surplus.
+            return self.promotion(group, &working, &self.better_zone_nodes(group));
+        };
         if self.stays(gone.node) {
             return Some(Step::DemoteReplica { replica: gone.id });
         }
         Some(Step::RemoveReplica { group: id, replica: gone.id })
+    }
+
+    /// Promotes the observer on the one of `nodes` that best complements `voters`.
+    fn promotion(&self, group: &Group, voters: &[&Replica], nodes: &[NodeId]) -> Option<Step> {
+        let node = self.best(group.id, &self.spread(voters), nodes)?;
+        Some(Step::PromoteReplica { group: group.id, replica: group.replica_on(node)?.id })
     }
 
     /// The voter to demote if `kept` has too many: one that is down, or else one in the fullest failure domain.

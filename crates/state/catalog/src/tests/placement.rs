@@ -1,6 +1,7 @@
 //! Plans converge and stay safe when their steps run in any order.
 
 mod stored_bytes;
+mod zones;
 
 use super::world::*;
 use crate::placement::JOINING_DOWN_MAX;
@@ -100,7 +101,9 @@ impl Cluster {
             Step::DemoteReplica { replica } => {
                 let before = self.world.group(0);
                 self.world.apply(DemoteReplica { replica }).expect("planned from this map");
-                assert!(self.decides(&before) && self.decides(&self.world.group(0)), "{step:?} in {before:?}");
+                let after = self.world.group(0);
+                assert!(self.decides(&before) && self.decides(&after), "{step:?} in {before:?}");
+                assert!(self.kept(&after) >= self.kept(&before).min(3), "{step:?} costs {before:?} a vote");
             }
             Step::SetNodeState { node, incarnation, state } => {
                 assert!(self.down.contains(&node) && self.world.node(node.0).roles.is_gateway_only(), "{step:?}");
