@@ -63,3 +63,32 @@ def a_write_from_before_feature_level_12_is_replayed_without_the_limit(start_nod
     older.kill()
     db = _client(start_node(data_dir=tmp_path / "upgraded"))
     assert db.describe_table(TableName=TABLE)["Table"]["ItemCount"] == 0
+
+
+def items_that_are_far_larger_when_decoded_are_returned_whole(own_node):
+    maps = {"L": [{"M": {"a": {"NULL": True}}}] * 2000}
+    db = _with_items(own_node, maps)
+    read = db.transact_get_items(TransactItems=[{"Get": {"TableName": TABLE, "Key": key}} for key in KEYS])
+    assert [response["Item"] for response in read["Responses"]] == [key | {"a": maps} for key in KEYS]
+    with pytest.raises(ClientError) as failure:
+        db.delete_item(
+            TableName=TABLE,
+            Key=KEYS[0],
+            ConditionExpression="attribute_not_exists(a)",
+            ReturnValuesOnConditionCheckFailure="ALL_OLD",
+        )
+    assert failure.value.response["Item"] == KEYS[0] | {"a": maps}
+    filtered = {"FilterExpression": "a IN (" + ",".join([":v"] * 20) + ")", "ExpressionAttributeValues": {":v": maps}}
+    _rejected("Repeated names and values", db.scan, TableName=TABLE, **filtered)
+
+
+def a_read_whose_text_exceeds_the_memory_budget_is_rejected(own_node):
+    # Each number takes 4 bytes in the table and 135 in JSON, so 3.1 MB of items are 105 MB of text.
+    db = _with_items(own_node, {"NULL": True})
+    keys = [{"k": {"S": str(number)}} for number in range(12)]
+    for key in keys:
+        db.put_item(TableName=TABLE, Item=key | {"a": {"L": [{"N": "1e125"}] * 13_000}})
+        db.update_item(TableName=TABLE, Key=key, UpdateExpression="SET b = a, c = a, d = a, e = a")
+    with pytest.raises(ClientError, match="no memory free"):
+        db.transact_get_items(TransactItems=[{"Get": {"TableName": TABLE, "Key": key}} for key in keys])
+    assert db.get_item(TableName=TABLE, Key=keys[0], ProjectionExpression="k")["Item"] == keys[0]

@@ -40,13 +40,17 @@ impl Error {
     }
 
     pub fn into_json(self) -> Vec<u8> {
+        self.into_output().to_json()
+    }
+
+    pub(crate) fn into_output(self) -> Output {
         // The API model capitalises this member in two exceptions.
         let capital = matches!(self.code, "TransactionCanceledException" | "IdempotentParameterMismatchException");
         let members = [
             ("__type", Output::plain(format!("com.amazonaws.dynamodb.v20120810#{}", self.code))),
             (if capital { "Message" } else { "message" }, Output::plain(self.message)),
         ];
-        Output::object(members.into_iter().chain(self.detail.map(|(name, detail)| (name, *detail)))).to_json()
+        Output::object(members.into_iter().chain(self.detail.map(|(name, detail)| (name, *detail))))
     }
 }
 

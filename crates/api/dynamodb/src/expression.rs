@@ -124,11 +124,13 @@ impl Expressions<'_> {
     }
 
     fn value(&mut self, placeholder: &str) -> Result<Value> {
+        /// A copy of many small maps or sets takes far more memory than its size.
+        const WEIGHT_PER_REPEATED_BYTE: usize = 16;
         let value = self.values.get(placeholder).ok_or_else(|| {
             invalid!("An expression attribute value used in expression is not defined; attribute value: {placeholder}")
         })?;
         if !self.used.insert(placeholder.to_owned()) {
-            self.budget.spend(value.size())?;
+            self.budget.spend(value.size().max(value.weight() / WEIGHT_PER_REPEATED_BYTE))?;
         }
         Ok(value.clone())
     }

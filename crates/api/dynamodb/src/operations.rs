@@ -5,7 +5,7 @@ mod settings;
 mod tables;
 mod writes;
 
-use anabranch_table::limits::MAX_OPERATION_BYTES;
+use anabranch_table::limits::{MAX_ITEM_BYTES, MAX_OPERATION_BYTES, PAGE_BYTES};
 use anabranch_table::{Command, Query, Response, TableError};
 use anabranch_types::{AccountId, Region};
 
@@ -66,16 +66,30 @@ impl Operation {
     /// Compiles a request body.
     pub fn parse(&'static self, body: &[u8], scope: Scope) -> Result<(Action, Renderer)> {
         let Plan { action, render } = Params::from_body(body)?.read(|params| (self.compile)(params, &scope))?;
-        let size = postcard::ser_flavors::Size::default();
         let encoded_bytes = match &action {
-            Action::Command(command) => postcard::serialize_with_flavor(command, size),
-            Action::Query(query) => postcard::serialize_with_flavor(query, size),
+            Action::Command(command) => encoded_size(command),
+            Action::Query(query) => encoded_size(query),
         };
-        if !encoded_bytes.is_ok_and(|bytes| bytes <= MAX_OPERATION_BYTES) {
+        if encoded_bytes > MAX_OPERATION_BYTES {
             return Err(invalid!("The request exceeds the limit of {} MiB of data", MAX_OPERATION_BYTES >> 20));
         }
-        Ok((action, Renderer { operation: self, scope, render }))
+        Ok((action, Renderer { operation: self, scope, render, request_bytes: encoded_bytes }))
     }
+
+    /// The encoded items that a read can return.
+    pub(crate) fn read_bytes_max(&self) -> usize {
+        match self.name {
+            "GetItem" => MAX_ITEM_BYTES,
+            "BatchGetItem" | "Query" | "Scan" => PAGE_BYTES + MAX_ITEM_BYTES,
+            "TransactGetItems" => MAX_OPERATION_BYTES,
+            _ => 0,
+        }
+    }
+}
+
+pub(crate) fn encoded_size(message: &impl serde::Serialize) -> usize {
+    postcard::serialize_with_flavor(message, postcard::ser_flavors::Size::default())
+        .expect("postcard encodes every table type")
 }
 
 /// What a request compiles to.
@@ -90,13 +104,19 @@ pub struct Renderer {
     operation: &'static Operation,
     scope: Scope,
     render: Render,
+    /// The size of the encoded command or query.
+    pub(crate) request_bytes: usize,
 }
 
 impl Renderer {
     /// Returns the response body, or the error for the client.
     pub fn render(self, result: std::result::Result<Response, TableError>) -> Result<Vec<u8>> {
+        self.output(result).map(|output| output.to_json())
+    }
+
+    pub(crate) fn output(self, result: std::result::Result<Response, TableError>) -> Result<Output> {
         match result.map(|response| (self.render)(response, &self.scope)) {
-            Ok(Some(output)) => Ok(output.to_json()),
+            Ok(Some(output)) => Ok(output),
             Ok(None) => Err(Error::new("InternalServerError", "The result has an unexpected type").with_status(500)),
             Err(TableError::TableNotFound(name)) if self.operation.name.ends_with("ContinuousBackups") => {
                 Err(Error::new("TableNotFoundException", format!("Table not found: {name}")))

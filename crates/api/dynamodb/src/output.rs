@@ -1,17 +1,18 @@
 //! Response bodies.
 
 use std::collections::BTreeMap;
+use std::io;
 
-use anabranch_table::{Item, Number, Value};
+use anabranch_table::{EncodedItem, ItemReader, Number, Token};
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 
-/// A JSON value. Items stay in their own form, which is far smaller than a JSON tree.
+/// A JSON value. Items stay encoded, which is far smaller than a JSON tree.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 pub(crate) enum Output {
     Plain(serde_json::Value),
-    Item(#[serde(serialize_with = "serialize_item")] Item),
+    Item(#[serde(serialize_with = "serialize_item")] EncodedItem),
     List(Vec<Output>),
     Object(BTreeMap<String, Output>),
 }
@@ -37,12 +38,22 @@ impl Output {
     }
 
     pub fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("all keys are strings")
+        self.write_json(Vec::new())
+    }
+
+    /// Returns the length of the JSON text without allocating it. It can be 34 times that of the encoded items.
+    pub fn json_bytes(&self) -> usize {
+        self.write_json(Counter(0)).0
+    }
+
+    pub fn write_json<W: io::Write>(&self, mut writer: W) -> W {
+        serde_json::to_writer(&mut writer, self).expect("all keys are strings, and the writer is in memory");
+        writer
     }
 }
 
-impl From<Item> for Output {
-    fn from(item: Item) -> Self {
+impl From<EncodedItem> for Output {
+    fn from(item: EncodedItem) -> Self {
         Output::Item(item)
     }
 }
@@ -59,32 +70,58 @@ impl<T: Into<Output>> FromIterator<T> for Output {
     }
 }
 
-fn serialize_item<S: Serializer>(item: &Item, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_map(item.iter().map(|(name, value)| (name, AttributeValue(value))))
+fn serialize_item<S: Serializer>(item: &EncodedItem, serializer: S) -> Result<S::Ok, S::Error> {
+    let (count, reader) = item.read();
+    Attributes(&reader, count).serialize(serializer)
 }
 
-struct AttributeValue<'a>(&'a Value);
+/// The next so many attributes of a reader. Like [`Elements`] and [`AttributeValue`], it can be serialized only once.
+struct Attributes<'a, 'b>(&'a ItemReader<'b>, usize);
+struct Elements<'a, 'b>(&'a ItemReader<'b>, usize);
+struct AttributeValue<'a, 'b>(&'a ItemReader<'b>);
 
-impl Serialize for AttributeValue<'_> {
+impl Serialize for Attributes<'_, '_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        #[derive(Serialize)]
-        struct Map<'a>(#[serde(serialize_with = "serialize_item")] &'a Item);
+        serializer.collect_map((0..self.1).map(|_| (self.0.name(), AttributeValue(self.0))))
+    }
+}
 
-        let base64 = |bytes: &Vec<u8>| base64_simd::STANDARD.encode_to_string(bytes);
+impl Serialize for Elements<'_, '_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq((0..self.1).map(|_| AttributeValue(self.0)))
+    }
+}
+
+impl Serialize for AttributeValue<'_, '_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let base64 = |bytes: &[u8]| base64_simd::STANDARD.encode_to_string(bytes);
         let mut map = serializer.serialize_map(Some(1))?;
-        map.serialize_key(self.0.value_type().descriptor())?;
-        match self.0 {
-            Value::String(text) => map.serialize_value(text),
-            Value::Number(number) => map.serialize_value(&number.to_string()),
-            Value::Binary(bytes) => map.serialize_value(&base64(bytes)),
-            Value::Bool(flag) => map.serialize_value(flag),
-            Value::Null => map.serialize_value(&true),
-            Value::StringSet(set) => map.serialize_value(set),
-            Value::NumberSet(set) => map.serialize_value(&Vec::from_iter(set.iter().map(Number::to_string))),
-            Value::BinarySet(set) => map.serialize_value(&Vec::from_iter(set.iter().map(base64))),
-            Value::List(list) => map.serialize_value(&Vec::from_iter(list.iter().map(AttributeValue))),
-            Value::Map(item) => map.serialize_value(&Map(item)),
+        match self.0.value() {
+            Token::String(text) => map.serialize_entry("S", text),
+            Token::Number(number) => map.serialize_entry("N", &number.to_string()),
+            Token::Binary(bytes) => map.serialize_entry("B", &base64(bytes)),
+            Token::Bool(flag) => map.serialize_entry("BOOL", &flag),
+            Token::Null => map.serialize_entry("NULL", &true),
+            Token::StringSet(set) => map.serialize_entry("SS", &set),
+            Token::NumberSet(set) => map.serialize_entry("NS", &Vec::from_iter(set.iter().map(Number::to_string))),
+            Token::BinarySet(set) => map.serialize_entry("BS", &Vec::from_iter(set.into_iter().map(base64))),
+            Token::List(count) => map.serialize_entry("L", &Elements(self.0, count)),
+            Token::Map(count) => map.serialize_entry("M", &Attributes(self.0, count)),
         }?;
         map.end()
+    }
+}
+
+/// Discards bytes and counts them.
+struct Counter(usize);
+
+impl io::Write for Counter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 += bytes.len();
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }

@@ -2,6 +2,7 @@
 
 use anabranch_api::{ApiError, ErrorCode, TableService};
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
+use anabranch_runtime::{BudgetExhausted, MemoryBudget, blocking};
 use anabranch_types::RequestId;
 use http::StatusCode;
 use http::request::Parts;
@@ -9,40 +10,83 @@ use http::request::Parts;
 use crate::error::{Error, Result};
 use crate::input::count_nodes;
 use crate::limits::MAX_JSON_NODES;
-use crate::operations::{Action, Operation, Scope};
+use crate::operations::{Action, Operation, Scope, encoded_size};
 
 const CONTENT_TYPE: &str = "application/x-amz-json-1.0";
 const TARGET_PREFIX: &str = "DynamoDB_20120810.";
 /// The memory that a request is charged for each JSON value. A map with one entry takes about this much.
 const BYTES_PER_NODE: usize = 512;
+/// Larger requests and results are processed on the blocking pool.
+const INLINE_BYTES: usize = 32 << 10;
+/// The memory that reads in flight may reserve for their items. Further reads wait, so they cannot crowd out puts.
+const READS_BYTES_MAX: usize = 16 << 20;
 
 /// The DynamoDB protocol in front of a [`TableService`].
 pub struct DynamoDbService {
     backend: Backend<dyn TableService>,
+    reads: MemoryBudget,
 }
 
 impl DynamoDbService {
     pub fn new(backend: Backend<dyn TableService>) -> Self {
-        DynamoDbService { backend }
+        DynamoDbService { backend, reads: MemoryBudget::new(READS_BYTES_MAX) }
     }
 
-    async fn serve(&self, Call { head, body, context, memory, .. }: Call<'_>) -> Result<Vec<u8>> {
+    async fn serve(&self, Call { head, body, context, memory, connection, .. }: Call<'_>) -> Result<Reply> {
         let operation = operation(head).ok_or_else(|| {
             let message = format!("Anabranch does not support the DynamoDB operation '{:.100}'", target(head));
             Error::new("UnknownOperationException", message)
         })?;
         let parsed_bytes = body.len() + count_nodes(&body).min(MAX_JSON_NODES) * BYTES_PER_NODE;
-        let _charge = memory.charge(parsed_bytes).map_err(|_| {
-            ApiError::new(ErrorCode::ServiceUnavailable, "The node has no memory free for this request; retry.")
-        })?;
+        // A read holds its items twice: in the leader's reply, and split into items.
+        let read_bytes = 2 * operation.read_bytes_max();
+        let turn = match read_bytes {
+            0 => None,
+            bytes => Some(self.reads.charge_when_free(bytes).await.map_err(no_memory)?),
+        };
+        let mut charge = memory.open();
+        charge.grow_to_reclaiming(parsed_bytes + read_bytes).await.map_err(no_memory)?;
         let scope = Scope { account: context.account, region: context.region.clone() };
-        let (action, renderer) = operation.parse(&body, scope)?;
+        let (action, renderer) = sized_work(body.len(), move || operation.parse(&body, scope)).await?;
+        // Repeated placeholders can make the encoded request much larger than the body.
+        charge.grow_to(read_bytes + 2 * renderer.request_bytes).map_err(no_memory)?;
         let backend = self.backend.get()?;
-        renderer.render(match action {
+        let result = match action {
             Action::Command(command) => backend.execute(&context, command).await?,
             Action::Query(query) => backend.query(&context, query).await?,
-        })
+        };
+        let result_bytes = encoded_size(&result);
+        let render = move || {
+            let _turn = turn;
+            let (failure, output) = match renderer.output(result) {
+                Ok(output) => (None, output),
+                Err(error) => (Some((status(&error), error.code)), error.into_output()),
+            };
+            let json_bytes = output.json_bytes();
+            match charge.grow_to(result_bytes + json_bytes) {
+                Err(error) if operation.is_read => Err(no_memory(error)),
+                // The result of a write is always sent.
+                Ok(()) | Err(_) => Ok((failure, output.write_json(Vec::with_capacity(json_bytes)), charge)),
+            }
+        };
+        let (failure, json, mut charge) = sized_work(result_bytes, render).await?;
+        let Some((status, code)) = failure else { return Ok(Reply::ok(CONTENT_TYPE, json.into())) };
+        // The server charges only successful replies, but a failed condition can return items too.
+        charge.shrink_to(if json.len() > INLINE_BYTES { json.len() } else { 0 });
+        Ok(Reply::error(status, code, CONTENT_TYPE, charge.hold_for_client(json.into(), connection.clone())))
     }
+}
+
+/// Runs `work`, which is in proportion to `bytes`, in place or on the blocking pool.
+async fn sized_work<T: Send + 'static>(bytes: usize, work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    if bytes <= INLINE_BYTES {
+        return work();
+    }
+    blocking(work).await.map_err(|error| ApiError::new(ErrorCode::InternalFailure, error.to_string()))?
+}
+
+fn no_memory(_: BudgetExhausted) -> Error {
+    ApiError::new(ErrorCode::ServiceUnavailable, "The node has no memory free for this request; retry.").into()
 }
 
 impl Service for DynamoDbService {
@@ -64,9 +108,7 @@ impl Service for DynamoDbService {
     }
 
     fn call<'a>(&'a self, call: Call<'a>) -> ReplyFuture<'a> {
-        Box::pin(
-            async move { self.serve(call).await.map_or_else(error_reply, |body| Reply::ok(CONTENT_TYPE, body.into())) },
-        )
+        Box::pin(async move { self.serve(call).await.unwrap_or_else(error_reply) })
     }
 
     fn reject(&self, _: &Parts, _: RequestId, rejection: Rejection) -> Reply {
@@ -92,7 +134,10 @@ fn operation(head: &Parts) -> Option<&'static Operation> {
     target(head).strip_prefix(TARGET_PREFIX).and_then(Operation::named)
 }
 
+fn status(error: &Error) -> StatusCode {
+    StatusCode::from_u16(error.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
+}
+
 fn error_reply(error: Error) -> Reply {
-    let status = StatusCode::from_u16(error.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    Reply::error(status, error.code, CONTENT_TYPE, error.into_json().into())
+    Reply::error(status(&error), error.code, CONTENT_TYPE, error.into_json().into())
 }

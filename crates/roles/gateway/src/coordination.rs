@@ -7,12 +7,16 @@ use anabranch_catalog::{CommandKind, CreateCoordinationGroup, NodeRole};
 use anabranch_cluster::{Attempt, ClusterView, NodeError};
 use anabranch_coordination::{Command, Executed, Query, Reply, Request, State, decode, encode};
 use anabranch_types::{GroupId, NodeId};
+use bytes::Bytes;
 use futures::future::select_ok;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// How long the first write waits for the new group's replicas. A new catalog leader places none for five seconds.
 const REPLICAS_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Larger replies are decoded on the blocking pool.
+const INLINE_BYTES: usize = 32 << 10;
 
 /// What this gateway knows about the coordination group.
 #[derive(Default)]
@@ -26,18 +30,19 @@ pub(crate) struct CoordinationCache {
 /// # Errors
 /// `ServiceUnavailable` if it was not applied, and `InternalFailure` if the outcome is unknown.
 pub(crate) async fn execute(gateway: &Gateway, context: &RequestContext, command: Command) -> Result<Reply, ApiError> {
+    let command = into_encoded(command);
     let group = writable_group(gateway, context).await?;
     let (sequence, deadline) = (&gateway.coordination.sequence, gateway.deadline(context, gateway.options.put_timeout));
-    let mut request = Request { id: gateway.env.random.u128(), after: 0, command };
+    let id = gateway.env.random.u128();
     loop {
-        request.after = sequence.load(Ordering::Relaxed);
-        let (encoded, was_repeated) = (encode(&request), AtomicBool::new(false));
+        let after = sequence.load(Ordering::Relaxed);
+        let (encoded, was_repeated) = (Request::encode(id, after, &command), AtomicBool::new(false));
         let call = gateway.router.call_with_attempt(group, deadline, |node, attempt| {
             was_repeated.fetch_or(attempt == Attempt::Retry, Ordering::Relaxed);
             let encoded = encoded.clone();
             async move { node.execute(group, encoded).await }
         });
-        let executed: Executed = call.await.and_then(|reply| decoded(&reply)).map_err(|error| node_failed(&error))?;
+        let executed: Executed = decoded(call.await).await.map_err(|error| node_failed(&error))?;
         sequence.fetch_max(executed.sequence, Ordering::Relaxed);
         match executed.reply {
             Some(reply) => return Ok(reply),
@@ -59,12 +64,12 @@ pub(crate) async fn execute(gateway: &Gateway, context: &RequestContext, command
 pub(crate) async fn query(gateway: &Gateway, context: &RequestContext, query: Query) -> Result<Reply, ApiError> {
     let Some(group) = find_group(gateway).await? else { return Ok(State::default().query(&query)) };
     let held = if let Query::Watch { wait, .. } = query { wait } else { Duration::ZERO };
-    let (encoded, deadline) = (encode(&query), gateway.deadline(context, gateway.options.read_timeout + held));
+    let (encoded, deadline) = (into_encoded(query), gateway.deadline(context, gateway.options.read_timeout + held));
     let call = gateway.router.call_long_poll(group, deadline, held, |node, _| {
         let encoded = encoded.clone();
         async move { node.query(group, encoded).await }
     });
-    call.await.and_then(|reply| decoded(&reply)).map_err(|error| read_failed(&error))
+    decoded(call.await).await.map_err(|error| read_failed(&error))
 }
 
 /// The error for a reply of the wrong kind.
@@ -72,8 +77,21 @@ pub(crate) fn unexpected_reply() -> ApiError {
     node_failed(&NodeError::Corrupt { reason: "the coordination group's reply does not fit the request".to_owned() })
 }
 
-fn decoded<T: serde::de::DeserializeOwned>(reply: &[u8]) -> Result<T, NodeError> {
-    decode(reply).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
+/// Frees a message before the wait for its reply. It can take a hundred times the memory of its encoding.
+fn into_encoded(message: impl serde::Serialize) -> Bytes {
+    encode(&message)
+}
+
+async fn decoded<T: serde::de::DeserializeOwned + Send + 'static>(
+    reply: Result<Bytes, NodeError>,
+) -> Result<T, NodeError> {
+    let reply = reply?;
+    let is_small = reply.len() <= INLINE_BYTES;
+    let work = move || decode(&reply).map_err(|error| NodeError::Corrupt { reason: error.to_string() });
+    if is_small {
+        return work();
+    }
+    anabranch_runtime::blocking(work).await.map_err(|error| NodeError::Unknown { reason: error.to_string() })?
 }
 
 async fn find_group(gateway: &Gateway) -> Result<Option<GroupId>, ApiError> {

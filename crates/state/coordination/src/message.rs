@@ -58,6 +58,13 @@ pub struct Request {
     pub command: Command,
 }
 
+impl Request {
+    /// Returns the bytes of a request, given its encoded command.
+    pub fn encode(id: u128, after: u64, command: &[u8]) -> Bytes {
+        [&encode(&(id, after))[..], command].concat().into()
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Executed {
     /// How many requests the group has applied.

@@ -14,7 +14,7 @@ struct Replica {
 }
 
 fn entry(id: u128, after: u64, command: Command) -> Bytes {
-    Entry::encode(EntryVersion::Unbounded, Timestamp::from_millis(5), &[encode(&Request { id, after, command })])
+    Entry::encode(EntryVersion::Unbounded, Timestamp::from_millis(5), &[Request::encode(id, after, &encode(&command))])
 }
 
 impl Replica {

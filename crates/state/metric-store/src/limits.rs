@@ -1,7 +1,7 @@
 //! The limits of one node's store.
 //!
-//! A series takes at most 8 KiB for its points, and a client's metric at most 5 KiB more for its names. Three full
-//! tables therefore take less than 150 MiB.
+//! A series takes at most 8 KiB for its points, and a client's metric at most 5 KiB more for its names. A table that
+//! would exceed its memory keeps fewer points of each series, so the three tables take about 64 MiB at most.
 
 /// How long points are kept. A series also has at most this many points.
 pub const RETENTION_MINUTES: u32 = 180;
@@ -9,6 +9,10 @@ pub const RETENTION_MINUTES: u32 = 180;
 pub const IDLE_MINUTES: u32 = 15;
 /// Series in each of the three tables: clients, streams and shards.
 pub const SERIES_MAX: usize = 5_000;
+/// The memory of the table of client metrics.
+pub const CLIENT_TABLE_BYTES: usize = 32 << 20;
+/// The memory of the table of streams, and of that of shards.
+pub const KINESIS_TABLE_BYTES: usize = 16 << 20;
 /// Dimensions of a metric. Source: AWS API model.
 pub const DIMENSIONS_MAX: usize = 30;
 /// Characters of a namespace, metric name or dimension name. Source: AWS API model.

@@ -4,7 +4,7 @@ use crate::kinesis::{KinesisMetric, Scope, Source};
 use crate::limits::{IDLE_MINUTES, SERIES_MAX};
 use crate::metric::{Datum, Metric, Minute, Statistics, Unit};
 use crate::query::{Filter, Points, Query, Reply, Selection};
-use crate::table::Table;
+use crate::table::{Key, Table};
 use anabranch_types::StreamName;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
@@ -35,7 +35,7 @@ pub struct TooManySeries {
 }
 
 /// Locks `table` and drops its expired series.
-pub(crate) fn current<K: Ord + Clone, M: Copy + PartialEq>(
+pub(crate) fn current<K: Key, M: Copy + PartialEq>(
     table: &Mutex<Table<K, M>>,
     now: Minute,
 ) -> MutexGuard<'_, Table<K, M>> {

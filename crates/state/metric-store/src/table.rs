@@ -1,13 +1,44 @@
 //! A bounded set of series.
 
-use crate::limits::{IDLE_MINUTES, RETENTION_MINUTES, SERIES_MAX};
-use crate::metric::{Minute, Statistics};
+use crate::kinesis::Source;
+use crate::limits::{CLIENT_TABLE_BYTES, IDLE_MINUTES, KINESIS_TABLE_BYTES, RETENTION_MINUTES, SERIES_MAX};
+use crate::metric::{Metric, Minute, Statistics};
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 const POINTS_MAX: usize = RETENTION_MINUTES as usize;
 /// A series grows by this many points at a time. Doubling would overshoot [`POINTS_MAX`].
 const POINTS_STEP: usize = 30;
+/// The memory of a point, with the allocator's rounding.
+const POINT_BYTES: usize = size_of::<(Minute, Statistics)>() * 8 / 7;
+
+/// The key of a table's rows.
+pub(crate) trait Key: Ord + Clone {
+    /// The memory of a table with this key.
+    const TABLE_BYTES: usize;
+
+    /// The memory of the key and of its slot in the table.
+    fn memory_bytes(&self) -> usize;
+}
+
+impl Key for Arc<Metric> {
+    const TABLE_BYTES: usize = CLIENT_TABLE_BYTES;
+
+    fn memory_bytes(&self) -> usize {
+        let texts = self.dimensions().chain([(self.namespace(), self.name())]);
+        128 + texts.map(|(a, b)| 64 + a.len() + b.len()).sum::<usize>()
+    }
+}
+
+impl Key for Source {
+    const TABLE_BYTES: usize = KINESIS_TABLE_BYTES;
+
+    /// Assumes the longest names of a stream and a consumer.
+    fn memory_bytes(&self) -> usize {
+        448
+    }
+}
 
 /// One statistic set per minute.
 #[derive(Debug, Default)]
@@ -29,7 +60,7 @@ pub(crate) struct Summary {
 }
 
 impl Series {
-    fn add(&mut self, minute: Minute, statistics: Statistics, now: Minute) {
+    fn add(&mut self, minute: Minute, statistics: Statistics, now: Minute, points_max: usize) {
         (self.updated, self.count, self.sum) = (now, self.count + statistics.count, self.sum + statistics.sum);
         let newer = self.points.iter().rev().take_while(|(other, _)| *other > minute).count();
         let mut position = self.points.len() - newer;
@@ -38,7 +69,7 @@ impl Series {
             *point = point.merged(statistics);
             return;
         }
-        if self.points.len() == POINTS_MAX {
+        if self.points.len() == points_max {
             let Some(earlier) = position.checked_sub(1) else { return };
             self.points.pop_front();
             position = earlier;
@@ -64,6 +95,8 @@ impl Series {
 pub(crate) struct Table<K, M> {
     rows: BTreeMap<K, Vec<(M, Series)>>,
     len: usize,
+    /// The points of a series that fit the table's memory, as of the last sweep.
+    points_max: usize,
     /// Samples that were dropped because the table was full.
     pub dropped: u64,
     /// Each kind of sweep runs at most once a minute.
@@ -73,11 +106,18 @@ pub(crate) struct Table<K, M> {
 
 impl<K, M> Default for Table<K, M> {
     fn default() -> Self {
-        Table { rows: BTreeMap::new(), len: 0, dropped: 0, expired_at: Minute(0), evicted_at: Minute(0) }
+        Table {
+            rows: BTreeMap::new(),
+            len: 0,
+            points_max: POINTS_MAX,
+            dropped: 0,
+            expired_at: Minute(0),
+            evicted_at: Minute(0),
+        }
     }
 }
 
-impl<K: Ord + Clone, M: Copy + PartialEq> Table<K, M> {
+impl<K: Key, M: Copy + PartialEq> Table<K, M> {
     /// Drops expired series. Call it before any other method.
     pub fn expire(&mut self, now: Minute) {
         if std::mem::replace(&mut self.expired_at, now) != now {
@@ -99,6 +139,18 @@ impl<K: Ord + Clone, M: Copy + PartialEq> Table<K, M> {
             !row.is_empty()
         });
         self.len = self.rows.values().map(Vec::len).sum();
+        self.fit_memory();
+    }
+
+    /// Shortens all series alike if they would not fit at full length.
+    fn fit_memory(&mut self) {
+        let rows = self.rows.iter().map(|(key, row)| key.memory_bytes() + row.capacity() * size_of::<(M, Series)>());
+        let points = K::TABLE_BYTES.saturating_sub(rows.sum()) / POINT_BYTES / self.len.max(1);
+        self.points_max = (points - points % POINTS_STEP).clamp(POINTS_STEP, POINTS_MAX);
+        for (_, series) in self.rows.values_mut().flatten() {
+            series.points.drain(..series.points.len().saturating_sub(self.points_max));
+            series.points.shrink_to(self.points_max);
+        }
     }
 
     /// How many more series fit.
@@ -118,10 +170,10 @@ impl<K: Ord + Clone, M: Copy + PartialEq> Table<K, M> {
         };
         for (member, statistics) in samples {
             match row.iter_mut().find(|(known, _)| *known == member) {
-                Some((_, series)) => series.add(minute, statistics, now),
+                Some((_, series)) => series.add(minute, statistics, now, self.points_max),
                 None if self.len < SERIES_MAX => {
                     let mut series = Series::default();
-                    series.add(minute, statistics, now);
+                    series.add(minute, statistics, now, self.points_max);
                     row.push((member, series));
                     self.len += 1;
                 }

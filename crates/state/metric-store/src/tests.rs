@@ -78,6 +78,17 @@ fn a_put_that_does_not_fit_stores_nothing_until_other_series_are_idle() {
 }
 
 #[test]
+fn a_table_that_would_exceed_its_memory_keeps_fewer_points() {
+    let store = MetricStore::default();
+    store.put((0..180).map(|age| datum(metric("old"), Minute(NOW.0 - age), 1.0)).collect(), NOW).unwrap();
+    assert_eq!(sums(&store, metric("old"), NOW).len(), 180);
+    fill(&store, SERIES_MAX - 1);
+    store.put(vec![datum(metric("old"), after(1), 2.0)], after(1)).unwrap();
+    let kept = sums(&store, metric("old"), after(1));
+    assert_eq!((kept.len(), kept.last()), (120, Some(&2.0)));
+}
+
+#[test]
 fn clients_and_shards_cannot_crowd_out_a_stream() {
     let store = MetricStore::default();
     fill(&store, SERIES_MAX);

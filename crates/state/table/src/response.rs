@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::definition::TableDefinition;
+use crate::encoded::EncodedItem;
 use crate::limits::QUOTA_BYTES;
 use crate::value::Item;
 
@@ -17,9 +18,9 @@ pub enum Response {
     /// A page of table names, and whether more follow.
     TableNames(Vec<String>, bool),
     /// The item that was read, or the attributes that a write returns.
-    Item(Option<Item>),
+    Item(Option<EncodedItem>),
     /// The results of a batch or transaction of reads, in request order.
-    Items(Vec<Option<Item>>),
+    Items(Vec<Option<EncodedItem>>),
     /// A page of a query or scan.
     Page(Page),
 }
@@ -47,7 +48,7 @@ pub struct Usage {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
     /// The matching items; `None` if only their number was requested.
-    pub items: Option<Vec<Item>>,
+    pub items: Option<Vec<EncodedItem>>,
     /// The number of matching items.
     pub count: u32,
     /// The number of items examined.
@@ -72,7 +73,7 @@ pub enum TableError {
     TableExists(String),
     /// A condition did not hold. Carries the current item if the write requested it.
     #[error("The conditional request failed")]
-    ConditionFailed(Option<Item>),
+    ConditionFailed(Option<EncodedItem>),
     /// A transaction was cancelled. Carries the error of each write, in request order.
     #[error("Transaction cancelled, please refer cancellation reasons for specific reasons")]
     TransactionCanceled(Vec<Option<TableError>>),

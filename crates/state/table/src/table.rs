@@ -16,7 +16,7 @@ pub(crate) struct Table {
     pub definition: TableDefinition,
     pub created_millis: u64,
     /// Encoded items by encoded key. Decoded items would take many times the memory that the quota counts.
-    pub items: BTreeMap<Vec<u8>, Vec<u8>>,
+    pub items: BTreeMap<Vec<u8>, Box<[u8]>>,
     pub derived: Derived,
 }
 
@@ -73,7 +73,7 @@ impl Derived {
     /// Stops early past the quota, which bounds the memory of a change that will be rejected.
     pub fn new(
         definition: &TableDefinition,
-        items: &BTreeMap<Vec<u8>, Vec<u8>>,
+        items: &BTreeMap<Vec<u8>, Box<[u8]>>,
         work: &Work,
     ) -> Result<Self, TableError> {
         let indexes = definition.indexes.iter().map(|_| Index::default()).collect();
@@ -170,7 +170,7 @@ impl Table {
             Some((stored, footprint)) => {
                 self.derived.add(&key, footprint);
                 // The copies have no spare capacity, which the quota would not count.
-                self.items.insert(key.to_vec(), stored.to_vec())
+                self.items.insert(key.to_vec(), stored.as_slice().into())
             }
             None => self.items.remove(&key),
         };

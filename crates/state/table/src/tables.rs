@@ -92,7 +92,7 @@ impl Tables {
     /// Returns all rows in key order.
     pub fn rows(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         let items = self.tables.iter().flat_map(|(name, table)| {
-            table.items.iter().map(move |(key, stored)| (row::item_key(name, key), stored.clone()))
+            table.items.iter().map(move |(key, stored)| (row::item_key(name, key), stored.to_vec()))
         });
         self.tables.values().map(Table::row).chain(items).chain(self.tokens.rows())
     }

@@ -140,7 +140,7 @@ impl Replica {
         let mut pages = Vec::new();
         loop {
             let Response::Page(page) = self.tables.query(&query(read.clone())).unwrap() else { panic!("not a page") };
-            pages.push(page.items.unwrap());
+            pages.push(page.items.unwrap().iter().map(EncodedItem::decode).collect());
             read.start_after = page.last_key;
             if read.start_after.is_none() {
                 return pages;

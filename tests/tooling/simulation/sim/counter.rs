@@ -18,8 +18,8 @@ fn key() -> Item {
     Item::from([("id".to_owned(), Value::String("only".to_owned()))])
 }
 
-fn count(item: Option<Item>) -> u64 {
-    match item.as_ref().map(|item| &item[COUNT]) {
+fn count(item: Option<EncodedItem>) -> u64 {
+    match item.map(|item| item.decode()).as_ref().map(|item| &item[COUNT]) {
         None => 0,
         Some(Value::Number(number)) => number.to_u64().expect("the counter is a small whole number"),
         Some(other) => panic!("the counter is {other:?}"),

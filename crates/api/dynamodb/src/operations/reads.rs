@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anabranch_table::{Get, Item, Path, Query, Read, Response, Segment, Select};
+use anabranch_table::{EncodedItem, Get, Item, Path, Query, Read, Response, Segment, Select};
 use serde_json::Value as Json;
 
 use super::{Plan, Scope, item_as, name, skip_statistics};
@@ -140,6 +140,6 @@ fn render_page(response: Response, _: &Scope) -> Option<Output> {
         ("Items", page.items.map(Output::from_iter).into()),
         ("Count", Output::plain(page.count)),
         ("ScannedCount", Output::plain(page.scanned)),
-        ("LastEvaluatedKey", page.last_key.into()),
+        ("LastEvaluatedKey", page.last_key.as_ref().map(EncodedItem::new).into()),
     ]))
 }

@@ -30,7 +30,7 @@ pub(crate) async fn describe_kcl(
                 Reply::Table(Err(error)) => return Err(ApiError::new(ErrorCode::ResourceNotFound, error.to_string())),
                 _ => return Err(unexpected_reply()),
             };
-        shards.extend(page.items.iter().flatten().filter_map(|item| progress(item, &map)));
+        shards.extend(page.items.iter().flatten().filter_map(|item| progress(&item.decode(), &map)));
         read.start_after = page.last_key;
         if read.start_after.is_none() {
             break;

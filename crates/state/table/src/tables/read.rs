@@ -5,6 +5,7 @@ use std::ops::{Bound, Range};
 
 use super::Tables;
 use crate::definition::{IndexDefinition, IndexProjection, KeySchema};
+use crate::encoded::EncodedItem;
 use crate::key::segment_range;
 use crate::limits::{MAX_OPERATION_BYTES, PAGE_BYTES};
 use crate::path::{Path, project};
@@ -54,7 +55,7 @@ impl Tables {
     }
 
     /// Checks all keys, then reads as many leading items as fit in `budget` stored bytes, and at least one.
-    fn get_many(&self, gets: &[Get], budget: usize) -> Result<Vec<Option<Item>>, TableError> {
+    fn get_many(&self, gets: &[Get], budget: usize) -> Result<Vec<Option<EncodedItem>>, TableError> {
         let (mut targets, mut items, mut bytes) = (BTreeSet::new(), Vec::new(), 0);
         let work = Work::bounded();
         for get in gets {
@@ -64,11 +65,13 @@ impl Tables {
             if !targets.insert((&get.table, key)) {
                 return Err(invalid!("Provided list of item keys contains duplicates"));
             }
-            bytes += stored.map_or(0, Vec::len);
+            bytes += stored.map_or(0, |stored| stored.len());
             if bytes <= budget || items.is_empty() {
                 items.push(match (stored, &get.projection) {
-                    (Some(stored), Some(paths)) => Some(project(&decode_item(stored, &work)?, paths)),
-                    (Some(stored), None) => Some(decode_item(stored, &work)?),
+                    (Some(stored), Some(paths)) => {
+                        Some(EncodedItem::new(&project(&decode_item(stored, &work)?, paths)))
+                    }
+                    (Some(stored), None) => Some(EncodedItem(stored.clone())),
                     (None, _) => None,
                 });
             }
@@ -146,15 +149,15 @@ impl<'a> Source<'a> {
             None => (Bound::Included(range.start), Bound::Excluded(range.end)),
         };
         let items = &self.table.items;
-        let stored: Box<dyn DoubleEndedIterator<Item = &Vec<u8>>> = match self.index {
-            Some((_, index)) => Box::new(index.entries.range(bounds).map(|(entry, offset)| &items[&entry[*offset..]])),
-            None => Box::new(items.range(bounds).map(|(_, stored)| stored)),
+        let stored: Box<dyn DoubleEndedIterator<Item = &[u8]>> = match self.index {
+            Some((_, index)) => Box::new(index.entries.range(bounds).map(|(entry, offset)| &*items[&entry[*offset..]])),
+            None => Box::new(items.range(bounds).map(|(_, stored)| &**stored)),
         };
         if forward { self.collect(stored) } else { self.collect(stored.rev()) }.map(Response::Page)
     }
 
     /// A page ends once half of the work is used, which leaves the other half for its last item.
-    fn collect(&self, stored: impl Iterator<Item = &'a Vec<u8>>) -> Result<Page, TableError> {
+    fn collect(&self, stored: impl Iterator<Item = &'a [u8]>) -> Result<Page, TableError> {
         let Read { filter, select, limit, .. } = self.read;
         let (mut page, mut items, mut bytes) = (Page::default(), Vec::new(), 0);
         let work = Work::bounded();
@@ -171,10 +174,10 @@ impl<'a> Source<'a> {
                 page.count += 1;
                 self.restrict(&mut item, |index| index.local && *select == Select::Projected);
                 match select {
-                    Select::Projected | Select::All => items.push(item),
+                    Select::Projected | Select::All => items.push(EncodedItem::new(&item)),
                     Select::Paths(paths) => {
                         work.spend(|| paths.iter().map(Path::weight).sum());
-                        items.push(project(&item, paths));
+                        items.push(EncodedItem::new(&project(&item, paths)));
                     }
                     Select::Count => {}
                 }

@@ -7,6 +7,7 @@ use md5::{Digest, Md5};
 
 use super::Tables;
 use crate::command::{ReturnValues, Write, WriteAction};
+use crate::encoded::EncodedItem;
 use crate::limits::{MAX_ITEM_BYTES, MAX_OPERATION_BYTES, MAX_VALUE_DEPTH, PAGE_BYTES};
 use crate::path::project;
 use crate::response::{Response, TableError, invalid, invalid_parameter};
@@ -83,7 +84,7 @@ impl Tables {
             if !targets.insert((&write.table, key.clone())) {
                 return Err(invalid!("{duplicate_message}"));
             }
-            let stored_bytes = table.items.get(&key).map_or(0, Vec::len);
+            let stored_bytes = table.items.get(&key).map_or(0, |stored| stored.len());
             errors.push(match table.plan(write, key, ReturnValues::None, work) {
                 Ok((replacement, _)) => {
                     written_bytes += replacement.iter().flat_map(|r| &r.new).map(|(new, _)| new.len()).sum::<usize>();
@@ -165,12 +166,14 @@ impl Table {
         key: Vec<u8>,
         returned: ReturnValues,
         work: &Work,
-    ) -> Result<(Option<Replacement>, Option<Item>), TableError> {
+    ) -> Result<(Option<Replacement>, Option<EncodedItem>), TableError> {
         let (old, old_footprint) = self.current(&key, work)?.unzip();
         if let Some(condition) = &write.condition
             && !condition.matches(old.as_ref().unwrap_or(&Item::new()), work)?
         {
-            return Err(TableError::ConditionFailed(old.filter(|_| write.return_old_on_failure)));
+            return Err(TableError::ConditionFailed(
+                old.filter(|_| write.return_old_on_failure).as_ref().map(EncodedItem::new),
+            ));
         }
         let (new, updates) = match &write.action {
             WriteAction::Put(item) => (Some(item.clone()), [].as_slice()),
@@ -205,6 +208,6 @@ impl Table {
                 new.map(|new| project(&new, kept.map(|update| &update.path)))
             }
         };
-        Ok((replacement, attributes.filter(|attributes| !attributes.is_empty())))
+        Ok((replacement, attributes.filter(|attributes| !attributes.is_empty()).as_ref().map(EncodedItem::new)))
     }
 }

@@ -131,6 +131,18 @@ fn the_bytes_of_commands_are_fixed() {
     }
 }
 
+#[test]
+fn an_encoded_item_has_the_bytes_of_the_item_and_finds_its_own_end() {
+    let items = [full_item(), Item::new(), full_item()];
+    let (bytes, encoded) = (row::encode(&(&items, 7u8)), items.each_ref().map(EncodedItem::new));
+    assert_eq!(row::encode(&(&encoded, 7u8)), bytes);
+    assert_eq!(encoded.each_ref().map(EncodedItem::decode), items);
+    assert_eq!(row::decode(&bytes), Ok((encoded, 7u8)));
+    for end in 0..bytes.len() {
+        assert!(row::decode::<([EncodedItem; 3], u8)>(&bytes[..end]).is_err());
+    }
+}
+
 fn full_replica() -> Replica {
     let mut replica = Replica { now_secs: 1, ..Replica::default() };
     replica.apply(Command::CreateTable(full_definition())).unwrap();
