@@ -57,3 +57,5 @@ pub const BACKUP_LEVEL: u16 = 11;
 
 /// The work of each table command is bounded.
 pub const TABLE_WORK_LEVEL: u16 = 12;
+/// From this level, any leader of the catalog moves its votes to gain a zone.
+pub(crate) const ZONES_LEVEL: u16 = 12;

@@ -4,7 +4,7 @@ use super::survey::{FailureDomain, Survey};
 use super::{Diagnosis, PlacementOptions, Usage};
 use crate::cluster::group::Group;
 use crate::cluster::roles::NodeRole;
-use crate::feature_level::REPAIR_LEVEL;
+use crate::feature_level::ZONES_LEVEL;
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, NodeId};
 use std::collections::BTreeSet;
@@ -54,7 +54,7 @@ impl<'a> Survey<'a> {
     fn spare_nodes(&self, group: &'a Group) -> Vec<NodeId> {
         let is_catalog = group.id == GroupId::METADATA;
         // Below this level, a promotion whose node dies cannot be cancelled.
-        let is_too_old = is_catalog && self.map.nodes().any(|node| node.feature_level < REPAIR_LEVEL);
+        let is_too_old = is_catalog && self.map.nodes().any(|node| node.feature_level < ZONES_LEVEL);
         let is_whole = self.kept(group).len() >= self.full_size(group) && group.voters().all(|voter| self.runs(voter));
         if is_too_old || !is_whole {
             return Vec::new();

@@ -1,6 +1,7 @@
 //! Votes and replicas spread over zones in any order of joining, and the health check agrees with the planner.
 
 use super::*;
+use crate::feature_level::ZONES_LEVEL;
 
 impl Cluster {
     fn reported(&self) -> BTreeSet<GroupId> {
@@ -68,7 +69,7 @@ fn no_vote_moves_while_a_voter_is_down_or_to_a_node_that_is_unfit() {
 #[test]
 fn no_vote_moves_for_a_zone_until_every_node_can_cancel_a_promotion() {
     let mut world = World::default();
-    world.apply(Bootstrap { feature_level: REPAIR_LEVEL - 1, ..bootstrap(1) }).expect("the first bootstrap");
+    world.apply(Bootstrap { feature_level: ZONES_LEVEL - 1, ..bootstrap(1) }).expect("the first bootstrap");
     let mut cluster = Cluster::new(world, 7);
     cluster.world.set_zone(1, "a");
     for zone in [1, 2, 3] {
@@ -77,7 +78,7 @@ fn no_vote_moves_for_a_zone_until_every_node_can_cancel_a_promotion() {
     }
     assert_eq!((cluster.voters(), cluster.reported()), (vec![1, 2, 3], BTreeSet::new()));
     let Node { id: node, incarnation, addresses, .. } = cluster.world.node(1);
-    cluster.world.apply(UpdateNode { node, incarnation, addresses, feature_level: REPAIR_LEVEL }).expect("an upgrade");
+    cluster.world.apply(UpdateNode { node, incarnation, addresses, feature_level: ZONES_LEVEL }).expect("an upgrade");
     cluster.settle();
     assert_eq!(cluster.voters(), [1, 3, 4]);
 }
