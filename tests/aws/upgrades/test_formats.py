@@ -73,3 +73,11 @@ def a_directory_of_the_first_release_keeps_its_records_while_its_buckets_are_ind
 
 def a_directory_of_feature_level_11_keeps_its_records(start_node, tmp_path):
     _check_records(start_node(data_dir=_unpack(11, tmp_path)), ["flushed", "logged"])
+
+
+def a_directory_of_feature_level_12_replays_its_table_writes_with_the_work_limit(start_node, tmp_path):
+    """The log has the put of `logged`, and a delete of `flushed` that was rejected for its work."""
+    node = start_node(data_dir=_unpack(12, tmp_path))
+    keys = {"aws_access_key_id": clients.ACCESS_KEY, "aws_secret_access_key": clients.SECRET_KEY}
+    tables = boto3.client("dynamodb", endpoint_url=node.api, region_name=clients.REGION, **keys)
+    assert {item["k"]["S"] for item in tables.scan(TableName="leases")["Items"]} == {"flushed", "logged"}

@@ -53,7 +53,7 @@ impl<'a> Survey<'a> {
     /// The nodes to which a member may move. Empty unless the group is complete and every voter runs.
     fn spare_nodes(&self, group: &'a Group) -> Vec<NodeId> {
         let is_catalog = group.id == GroupId::METADATA;
-        // Below this level, a promotion whose node dies cannot be cancelled.
+        // An older leader would move no vote, and the health check would then block a rolling upgrade.
         let is_too_old = is_catalog && self.map.nodes().any(|node| node.feature_level < ZONES_LEVEL);
         let is_whole = self.kept(group).len() >= self.full_size(group) && group.voters().all(|voter| self.runs(voter));
         if is_too_old || !is_whole {
