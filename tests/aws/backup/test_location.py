@@ -109,7 +109,8 @@ def every_put_to_a_bucket_has_the_checksum_that_object_lock_requires(node):
     class Store(http.server.BaseHTTPRequestHandler):
         def do_PUT(self):
             digest = hashlib.sha256(self.rfile.read(int(self.headers["content-length"]))).digest()
-            matches.append(self.headers["x-amz-checksum-sha256"] == base64.b64encode(digest).decode())
+            sent = self.headers["x-amz-sdk-checksum-algorithm"], self.headers["x-amz-checksum-sha256"]
+            matches.append(sent == ("SHA256", base64.b64encode(digest).decode()))
             self.send_error(403)
 
     matches, keys = [], {"ANABRANCH_S3_ACCESS_KEY_ID": "key", "ANABRANCH_S3_SECRET_ACCESS_KEY": "secret"}

@@ -1,12 +1,14 @@
 //! Opens the store that a location names: a directory, or `s3://BUCKET/PREFIX`.
 
 use crate::error::BackupError;
+use http::{HeaderName, HeaderValue};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{ClientOptions, ObjectStore};
 use std::os::unix::fs::DirBuilderExt;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long one request may take. An object has tens of megabytes.
@@ -54,8 +56,21 @@ pub enum S3Credentials {
     Instance,
 }
 
+/// The clients of one store.
+pub(crate) struct Clients {
+    /// Adds headers that S3 defines only for puts.
+    pub puts: Arc<dyn ObjectStore>,
+    pub others: Arc<dyn ObjectStore>,
+}
+
+impl Clients {
+    pub fn of(store: Arc<dyn ObjectStore>) -> Self {
+        Clients { puts: Arc::clone(&store), others: store }
+    }
+}
+
 /// Sends no request. `may_create` allows it to create a missing directory.
-pub(crate) fn open(location: &str, s3: &S3Options, may_create: bool) -> Result<Box<dyn ObjectStore>, BackupError> {
+pub(crate) fn open(location: &str, s3: &S3Options, may_create: bool) -> Result<Clients, BackupError> {
     match location.split_once("://") {
         Some(("s3", rest)) => open_bucket(rest, s3).map_err(BackupError::Settings),
         None if !location.is_empty() && !location.to_ascii_lowercase().starts_with("s3:") => {
@@ -69,13 +84,13 @@ pub(crate) fn open(location: &str, s3: &S3Options, may_create: bool) -> Result<B
                 return Err(failed("it is not a directory".to_owned()));
             }
             let store = LocalFileSystem::new_with_prefix(location).map_err(|error| failed(error.to_string()))?;
-            Ok(Box::new(store.with_fsync(true).with_automatic_cleanup(true)))
+            Ok(Clients::of(Arc::new(store.with_fsync(true).with_automatic_cleanup(true))))
         }
         _ => Err(BackupError::Settings(format!("a location is a directory or s3://BUCKET/PREFIX (got {location:?})"))),
     }
 }
 
-fn open_bucket(bucket_and_prefix: &str, s3: &S3Options) -> Result<Box<dyn ObjectStore>, String> {
+fn open_bucket(bucket_and_prefix: &str, s3: &S3Options) -> Result<Clients, String> {
     let (bucket, prefix) = bucket_and_prefix.split_once('/').unwrap_or((bucket_and_prefix, ""));
     for (what, name) in [("bucket name", bucket), ("S3 region", s3.region.as_str())] {
         if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)) {
@@ -86,8 +101,6 @@ fn open_bucket(bucket_and_prefix: &str, s3: &S3Options) -> Result<Box<dyn Object
     let mut client = ClientOptions::new().with_timeout(REQUEST_TIMEOUT).with_read_timeout(READ_TIMEOUT);
     // Not every compatible store has bulk deletes.
     let mut builder = AmazonS3Builder::new().with_bucket_name(bucket).with_disable_bulk_delete(true);
-    // A bucket with Object Lock rejects a put without a checksum.
-    builder = builder.with_checksum_algorithm(Checksum::SHA256);
     if let Some(endpoint) = &s3.endpoint {
         let uri = endpoint.parse::<http::Uri>().ok().filter(|uri| uri.host().is_some_and(|host| !host.is_empty()));
         let scheme = uri.as_ref().and_then(http::Uri::scheme_str).filter(|scheme| ["http", "https"].contains(scheme));
@@ -95,9 +108,16 @@ fn open_bucket(bucket_and_prefix: &str, s3: &S3Options) -> Result<Box<dyn Object
             scheme.ok_or_else(|| format!("--s3-endpoint must be an http:// or https:// URL (got {endpoint:?})"))?;
         (client, builder) = (client.with_allow_http(scheme == "http"), builder.with_endpoint(endpoint));
     }
-    let builder = with_credentials(builder.with_region(&s3.region).with_client_options(client), &s3.credentials)?;
-    let store = builder.build().map_err(|error| format!("cannot create the S3 client: {error}"))?;
-    Ok(Box::new(PrefixStore::new(store, prefix)))
+    let builder = with_credentials(builder.with_region(&s3.region), &s3.credentials)?;
+    let build = |builder: AmazonS3Builder| match builder.build() {
+        Ok(store) => Ok(Arc::new(PrefixStore::new(store, prefix.clone()))),
+        Err(error) => Err(format!("cannot create the S3 client: {error}")),
+    };
+    // A bucket with Object Lock rejects a put without a checksum. Source: PutObject in the S3 API reference.
+    let algorithm = (HeaderName::from_static("x-amz-sdk-checksum-algorithm"), HeaderValue::from_static("SHA256"));
+    let for_puts = client.clone().with_default_headers([algorithm].into_iter().collect());
+    let puts = build(builder.clone().with_checksum_algorithm(Checksum::SHA256).with_client_options(for_puts))?;
+    Ok(Clients { puts, others: build(builder.with_client_options(client))? })
 }
 
 /// A builder without keys queries the instance metadata service, so only [`S3Credentials::Instance`] may return one.

@@ -1,7 +1,7 @@
 //! Reads and writes the checksummed objects at one location.
 
 use crate::error::{BackupError, Fault, failed, survivable};
-use crate::location::{self, S3Options};
+use crate::location::{self, Clients, S3Options};
 use crate::manifest::{Claim, Manifest, ObjectRef, State, Streams, Summary, is_id};
 use anabranch_cluster::{pack, unpack};
 use anabranch_types::Timestamp;
@@ -41,7 +41,7 @@ pub(crate) type Listing = BTreeMap<String, Timestamp>;
 
 /// The backups in a directory or under a prefix of a bucket.
 pub struct Repository {
-    pub(crate) store: Box<dyn ObjectStore>,
+    pub(crate) store: Clients,
     pub(crate) location: String,
 }
 
@@ -132,7 +132,7 @@ impl Repository {
 
     /// The objects that are in no folder.
     pub(crate) async fn top(&self) -> Result<Listing, BackupError> {
-        let listed = self.store.list_with_delimiter(None).await.map_err(|error| self.failed(&error))?;
+        let listed = self.store.others.list_with_delimiter(None).await.map_err(|error| self.failed(&error))?;
         let modified = |object: &ObjectMeta| u64::try_from(object.last_modified.timestamp_millis()).unwrap_or(0);
         let entry = |object: &ObjectMeta| (object.location.to_string(), Timestamp::from_millis(modified(object)));
         Ok(listed.objects.iter().map(entry).collect())
@@ -140,11 +140,11 @@ impl Repository {
 
     /// Writes an object of no bytes, which needs no free block.
     pub(crate) async fn touch(&self, name: &str) -> Result<(), BackupError> {
-        self.store.put(&Path::from(name), PutPayload::new()).await.map(drop).map_err(|error| self.failed(&error))
+        self.store.puts.put(&Path::from(name), PutPayload::new()).await.map(drop).map_err(|error| self.failed(&error))
     }
 
     pub(crate) async fn exists(&self, name: &str) -> Result<bool, BackupError> {
-        match self.store.head(&Path::from(name)).await {
+        match self.store.others.head(&Path::from(name)).await {
             Ok(_) => Ok(true),
             Err(object_store::Error::NotFound { .. }) => Ok(false),
             Err(error) => Err(self.failed(&error)),
@@ -154,7 +154,7 @@ impl Repository {
     /// The names and sizes of all objects below `folder`.
     pub(crate) async fn sizes(&self, folder: &str) -> Result<BTreeMap<String, u64>, BackupError> {
         let entry = |object: ObjectMeta| (String::from(object.location), object.size);
-        let listed = self.store.list(Some(&Path::from(folder))).map_ok(entry);
+        let listed = self.store.others.list(Some(&Path::from(folder))).map_ok(entry);
         listed.try_collect().await.map_err(|error| self.failed(&error))
     }
 
@@ -173,7 +173,7 @@ impl Repository {
         let (bytes, checksum) = ((HEADER_BYTES + body.len()) as u64, crc32c::crc32c(&body));
         let header = [&MAGIC[..], &[VERSION][..], &checksum.to_be_bytes()[..]].concat();
         let payload = PutPayload::from_iter([Bytes::from(header), body]);
-        self.store.put(&Path::from(name.as_str()), payload).await.map_err(|error| self.failed(&error))?;
+        self.store.puts.put(&Path::from(name.as_str()), payload).await.map_err(|error| self.failed(&error))?;
         Ok(ObjectRef { name, bytes, checksum })
     }
 
@@ -193,7 +193,7 @@ impl Repository {
     }
 
     async fn read_any(&self, name: &str) -> Result<(u32, Bytes), BackupError> {
-        let object = match self.store.get(&Path::from(name)).await {
+        let object = match self.store.others.get(&Path::from(name)).await {
             Ok(found) if found.meta.size > OBJECT_BYTES_MAX => {
                 return Err(self.corrupt(name, format!("it has more than {OBJECT_BYTES_MAX} bytes")));
             }
@@ -221,10 +221,10 @@ impl Repository {
     pub(crate) async fn delete(&self, name: &str) -> Result<(), BackupError> {
         let path = Path::from(name);
         // In a directory, a concurrent delete can remove the folder before this one has synced it.
-        if self.store.delete(&path).await.is_ok() {
+        if self.store.others.delete(&path).await.is_ok() {
             return Ok(());
         }
-        match self.store.delete(&path).await {
+        match self.store.others.delete(&path).await {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(self.failed(&error)),
         }
