@@ -1,4 +1,4 @@
-//! Finds the records of an unreadable segment. A manifest does not list them, but in each shard they lie between those
+//! Locates the records of an unreadable segment. A manifest does not list them, but in each shard they lie between those
 //! of the intact segments.
 
 use crate::manifest::Records;

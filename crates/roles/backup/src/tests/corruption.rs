@@ -100,7 +100,7 @@ async fn a_restore_that_stopped_at_corruption_finishes_with_its_gap_listed() {
 async fn a_restore_counts_the_records_that_expire_at_once() {
     let mut place = Place::new();
     place.create(&Cluster::with_chunks(30), 0).await.expect("a backup");
-    // The clock of a simulated environment only stands still while time is paused.
+    // The clock of a simulated environment advances unless time is paused.
     tokio::time::pause();
     place.env = Env::simulated(
         START.plus(std::time::Duration::from_secs(86_400)).plus(std::time::Duration::from_millis(21)),
