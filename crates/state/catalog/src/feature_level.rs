@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 12;
+pub const FEATURE_LEVEL: u16 = 13;
 
 /// Nodes can join and leave, and replicas have states.
 pub(crate) const MEMBERSHIP_LEVEL: u16 = 2;
@@ -59,3 +59,8 @@ pub const BACKUP_LEVEL: u16 = 11;
 pub const TABLE_WORK_LEVEL: u16 = 12;
 /// From this level, any leader of the catalog moves its votes to gain a zone.
 pub(crate) const ZONES_LEVEL: u16 = 12;
+
+/// A restore can take chosen streams into a cluster that is in use, and can be cancelled.
+pub const STREAM_RESTORE_LEVEL: u16 = 13;
+/// Data groups remember which records of each writer they accepted.
+pub const IDEMPOTENCE_LEVEL: u16 = 13;
