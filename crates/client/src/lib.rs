@@ -28,10 +28,12 @@ mod connection;
 mod consumer;
 mod error;
 mod follower;
+mod poller;
 mod producer;
 mod reader;
 mod record;
 mod streams;
+mod verify;
 
 /// The generated messages and stubs, for [`Client::call`].
 pub use anabranch_proto::v1 as proto;
@@ -40,8 +42,8 @@ pub use config::{ClientConfig, Credentials, node_url};
 pub use connection::Connection;
 pub use consumer::{Consumer, ConsumerConfig, Event, Lease};
 pub use error::{Error, ErrorKind};
-pub use producer::{Producer, ProducerConfig, ProducerMetrics, Receipt, Retry, Stored, UserRecord};
-pub use reader::Reader;
+pub use producer::{Producer, ProducerConfig, ProducerMetrics, Receipt, Retry, Stored, UserRecord, Writer};
+pub use reader::{Reader, ReaderConfig};
 pub use record::{Batch, Position, Record, Start};
 pub use streams::{group_ref, stream_ref};
 /// The body of a response from [`Connection::send`].

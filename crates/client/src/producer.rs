@@ -4,9 +4,13 @@ mod batcher;
 mod driver;
 #[cfg(test)]
 mod tests;
+mod writer;
+
+pub use writer::Writer;
 
 use crate::{Client, Error, ErrorKind};
 use anabranch_types::limits::RECORD_BYTES_MAX;
+use batcher::Identity;
 use bytes::Bytes;
 use driver::{Command, Waiter};
 use std::pin::Pin;
@@ -154,7 +158,8 @@ fn stopped() -> Error {
 /// Writes records to one stream. Clones share the buffer.
 ///
 /// Records with the same partition key are written in the order of their `put` calls, also across retries and
-/// reshards. A retry after a lost connection can write a record twice. A record that fails does not stop later ones.
+/// reshards. A retry stores its record once, within the cluster's deduplication window. A record that fails does not
+/// stop later ones.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -195,12 +200,27 @@ impl Producer {
     /// # Errors
     /// [`ErrorKind::InvalidArgument`] for an invalid key or a record over 10 MiB. The [`Receipt`] has all other errors.
     pub async fn put(&self, record: UserRecord) -> Result<Receipt, Error> {
+        self.buffer(record, None).await
+    }
+
+    /// As [`Producer::put`], for the record with this `number` of `writer`. If the cluster has stored it already, the
+    /// receipt has its original location. The record is never aggregated. Do not put it again while its receipt is
+    /// pending.
+    ///
+    /// # Errors
+    /// As [`Producer::put`].
+    pub async fn put_as(&self, writer: &Writer, number: u64, record: UserRecord) -> Result<Receipt, Error> {
+        self.buffer(record, Some(Identity { writer: Some(writer.clone()), number })).await
+    }
+
+    async fn buffer(&self, record: UserRecord, identity: Option<Identity>) -> Result<Receipt, Error> {
         record.check()?;
         // A record that is larger than the buffer takes all of it.
         let bytes = (record.bytes() + RECORD_OVERHEAD_BYTES).min(self.memory_bytes) as u32;
         let memory = Arc::clone(&self.memory).acquire_many_owned(bytes).await.map_err(|_| stopped())?;
         let (result, receipt) = oneshot::channel();
-        self.commands.send(Command::Put(record, Waiter { result, _memory: memory })).await.map_err(|_| stopped())?;
+        let put = Command::Put(record, identity, Waiter { result, _memory: memory });
+        self.commands.send(put).await.map_err(|_| stopped())?;
         Ok(Receipt(receipt))
     }
 

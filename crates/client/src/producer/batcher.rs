@@ -1,17 +1,18 @@
 //! Decides what a producer sends, so that no record overtakes an earlier one with the same key. It does no I/O.
 //!
 //! The hash key space is divided into lanes, one per shard if records are aggregated. A lane has at most one round of
-//! entries in flight. When all results of the round are known, its unwritten records return to the front of the lane.
+//! entries in flight. When all results of the round are known, its unacknowledged entries are sent again, before any
+//! other record of the lane. They may have been written, so they keep their records and their identity.
 //!
 //! Within a round, the server orders the entries of one partition key and blocks those behind a failure. It cannot see
 //! the keys inside an aggregate, so a key that is in an aggregate is in no other entry of the round.
 //!
 //! An aggregate counts only if its shard covers all its keys (see `aggregation`). If that shard is unknown, the round
-//! waits for a new list of shards. The lanes follow the new list once no round is in flight.
+//! waits for a new list of shards. The lanes follow the new list once no entry is unfinished.
 
-use super::{ProducerConfig, ProducerMetrics, Retry, Stored, UserRecord};
+use super::{ProducerConfig, ProducerMetrics, Retry, Stored, UserRecord, Writer};
 use crate::aggregation::{self, ENVELOPE_BYTES, part_bytes};
-use crate::proto::{self, ProduceBatch, ProduceRecord, ProduceResponse, PutEntry};
+use crate::proto::{self, ProduceBatch, ProduceRecord, ProduceResponse, ProduceWriter, PutEntry};
 use crate::streams::hash_key_range;
 use crate::{Error, ErrorKind};
 use anabranch_types::limits::RECORD_BYTES_DEFAULT;
@@ -26,11 +27,22 @@ const BATCH_ENTRIES_MAX: i64 = 5_000;
 const PLAIN_LANES: u128 = 16;
 /// The pause after a failed round. It doubles up to five times.
 const PAUSE: Duration = Duration::from_millis(50);
+/// The code with which the server rejects a number that its writer has settled.
+const NUMBER_SETTLED: &str = "NumberSettledException";
+
+/// What the server recognises a resent entry by.
+pub(super) struct Identity {
+    /// `None` for the producer's own writer.
+    pub writer: Option<Writer>,
+    pub number: u64,
+}
 
 struct Pending<T> {
     /// Increases with each record.
     id: u64,
     record: UserRecord,
+    /// The caller's, or else set on the first record of an entry when that is first sent.
+    identity: Option<Identity>,
     hash: HashKey,
     put_at: Duration,
     /// The start of its first failed attempt.
@@ -62,6 +74,10 @@ struct Lane<T> {
     waiting: VecDeque<Pending<T>>,
     waiting_bytes: usize,
     round: Option<Round<T>>,
+    /// The records of each entry that must be sent again.
+    resends: VecDeque<Vec<Pending<T>>>,
+    /// No entry of `round` or `resends` has a lower number of the producer's own writer.
+    numbered_from: u64,
     failed_rounds: u32,
     paused_until: Duration,
 }
@@ -73,6 +89,8 @@ impl<T> Lane<T> {
             waiting: VecDeque::new(),
             waiting_bytes: 0,
             round: None,
+            resends: VecDeque::new(),
+            numbered_from: 0,
             failed_rounds: 0,
             paused_until: Duration::ZERO,
         }
@@ -80,6 +98,52 @@ impl<T> Lane<T> {
 
     fn pop(&mut self) -> Option<Pending<T>> {
         self.waiting.pop_front().inspect(|pending| self.waiting_bytes -= part_bytes(&pending.record))
+    }
+
+    /// The record to send next.
+    fn first(&self) -> Option<&Pending<T>> {
+        self.resends.front().map_or(self.waiting.front(), |entry| entry.first())
+    }
+
+    /// Removes that record, with the others of its entry.
+    fn pop_first(&mut self) -> Option<Vec<Pending<T>>> {
+        self.resends.pop_front().or_else(|| self.pop().map(|pending| vec![pending]))
+    }
+
+    /// Whether an entry was sent and has no final result.
+    fn has_entries(&self) -> bool {
+        self.round.is_some() || !self.resends.is_empty()
+    }
+
+    /// Takes back the unwritten part of a round.
+    fn requeue(&mut self, resends: Vec<Vec<Pending<T>>>, misrouted: Vec<Pending<T>>) {
+        resends.into_iter().rev().for_each(|entry| self.resends.push_front(entry));
+        if !misrouted.is_empty() {
+            self.waiting_bytes += misrouted.iter().map(|pending| part_bytes(&pending.record)).sum::<usize>();
+            self.waiting.extend(misrouted.into_iter().map(|pending| Pending { identity: None, ..pending }));
+            self.waiting.make_contiguous().sort_by_key(|pending| pending.id);
+        }
+    }
+}
+
+/// A batch that is being filled.
+struct Outgoing {
+    batch: ProduceBatch,
+    /// The index of each of the batch's writers.
+    writers: HashMap<u128, u32>,
+}
+
+impl Outgoing {
+    fn push(&mut self, number: u64, identity: &Identity, entry: PutEntry) {
+        let writer_index = identity.writer.as_ref().map(|writer| {
+            *self.writers.entry(writer.id()).or_insert_with(|| {
+                let writer_id = writer.id().to_be_bytes().to_vec().into();
+                self.batch.writers.push(ProduceWriter { writer_id, settled_below: writer.settled_below() });
+                self.batch.writers.len() as u32 - 1
+            })
+        });
+        let writer_number = Some(identity.number).filter(|own| *own != number);
+        self.batch.records.push(ProduceRecord { number, entry: Some(entry), writer_number, writer_index });
     }
 }
 
@@ -92,12 +156,23 @@ struct Credits {
     bytes_max: i64,
 }
 
+impl Credits {
+    /// Whether the bytes allow an entry of these records.
+    fn cover<T>(&self, entry: &[Pending<T>]) -> bool {
+        let bytes = match entry {
+            [single] => single.record.bytes(),
+            parts => ENVELOPE_BYTES + parts.iter().map(|pending| part_bytes(&pending.record)).sum::<usize>(),
+        };
+        bytes as i64 <= self.bytes || self.bytes == self.bytes_max
+    }
+}
+
 /// The records of one producer. `T` receives a record's result.
 pub(super) struct Batcher<T> {
     config: ProducerConfig,
     /// Ordered by their first hash key.
     lanes: Vec<Lane<T>>,
-    /// The first hash keys of the next lanes. No round starts while this is set.
+    /// The first hash keys of the next lanes. Only resends start while this is set.
     next_lanes: Option<BTreeSet<HashKey>>,
     /// The range of each listed shard.
     shards: HashMap<String, HashKeyRange>,
@@ -139,9 +214,9 @@ impl<T> Batcher<T> {
         }
     }
 
-    pub fn push(&mut self, record: UserRecord, waiter: T, now: Duration) {
+    pub fn push(&mut self, record: UserRecord, identity: Option<Identity>, waiter: T, now: Duration) {
         let hash = record.explicit_hash_key.map_or_else(|| aggregation::hash_key(&record.partition_key), HashKey);
-        self.enqueue(Pending { id: self.next_id, record, hash, put_at: now, failing_since: None, waiter });
+        self.enqueue(Pending { id: self.next_id, record, identity, hash, put_at: now, failing_since: None, waiter });
         self.next_id += 1;
         self.metrics.records_pending += 1;
     }
@@ -159,11 +234,10 @@ impl<T> Batcher<T> {
     }
 
     pub fn is_flushed(&self, mark: u64) -> bool {
-        let oldest = |lane: &Lane<T>| match &lane.round {
-            Some(round) => round.records.first().map(|pending| pending.id),
-            None => lane.waiting.front().map(|pending| pending.id),
-        };
-        self.lanes.iter().filter_map(oldest).all(|id| id >= mark)
+        self.lanes.iter().all(|lane| {
+            let in_flight = lane.round.as_ref().and_then(|round| round.records.first());
+            [in_flight, lane.first(), lane.waiting.front()].into_iter().flatten().all(|pending| pending.id >= mark)
+        })
     }
 
     /// Whether nothing can be aggregated yet, or a round waits for the range of an unknown shard.
@@ -237,8 +311,8 @@ impl<T> Batcher<T> {
             if self.lanes[index].round.as_ref().is_some_and(|round| round.completed_at.is_some()) {
                 self.settle(index, error, now);
             }
-            while let Some(pending) = self.lanes[index].pop() {
-                self.finish(pending, Err(error.clone()));
+            while let Some(records) = self.lanes[index].pop_first() {
+                records.into_iter().for_each(|pending| self.finish(pending, Err(error.clone())));
             }
         }
     }
@@ -257,11 +331,11 @@ impl<T> Batcher<T> {
                 }
             }
             while self.lanes[index].round.is_none() && self.expires_at(&self.lanes[index]).is_some_and(|at| at <= now) {
-                let Some(pending) = self.lanes[index].pop() else { break };
-                self.finish(pending, Err(self.timed_out()));
+                let Some(records) = self.lanes[index].pop_first() else { break };
+                records.into_iter().for_each(|pending| self.finish(pending, Err(self.timed_out())));
             }
         }
-        if let Some(starts) = self.next_lanes.take_if(|_| self.rounds.is_empty()) {
+        if let Some(starts) = self.next_lanes.take_if(|_| !self.lanes.iter().any(Lane::has_entries)) {
             let old = std::mem::replace(&mut self.lanes, starts.into_iter().map(Lane::new).collect());
             let mut waiting: Vec<_> = old.into_iter().flat_map(|lane| lane.waiting).collect();
             waiting.sort_by_key(|pending| pending.id);
@@ -274,7 +348,8 @@ impl<T> Batcher<T> {
     fn settle(&mut self, index: usize, unresolved: &Error, now: Duration) {
         let Some(round) = self.lanes[index].round.take() else { return };
         self.rounds.remove(&round.first_number);
-        let (mut records, mut again, mut has_failed) = (round.records.into_iter(), Vec::new(), false);
+        let (mut records, mut has_failed) = (round.records.into_iter(), false);
+        let (mut resends, mut misrouted) = (Vec::<Vec<_>>::new(), Vec::new());
         for (count, outcome) in round.entries {
             let covers =
                 |range: &HashKeyRange| records.as_slice()[..count].iter().all(|record| range.contains(record.hash));
@@ -285,10 +360,16 @@ impl<T> Batcher<T> {
                     Some(false) => {
                         self.metrics.aggregates_misrouted += 1;
                         has_failed = true;
-                        None
+                        misrouted.extend(records.by_ref().take(count));
+                        continue;
                     }
                     None => Some(Err(unresolved.clone())),
                 },
+                // The server cannot know whether it has this record. Storing it twice is better than losing it.
+                Some(Outcome::Failed(error)) if error.code() == Some(NUMBER_SETTLED) => {
+                    records.as_mut_slice()[0].identity = None;
+                    None
+                }
                 Some(Outcome::Failed(error)) if self.config.retry.applies_to(&error) => {
                     self.metrics.last_error = Some(error);
                     has_failed = true;
@@ -299,7 +380,7 @@ impl<T> Batcher<T> {
             };
             let records = records.by_ref().take(count);
             let Some(result) = result else {
-                again.extend(records);
+                resends.push(records.collect());
                 continue;
             };
             if result.is_ok() {
@@ -312,13 +393,12 @@ impl<T> Batcher<T> {
                 self.finish(pending, result.clone().map(stored));
             }
         }
-        self.metrics.records_retried += again.len() as u64;
-        let lane = &mut self.lanes[index];
-        for mut pending in again.into_iter().rev() {
+        for pending in resends.iter_mut().flatten().chain(&mut misrouted) {
             pending.failing_since = pending.failing_since.or(has_failed.then_some(round.sent_at));
-            lane.waiting_bytes += part_bytes(&pending.record);
-            lane.waiting.push_front(pending);
+            self.metrics.records_retried += 1;
         }
+        let lane = &mut self.lanes[index];
+        lane.requeue(resends, misrouted);
         lane.paused_until = if has_failed { now + PAUSE * (1 << lane.failed_rounds.min(5)) } else { now };
         lane.failed_rounds = if has_failed { lane.failed_rounds.saturating_add(1) } else { 0 };
     }
@@ -342,7 +422,7 @@ impl<T> Batcher<T> {
     /// When the lane's oldest record fails, unless the server owes its result.
     fn expires_at(&self, lane: &Lane<T>) -> Option<Duration> {
         let Retry::For(limit) = self.config.retry else { return None };
-        let since = match (&lane.round, lane.waiting.front()) {
+        let since = match (&lane.round, lane.first()) {
             (Some(round), _) => round.completed_at?,
             (None, first) => {
                 let first = first?;
@@ -355,7 +435,13 @@ impl<T> Batcher<T> {
 
     /// When the lane may start its next round.
     fn due_at(&self, lane: &Lane<T>) -> Option<Duration> {
-        let first = lane.waiting.front().filter(|_| lane.round.is_none())?;
+        let first = lane.first().filter(|_| lane.round.is_none())?;
+        if !lane.resends.is_empty() {
+            return Some(lane.paused_until);
+        }
+        if self.next_lanes.is_some() {
+            return None;
+        }
         let is_urgent = first.id < self.flush_before || lane.waiting_bytes >= self.config.max_aggregate_bytes;
         let filled_at =
             if is_urgent { Duration::ZERO } else { first.put_at.saturating_add(self.config.max_buffer_time) };
@@ -363,7 +449,7 @@ impl<T> Batcher<T> {
     }
 
     fn may_send(&self) -> bool {
-        self.credits.entries > 0 && self.next_lanes.is_none() && !(self.config.aggregate && self.shards.is_empty())
+        self.credits.entries > 0 && !(self.config.aggregate && self.shards.is_empty())
     }
 
     /// The next time at which [`Self::advance`] or [`Self::take`] has work without another event.
@@ -375,36 +461,52 @@ impl<T> Batcher<T> {
 
     /// Starts a round in every lane that is due, as far as the credits allow.
     pub fn take(&mut self, now: Duration) -> Option<ProduceBatch> {
-        let mut batch = ProduceBatch { batch: self.next_number, records: Vec::new() };
+        let batch = ProduceBatch { batch: self.next_number, ..ProduceBatch::default() };
+        let mut outgoing = Outgoing { batch, writers: HashMap::new() };
         self.is_starved = false;
         for index in (self.cursor..self.lanes.len()).chain(0..self.cursor) {
             if self.due_at(&self.lanes[index]).is_none_or(|at| at > now) {
                 continue;
             }
-            if !self.may_send() || !self.start_round(index, &mut batch.records, now) {
+            if !self.may_send() || !self.start_round(index, &mut outgoing, now) {
                 // Later lanes must not take the credits that this one waits for. A full batch is no such reason.
                 self.cursor = index;
-                self.is_starved = batch.records.is_empty();
+                self.is_starved = outgoing.batch.records.is_empty();
                 break;
             }
         }
-        (!batch.records.is_empty()).then_some(batch)
+        if outgoing.batch.records.is_empty() {
+            return None;
+        }
+        let settled_below = self.lanes.iter().filter(|lane| lane.has_entries()).map(|lane| lane.numbered_from).min()?;
+        Some(ProduceBatch { settled_below, ..outgoing.batch })
     }
 
     /// Returns whether the lane's first record fit.
-    fn start_round(&mut self, index: usize, batch: &mut Vec<ProduceRecord>, now: Duration) -> bool {
+    fn start_round(&mut self, index: usize, outgoing: &mut Outgoing, now: Duration) -> bool {
         let (first_number, mut records, mut entries) = (self.next_number, Vec::new(), Vec::new());
         // The keys in the earlier entries, and whether each is in an aggregate.
         let mut earlier = HashMap::new();
-        while self.credits.entries > 0 && (batch.len() as i64) < BATCH_ENTRIES_MAX {
-            let count = self.entry_length(&self.lanes[index].waiting, &earlier);
+        let is_resend = !self.lanes[index].resends.is_empty();
+        if !is_resend {
+            self.lanes[index].numbered_from = first_number;
+        }
+        while self.credits.entries > 0 && (outgoing.batch.records.len() as i64) < BATCH_ENTRIES_MAX {
+            let at = records.len();
+            if is_resend {
+                let entry = self.lanes[index].resends.pop_front_if(|entry| self.credits.cover(entry));
+                records.extend(entry.into_iter().flatten());
+            } else {
+                let count = self.entry_length(&self.lanes[index].waiting, &earlier);
+                let lane = &mut self.lanes[index];
+                records.extend(std::iter::from_fn(|| lane.pop()).take(count));
+                if self.config.aggregate && !lane.waiting.is_empty() {
+                    earlier.extend(records[at..].iter().map(|pending| (pending.hash, count > 1)));
+                }
+            }
+            let count = records.len() - at;
             if count == 0 {
                 break;
-            }
-            let (lane, at) = (&mut self.lanes[index], records.len());
-            records.extend(std::iter::from_fn(|| lane.pop()).take(count));
-            if self.config.aggregate && !lane.waiting.is_empty() {
-                earlier.extend(records[at..].iter().map(|pending| (pending.hash, count > 1)));
             }
             let UserRecord { partition_key, explicit_hash_key, mut data } = records[at].record.clone();
             if count > 1 {
@@ -414,7 +516,8 @@ impl<T> Batcher<T> {
             self.credits.bytes -= (partition_key.len() + data.len()) as i64;
             let entry =
                 PutEntry { partition_key, explicit_hash_key: explicit_hash_key.map(|key| key.to_string()), data };
-            batch.push(ProduceRecord { number: self.next_number, entry: Some(entry) });
+            let identity = records[at].identity.get_or_insert(Identity { writer: None, number: self.next_number });
+            outgoing.push(self.next_number, identity, entry);
             self.next_number += 1;
             entries.push((count, None));
         }
@@ -435,16 +538,16 @@ impl<T> Batcher<T> {
             let mut bytes = ENVELOPE_BYTES;
             let fits = |pending: &&Pending<T>| {
                 bytes += part_bytes(&pending.record);
-                bytes <= size_max.min(credit) && !earlier.contains_key(&pending.hash)
+                bytes <= size_max.min(credit) && pending.identity.is_none() && !earlier.contains_key(&pending.hash)
             };
             match (waiting.iter().take_while(fits).count(), earlier.get(&first.hash)) {
                 (count @ 2.., _) => return count,
                 (_, Some(true)) => return 0,
                 // A small record waits for the next round, where it can be aggregated.
-                (_, Some(false)) if first.record.bytes() < size_max / 2 => return 0,
+                (_, Some(false)) if first.identity.is_none() && first.record.bytes() < size_max / 2 => return 0,
                 _ => {}
             }
         }
-        usize::from(first.record.bytes() <= credit || self.credits.bytes == self.credits.bytes_max)
+        usize::from(self.credits.cover(std::slice::from_ref(first)))
     }
 }

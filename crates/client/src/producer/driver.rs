@@ -1,11 +1,13 @@
 //! The producer's task. It connects the batcher to a Produce call, and reopens the call after a failure.
 
-use super::batcher::Batcher;
+use super::batcher::{Batcher, Identity};
 use super::{ProducerConfig, ProducerMetrics, QUEUE_LENGTH, Retry, Stored, UserRecord};
 use crate::client::Pauses;
 use crate::proto::produce_request::Step;
 use crate::proto::{self, AcknowledgeFailure, ProduceOpen, ProduceRequest, ProduceResponse};
 use crate::{Client, Error, stream_ref};
+use anabranch_runtime::{OsRandom, Random};
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt};
@@ -23,7 +25,7 @@ const REQUESTS_MAX: usize = 1 << 20;
 const SLEEP_MAX: Duration = Duration::from_secs(3600);
 
 pub(super) enum Command {
-    Put(UserRecord, Waiter),
+    Put(UserRecord, Option<Identity>, Waiter),
     Flush(oneshot::Sender<()>),
 }
 
@@ -41,6 +43,8 @@ struct Call {
 struct Driver {
     client: Client,
     config: ProducerConfig,
+    /// The same on every call, so that the server recognises a resend.
+    writer_id: Bytes,
     batcher: Batcher<Waiter>,
     started: Instant,
     call: Option<Call>,
@@ -59,6 +63,7 @@ pub(super) async fn run(
 ) {
     let mut driver = Driver {
         client,
+        writer_id: Bytes::copy_from_slice(&OsRandom.u128().to_be_bytes()),
         batcher: Batcher::new(config.clone()),
         config,
         started: Instant::now(),
@@ -95,7 +100,7 @@ impl Driver {
         let now = self.started.elapsed();
         for command in commands {
             match command {
-                Command::Put(record, waiter) => self.batcher.push(record, waiter, now),
+                Command::Put(record, identity, waiter) => self.batcher.push(record, identity, waiter, now),
                 Command::Flush(done) => {
                     self.flushes.retain(|(_, earlier)| !earlier.is_closed());
                     self.flushes.push_back((self.batcher.flush(), done));
@@ -188,8 +193,11 @@ impl Driver {
             Retry::For(limit) => limit.clamp(Duration::from_secs(1), SERVER_RETRY),
             Retry::Forever => SERVER_RETRY,
         };
-        let open =
-            ProduceOpen { stream: stream_ref(&self.config.stream), record_timeout: record_timeout.try_into().ok() };
+        let open = ProduceOpen {
+            stream: stream_ref(&self.config.stream),
+            record_timeout: record_timeout.try_into().ok(),
+            writer_id: self.writer_id.clone(),
+        };
         self.request(Step::Open(open));
     }
 

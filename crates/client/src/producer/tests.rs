@@ -1,6 +1,6 @@
 //! The batcher against a model of the server, with seeded faults and reshards.
 
-use super::batcher::Batcher;
+use super::batcher::{Batcher, Identity};
 use super::*;
 use crate::proto::{self, ProduceBatch, ProduceCredits, ProduceFailed, ProduceResponse, ProduceStored, PutEntry};
 use crate::{aggregation, record};
@@ -10,13 +10,19 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
 const CREDITS: ProduceCredits = ProduceCredits { records: 40, bytes: 6_000 };
 
-/// Keeps only the promises of the Produce call: order per outer partition key, blocking, and credits.
+/// Keeps only the promises of the Produce call: order per outer partition key, blocking, credits and deduplication.
 #[derive(Default)]
 struct Server {
     /// Each shard's range, and whether it is open.
     shards: Vec<(HashKeyRange, bool)>,
     /// The shard of each written record. The index is its sequence number.
     log: Vec<(usize, proto::Record)>,
+    /// The index in `log` of each entry that was written, by writer and number.
+    written: HashMap<(Bytes, u64), usize>,
+    /// The settled numbers of each writer.
+    settled_below: HashMap<Bytes, u64>,
+    /// The writer and number of each entry of this call.
+    identities: HashMap<u64, (Bytes, u64)>,
     waiting: BTreeMap<String, VecDeque<(u64, PutEntry)>>,
     blocked: HashMap<String, u64>,
     outstanding: (u64, u64),
@@ -59,7 +65,12 @@ impl Server {
 
     fn accept(&mut self, batch: ProduceBatch) {
         let was_idle = self.outstanding.1 == 0;
+        self.settled_below.insert(Bytes::new(), batch.settled_below);
+        self.settled_below.extend(batch.writers.iter().map(|writer| (writer.writer_id.clone(), writer.settled_below)));
         for record in batch.records {
+            let writer = record.writer_index.map(|index| batch.writers[index as usize].writer_id.clone());
+            let identity = (writer.unwrap_or_default(), record.writer_number.unwrap_or(record.number));
+            self.identities.insert(record.number, identity);
             let entry = record.entry.expect("an entry");
             self.outstanding = (self.outstanding.0 + 1, self.outstanding.1 + cost(&entry));
             self.waiting.entry(entry.partition_key.clone()).or_default().push_back((record.number, entry));
@@ -94,6 +105,13 @@ impl Server {
     }
 
     fn write(&mut self, number: u64, entry: PutEntry) -> ProduceStored {
+        let identity = self.identities[&number].clone();
+        assert!(identity.1 >= self.settled_below[&identity.0], "{identity:?} was settled too early");
+        if let Some(at) = self.written.get(&identity) {
+            assert_eq!(self.log[*at].1.data, entry.data, "{identity:?} has changed");
+            return ProduceStored { number, shard_id: self.log[*at].0.to_string(), sequence_number: at.to_string() };
+        }
+        self.written.insert(identity, self.log.len());
         let explicit = entry.explicit_hash_key.map(|key| HashKey::parse(&key).expect("a hash key"));
         let hash = explicit.unwrap_or_else(|| aggregation::hash_key(&entry.partition_key));
         let shard = self.shards.iter().position(|(range, is_open)| *is_open && range.contains(hash)).expect("a shard");
@@ -129,7 +147,11 @@ fn user_record(number: u32, key: u64, bytes: usize) -> UserRecord {
     UserRecord { explicit_hash_key: key.is_multiple_of(5).then(|| u128::MAX / 61 * u128::from(key)), ..record }
 }
 
-/// Writes `count` records. With `is_lossy`, some outcomes are unknown, which can duplicate records.
+fn numbered(writer: u128, number: u64) -> Identity {
+    Identity { writer: Some(Writer::new(writer)), number }
+}
+
+/// Writes `count` records. With `is_lossy`, some outcomes are unknown. Some seeds give records identities.
 fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
     let random = SeededRandom::new(seed);
     let below = |end: u64| random.u64() % end;
@@ -147,7 +169,9 @@ fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
             0..10 => (put..count).take(below(30) as usize).for_each(|number| {
                 let bytes = [10, 10, 10, 10, 100, 100, 1_400, 7_000]
                     [below(if seed.is_multiple_of(3) { 8 } else { 6 }) as usize];
-                batcher.push(user_record(number, below(keys), bytes), number, now);
+                let is_numbered = seed.is_multiple_of(7) && below(2) == 0;
+                let identity = is_numbered.then(|| numbered(u128::from(number % 3), u64::from(number / 3)));
+                batcher.push(user_record(number, below(keys), bytes), identity, number, now);
                 put += 1;
             }),
             10..13 => server.reshard(1 + u128::from(below(5))),
@@ -158,7 +182,8 @@ fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
             },
             40 if is_lossy => {
                 (0..below(4)).for_each(|_| drop(server.step(random.u64(), None)));
-                server = Server { shards: server.shards, log: server.log, ..Server::default() };
+                server =
+                    Server { shards: server.shards, log: server.log, written: server.written, ..Server::default() };
                 batcher.disconnect(&error("ServiceUnavailable").into());
                 batcher.receive(grant());
             }
@@ -180,7 +205,7 @@ fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
 }
 
 #[test]
-fn every_record_is_read_in_the_order_of_its_key_at_the_reported_place() {
+fn every_record_is_read_once_in_the_order_of_its_key_at_the_reported_place() {
     let mut misrouted = 0;
     for seed in 0..120 {
         let is_lossy = seed % 5 < 2;
@@ -189,7 +214,7 @@ fn every_record_is_read_in_the_order_of_its_key_at_the_reported_place() {
         for (key, number, _) in read.iter().filter(|(_, number, _)| seen.insert(*number)) {
             assert!(last.insert(key, number) < Some(number), "seed {seed}: record {number} was overtaken");
         }
-        assert!(seen.len() == 200 && (is_lossy || read.len() == 200), "seed {seed}: {} of {}", seen.len(), read.len());
+        assert!(seen.len() == 200 && read.len() == 200, "seed {seed}: {} of {}", seen.len(), read.len());
         assert_eq!(batcher.results.len(), 200, "seed {seed}");
         for (number, result) in &batcher.results {
             assert!(read.iter().any(|(_, other, at)| other == number && result.as_ref() == Ok(at)), "seed {seed}");
@@ -204,7 +229,7 @@ fn two_records() -> (Batcher<u32>, Server) {
     let (mut batcher, mut server) = (Batcher::new(ProducerConfig::new("s")), Server::default());
     server.reshard(1);
     batcher.receive(grant());
-    (0..2).for_each(|number| batcher.push(user_record(number, 1, 10), number, Duration::ZERO));
+    (0..2).for_each(|number| batcher.push(user_record(number, 1, 10), None, number, Duration::ZERO));
     (batcher, server)
 }
 
@@ -214,7 +239,7 @@ fn records_wait_for_the_buffer_time_unless_they_are_flushed() {
     assert_eq!((batcher.take(Duration::ZERO), batcher.wakes_at()), (None, Some(Duration::from_millis(20))));
     let mark = batcher.flush();
     server.accept(batcher.take(Duration::ZERO).expect("a batch"));
-    batcher.push(user_record(2, 1, 10), 2, Duration::ZERO);
+    batcher.push(user_record(2, 1, 10), None, 2, Duration::ZERO);
     while let Some(response) = server.step(0, None) {
         assert!(!batcher.is_flushed(mark));
         batcher.receive(response);
@@ -235,6 +260,20 @@ fn an_invalid_record_fails_alone() {
     let kinds: Vec<_> =
         batcher.results.iter().map(|(id, result)| (*id, result.as_ref().err().map(Error::kind))).collect();
     assert_eq!(kinds, [(0, Some(ErrorKind::InvalidArgument)), (1, None)]);
+}
+
+#[test]
+fn a_record_whose_number_is_settled_is_sent_again_under_a_new_identity() {
+    let (mut batcher, now) = (Batcher::new(ProducerConfig::new("s")), Duration::from_secs(1));
+    batcher.receive(grant());
+    batcher.push(user_record(0, 1, 10), Some(numbered(7, 900)), 0, Duration::ZERO);
+    let first = batcher.take(now).expect("a batch").records.remove(0);
+    assert_eq!((first.writer_index, first.writer_number), (Some(0), Some(900)));
+    let failed = ProduceFailed { number: first.number, error: Some(error("NumberSettledException")), blocked_by: None };
+    batcher.receive(ProduceResponse { failed: vec![failed], ..Default::default() });
+    batcher.advance(now);
+    let second = batcher.take(now).expect("a batch").records.remove(0);
+    assert_eq!((second.writer_index, second.writer_number, second.entry), (None, None, first.entry));
 }
 
 #[test]

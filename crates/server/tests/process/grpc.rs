@@ -91,7 +91,7 @@ async fn produced_records_are_followed_in_key_order_until_the_node_drains() {
     let messages =
         futures::stream::unfold(receiver, |mut receiver| async { receiver.recv().await.map(|next| (next, receiver)) });
     sender
-        .send(step_request(Step::Open(ProduceOpen { stream: orders(), record_timeout: None })))
+        .send(step_request(Step::Open(ProduceOpen { stream: orders(), record_timeout: None, ..Default::default() })))
         .await
         .expect("the channel has capacity");
     let mut responses = RecordsClient::new(link.clone()).produce(messages).await.expect("open").into_inner();
@@ -104,10 +104,17 @@ async fn produced_records_are_followed_in_key_order_until_the_node_drains() {
                 let number = (batch - 1) * BATCH_RECORDS + nth;
                 let partition_key = format!("key {}", number % KEYS);
                 let data = number.to_string().into();
-                ProduceRecord { number, entry: Some(PutEntry { partition_key, explicit_hash_key: None, data }) }
+                ProduceRecord {
+                    number,
+                    entry: Some(PutEntry { partition_key, explicit_hash_key: None, data }),
+                    ..Default::default()
+                }
             };
             let records = (1..=BATCH_RECORDS).map(record).collect();
-            sender.send(step_request(Step::Batch(ProduceBatch { batch, records }))).await.expect("the stream is open");
+            sender
+                .send(step_request(Step::Batch(ProduceBatch { batch, records, ..Default::default() })))
+                .await
+                .expect("the stream is open");
         }
     });
     let mut stored = BTreeMap::new();

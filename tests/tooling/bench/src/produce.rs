@@ -32,12 +32,14 @@ pub async fn run(args: &Args) -> anyhow::Result<()> {
     let batch = Batch { records: args.value("records")?, record_bytes: args.record_bytes()? };
     let per_stream = (PREPARED_BYTES / (connections * batch.records * batch.record_bytes).max(1)).max(2);
     let stream = StreamRef { by: Some(stream_ref::By::Name(args.text("stream")?.to_owned())) };
-    let open = ProduceOpen { stream: Some(stream), record_timeout: None };
-    let open = frame(&ProduceRequest { step: Some(Step::Open(open)) });
     let mut prepared = Vec::new();
     for address in addresses.iter().copied().cycle().take(connections) {
         let batches = Batches::prepare(batch, per_stream);
-        prepared.push((Link::open(address, PATH, open.clone()).await?, batches));
+        let mut writer_id = vec![0; 16];
+        crate::requests::random(&mut writer_id);
+        let open = ProduceOpen { stream: Some(stream.clone()), record_timeout: None, writer_id: writer_id.into() };
+        let open = frame(&ProduceRequest { step: Some(Step::Open(open)) });
+        prepared.push((Link::open(address, PATH, open).await?, batches));
     }
     let window = Window::open(args)?;
     let meter = CpuMeter::start(args, &window)?;

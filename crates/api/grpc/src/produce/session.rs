@@ -82,7 +82,7 @@ async fn open(
         call.bytes.release(call.bytes.take_message_bytes());
         message.step
     });
-    let Some(Step::Open(ProduceOpen { stream, record_timeout })) = first else {
+    let Some(Step::Open(ProduceOpen { stream, record_timeout, .. })) = first else {
         return Err(CallError::field("open", "must be the first message").to_status());
     };
     let opened = async {
@@ -244,7 +244,7 @@ impl Session {
     }
 
     fn take_batch(&mut self, batch: ProduceBatch, message_bytes: usize) -> Result<(), End> {
-        let ProduceBatch { batch: number, records } = batch;
+        let ProduceBatch { batch: number, records, .. } = batch;
         if !(1..=BATCH_RECORDS_MAX).contains(&records.len()) {
             return Err(CallError::field("batch.records", "must have 1 to 5,000 records").into());
         }

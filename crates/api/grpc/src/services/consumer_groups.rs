@@ -43,11 +43,13 @@ fn worker_in(
 async fn send_events(
     call: Call,
     group: Option<GroupRef>,
+    reports_start: bool,
     mut events: GroupEvents,
     messages: mpsc::Sender<ConsumeResponse>,
 ) -> Result<(), Status> {
     while let Some(Some(event)) = while_open(&call, &messages, events.next()).await? {
-        let message = groups::event_out(&group, event.map_err(|error| CallError::from(error).to_status())?);
+        let message =
+            groups::event_out(&group, event.map_err(|error| CallError::from(error).to_status())?, reports_start);
         let _wait = call.bytes.wait_for_client(message.encoded_len().saturating_mul(1 + BUFFERED_MESSAGES_MAX));
         let sent = async { messages.send(message).await.is_ok() };
         if while_open(&call, &messages, sent).await? != Some(true) {
@@ -65,11 +67,12 @@ impl ConsumerGroups for Call {
         // First, because joining replaces a worker of the same name.
         let permit = streaming::admit(self)?;
         let group = request.get_ref().group.clone();
+        let reports_start = request.metadata().contains_key("anabranch-report-start");
         let join =
             async { Ok(self.groups()?.consume(&self.context(), groups::consume_in(request.into_inner())?).await?) };
         let events = into_response(join.await)?.into_inner();
         self.bytes.release_all();
-        let run = |messages| send_events(self.clone(), group, events, messages);
+        let run = |messages| send_events(self.clone(), group, reports_start, events, messages);
         Ok(streaming::open(self, permit, "grpc_consume", run))
     }
 

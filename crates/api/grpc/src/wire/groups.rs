@@ -93,15 +93,29 @@ fn checkpoint_out(checkpoint: Checkpoint) -> proto::RecordPosition {
     proto::RecordPosition { sequence_number: sequence_number.to_string(), sub_sequence_number }
 }
 
-pub(crate) fn event_out(group: &Option<proto::GroupRef>, event: GroupEvent) -> proto::ConsumeResponse {
+fn start_out(start: GroupStart) -> proto::RecordPosition {
+    let (name, sub_sequence_number) = match start {
+        GroupStart::Oldest => ("TRIM_HORIZON", None),
+        GroupStart::Latest => ("LATEST", None),
+        GroupStart::Timestamp(time) => ("AT_TIMESTAMP", Some(time.as_millis())),
+    };
+    proto::RecordPosition { sequence_number: name.to_owned(), sub_sequence_number }
+}
+
+pub(crate) fn event_out(
+    group: &Option<proto::GroupRef>,
+    event: GroupEvent,
+    reports_start: bool,
+) -> proto::ConsumeResponse {
     let out = |id: LeaseId| proto::Lease { group: group.clone(), shard_id: id.shard.to_string(), epoch: id.epoch.0 };
     let event = match event {
         GroupEvent::Heartbeat(worker, lease_time) => {
             let worker = Some(proto::Worker { group: group.clone(), id: worker.0 });
             Event::Heartbeat(Heartbeat { worker, lease_time: duration_out(lease_time) })
         }
-        GroupEvent::Granted { lease, generation, checkpoint } => {
-            Event::Granted(Granted { lease: Some(out(lease)), generation, checkpoint: checkpoint.map(checkpoint_out) })
+        GroupEvent::Granted { lease, generation, checkpoint, start } => {
+            let checkpoint = checkpoint.map(checkpoint_out).or(start.filter(|_| reports_start).map(start_out));
+            Event::Granted(Granted { lease: Some(out(lease)), generation, checkpoint })
         }
         GroupEvent::Records { lease, records, millis_behind_latest } => {
             let records = records.into_iter().map(record_out).collect();

@@ -38,9 +38,9 @@ async fn a_written_put_gets_its_response_without_free_memory() {
 async fn a_produce_stream_reports_written_records_without_free_memory() {
     let harness = Harness::open();
     exhaust_memory_during_puts(&harness);
-    let record = |number| ProduceRecord { number, entry: Some(entry("k", "")) };
-    let open = Step::Open(ProduceOpen { stream: orders(), record_timeout: None });
-    let batch = Step::Batch(ProduceBatch { batch: 1, records: (1..=100).map(record).collect() });
+    let record = |number| ProduceRecord { number, entry: Some(entry("k", "")), ..Default::default() };
+    let open = Step::Open(ProduceOpen { stream: orders(), record_timeout: None, ..Default::default() });
+    let batch = Step::Batch(ProduceBatch { batch: 1, records: (1..=100).map(record).collect(), ..Default::default() });
     let (grant, granted) = oneshot::channel();
     let once_granted = stream::once(async move {
         granted.await.expect("credits come first");

@@ -17,11 +17,13 @@ fn put(bytes: usize) -> PutRecordsRequest {
 }
 
 fn open() -> ProduceRequest {
-    ProduceRequest { step: Some(Step::Open(ProduceOpen { stream: orders(), record_timeout: None })) }
+    ProduceRequest {
+        step: Some(Step::Open(ProduceOpen { stream: orders(), record_timeout: None, ..Default::default() })),
+    }
 }
 
 fn batch(batch: u64, records: Vec<ProduceRecord>) -> ProduceRequest {
-    ProduceRequest { step: Some(Step::Batch(ProduceBatch { batch, records })) }
+    ProduceRequest { step: Some(Step::Batch(ProduceBatch { batch, records, ..Default::default() })) }
 }
 
 #[tokio::test(start_paused = true)]
@@ -60,7 +62,7 @@ async fn a_compressed_batch_releases_its_whole_charge_while_the_stream_stays_ope
     let mut client = harness.records().await.send_compressed(Gzip);
     let mut responses = client.produce(messages).await.expect("the response head").into_inner();
     for number in 1..=3 {
-        let record = ProduceRecord { number, entry: Some(entry("k", &"x".repeat(100_000))) };
+        let record = ProduceRecord { number, entry: Some(entry("k", &"x".repeat(100_000))), ..Default::default() };
         sender.send(batch(number, vec![record])).await.expect("the stream is open");
         while responses.message().await.expect("no error").expect("a response").stored.is_empty() {}
         assert_eq!(harness.memory.free_bytes(), free);

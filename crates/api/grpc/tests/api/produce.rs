@@ -41,12 +41,20 @@ fn produce_request(step: Step) -> ProduceRequest {
 }
 
 fn opening() -> ProduceRequest {
-    produce_request(Step::Open(ProduceOpen { stream: orders(), record_timeout: None }))
+    produce_request(Step::Open(ProduceOpen { stream: orders(), record_timeout: None, ..Default::default() }))
 }
 
 fn batch(batch: u64, records: &[(u64, &str)]) -> ProduceRequest {
-    let record = |(number, key): &(u64, &str)| ProduceRecord { number: *number, entry: Some(entry(key, "data")) };
-    produce_request(Step::Batch(ProduceBatch { batch, records: records.iter().map(record).collect() }))
+    let record = |(number, key): &(u64, &str)| ProduceRecord {
+        number: *number,
+        entry: Some(entry(key, "data")),
+        ..Default::default()
+    };
+    produce_request(Step::Batch(ProduceBatch {
+        batch,
+        records: records.iter().map(record).collect(),
+        ..Default::default()
+    }))
 }
 
 fn acknowledge(number: u64) -> ProduceRequest {
@@ -163,12 +171,16 @@ struct Newer {
 async fn the_memory_of_unknown_fields_is_released() {
     let harness = Harness::open();
     let free = harness.memory.free_bytes();
-    let record = ProduceRecord { number: 1, entry: Some(entry("key", "data")) };
+    let record = ProduceRecord { number: 1, entry: Some(entry("key", "data")), ..Default::default() };
     let unknown = || vec![7; 100_000];
-    let open = Some(ProduceOpen { stream: orders(), record_timeout: None });
+    let open = Some(ProduceOpen { stream: orders(), record_timeout: None, ..Default::default() });
     let messages = [
         Newer { open, batch: None, unknown: unknown() },
-        Newer { open: None, batch: Some(ProduceBatch { batch: 1, records: vec![record] }), unknown: unknown() },
+        Newer {
+            open: None,
+            batch: Some(ProduceBatch { batch: 1, records: vec![record], ..Default::default() }),
+            unknown: unknown(),
+        },
     ];
     // The client does not end its side, so that the stream stays.
     let produce_request = stream::iter(messages).chain(stream::pending());
@@ -249,8 +261,8 @@ async fn a_failure_blocks_its_key_and_no_other_until_it_is_acknowledged() {
 /// A batch of records that can never be written, each of a key of its own.
 fn odd_batch(batch: u64, numbers: Range<u64>) -> ProduceRequest {
     let odd = |number: u64| PutEntry { explicit_hash_key: Some("x".to_owned()), ..entry(&number.to_string(), "") };
-    let records = numbers.map(|number| ProduceRecord { number, entry: Some(odd(number)) });
-    produce_request(Step::Batch(ProduceBatch { batch, records: records.collect() }))
+    let records = numbers.map(|number| ProduceRecord { number, entry: Some(odd(number)), ..Default::default() });
+    produce_request(Step::Batch(ProduceBatch { batch, records: records.collect(), ..Default::default() }))
 }
 
 #[tokio::test(start_paused = true)]
@@ -378,7 +390,8 @@ async fn a_record_that_is_throttled_past_its_timeout_fails() {
     let harness = Harness::open();
     remember(&harness.fake, |_, _| Err(throttled(300)));
     let timeout = Some(prost_types::Duration { seconds: 2, nanos: 0 });
-    let first = produce_request(Step::Open(ProduceOpen { stream: orders(), record_timeout: timeout }));
+    let first =
+        produce_request(Step::Open(ProduceOpen { stream: orders(), record_timeout: timeout, ..Default::default() }));
     let mut producer = Producer::begin(harness.link().await, first).await;
     producer.receive().await.expect("credits");
     let begun = harness.env.clock.monotonic();
@@ -398,8 +411,11 @@ async fn a_record_that_breaks_a_rule_fails_alone_and_names_it() {
     let large = PutEntry { data: vec![0; (1 << 20) + 1].into(), ..entry("large", "") };
     let odd = PutEntry { explicit_hash_key: Some("x".to_owned()), ..entry("odd", "") };
     let records = [entry("", ""), odd, large, entry("good", "")];
-    let records = (1..).zip(records).map(|(number, entry)| ProduceRecord { number, entry: Some(entry) });
-    producer.send(produce_request(Step::Batch(ProduceBatch { batch: 1, records: records.collect() }))).await;
+    let records =
+        (1..).zip(records).map(|(number, entry)| ProduceRecord { number, entry: Some(entry), ..Default::default() });
+    producer
+        .send(produce_request(Step::Batch(ProduceBatch { batch: 1, records: records.collect(), ..Default::default() })))
+        .await;
     let mut results = producer.results(4).await;
     results.sort();
     let expected =
@@ -419,9 +435,13 @@ async fn a_record_that_breaks_a_rule_fails_alone_and_names_it() {
 fn sized_batch(batch: u64, records: &[(u64, &str, usize)]) -> ProduceRequest {
     let record = |(number, key, bytes): &(u64, &str, usize)| {
         let entry = PutEntry { data: vec![0; *bytes].into(), ..entry(key, "") };
-        ProduceRecord { number: *number, entry: Some(entry) }
+        ProduceRecord { number: *number, entry: Some(entry), ..Default::default() }
     };
-    produce_request(Step::Batch(ProduceBatch { batch, records: records.iter().map(record).collect() }))
+    produce_request(Step::Batch(ProduceBatch {
+        batch,
+        records: records.iter().map(record).collect(),
+        ..Default::default()
+    }))
 }
 
 #[tokio::test(start_paused = true)]
@@ -469,13 +489,25 @@ async fn a_protocol_violation_is_named() {
         (vec![opening(), good.clone(), batch(6, &[(5, "a")])], Code::InvalidArgument, "batch.records[0].number"),
         (vec![opening(), good, acknowledge(5)], Code::InvalidArgument, "acknowledge_failure.number"),
         (
-            vec![produce_request(Step::Open(ProduceOpen { stream: None, record_timeout: None }))],
+            vec![produce_request(Step::Open(ProduceOpen { stream: None, record_timeout: None, ..Default::default() }))],
             Code::InvalidArgument,
             "open.stream",
         ),
-        (vec![produce_request(Step::Open(ProduceOpen { stream: absent, record_timeout: None }))], Code::NotFound, ""),
         (
-            vec![produce_request(Step::Open(ProduceOpen { stream: orders(), record_timeout: long }))],
+            vec![produce_request(Step::Open(ProduceOpen {
+                stream: absent,
+                record_timeout: None,
+                ..Default::default()
+            }))],
+            Code::NotFound,
+            "",
+        ),
+        (
+            vec![produce_request(Step::Open(ProduceOpen {
+                stream: orders(),
+                record_timeout: long,
+                ..Default::default()
+            }))],
             Code::InvalidArgument,
             "open.record_timeout",
         ),
@@ -513,8 +545,10 @@ async fn credits_bound_the_pending_records() {
     let mut producer = Producer::open(harness.link().await).await;
     assert_eq!(producer.credits, (10, 1_000));
     // More than all credits, while nothing is outstanding.
-    let large = ProduceRecord { number: 1, entry: Some(entry("a", &"x".repeat(5_000))) };
-    producer.send(produce_request(Step::Batch(ProduceBatch { batch: 1, records: vec![large] }))).await;
+    let large = ProduceRecord { number: 1, entry: Some(entry("a", &"x".repeat(5_000))), ..Default::default() };
+    producer
+        .send(produce_request(Step::Batch(ProduceBatch { batch: 1, records: vec![large], ..Default::default() })))
+        .await;
     gate.add_permits(1);
     assert_eq!(producer.results(1).await, results_of(&[(1, "stored")]));
     assert_eq!(producer.credits, (11, 1_000 + 5_001));
@@ -668,7 +702,7 @@ async fn the_number_of_streams_is_limited() {
 async fn a_stream_that_is_opened_with_too_many_others_waits_for_its_turn() {
     let harness = Harness::open();
     let stream = Some(StreamRef { by: Some(stream_ref::By::Name("sought-after".to_owned())) });
-    let opening = produce_request(Step::Open(ProduceOpen { stream, record_timeout: None }));
+    let opening = produce_request(Step::Open(ProduceOpen { stream, record_timeout: None, ..Default::default() }));
     let mut producer = Producer::begin(harness.link().await, opening).await;
     producer.receive().await.expect("credits");
     assert_eq!(harness.fake.count("DescribeStreamSummary"), 2);

@@ -22,10 +22,14 @@ impl Batches {
             let mut data = vec![0; batch.record_bytes];
             requests::random(&mut data);
             let entry = PutEntry { partition_key: requests::random_key(), explicit_hash_key: None, data: data.into() };
-            ProduceRecord { number: 0, entry: Some(entry) }
+            ProduceRecord { number: 0, entry: Some(entry), ..Default::default() }
         };
         let prepared: Vec<ProduceBatch> = (0..count)
-            .map(|_| ProduceBatch { batch: 0, records: (0..batch.records).map(|_| record()).collect() })
+            .map(|_| ProduceBatch {
+                batch: 0,
+                records: (0..batch.records).map(|_| record()).collect(),
+                ..Default::default()
+            })
             .collect();
         let bytes = prepared.first().map_or(0, |batch| batch.records.iter().map(credit_bytes).sum());
         let cost = Grant { records: batch.records as u64, bytes };
