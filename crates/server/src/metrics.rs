@@ -17,6 +17,7 @@ pub(crate) fn describe() {
     describe_gauge!("anabranch_aws_requests_in_flight", "requests in flight");
     describe_counter!("anabranch_aws_requests_total", "completed requests, by operation and code");
     describe_counter!("anabranch_aws_tls_handshakes_failed_total", "TLS handshakes that failed or timed out");
+    describe_gauge!("anabranch_backup_last_success_timestamp_seconds", "when the last backup without gaps began");
     describe_gauge!("anabranch_cluster_feature_level", "feature level that the cluster uses");
     describe_gauge!("anabranch_cluster_groups_under_replicated", "groups with too few healthy replicas");
     describe_gauge!("anabranch_cluster_groups_without_leader", "groups that cannot commit");
@@ -38,6 +39,7 @@ pub(crate) fn describe() {
     describe_gauge!("anabranch_memory_requests_bytes_max", "limit of the memory for requests and responses");
     describe_gauge!("anabranch_node_feature_level", "highest feature level that this node supports");
     describe_counter!("anabranch_telemetry_log_lines_dropped_total", "log lines dropped because stderr was too slow");
+    describe_counter!("anabranch_telemetry_log_lines_suppressed_total", "log lines above the rate limit");
     describe_gauge!("anabranch_users_file_refused", "1 while the users file is invalid");
 }
 
@@ -55,6 +57,10 @@ pub(crate) fn cluster(health: &ClusterHealth, groups_without_leader: usize) {
     gauge!("anabranch_cluster_groups_without_leader").set(groups_without_leader as f64);
     gauge!("anabranch_cluster_groups_under_replicated").set(health.groups_under_replicated as f64);
     gauge!("anabranch_cluster_replica_lag_entries").set(health.replica_lag_entries as f64);
+}
+
+pub(crate) fn last_backup(began: anabranch_types::Timestamp) {
+    gauge!("anabranch_backup_last_success_timestamp_seconds").set(began.as_secs() as f64);
 }
 
 pub(crate) fn node_feature_level(level: u16) {

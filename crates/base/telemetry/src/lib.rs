@@ -16,6 +16,7 @@ mod otlp_endpoint;
 mod panics;
 mod process;
 mod raft_errors;
+mod rate_limit;
 mod trace_context;
 mod trace_settings;
 mod traces;
@@ -104,6 +105,9 @@ pub fn init(options: &TelemetryOptions) -> Result<Telemetry, TelemetryError> {
     };
     installed.map_err(|_| TelemetryError::AlreadyStarted)?;
     log_writer.install();
+    if let Err(error) = rate_limit::RATE_LIMIT.start() {
+        tracing::error!(%error, "cannot start a thread, so log lines above the rate limit stay suppressed until exit");
+    }
     settings.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     if traces.is_some() {
         trace_context::enable();

@@ -3,6 +3,7 @@
 //! A dedicated thread writes the lines, so a slow reader blocks no other thread.
 
 use crate::escaping::{EscapedFields, EscapedJson};
+use crate::rate_limit::{self, RATE_LIMIT};
 use crate::{InvalidLogFilter, LogFormat, TelemetryOptions, raft_errors};
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -51,6 +52,7 @@ impl LogWriter {
 /// Flushes the log for up to about two seconds. Later events are lost. Dropping [`crate::Telemetry`] calls this, so it
 /// is needed only on other exit paths.
 pub fn end_logs() {
+    RATE_LIMIT.flush();
     // Hold the lock throughout, so that a concurrent exit also waits for the flush.
     let mut writer = WRITER.lock();
     let Some(LogWriter { thread, .. }) = writer.take() else { return };
@@ -95,7 +97,9 @@ where
 {
     // If either filter lacks a level hint, the combination has none, and `tracing` cannot skip call sites by level.
     let raft_errors = filter_fn(raft_errors::is_logged).with_max_level_hint(LevelFilter::TRACE);
-    let filter = options.log_filter.to_directives()?.and(raft_errors);
+    // A summary stands for lines that passed the user's filter, so it passes too, whatever targets that filter names.
+    let summaries = format!("{}=info", rate_limit::TARGET).parse().expect("a module path is a valid target");
+    let filter = options.log_filter.to_directives()?.add_directive(summaries).and(raft_errors).and(RATE_LIMIT.clone());
     Ok(formatter(options.log_format, stderr_takes_colour(), lines).with_filter(filter).boxed())
 }
 

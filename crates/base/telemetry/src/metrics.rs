@@ -3,6 +3,7 @@
 //! Each crate records through the `metrics` facade in its own `metrics.rs`. This file defines only the histogram
 //! buckets.
 
+use crate::rate_limit::RATE_LIMIT;
 use crate::{logs, process};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
 use std::fmt;
@@ -36,6 +37,7 @@ impl Metrics {
     /// Renders all metrics, including the kernel's process metrics, in Prometheus text format 0.0.4.
     pub fn render(&self) -> String {
         metrics::counter!("anabranch_telemetry_log_lines_dropped_total").absolute(logs::lines_dropped());
+        metrics::counter!("anabranch_telemetry_log_lines_suppressed_total").absolute(RATE_LIMIT.suppressed_total());
         let mut text = self.handle.render();
         text.push_str(&process::render());
         text

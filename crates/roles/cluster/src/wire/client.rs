@@ -26,7 +26,6 @@ use crate::node_identity::NodeIdentity;
 use crate::wire::config::PeerOptions;
 use crate::wire::identity::Identification;
 use crate::wire::peers::Peers;
-use crate::wire::rejection::RejectionLog;
 use anabranch_runtime::Env;
 use anabranch_types::NodeId;
 use lane::Lane;
@@ -48,7 +47,6 @@ struct Common {
     peers: Arc<dyn Peers>,
     options: PeerOptions,
     env: Env,
-    rejections: RejectionLog,
     /// Whether each node rejected this node's secret at the last greeting.
     secret_rejected: Mutex<HashMap<NodeId, bool>>,
 }
@@ -67,8 +65,7 @@ impl PeerLinks {
     pub fn new(this: NodeIdentity, peers: Arc<dyn Peers>, options: PeerOptions, env: Env) -> Self {
         let (secret, listens_at) = (options.secret.clone(), options.listens_at.clone());
         let identification = Identification { this, secret, listens_at, epochs: options.epochs.clone() };
-        let (rejections, secret_rejected) = (RejectionLog::default(), Mutex::default());
-        let common = Arc::new(Common { identification, peers, options, env, rejections, secret_rejected });
+        let common = Arc::new(Common { identification, peers, options, env, secret_rejected: Mutex::default() });
         PeerLinks { common, links: Arc::default() }
     }
 

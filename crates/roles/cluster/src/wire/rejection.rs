@@ -2,10 +2,8 @@
 
 use anabranch_proto::peer::v1 as proto;
 use bytes::Bytes;
-use parking_lot::Mutex;
 use prost::Message;
 use std::fmt;
-use std::time::Duration;
 use tonic::{Code, Status};
 
 /// The check that failed.
@@ -145,25 +143,10 @@ impl Rejection {
     }
 }
 
-/// A rejected node keeps retrying, so at most one line is logged per interval.
-const LOG_INTERVAL: Duration = Duration::from_secs(10);
-
-/// Logs rejections, rate-limited. Otherwise an operator would see only timeouts.
-#[derive(Default)]
-pub(super) struct RejectionLog {
-    /// Monotonic time since node start.
-    last_logged: Mutex<Option<Duration>>,
-}
-
-impl RejectionLog {
-    /// Logs that `origin` was rejected at monotonic time `now`.
-    pub fn log(&self, rejection: &Rejection, origin: &dyn fmt::Display, now: Duration) {
-        let mut last_logged = self.last_logged.lock();
-        if last_logged.is_some_and(|last_logged| now < last_logged + LOG_INTERVAL) {
-            return;
-        }
-        *last_logged = Some(now);
-        tracing::warn!(%origin, field = %rejection.field, reason = rejection.text, "peer rejected");
+impl Rejection {
+    /// Logs the rejection of or by `origin`. Otherwise an operator would see only timeouts.
+    pub(super) fn log(&self, origin: &dyn fmt::Display) {
+        tracing::warn!(%origin, field = %self.field, reason = self.text, "peer rejected");
     }
 }
 

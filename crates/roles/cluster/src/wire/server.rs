@@ -27,7 +27,7 @@ use crate::wire::codec::CodecError;
 use crate::wire::config::{PeerOptions, STREAMED_PUT_BYTES_MAX};
 use crate::wire::identity::Identification;
 use crate::wire::peers::Peers;
-use crate::wire::rejection::{RejectedField, Rejection, RejectionLog};
+use crate::wire::rejection::{RejectedField, Rejection};
 use anabranch_proto::peer::v1::joining_server::JoiningServer;
 use anabranch_proto::peer::v1::metadata_calls_server::MetadataCallsServer;
 use anabranch_proto::peer::v1::replica_appends_server::ReplicaAppendsServer;
@@ -54,7 +54,6 @@ pub struct PeerServer {
     options: PeerOptions,
     env: Env,
     slots: Slots,
-    rejections: RejectionLog,
     messages: ReplicaMessagesServer<Messages>,
     appends: ReplicaAppendsServer<Appends>,
     fetches: ReplicaSnapshotsServer<Fetches>,
@@ -106,7 +105,6 @@ impl PeerServer {
             identification,
             peers,
             slots: Slots::new(options.connections_max),
-            rejections: RejectionLog::default(),
             messages: ReplicaMessagesServer::new(messages).max_decoding_message_size(message_max),
             appends: ReplicaAppendsServer::new(appends).max_decoding_message_size(append_max),
             fetches: ReplicaSnapshotsServer::new(fetches).max_decoding_message_size(message_max),

@@ -110,7 +110,7 @@ impl Race<'_> {
             }
             // The catalog lists a new node a moment before the node knows its own id.
             if rejection.field != RejectedField::Cluster {
-                common.rejections.log(rejection, &self.address, common.env.clock.monotonic());
+                rejection.log(&self.address);
             }
         }
         failure.to_string()

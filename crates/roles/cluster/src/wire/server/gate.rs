@@ -97,7 +97,7 @@ impl PeerServer {
         if is_joining || rejection.field == RejectedField::SenderNode {
             tracing::debug!(%origin, %rejection, "rejected a call during a join");
         } else {
-            self.rejections.log(rejection, &origin, self.env.clock.monotonic());
+            rejection.log(&origin);
         }
     }
 
