@@ -13,7 +13,7 @@ const SLOW: &str = "tests/aws/slow.txt";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// Unit and integration tests. The full tier adds rustdoc, the fuzz corpora and the load generator.
+    /// Unit and integration tests. The full tier adds rustdoc, the fuzz corpora, the load generator and a JDK comparison.
     Rust,
     /// boto3 and the AWS CLI against the real server. The full tier adds the slow tests.
     Aws,
@@ -65,6 +65,10 @@ pub fn test(workspace: &Workspace, only: Option<Part>, full: bool) -> anyhow::Re
     }
     if full && selected(Part::Rust) {
         steps.run("rustdoc", "fix the links and examples named above", || rustdoc(&dev));
+        steps.run("jdk", "repeat this part: cargo xtask test --full rust", || {
+            let tests = ["test", "--workspace", "--bins", "--tests", "jdk_tests", "--", "--ignored", "--nocapture"];
+            workspace::run(dev.cargo().args(tests))
+        });
         steps.run("tooling", "repeat this part: cargo xtask test --full rust", || {
             let targets = ["test", "--workspace", "--no-fail-fast", "--lib", "--bins", "--test", "corpus"];
             workspace::run(dev.tooling_cargo().args(targets))

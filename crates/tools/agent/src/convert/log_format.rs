@@ -1,8 +1,7 @@
 //! `LOGTOJSON`.
 
 use super::{Fields, Problem};
-use crate::config::java_regex;
-use regex::bytes::Regex;
+use crate::java_regex::{Anchors, JavaRegex};
 use serde_json::Value;
 
 /// A value of `logFormat`.
@@ -71,17 +70,19 @@ pub(crate) const LOG_FORMATS: [(&str, LogFormat); 5] = [
 /// Extracts named fields from a log entry.
 #[derive(Debug)]
 pub(crate) struct LogParser {
-    pattern: Regex,
+    pattern: JavaRegex,
     names: Vec<String>,
     dash_is_null: bool,
 }
 
 impl LogParser {
     /// `pattern` and `names` replace those of `format`.
-    pub fn new(format: LogFormat, pattern: Option<String>, names: Option<Vec<String>>) -> Result<Self, String> {
-        let pattern = java_regex("^", &pattern.unwrap_or_else(|| format.pattern.concat()), "$")?;
+    pub fn new(format: LogFormat, pattern: Option<JavaRegex>, names: Option<Vec<String>>) -> Result<Self, String> {
+        // With `(?d)`, a CR or a Unicode line separator in a field does not prevent the match.
+        let built_in = || JavaRegex::new(&format!("(?d){}", format.pattern.concat()), Anchors::Both);
+        let pattern = pattern.map_or_else(built_in, Ok)?;
         let names = names.unwrap_or_else(|| format.names.split(' ').map(str::to_owned).collect());
-        let groups = pattern.captures_len() - 1;
+        let groups = pattern.groups();
         if groups != names.len() {
             return Err(format!("the pattern has {groups} groups, so customFieldNames must have {groups} names"));
         }
@@ -89,8 +90,8 @@ impl LogParser {
     }
 
     pub(super) fn parse(&self, entry: &str) -> Result<Fields<'_>, Problem> {
-        let groups = self.pattern.captures(entry.as_bytes()).ok_or(Problem::NoMatch)?;
-        let values = groups.iter().skip(1).map(|group| match group.map(|group| group.as_bytes()) {
+        let groups = self.pattern.captures(entry)?.ok_or(Problem::NoMatch)?;
+        let values = groups.into_iter().map(|group| match group {
             Some(b"-") if self.dash_is_null => Value::Null,
             Some(value) => String::from_utf8_lossy(value).into(),
             None => Value::Null,
