@@ -133,4 +133,7 @@ pub struct ClusterHealth {
     pub replica_lag_entries: u64,
     /// One sentence per fault. Empty if the cluster is healthy.
     pub problems: Vec<String>,
+    /// The names of the streams that have a shard in a group without a majority.
+    #[serde(default)]
+    pub unavailable_streams: Vec<String>,
 }

@@ -21,7 +21,7 @@ mod writable;
 
 pub use collect::loads::{Loads, collect_loads, shards_with_loads};
 pub use collect::metrics::collect_metrics;
-pub use collect::reports::{collect_reports, leaders_of};
+pub use collect::reports::{collect_reports, confirmed_leader, leaders_of};
 pub use collect::usage::collect_usage;
 pub use epochs::{EPOCHS_FILE, EpochError, Epochs};
 pub use error::NodeError;

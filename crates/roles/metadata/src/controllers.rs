@@ -4,6 +4,7 @@ pub(crate) mod expired_shards;
 pub(crate) mod flush;
 pub(crate) mod leaders;
 pub(crate) mod on_demand;
+pub(crate) mod outages;
 pub(crate) mod placement;
 pub(crate) mod reconcile;
 pub(crate) mod repair;

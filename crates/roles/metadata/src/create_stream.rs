@@ -6,9 +6,10 @@
 use crate::metadata::MetadataService;
 use crate::propose::{check_leader, decoded, propose};
 use anabranch_catalog::{
-    ActivateStream, CreateOnDemandStream, CreateStream, CreateStreamError, Shard, Stream, StreamMap, StreamStatus,
+    ActivatePlacedStream, ActivateStream, CommandKind, CreateOnDemandStream, CreateStream, CreateStreamError, Shard,
+    Stream, StreamMap, StreamStatus,
 };
-use anabranch_cluster::{CreateStreamReply, MetadataNode, NewShards, NodeError};
+use anabranch_cluster::{ClusterView, CreateStreamReply, MetadataNode, NewShards, NodeError};
 use anabranch_types::{AccountId, GroupId, RequestId, StreamName, StreamUid};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -60,12 +61,13 @@ pub(crate) async fn create_stream(
         Err(
             rejection @ (CreateStreamError::NotBootstrapped
             | CreateStreamError::Time { .. }
-            | CreateStreamError::Restoring),
+            | CreateStreamError::Restoring
+            | CreateStreamError::NoGroup),
         ) => {
             return Err(NodeError::Unavailable { reason: rejection.to_string() });
         }
     };
-    finish_recorded(service, uid).await?;
+    finish_create(service, uid).await?;
     Ok(CreateStreamReply::Created)
 }
 
@@ -75,34 +77,47 @@ pub(crate) async fn create_stream(
 /// As [`finish_create`]; the call is safe to repeat.
 pub(crate) async fn finish_on_demand(service: &MetadataService, outcome: &Bytes) -> Result<(), NodeError> {
     match decoded::<CreateOnDemandStream>(outcome)? {
-        Ok(created) => finish_recorded(service, created.uid).await,
+        Ok(created) => finish_create(service, created.uid).await,
         Err(_rejection) => Ok(()),
     }
 }
 
-/// Finishes a recorded creation. A stream that was deleted in the meantime counts as created, because an error would
-/// cause a retry that creates it again (I12).
-async fn finish_recorded(service: &MetadataService, uid: StreamUid) -> Result<(), NodeError> {
-    let wanted = || {
-        let map = service.metadata.view.load().map.stream(uid).cloned();
-        map.filter(|map| map.stream.status != StreamStatus::Deleting)
-    };
-    let Some(map) = wanted() else { return Ok(()) };
-    match finish_create(service, &map).await {
-        Err(_) if wanted().is_none() => Ok(()),
-        finished => finished,
+/// Finishes a recorded creation, and starts over when the catalog moves a shard out of an unavailable group.
+/// Idempotent.
+///
+/// A stream that was deleted in the meantime counts as created, because an error would cause a retry that creates it
+/// again (I12).
+pub(crate) async fn finish_create(service: &MetadataService, uid: StreamUid) -> Result<(), NodeError> {
+    let view = &service.metadata.view;
+    let deadline = service.metadata.env.clock.monotonic() + GROUP_TIMEOUT;
+    let creating =
+        |view: &ClusterView| view.map.stream(uid).filter(|map| map.stream.status == StreamStatus::Creating).cloned();
+    while let Some(map) = creating(&view.load()) {
+        let is_outdated = |view: &ClusterView| creating(view).is_none_or(|now| now.shards() != map.shards());
+        let created = tokio::select! {
+            biased;
+            created = create_in_groups(service, &map.stream, map.shards(), deadline) => created,
+            _ = view.wait(is_outdated) => continue,
+        };
+        let activated = if created.is_ok() { activate(service, &map).await } else { created };
+        if activated.is_ok() || !is_outdated(&view.load()) {
+            return activated;
+        }
     }
+    Ok(())
 }
 
-/// Creates the shards in their groups and marks the stream ACTIVE. Idempotent.
-pub(crate) async fn finish_create(service: &MetadataService, map: &StreamMap) -> Result<(), NodeError> {
-    let stream = &map.stream;
-    let deadline = service.metadata.env.clock.monotonic() + GROUP_TIMEOUT;
-    create_in_groups(service, stream, map.shards(), deadline).await?;
-    let rejection = |error: String| NodeError::Unknown { reason: error };
-    let activated = propose(&service.metadata.group, &ActivateStream { uid: stream.uid }).await?;
-    activated.map_err(|error| rejection(error.to_string()))?;
-    tracing::info!(stream = %stream.name, shards = map.shards().len(), "stream is active");
+async fn activate(service: &MetadataService, map: &StreamMap) -> Result<(), NodeError> {
+    let (metadata, uid) = (&service.metadata, map.stream.uid);
+    let view = metadata.view.load();
+    let activated = if view.feature_level >= CommandKind::ActivatePlacedStream.level() {
+        let groups = map.shards().iter().map(|shard| shard.group).collect();
+        propose(&metadata.group, &ActivatePlacedStream { uid, groups }).await?.map_err(|error| error.to_string())
+    } else {
+        propose(&metadata.group, &ActivateStream { uid }).await?.map_err(|error| error.to_string())
+    };
+    activated.map_err(|reason| NodeError::Unknown { reason })?;
+    tracing::info!(stream = %map.stream.name, shards = map.shards().len(), "stream is active");
     Ok(())
 }
 

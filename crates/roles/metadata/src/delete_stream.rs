@@ -3,11 +3,13 @@
 use crate::metadata::MetadataService;
 use crate::propose::{decoded, propose};
 use anabranch_catalog::{
-    BeginDeleteStream, BeginDeleteStreamByUid, BeginDeleteStreamError, FinishDeleteStream, StreamDeleting, StreamMap,
+    BeginDeleteStream, BeginDeleteStreamByUid, BeginDeleteStreamError, DeferDrop, FinishDeleteStream, StreamDeleting,
+    StreamMap,
 };
 use anabranch_cluster::NodeError;
 use anabranch_types::{AccountId, GroupId, StreamName, StreamUid};
 use bytes::Bytes;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long the call waits for a group. If it fails, the controllers finish the work.
@@ -54,19 +56,29 @@ pub(crate) fn groups_of(service: &MetadataService, map: &StreamMap) -> Vec<Group
     view.map.data_groups().map(|group| group.id).collect()
 }
 
-/// Drops the stream's shards and frees its name. Idempotent.
+/// Drops the stream's shards and frees its name. [`crate::controllers::outages`] later drops them from the groups that
+/// are unavailable now. Idempotent.
 pub(crate) async fn finish_delete(
     service: &MetadataService,
     uid: StreamUid,
     groups: &[GroupId],
 ) -> Result<(), NodeError> {
     let deadline = service.metadata.env.clock.monotonic() + GROUP_TIMEOUT;
-    let drops = groups.iter().map(|group| {
-        let group = *group;
-        service.router.call(group, deadline, move |node| async move { node.drop_stream(group, uid).await })
+    let drops = groups.iter().map(|&group| async move {
+        let dropped =
+            service.router.call(group, deadline, move |node| async move { node.drop_stream(group, uid).await });
+        tokio::select! {
+            biased;
+            _ = service.metadata.view.wait(|view| !view.map.is_available(group)) => Ok(Some(group)),
+            dropped = dropped => dropped.map(|()| None),
+        }
     });
-    futures::future::try_join_all(drops).await?;
+    let groups: BTreeSet<GroupId> = futures::future::try_join_all(drops).await?.into_iter().flatten().collect();
     let rejection = |error: String| NodeError::Unknown { reason: error };
+    if !groups.is_empty() {
+        let deferred = propose(&service.metadata.group, &DeferDrop { uid, groups }).await?;
+        deferred.map_err(|error| rejection(error.to_string()))?;
+    }
     let finished = propose(&service.metadata.group, &FinishDeleteStream { uid }).await?;
     finished.map_err(|error| rejection(error.to_string()))?;
     tracing::info!(stream_uid = %uid, "stream is deleted");

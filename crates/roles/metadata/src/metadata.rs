@@ -2,7 +2,7 @@
 
 use crate::controllers::repair::Observations;
 use crate::controllers::{
-    expired_shards, flush, leaders, on_demand, placement, reconcile, reshard, scrub, token_keys, usage,
+    expired_shards, flush, leaders, on_demand, outages, placement, reconcile, reshard, scrub, token_keys, usage,
 };
 use crate::error::GroupStopped;
 use crate::machine::CatalogStore;
@@ -93,6 +93,8 @@ impl Metadata {
             self.env.tasks.spawn("expired-shards", OnFailure::ShutDown, forgets);
             let growing = service.clone();
             self.env.tasks.spawn("on-demand", OnFailure::ShutDown, async move { on_demand::run(&growing).await });
+            let recording = service.clone();
+            self.env.tasks.spawn("outages", OnFailure::ShutDown, async move { outages::run(&recording).await });
             let measuring = service.clone();
             self.env.tasks.spawn("usage", OnFailure::ShutDown, async move { usage::run(&measuring).await });
             let retaining = service.clone();

@@ -365,3 +365,43 @@ async fn i12_late_retries_of_a_creation_and_a_deletion_change_nothing() {
     assert!(!delete().await);
     assert_eq!(create(3).await, CreateStreamReply::Exists, "the retry spared the second stream");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_whose_group_has_just_lost_its_majority_is_created_in_other_groups() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::start(dir.path()).await;
+    world.stop_groups(&[GroupId(1)]);
+    let interrupted = world.begin_to_create("interrupted", 16).await;
+    assert!(world.stream(interrupted).groups().contains(&GroupId(1)), "the catalog has not noticed yet");
+    let uid = world.create("orders", 16).await;
+    assert!(is_active(&world.stream(uid)));
+    for uid in [uid, interrupted] {
+        assert!(!world.until(uid, is_active).await.groups().contains(&GroupId(1)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_split_completes_although_the_group_of_a_child_has_just_lost_its_majority() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::start(dir.path()).await;
+    let uid = world.create("orders", 4).await;
+    world.stop_groups(&[GroupId(2)]);
+    world.split(uid, world.env.now()).await;
+    assert!(world.stream(uid).groups().contains(&GroupId(2)), "the catalog has not noticed yet");
+    let split = world.until(uid, is_active).await;
+    assert_eq!((split.open_count(), split.groups().contains(&GroupId(2))), (5, false));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_frees_the_name_without_a_group_and_reaches_it_when_it_returns() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::start(dir.path()).await;
+    let old = world.create("orders", 16).await;
+    world.stop_groups(&[GroupId(1)]);
+    assert!(world.service.delete_stream(AccountId::DEFAULT, named("orders")).await.unwrap());
+    assert_eq!(world.dropped(), BTreeSet::from([2, 3, 4].map(GroupId)));
+    assert_ne!(world.create("orders", 16).await, old);
+    world.stop_groups(&[]);
+    let finished = world.catalog.wait_within(60 * SECOND, |view| view.map.due_drops(GroupId(1)).next().is_none());
+    assert!(finished.await.is_some() && world.dropped().contains(&GroupId(1)));
+}

@@ -12,7 +12,7 @@ use anabranch_admin_api::{
     AppliedState, COMPARE_MAX, ClusterHealth, Comparison, GroupStatus, HotShards, NodeEntry, NodeList, NodeState,
     ReplicaEntry, ReplicaState,
 };
-use anabranch_catalog::{Group, MoveReplica, NodeRole, Replica, ReplicaState as ReplicaPlace, SetNodeState};
+use anabranch_catalog::{Command, Group, MoveReplica, NodeRole, Replica, ReplicaState as ReplicaPlace, SetNodeState};
 use anabranch_cluster::{
     MetadataNode, MetadataRouter, NodeError, Router, StateHash, ViewWatch, collect_reports, collect_usage, leaders_of,
     propose,
@@ -23,10 +23,13 @@ use anabranch_types::{GroupId, NodeId};
 use hot_shards::hot_shards;
 use report::{group_status, node_entry};
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::time::Duration;
 
 /// How long a node may take to report on its replicas.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a change may wait for the catalog. A client waits 10 s for the whole call, and then blames this node.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many times to sample a busy group's replicas to catch them at the same log index.
 const COMPARE_ATTEMPTS: u32 = 20;
 /// The pause between two samples.
@@ -87,11 +90,7 @@ impl Operations for NodeOperations {
             };
             let known = self.view.load().map.node(node).map(|node| node.incarnation);
             let incarnation = known.ok_or_else(|| OperationError::NotFound(format!("node {node}")))?;
-            let proposed = propose(&self.metadata, &SetNodeState { node, incarnation, state }).await;
-            proposed
-                .map_err(unavailable)?
-                .map(drop)
-                .map_err(|rejection| OperationError::Rejected(rejection.to_string()))
+            self.change(&SetNodeState { node, incarnation, state }).await.map(drop)
         })
     }
 
@@ -146,9 +145,7 @@ impl Operations for NodeOperations {
                     return Err(OperationError::Rejected(reason));
                 }
             }
-            let proposed =
-                propose(&self.metadata, &MoveReplica { group, replica, node: to }).await.map_err(unavailable)?;
-            let new = proposed.map_err(|rejection| OperationError::Rejected(rejection.to_string()))?.replica;
+            let new = self.change(&MoveReplica { group, replica, node: to }).await?.replica;
             tracing::info!(%group, %from, %to, replica = %new, "replica is moving");
             // Catch up with the catalog, because `--wait` polls this node next.
             self.metadata.version().await.map_err(unavailable)?;
@@ -158,6 +155,16 @@ impl Operations for NodeOperations {
 }
 
 impl NodeOperations {
+    async fn change<C: Command<Error: Display>>(&self, command: &C) -> Result<C::Output, OperationError> {
+        let Ok(proposed) = tokio::time::timeout(CHANGE_TIMEOUT, propose(&self.metadata, command)).await else {
+            return Err(OperationError::Unavailable(format!(
+                "the catalog did not confirm the change within {CHANGE_TIMEOUT:?}, and may have lost its majority: \
+                 see `anabranch health`"
+            )));
+        };
+        proposed.map_err(unavailable)?.map_err(|rejection| OperationError::Rejected(rejection.to_string()))
+    }
+
     async fn survey(&self) -> Survey {
         Surveyor { view: self.view.clone(), router: self.router.clone(), metadata: self.metadata.clone() }
             .survey()

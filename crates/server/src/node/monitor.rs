@@ -2,6 +2,7 @@
 //!
 //! Every node asks every other, so all of this works without a quorum.
 
+mod outage;
 mod readiness;
 mod repairs;
 mod survey;

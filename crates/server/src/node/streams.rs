@@ -3,7 +3,7 @@
 use super::error::StartError;
 use crate::config::NodeConfig;
 use crate::health::Health;
-use anabranch_catalog::ShardMap;
+use anabranch_catalog::{CreateStreamError, ShardMap};
 use anabranch_cluster::{CreateStreamReply, MetadataNode, NodeError, ViewWatch};
 use anabranch_runtime::Env;
 use anabranch_types::{AccountId, RequestId};
@@ -32,6 +32,12 @@ fn other_account(own: AccountId, map: &ShardMap) -> Option<AccountId> {
     accounts.all(|account| account != own).then_some(first)
 }
 
+/// Whether the call failed because the catalog or the data groups need more running nodes.
+fn lacks_majority(error: &NodeError) -> bool {
+    matches!(error, NodeError::NotLeader { .. } | NodeError::Unknown { .. })
+        || matches!(error, NodeError::Unavailable { reason } if *reason == CreateStreamError::NoGroup.to_string())
+}
+
 pub(super) async fn create_configured(
     config: &NodeConfig,
     metadata: &dyn MetadataNode,
@@ -42,8 +48,7 @@ pub(super) async fn create_configured(
         let request = RequestId(env.random.u128());
         let reply = loop {
             match metadata.create_stream(request, config.account, spec.name.clone(), spec.shards).await {
-                // The catalog has no leader or no majority. Retry until enough nodes are up.
-                Err(error @ (NodeError::NotLeader { .. } | NodeError::Unknown { .. })) => {
+                Err(error) if lacks_majority(&error) => {
                     tracing::info!(stream = %spec.name, %error, "cannot create the stream yet; retrying");
                     env.sleep(RETRY_INTERVAL).await;
                 }

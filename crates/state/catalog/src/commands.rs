@@ -26,6 +26,7 @@ mod finish_scaling;
 mod forget_replica;
 mod label_node;
 mod move_replica;
+mod pending_drop;
 mod promote_replica;
 mod rebalance_stream;
 mod register_consumer;
@@ -48,6 +49,7 @@ mod set_node_state;
 mod set_policy;
 mod set_retention;
 mod set_shard_metrics;
+mod set_unavailable_groups;
 mod start_stream_encryption;
 mod steps;
 mod stop_stream_encryption;
@@ -83,6 +85,7 @@ pub use finish_scaling::*;
 pub use forget_replica::*;
 pub use label_node::*;
 pub use move_replica::*;
+pub use pending_drop::*;
 pub use promote_replica::*;
 pub use rebalance_stream::*;
 pub use register_consumer::*;
@@ -105,6 +108,7 @@ pub use set_node_state::*;
 pub use set_policy::*;
 pub use set_retention::*;
 pub use set_shard_metrics::*;
+pub use set_unavailable_groups::*;
 pub use start_stream_encryption::*;
 pub use steps::StepsError;
 pub use stop_stream_encryption::*;
@@ -120,7 +124,8 @@ pub use update_warm_throughput::*;
 
 use crate::feature_level::{
     BACKUP_LEVEL, CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, DELETED_STREAMS_LEVEL, GROUPS_LEVEL,
-    MEMBERSHIP_LEVEL, PLACEMENT_LEVEL, REBALANCE_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, TAGS_LEVEL,
+    MEMBERSHIP_LEVEL, OUTAGE_LEVEL, PLACEMENT_LEVEL, REBALANCE_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL,
+    TAGS_LEVEL,
 };
 
 /// How a command is treated when a node runs out of space.
@@ -230,6 +235,10 @@ commands! {
     BeginRestore = 63, BACKUP_LEVEL, Low;
     RestoreStream = 64, BACKUP_LEVEL, Low;
     FinishRestore = 65, BACKUP_LEVEL, Normal;
+    SetUnavailableGroups = 80, OUTAGE_LEVEL, High;
+    ActivatePlacedStream = 81, OUTAGE_LEVEL, Normal;
+    DeferDrop = 82, OUTAGE_LEVEL, High;
+    FinishDrop = 83, OUTAGE_LEVEL, Normal;
 }
 
 impl CommandKind {

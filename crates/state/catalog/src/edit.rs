@@ -109,12 +109,35 @@ impl<'a> Edit<'a> {
     }
 
     pub fn put_busy_groups(&mut self, groups: BTreeSet<GroupId>) {
-        if groups.is_empty() {
-            self.delete(RowKey::BusyGroups);
-        } else {
-            self.put(RowKey::BusyGroups, &groups);
-        }
+        self.put_groups(RowKey::BusyGroups, &groups);
         self.map().busy_groups = groups;
+    }
+
+    pub fn put_unavailable_groups(&mut self, groups: BTreeSet<GroupId>) {
+        self.put_groups(RowKey::UnavailableGroups, &groups);
+        self.map().unavailable_groups = groups;
+    }
+
+    /// Changes the groups that must drop the stream `uid` after it has left the catalog.
+    pub fn change_pending_drop(&mut self, uid: StreamUid, change: impl FnOnce(&mut BTreeSet<GroupId>)) {
+        let before = self.catalog.map.pending_drops.get(&uid).cloned().unwrap_or_default();
+        let mut groups = before.clone();
+        change(&mut groups);
+        if groups == before {
+            return;
+        }
+        self.put_groups(RowKey::PendingDrop(uid), &groups);
+        let drops = Arc::make_mut(&mut self.map().pending_drops);
+        if groups.is_empty() {
+            drops.remove(&uid);
+        } else {
+            drops.insert(uid, groups);
+        }
+    }
+
+    /// The empty set has no row.
+    fn put_groups(&mut self, key: RowKey, groups: &BTreeSet<GroupId>) {
+        if groups.is_empty() { self.delete(key) } else { self.put(key, groups) }
     }
 
     pub fn put_account(&mut self, account: Account) {

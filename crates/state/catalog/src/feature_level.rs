@@ -64,3 +64,5 @@ pub(crate) const ZONES_LEVEL: u16 = 12;
 pub const STREAM_RESTORE_LEVEL: u16 = 13;
 /// Data groups remember which records of each writer they accepted.
 pub const IDEMPOTENCE_LEVEL: u16 = 13;
+/// The catalog records the groups without a majority. New shards avoid them, and deletions do not wait for them.
+pub(crate) const OUTAGE_LEVEL: u16 = 13;

@@ -20,6 +20,7 @@ mod edit;
 mod feature_level;
 mod image;
 pub mod limits;
+mod outage;
 mod placement;
 mod recent;
 mod recorded;

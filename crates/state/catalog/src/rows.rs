@@ -65,6 +65,8 @@ pub(crate) enum RowKey {
     BusyGroups,
     DeletedStream(StreamUid),
     Restore,
+    UnavailableGroups,
+    PendingDrop(StreamUid),
 }
 
 impl RowKey {
@@ -94,6 +96,8 @@ impl RowKey {
             RowKey::DeletedStream(uid) => key_of(96, uid),
             RowKey::BusyGroups => vec![98],
             RowKey::Restore => vec![99],
+            RowKey::UnavailableGroups => vec![110],
+            RowKey::PendingDrop(uid) => key_of(111, uid),
         };
         key.into()
     }
@@ -136,6 +140,8 @@ impl RowKey {
             96 => RowKey::DeletedStream(StreamUid::read(&mut input)?),
             98 => RowKey::BusyGroups,
             99 => RowKey::Restore,
+            110 => RowKey::UnavailableGroups,
+            111 => RowKey::PendingDrop(StreamUid::read(&mut input)?),
             _ => return Err(DecodeError::Invalid { what: "kind of catalog row" }),
         };
         input.end()?;
@@ -183,7 +189,7 @@ row_values! {
     Monitoring = "monitoring row";
     Account = "account row";
     GroupId = "coordination group row";
-    BTreeSet<GroupId> = "busy groups row";
+    BTreeSet<GroupId> = "row of groups";
     PolicyRow = "policy row";
     EncryptionSetting = "encryption row";
     StreamKey = "data key row";

@@ -28,6 +28,9 @@ pub struct ShardMap {
     pub(crate) groups: Arc<BTreeMap<GroupId, Group>>,
     pub(crate) coordination_group: Option<GroupId>,
     pub(crate) busy_groups: BTreeSet<GroupId>,
+    pub(crate) unavailable_groups: BTreeSet<GroupId>,
+    /// The groups that must drop a stream after it has left the catalog. No set is empty.
+    pub(crate) pending_drops: Arc<BTreeMap<StreamUid, BTreeSet<GroupId>>>,
     pub(crate) nodes: Arc<BTreeMap<NodeId, Node>>,
     pub(crate) accounts: Arc<BTreeMap<AccountId, Account>>,
     pub(crate) restore: Option<Restore>,
@@ -54,6 +57,8 @@ impl Default for ShardMap {
             groups: Arc::default(),
             coordination_group: None,
             busy_groups: BTreeSet::new(),
+            unavailable_groups: BTreeSet::new(),
+            pending_drops: Arc::default(),
             nodes: Arc::default(),
             accounts: Arc::default(),
             restore: None,

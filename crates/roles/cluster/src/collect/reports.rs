@@ -2,7 +2,7 @@
 
 use crate::roles::reports::GroupReport;
 use crate::router::Router;
-use anabranch_catalog::ShardMap;
+use anabranch_catalog::{Group, ShardMap};
 use anabranch_types::{GroupId, NodeId};
 use futures::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -22,6 +22,17 @@ pub fn collect_reports<'a>(
         });
         futures::future::join_all(queries).await.into_iter().flatten().collect()
     })
+}
+
+/// The report of the leader of `group`. A claim counts only if a majority of the voters responded in its term, because
+/// a leader that is cut off keeps its claim.
+pub fn confirmed_leader<'a>(reports: &'a BTreeMap<NodeId, Vec<GroupReport>>, group: &Group) -> Option<&'a GroupReport> {
+    let report = |node: NodeId| reports.get(&node)?.iter().find(|report| report.group == group.id);
+    let claims = group.voters().filter_map(|voter| report(voter.node)).filter(|report| report.leads());
+    let leader = claims.max_by_key(|report| report.term)?;
+    let voters = || leader.members.iter().filter(|member| member.votes);
+    let follows = |node| report(node).is_some_and(|report| report.term == leader.term);
+    (voters().filter(|voter| follows(voter.node)).count() * 2 > voters().count()).then_some(leader)
 }
 
 /// The leader of each group and its report. The claim with the highest term wins.

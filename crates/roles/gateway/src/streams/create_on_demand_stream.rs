@@ -85,8 +85,9 @@ fn to_api_error(context: &RequestContext, name: &StreamName, rejection: &CreateO
         CreateStreamError::StreamShardLimit { requested, limit } => {
             messages::shard_limit(account, region, 0, (*limit).into(), (*requested).into())
         }
-        CreateStreamError::NotBootstrapped | CreateStreamError::Time { .. } | CreateStreamError::Restoring => {
-            messages::not_yet(reason)
-        }
+        CreateStreamError::NotBootstrapped
+        | CreateStreamError::Time { .. }
+        | CreateStreamError::Restoring
+        | CreateStreamError::NoGroup => messages::not_yet(reason),
     }
 }

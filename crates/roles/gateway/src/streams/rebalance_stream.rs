@@ -29,6 +29,7 @@ pub(crate) async fn rebalance_stream(
     if stream.stream.status != StreamStatus::Active {
         return Err(reshard::not_active(context, &stream, stream.stream.status));
     }
+    reshard::check_available(gateway, stream.open_shards())?;
     let map = Arc::clone(&gateway.view.load().map);
     let reports = collect_reports(&gateway.router, &map, REPORT_TIMEOUT).await;
     let responsive: BTreeSet<NodeId> = reports.keys().copied().collect();

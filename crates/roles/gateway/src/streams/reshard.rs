@@ -6,7 +6,7 @@
 use crate::gateway::Gateway;
 use crate::resolve::{self};
 use anabranch_api::{ApiError, RequestContext, StreamSelector, messages};
-use anabranch_catalog::{BeginReshard, BeginReshardError, ReshardStep, StepsError, StreamMap, StreamStatus};
+use anabranch_catalog::{BeginReshard, BeginReshardError, ReshardStep, Shard, StepsError, StreamMap, StreamStatus};
 use anabranch_types::{MapVersion, ShardId, StreamMode};
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +39,23 @@ pub(crate) fn check_shard(context: &RequestContext, map: &StreamMap, shard: Shar
     }
 }
 
+/// Rejects a reshard that the controller would abort, because it could not seal one of the `parents`.
+///
+/// # Errors
+/// `ServiceUnavailable` while an open one is in a group without a majority.
+pub(crate) fn check_available<'a>(
+    gateway: &Gateway,
+    mut parents: impl Iterator<Item = &'a Shard>,
+) -> Result<(), ApiError> {
+    let view = gateway.view.load();
+    match parents.find(|parent| parent.is_open() && !view.map.is_available(parent.group)) {
+        Some(Shard { id, group, .. }) => Err(messages::not_yet(format!(
+            "{id} is in group {group}, which has lost its majority: see `anabranch health`"
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// Starts a reshard of one step, and waits until this node's view shows that it has begun.
 ///
 /// # Errors
@@ -49,6 +66,11 @@ pub(crate) async fn begin(
     map: &StreamMap,
     step: ReshardStep,
 ) -> Result<(), ApiError> {
+    let parents = match step {
+        ReshardStep::Split { parent, .. } => [parent, parent],
+        ReshardStep::Merge { parent, adjacent } => [parent, adjacent],
+    };
+    check_available(gateway, parents.into_iter().filter_map(|parent| map.shard(parent)))?;
     let command = BeginReshard {
         uid: map.stream.uid,
         steps: vec![step],

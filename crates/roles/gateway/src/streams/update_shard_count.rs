@@ -15,6 +15,7 @@ pub(crate) async fn update_shard_count(
     request: UpdateShardCount,
 ) -> Result<UpdateShardCountOutput, ApiError> {
     let map = reshard::current_stream(gateway, context, &request.stream).await?;
+    reshard::check_available(gateway, map.open_shards())?;
     let command = Command {
         uid: map.stream.uid,
         target: request.target,

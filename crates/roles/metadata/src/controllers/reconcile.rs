@@ -62,7 +62,7 @@ fn is_unfinished(map: &StreamMap) -> bool {
 /// Tries to finish a stream, and returns its uid.
 async fn finish(service: &MetadataService, map: Arc<StreamMap>) -> StreamUid {
     let finished = match map.stream.status {
-        StreamStatus::Creating => finish_create(service, &map).await,
+        StreamStatus::Creating => finish_create(service, map.stream.uid).await,
         StreamStatus::Deleting => finish_delete(service, map.stream.uid, &groups_of(service, &map)).await,
         StreamStatus::Updating => finish_retention(service, &map).await,
         StreamStatus::Active => Ok(()),

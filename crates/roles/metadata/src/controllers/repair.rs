@@ -6,8 +6,8 @@
 use crate::controllers::placement::{Downtimes, down_for};
 use crate::metadata::{Metadata, MetadataService};
 use crate::metrics;
-use anabranch_catalog::{Diagnosis, Group, REPAIR_LEVEL, Replica, ReplicaCondition, ShardMap, Step};
-use anabranch_cluster::{ClusterView, GroupReport, leaders_of};
+use anabranch_catalog::{Diagnosis, Group, NodeState, REPAIR_LEVEL, Replica, ReplicaCondition, ShardMap, Step};
+use anabranch_cluster::{ClusterView, GroupReport, confirmed_leader, leaders_of};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +15,8 @@ use std::time::Duration;
 
 /// How long a node may take to start a verification.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+/// A group is unavailable once it has failed this many polls in a row. An election takes less time.
+const FAILED_POLLS_MIN: u32 = 3;
 
 /// What the nodes have reported about their replicas.
 #[derive(Debug, Default)]
@@ -22,6 +24,8 @@ pub(crate) struct Observations {
     /// The nodes that responded to the last poll.
     responding: BTreeSet<NodeId>,
     conditions: BTreeMap<ReplicaId, ReplicaCondition>,
+    /// For how many polls in a row each group has lacked both a leader and one of its voters.
+    failed_polls: BTreeMap<GroupId, u32>,
 }
 
 impl Observations {
@@ -46,6 +50,22 @@ impl Observations {
             }
         }
         self.responding = reports.keys().copied().collect();
+        let is_absent = |voter: &Replica| {
+            !reports.contains_key(&voter.node)
+                || report(voter).is_some_and(|own| own.condition == ReplicaCondition::Stopped)
+                || map.node(voter.node).is_none_or(|node| node.state == NodeState::Lost)
+        };
+        let has_failed = |group: &&Group| {
+            group.id != GroupId::METADATA && group.voters().any(is_absent) && confirmed_leader(reports, group).is_none()
+        };
+        let count = |group: &Group| (group.id, self.failed_polls.get(&group.id).map_or(1, |n| n.saturating_add(1)));
+        self.failed_polls = map.groups().filter(has_failed).map(count).collect();
+    }
+
+    /// The groups without a majority. One that `map` has as unavailable stays so until it passes a poll.
+    pub fn unavailable_groups(&self, map: &ShardMap) -> BTreeSet<GroupId> {
+        let failed = self.failed_polls.iter();
+        failed.filter(|(id, polls)| **polls >= FAILED_POLLS_MIN || !map.is_available(**id)).map(|(id, _)| *id).collect()
     }
 }
 

@@ -94,11 +94,11 @@ impl StageTimer {
 }
 
 /// Reshards the stream until it is active or deleted, or another replica leads. A failed step releases the permit, so
-/// that a group without a majority delays only its own streams.
+/// that a group without a majority delays only its own streams. A round that is known to wait for one takes no permit.
 async fn reshard_stream(service: &MetadataService, uid: StreamUid, name: &StreamName, permits: &Semaphore) {
     let mut timer = StageTimer::default();
     loop {
-        let permit = permits.acquire().await.expect("the semaphore is never closed");
+        let permit = if waits_for_majority(service, uid) { None } else { permits.acquire().await.ok() };
         let Err(error) = run_steps(service, uid, &mut timer).await else { return };
         drop(permit);
         if !service.metadata.group.is_leader() {
@@ -107,6 +107,12 @@ async fn reshard_stream(service: &MetadataService, uid: StreamUid, name: &Stream
         tracing::warn!(stream = %name, %error, "reshard step failed; will retry");
         service.metadata.env.sleep(RETRY_DELAY).await;
     }
+}
+
+fn waits_for_majority(service: &MetadataService, uid: StreamUid) -> bool {
+    let view = service.metadata.view.load();
+    let Some(map) = view.map.stream(uid) else { return false };
+    map.round().is_some_and(|round| by_group(map, round).keys().any(|group| !view.map.is_available(*group)))
 }
 
 /// Runs steps until one fails or none is left.

@@ -197,6 +197,11 @@ impl World {
         self.groups.calls.lock().unwrap().silent_groups.insert(group);
     }
 
+    /// Stops the only replica of each of `groups`, and starts all others.
+    pub fn stop_groups(&self, groups: &[GroupId]) {
+        self.groups.calls.lock().unwrap().stopped = groups.iter().copied().collect();
+    }
+
     /// Makes new calls for the stream succeed again.
     pub fn unsilence(&self, uid: StreamUid) {
         self.groups.calls.lock().unwrap().silent.retain(|(silent, _)| *silent != uid);
@@ -283,12 +288,17 @@ struct Groups {
 struct Calls {
     silent: BTreeSet<(StreamUid, Call)>,
     silent_groups: BTreeSet<GroupId>,
+    stopped: BTreeSet<GroupId>,
     received: BTreeSet<Call>,
     dropped: BTreeSet<GroupId>,
     retained: BTreeSet<GroupId>,
 }
 
 impl Groups {
+    fn is_stopped(&self, group: GroupId) -> bool {
+        self.calls.lock().unwrap().stopped.contains(&group)
+    }
+
     /// Returns `reply`, or hangs if the call is silenced.
     fn respond<T: Send + 'static>(
         &self,
@@ -318,7 +328,10 @@ impl StorageNode for Groups {
         self.respond(shard.stream, Call::Locate, Counter::ZERO)
     }
 
-    fn create_shards(&self, _: GroupId, new: Arc<NewShards>) -> BoxFuture<'_, Result<(), NodeError>> {
+    fn create_shards(&self, group: GroupId, new: Arc<NewShards>) -> BoxFuture<'_, Result<(), NodeError>> {
+        if self.is_stopped(group) {
+            return Box::pin(pending());
+        }
         self.respond(new.stream, Call::Create, ())
     }
 
@@ -334,6 +347,9 @@ impl StorageNode for Groups {
     }
 
     fn drop_stream(&self, group: GroupId, _: StreamUid) -> BoxFuture<'_, Result<(), NodeError>> {
+        if self.is_stopped(group) {
+            return Box::pin(pending());
+        }
         self.calls.lock().unwrap().dropped.insert(group);
         Box::pin(ready(Ok(())))
     }
@@ -353,7 +369,10 @@ impl StorageNode for Groups {
     }
 
     fn report(&self) -> BoxFuture<'_, Result<Vec<GroupReport>, NodeError>> {
-        Box::pin(ready(Ok(Vec::new())))
+        let view = self.catalog.load();
+        let stopped = view.map.groups().filter(|group| self.is_stopped(group.id));
+        let reports = stopped.map(|group| GroupReport::stopped(group.id, group.replicas[0].id, "corrupt".to_owned()));
+        Box::pin(ready(Ok(reports.collect())))
     }
 
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {

@@ -30,7 +30,7 @@ impl Readiness {
         let can_recover = |group: &&Group| {
             group.members().filter(|member| !survey.is_lost(member.node)).count() * 2 > group.members().count()
         };
-        let groups: Vec<_> = map.groups().filter(can_recover).collect();
+        let groups: Vec<_> = map.groups().filter(can_recover).filter(|group| !is_stopped(survey, group)).collect();
         // Check every group, so that each gets its target.
         let behind: Vec<_> = groups.iter().filter_map(|group| self.replica_fault(survey, group, now)).collect();
         let mut others = map.nodes().filter(|node| node.id != self.this && survey.reports.contains_key(&node.id));
@@ -82,6 +82,10 @@ impl Readiness {
         if joined < self.listed.len() as u64 {
             return Some(format!("{joined} of the {} listed nodes have joined", self.listed.len()));
         }
+        // The replicas of a group without a majority cannot be placed.
+        if map.groups().any(|group| is_stopped(survey, group)) {
+            return None;
+        }
         // Only listed nodes are worth waiting for.
         let down = unlisted.into_iter().filter(|node| survey.down.contains(node));
         let down: BTreeMap<_, _> = down.map(|node| (node, Duration::ZERO)).collect();
@@ -89,4 +93,12 @@ impl Readiness {
         let is_placing = is_changing || !plan(map, &PlacementOptions::default(), &down).is_empty();
         is_placing.then(|| "the new cluster is placing its replicas".to_owned())
     }
+}
+
+/// Whether `group` lacks a majority even with this node, so that stopping the next node cannot harm it.
+///
+/// Both the catalog and this node must find that. The catalog's record may predate this node's return, and this node
+/// alone may just be unable to reach the other members.
+fn is_stopped(survey: &Survey, group: &Group) -> bool {
+    !survey.map.is_available(group.id) && survey.lacks_majority(group)
 }

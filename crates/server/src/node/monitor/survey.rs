@@ -3,7 +3,9 @@
 use anabranch_admin_api::ClusterHealth;
 use anabranch_catalog::{Group, Node, NodeState, PlacementOptions, Replica, ReplicaState, ShardMap};
 use anabranch_catalog::{avoidable_zone_majorities, members_wanted};
-use anabranch_cluster::{GroupReport, MetadataNode, MetadataRouter, Router, ViewWatch, collect_reports};
+use anabranch_cluster::{
+    GroupReport, MetadataNode, MetadataRouter, Router, ViewWatch, collect_reports, confirmed_leader,
+};
 use anabranch_types::{GroupId, MapVersion, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,23 +54,21 @@ impl Survey {
         self.reports.get(&node)?.iter().find(|report| report.group == group)
     }
 
-    /// The report of a data group's leader. A claim counts only if a majority of the voters responded in its term,
-    /// because a leader that is cut off keeps its claim.
+    /// The report of a data group's leader, if a majority confirms it.
     pub fn leader(&self, group: &Group) -> Option<&GroupReport> {
-        let reports = group.voters().filter_map(|voter| self.report(voter.node, group.id));
-        let leader = reports.filter(|report| report.leads()).max_by_key(|report| report.term)?;
-        let voters = || leader.members.iter().filter(|member| member.votes);
-        let follows = |node| self.report(node, group.id).is_some_and(|report| report.term == leader.term);
-        (voters().filter(|voter| follows(voter.node)).count() * 2 > voters().count()).then_some(leader)
+        confirmed_leader(&self.reports, group)
+    }
+
+    pub fn has_leader(&self, group: &Group) -> bool {
+        match group.id {
+            GroupId::METADATA => self.catalog_version.is_some(),
+            _ => self.leader(group).is_some(),
+        }
     }
 
     /// The groups that cannot commit.
     pub fn groups_without_leader(&self) -> impl Iterator<Item = GroupId> {
-        let has_leader = |group: &Group| match group.id {
-            GroupId::METADATA => self.catalog_version.is_some(),
-            _ => self.leader(group).is_some(),
-        };
-        self.map.groups().filter(move |group| !has_leader(group)).map(|group| group.id)
+        self.map.groups().filter(|group| !self.has_leader(group)).map(|group| group.id)
     }
 
     /// Whether `node` has permanently lost its data.
@@ -121,6 +121,7 @@ impl Survey {
             let remedy = "if `anabranch backup restore` is not running, run it again";
             format!("backup {} is partly restored, so no stream is served: {remedy}", restore.backup.escape_debug())
         });
+        let outage = self.outage();
         ClusterHealth {
             nodes: map.nodes().filter(|node| node.state != NodeState::Lost).count(),
             nodes_down: down.len(),
@@ -128,7 +129,8 @@ impl Survey {
             groups_without_leader: leaderless.len(),
             groups_under_replicated: short.len(),
             replica_lag_entries: lags.max().unwrap_or(0),
-            problems: [down, leaderless, short, crowded.collect(), Vec::from_iter(restore)].concat(),
+            problems: [down, leaderless, short, crowded.collect(), Vec::from_iter(restore), outage.problems].concat(),
+            unavailable_streams: outage.streams,
         }
     }
 }

@@ -1,7 +1,8 @@
 use super::*;
 use anabranch_catalog::{
-    AddReplica, Bootstrap, Catalog, Command, CreateStream, DescribeNode, FEATURE_LEVEL, NodeAddresses, PromoteReplica,
-    RegisterNode, RemoveReplica, ReplicaCondition, ReplicaJoined, TokenSecret, Zone,
+    AddReplica, Bootstrap, Catalog, Command, CreateCoordinationGroup, CreateStream, DescribeNode, FEATURE_LEVEL,
+    NodeAddresses, PromoteReplica, RegisterNode, RemoveReplica, ReplicaCondition, ReplicaJoined, SetUnavailableGroups,
+    TokenSecret, Zone,
 };
 use anabranch_cluster::{GroupReport, MemberReport};
 use anabranch_types::{AccountId, ClusterId, Incarnation, ReplicaId, RequestId, StreamName, Timestamp};
@@ -89,8 +90,39 @@ fn health_names_down_nodes_lagging_replicas_and_lost_quorums() {
         "group 1 has no leader",
         "the catalog has 1 of 3 healthy replicas",
         "group 1 has 1 of 3 healthy replicas",
+        "stream orders has 1 of 1 shards without a majority",
+        "streams and nodes cannot be changed: the catalog has no majority",
+        "to regain the majority, bring back with their data: node 2, node 3. If that data is lost, keep every other \
+         data directory and use `anabranch backup salvage`: see docs/operations/disaster-recovery.md",
     ];
     assert_eq!(problems([Some(9), None, None]), alone);
+}
+
+#[test]
+fn health_names_the_tables_and_no_stream_when_only_the_coordination_group_has_lost_its_majority() {
+    let mut catalog = catalog(3);
+    let create = CreateCoordinationGroup { node: NodeId(3) };
+    catalog.apply(100, &create.encode(), &mut Vec::new()).expect("a command of this build");
+    let health = survey(&catalog, [Some(9), Some(9), None]).health();
+    assert!(
+        health.problems.contains(&"tables and consumer groups are unavailable: group 2 has no majority".to_owned())
+    );
+    assert_eq!(health.unavailable_streams, Vec::<String>::new());
+}
+
+#[test]
+fn a_node_is_ready_without_a_group_only_if_it_and_the_catalog_both_find_the_majority_lost() {
+    let waiting = |catalog: &Catalog, applied| {
+        let mut survey = survey(catalog, applied);
+        survey.catalog_version = Some(survey.map.version());
+        Readiness::new(NodeId(3), Vec::new()).waiting_for(&survey, &(1..=3).map(NodeId).collect(), NOW)
+    };
+    let (mut catalog, no_leader) = (catalog(3), Some("group 1 has no leader".to_owned()));
+    assert_eq!(waiting(&catalog, [None, None, Some(9)]), no_leader, "the others may reach each other");
+    let record = SetUnavailableGroups { groups: [GROUP].into() };
+    catalog.apply(100, &record.encode(), &mut Vec::new()).expect("a command of this build");
+    assert_eq!(waiting(&catalog, [None, None, Some(9)]), None);
+    assert_eq!(waiting(&catalog, [None, Some(9), Some(9)]), no_leader, "this node gives the group a majority");
 }
 
 #[test]

@@ -72,6 +72,9 @@ pub enum CreateStreamError {
     /// The name may belong to a stream of the backup.
     #[error("a backup is being restored")]
     Restoring,
+    /// The stream could not become active.
+    #[error("every data group has lost its majority: see `anabranch health`")]
+    NoGroup,
 }
 
 variants!(CreateStreamError {
@@ -81,6 +84,7 @@ variants!(CreateStreamError {
     4 => StreamShardLimit { requested, limit },
     5 => Time { created_s },
     6 => Restoring {},
+    7 => NoGroup {},
 });
 
 impl Command for CreateStream {
@@ -113,6 +117,9 @@ impl CreateStream {
         let created_s = used.map_or(0, |floor| floor.created_s.saturating_add(1)).max(self.now.as_secs());
         if created_s > CREATED_SECONDS_MAX {
             return Err(CreateStreamError::Time { created_s });
+        }
+        if !catalog.map.has_available_data_group() {
+            return Err(CreateStreamError::NoGroup);
         }
         Ok(created_s)
     }

@@ -30,13 +30,14 @@ fn groups_for(nodes: usize, groups_per_node: u32) -> usize {
 
 impl Survey<'_> {
     /// Creates the next group on the least loaded node with ample disk space, unless there are enough groups or too few
-    /// nodes for full replication.
+    /// nodes for full replication. Groups that have all lost their majority are never enough.
     pub fn new_group(&self, groups_per_node: u32) -> Option<Step> {
         let nodes = self.free_nodes(NodeRole::Storage).count();
         let known = self.map.data_groups().count();
-        let wanted = groups_for(nodes, groups_per_node);
+        let is_dead = |group: &Group| !self.map.is_available(group.id) && !self.has_quorum(group, None);
+        let has_enough = known >= groups_for(nodes, groups_per_node) && !self.map.data_groups().all(is_dead);
         if nodes < self.replicas_wanted
-            || known >= wanted
+            || has_enough
             || self.map.groups().any(|group| group.changing().is_some() && self.has_quorum(group, None))
         {
             return None;

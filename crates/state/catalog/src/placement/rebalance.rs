@@ -59,7 +59,7 @@ fn choose_groups(
     let strength = |group: &Group| {
         let members = group.members().count();
         let has_majority = group.members().filter(|member| responsive.contains(&member.node)).count() * 2 > members;
-        has_majority.then_some(members.min(MEMBERS_COUNTED))
+        (has_majority && map.is_available(group.id)).then_some(members.min(MEMBERS_COUNTED))
     };
     let strongest = map.data_groups().filter_map(strength).max();
     let is_candidate =

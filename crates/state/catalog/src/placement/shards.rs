@@ -67,15 +67,18 @@ fn candidates(catalog: &Catalog) -> BTreeMap<GroupId, u32> {
     all.iter().filter(|(group, _)| of(group) == most).map(|(group, open)| (*group, *open)).collect()
 }
 
-/// Ranks a group for new shards: first by whether it still has a majority on nodes that are not lost, then by its
-/// members, so that new records avoid under-replicated groups.
-fn strength(catalog: &Catalog, group: &Group) -> (bool, usize) {
-    let is_lost = |member: &&Replica| catalog.map.node(member.node).is_none_or(|node| node.state == NodeState::Lost);
+/// Ranks a group for new shards: first by whether it is available and has a majority on nodes that are not lost, then
+/// by its members, so that new records avoid under-replicated groups. A group that is dropping deleted streams comes
+/// last, because a restore can reuse their uids.
+fn strength(catalog: &Catalog, group: &Group) -> (bool, bool, usize, bool) {
+    let map = &catalog.map;
+    let is_lost = |member: &&Replica| map.node(member.node).is_none_or(|node| node.state == NodeState::Lost);
     let (members, lost) = (group.members().count(), group.members().filter(is_lost).count());
     if catalog.feature_level() < PLACEMENT_LEVEL {
-        return (true, members);
+        return (true, true, members, true);
     }
-    (lost * 2 < members, members.min(MEMBERS_COUNTED))
+    let has_no_drops = map.due_drops(group.id).next().is_none();
+    (map.is_available(group.id), lost * 2 < members, members.min(MEMBERS_COUNTED), has_no_drops)
 }
 
 /// The number of groups for a stream of `count` shards: one per candidate node, so that every node can lead a part, and

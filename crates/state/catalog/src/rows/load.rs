@@ -98,7 +98,9 @@ impl Loading {
             }
             RowKey::TokenKeys => self.catalog.token_keys.replace(read(&key, value)?).is_some(),
             RowKey::CoordinationGroup => self.map.coordination_group.replace(read(&key, value)?).is_some(),
-            RowKey::BusyGroups => self.take_busy_groups(&key, value)?,
+            RowKey::BusyGroups => take_groups(&mut self.map.busy_groups, &key, value)?,
+            RowKey::UnavailableGroups => take_groups(&mut self.map.unavailable_groups, &key, value)?,
+            RowKey::PendingDrop(uid) => take_groups(self.pending_drop(*uid), &key, value)?,
             RowKey::Restore => self.map.restore.replace(read(&key, value)?).is_some(),
             RowKey::Node(id) => {
                 let node = read_as(&key, value, |node: &crate::Node| node.id == *id)?;
@@ -161,10 +163,8 @@ impl Loading {
         if repeated { Err(LoadError::Repeated { key }) } else { Ok(()) }
     }
 
-    /// Returns whether the row was read before. The empty set has no row.
-    fn take_busy_groups(&mut self, key: &Bytes, value: &Bytes) -> Result<bool, LoadError> {
-        let groups = read_as(key, value, |groups: &BTreeSet<GroupId>| !groups.is_empty())?;
-        Ok(!std::mem::replace(&mut self.map.busy_groups, groups).is_empty())
+    fn pending_drop(&mut self, uid: StreamUid) -> &mut BTreeSet<GroupId> {
+        Arc::make_mut(&mut self.map.pending_drops).entry(uid).or_default()
     }
 
     fn finish(mut self) -> Result<Catalog, LoadError> {
@@ -195,6 +195,12 @@ impl Loading {
         self.catalog.map = Arc::new(self.map);
         Ok(self.catalog)
     }
+}
+
+/// Returns whether the row was read before. The empty set has no row.
+fn take_groups(into: &mut BTreeSet<GroupId>, key: &Bytes, value: &Bytes) -> Result<bool, LoadError> {
+    let groups = read_as(key, value, |groups: &BTreeSet<GroupId>| !groups.is_empty())?;
+    Ok(!std::mem::replace(into, groups).is_empty())
 }
 
 fn read<V: RowValue>(key: &Bytes, value: &Bytes) -> Result<V, LoadError> {

@@ -64,6 +64,9 @@ pub enum CallError {
     /// The time limit of `--timeout` has passed. The operation continues.
     #[error("not finished after {0} s: run the command again to keep waiting")]
     TimedOut(u64),
+    /// The time limit of `--timeout` has ended the first request.
+    #[error("no health report within {0} s: the node is paused or unreachable, or waits 2 s for another node that is")]
+    NoReport(u64),
     #[error("node {0} is leaving the cluster and cannot report completion: use --endpoint to connect to another node")]
     EndpointLeaving(u64),
 }
@@ -79,6 +82,7 @@ impl CallError {
             | CallError::NotANode { .. }
             | CallError::Settings(_)
             | CallError::Aborted(_)
+            | CallError::NoReport(_)
             | CallError::TimedOut(_) => false,
         }
     }

@@ -1,7 +1,7 @@
 //! `anabranch health`: reports whether the cluster is healthy, and what is wrong if it is not.
 
 use super::ClientArgs;
-use super::client::CallError;
+use super::client::{AdminClient, CallError};
 use super::waiting::{Progress, wait_at_most};
 use anabranch_admin_api::{CLUSTER_HEALTH, ClusterHealth, Empty};
 use anabranch_client::{Client, Producer, ProducerConfig, Reader, Start, UserRecord};
@@ -39,28 +39,7 @@ struct Outcome<'a> {
 
 pub(super) async fn run(args: HealthArgs) -> anyhow::Result<()> {
     let (client, env) = (args.client.client()?, Env::system());
-    let query = async || client.call::<ClusterHealth>(CLUSTER_HEALTH, &Empty {}).await;
-    let mut healthy = None;
-    if args.wait {
-        let poll = async || match query().await {
-            Ok(health) if health.problems.is_empty() => {
-                healthy = Some(health);
-                Ok(Progress::Finished)
-            }
-            Ok(health) => Ok(Progress::At(health.problems.join("; "))),
-            // The node may not have started yet.
-            Err(error) if error.is_retryable() => Ok(Progress::At(error.to_string())),
-            Err(error) => Err(error),
-        };
-        match wait_at_most(args.timeout, &env, poll).await {
-            Ok(()) | Err(CallError::TimedOut(_)) => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    let health = match healthy {
-        Some(health) => health,
-        None => query().await?,
-    };
+    let health = if args.wait { wait_healthy(&client, args.timeout, &env).await? } else { query(&client).await? };
     let is_healthy = health.problems.is_empty();
     let mut text = health.problems.join("\n");
     if is_healthy {
@@ -73,6 +52,29 @@ pub(super) async fn run(args: HealthArgs) -> anyhow::Result<()> {
     args.client.print(&Outcome { healthy: is_healthy, cluster: &health }, &text)?;
     ensure!(is_healthy, "the cluster is not healthy: see docs/operations/runbook.md");
     Ok(())
+}
+
+async fn query(client: &AdminClient) -> Result<ClusterHealth, CallError> {
+    client.call(CLUSTER_HEALTH, &Empty {}).await
+}
+
+/// Polls until the cluster is healthy or `seconds` have passed. Returns the result of the last poll that has ended.
+async fn wait_healthy(client: &AdminClient, seconds: Option<u64>, env: &Env) -> Result<ClusterHealth, CallError> {
+    let mut last = None;
+    let poll = async || {
+        let result = query(client).await;
+        let progress = match &result {
+            Ok(health) if !health.problems.is_empty() => Progress::At(health.problems.join("; ")),
+            // The node may not have started yet.
+            Err(error) if error.is_retryable() => Progress::At(error.to_string()),
+            Ok(_) | Err(_) => Progress::Finished,
+        };
+        last = Some(result);
+        Ok(progress)
+    };
+    // The poll returns no error, so only the time limit can fail the wait.
+    let _timed_out = wait_at_most(seconds, env, poll).await;
+    last.unwrap_or_else(|| Err(CallError::NoReport(seconds.unwrap_or(0))))
 }
 
 /// Creates a stream, puts a record, reads it back and deletes the stream. An error names the step that failed.

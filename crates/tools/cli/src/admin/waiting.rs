@@ -48,20 +48,21 @@ pub(super) async fn wait(
     }
 }
 
-/// As [`wait`], with progress on stderr and an optional time limit in `seconds`.
+/// As [`wait`], with progress on stderr and an optional time limit in `seconds`. The limit also ends a poll that is in
+/// flight, except that 0 allows one poll.
 pub(super) async fn wait_at_most(
     seconds: Option<u64>,
     env: &Env,
     mut poll: impl AsyncFnMut() -> Result<Progress, CallError>,
 ) -> Result<(), CallError> {
-    let started = env.clock.monotonic();
-    let limited = async || match (poll().await, seconds) {
-        (Ok(Progress::At(_)), Some(seconds)) if (env.clock.monotonic() - started).as_secs() >= seconds => {
-            Err(CallError::TimedOut(seconds))
+    match seconds {
+        None => wait(env, poll, note).await,
+        Some(0) => (poll().await? == Progress::Finished).then_some(()).ok_or(CallError::TimedOut(0)),
+        Some(seconds) => {
+            let waited = tokio::time::timeout(Duration::from_secs(seconds), wait(env, poll, note)).await;
+            waited.unwrap_or(Err(CallError::TimedOut(seconds)))
         }
-        (result, _) => result,
-    };
-    wait(env, limited, note).await
+    }
 }
 
 #[cfg(test)]
@@ -124,6 +125,15 @@ mod tests {
             matches!(error, CallError::EndpointLeaving(3)) && env.clock.monotonic() - started >= UNAVAILABLE_MAX,
             "{error}"
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_time_limit_ends_a_poll_that_gets_no_response() {
+        let env = Env::simulated(Timestamp::EPOCH, 1);
+        let waited = wait_at_most(Some(3), &env, async || std::future::pending().await).await;
+        assert!(matches!(waited, Err(CallError::TimedOut(3))));
+        assert_eq!(env.clock.monotonic().as_secs(), 3);
+        wait_at_most(Some(0), &env, async || Ok(Progress::Finished)).await.expect("0 allows one poll");
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,0 +1,75 @@
+//! Describes what a lost majority stops, and what the operator can do about it.
+
+use super::survey::Survey;
+use anabranch_catalog::{Group, Replica, ReplicaCondition, StreamStatus};
+use anabranch_types::{GroupId, NodeId};
+use std::collections::BTreeSet;
+
+/// The streams that get a line of their own in the health report.
+const STREAMS_LISTED_MAX: usize = 20;
+
+/// The consequences of the lost majorities in a survey. Empty if there are none.
+#[derive(Default)]
+pub(super) struct Outage {
+    /// The names of all affected streams, sorted.
+    pub streams: Vec<String>,
+    /// One sentence per consequence, then the remedy.
+    pub problems: Vec<String>,
+}
+
+impl Survey {
+    /// Whether `group` cannot elect a leader, because too few of its members run.
+    pub fn lacks_majority(&self, group: &Group) -> bool {
+        !self.has_leader(group) && self.absent_members(group).count() * 2 >= group.members().count()
+    }
+
+    fn absent_members<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = &'a Replica> {
+        group.members().filter(|member| {
+            let report = self.report(member.node, group.id);
+            self.down.contains(&member.node)
+                || self.is_lost(member.node)
+                || report.is_some_and(|report| report.condition == ReplicaCondition::Stopped)
+        })
+    }
+
+    pub(super) fn outage(&self) -> Outage {
+        let groups: Vec<&Group> = self.map.groups().filter(|group| self.lacks_majority(group)).collect();
+        if groups.is_empty() {
+            return Outage::default();
+        }
+        let ids: BTreeSet<GroupId> = groups.iter().map(|group| group.id).collect();
+        let mut streams = Vec::new();
+        for map in self.map.streams().filter(|map| map.stream.status != StreamStatus::Deleting) {
+            let stopped = map.shards().iter().filter(|shard| ids.contains(&shard.group)).count();
+            if stopped > 0 {
+                streams.push((map.stream.name.to_string(), stopped, map.shards().len()));
+            }
+        }
+        streams.sort_unstable();
+        let listed = streams.iter().take(STREAMS_LISTED_MAX);
+        let mut problems: Vec<String> = listed
+            .map(|(name, stopped, all)| format!("stream {name} has {stopped} of {all} shards without a majority"))
+            .collect();
+        if streams.len() > STREAMS_LISTED_MAX {
+            let all = streams.len();
+            problems.push(format!("{all} streams have shards without a majority: `--output json` lists them all"));
+        }
+        if let Some(group) = self.map.coordination_group().filter(|group| ids.contains(group)) {
+            problems.push(format!("tables and consumer groups are unavailable: group {group} has no majority"));
+        }
+        if ids.contains(&GroupId::METADATA) {
+            problems.push("streams and nodes cannot be changed: the catalog has no majority".to_owned());
+        }
+        let absent = groups.iter().flat_map(|group| self.absent_members(group));
+        problems.push(remedy(absent.map(|member| member.node).collect()));
+        Outage { streams: streams.into_iter().map(|(name, ..)| name).collect(), problems }
+    }
+}
+
+fn remedy(absent: BTreeSet<NodeId>) -> String {
+    let nodes = absent.into_iter().map(|node| format!("node {node}")).collect::<Vec<_>>().join(", ");
+    format!(
+        "to regain the majority, bring back with their data: {nodes}. If that data is lost, keep every other data \
+         directory and use `anabranch backup salvage`: see docs/operations/disaster-recovery.md"
+    )
+}

@@ -1,0 +1,73 @@
+//! Tracks the groups that have yet to drop a deleted stream, so that its name need not wait for them.
+
+use crate::codec::fields;
+use crate::command::Command;
+use crate::commands::CommandKind;
+use crate::commands::checks::{Gated, NoGroup, NoStream};
+use crate::commands::errors::command_errors;
+use crate::edit::Edit;
+use crate::recorded::Recorded;
+use anabranch_types::{GroupId, StreamUid};
+use std::collections::BTreeSet;
+
+/// Proposed before `FinishDeleteStream` for the unavailable groups that may hold the stream. Idempotent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeferDrop {
+    pub uid: StreamUid,
+    pub groups: BTreeSet<GroupId>,
+}
+
+fields!(DeferDrop { uid, groups });
+
+/// Proposed by the outage controller once the group has dropped the stream. Idempotent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FinishDrop {
+    pub uid: StreamUid,
+    pub group: GroupId,
+}
+
+fields!(FinishDrop { uid, group });
+
+command_errors! {
+    PendingDropError {
+        1 => NotBootstrapped,
+        2 => FeatureLevel,
+        /// Only data groups hold streams.
+        3 => NoGroup,
+        /// It never did.
+        4 => NoStream,
+    }
+}
+
+impl Command for DeferDrop {
+    const KIND: CommandKind = CommandKind::DeferDrop;
+    type Output = Recorded;
+    type Error = PendingDropError;
+}
+
+impl Command for FinishDrop {
+    const KIND: CommandKind = CommandKind::FinishDrop;
+    type Output = Recorded;
+    type Error = PendingDropError;
+}
+
+impl Gated for DeferDrop {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, PendingDropError> {
+        let (uid, catalog) = (self.uid, edit.catalog());
+        if let Some(&group) = self.groups.iter().find(|id| !catalog.shard_counts.open_by_group.contains_key(*id)) {
+            return Err(NoGroup { group }.into());
+        }
+        if uid >= catalog.counters.next_stream {
+            return Err(NoStream { uid }.into());
+        }
+        edit.change_pending_drop(uid, |groups| groups.extend(self.groups));
+        Ok(edit.recorded())
+    }
+}
+
+impl Gated for FinishDrop {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, PendingDropError> {
+        edit.change_pending_drop(self.uid, |groups| groups.retain(|group| *group != self.group));
+        Ok(edit.recorded())
+    }
+}

@@ -1,0 +1,114 @@
+"""Groups that have lost their majority stop only their own shards, and the commands report what to do."""
+
+import itertools
+import json
+import signal
+
+import boto3
+import clients
+import cluster as clusters
+import operators
+import pytest
+from botocore.exceptions import ClientError
+from cluster import wait_until
+
+# Two per node, so that the cluster creates no more. The coordination group gets the next ID.
+DATA_GROUPS = 10
+COORDINATION = DATA_GROUPS + 1
+
+
+def _create_table(api):
+    keys = {"aws_access_key_id": clients.ACCESS_KEY, "aws_secret_access_key": clients.SECRET_KEY}
+    boto3.client("dynamodb", endpoint_url=api, region_name=clients.REGION, **keys).create_table(
+        TableName="leases",
+        KeySchema=[{"AttributeName": "key", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "key", "AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+    )
+
+
+def _choose_victims(cluster):
+    """Two nodes whose loss stops data groups, and the coordination group if possible, but not the catalog.
+
+    Also returns the voters of each group that it stops.
+    """
+    voters = {
+        group: {replica["node"] for replica in claim["replicas"] if replica["state"] == "voter"}
+        for group, claim in cluster.claims().items()
+    }
+    pairs = (set(pair) for pair in itertools.combinations(cluster.nodes, 2))
+    losses = [(pair, {group: own for group, own in voters.items() if pair <= own}) for pair in pairs]
+    losses = [(pair, dead) for pair, dead in losses if 0 not in dead and dead.keys() - {COORDINATION}]
+    return max(losses, key=lambda loss: COORDINATION in loss[1])
+
+
+def _summary(kinesis, stream):
+    return kinesis.describe_stream_summary(StreamName=stream)["StreamDescriptionSummary"]
+
+
+def _put_to_every_shard(kinesis, stream):
+    shards = kinesis.list_shards(StreamName=stream, ShardFilter={"Type": "AT_LATEST"})["Shards"]
+    keys = [shard["HashKeyRange"]["StartingHashKey"] for shard in shards]
+    records = [{"PartitionKey": "k", "ExplicitHashKey": key, "Data": b"x" * 1000} for key in keys]
+    assert kinesis.put_records(StreamName=stream, Records=records)["FailedRecordCount"] == 0
+
+
+def _logged_drops(cluster):
+    return sum("has dropped a deleted stream" in line for line in cluster.last_lines(count=100_000))
+
+
+def streams_are_created_scaled_and_deleted_while_two_of_five_nodes_are_lost(start_cluster):
+    cluster = start_cluster("--no-limits", nodes=5, groups=DATA_GROUPS)
+    _create_table(cluster.nodes[1].api)
+    cluster.groups += 1
+    cluster.wait_settled()
+    victims, dead = _choose_victims(cluster)
+    (survivor,) = (cluster.nodes[node] for node in dead[min(dead)] - victims)
+    kinesis = clients.kinesis(survivor.api, attempts=3)
+    kinesis.create_stream(StreamName="old", ShardCount=4 * DATA_GROUPS)
+    _put_to_every_shard(kinesis, "old")
+
+    for node in victims:
+        cluster.nodes[node].kill()
+    # The cluster has not noticed the loss yet, so this stream starts in every group.
+    kinesis.create_stream(StreamName="new", ShardCount=4 * DATA_GROUPS)
+    _put_to_every_shard(kinesis, "new")
+    kinesis.update_shard_count(StreamName="new", TargetShardCount=8 * DATA_GROUPS, ScalingType="UNIFORM_SCALING")
+    wait_until(lambda: _summary(kinesis, "new")["StreamStatus"] == "ACTIVE", "the end of the scaling")
+    assert _summary(kinesis, "new")["OpenShardCount"] == 8 * DATA_GROUPS
+    _put_to_every_shard(kinesis, "new")
+
+    health = json.loads(operators.ask(survivor.api, "health").stdout)
+    assert health["unavailable_streams"] == ["old"]
+    assert any(line.startswith("tables and") for line in health["problems"]) == (COORDINATION in dead)
+    assert all(text in health["problems"][-1] for text in ["backup salvage", *(f"node {node}" for node in victims)])
+    with pytest.raises(ClientError, match="has lost its majority"):
+        kinesis.update_shard_count(StreamName="old", TargetShardCount=8 * DATA_GROUPS, ScalingType="UNIFORM_SCALING")
+
+    kinesis.delete_stream(StreamName="old")
+    kinesis.create_stream(StreamName="old", ShardCount=4)
+    survivor.kill()
+    survivor.start()
+    wait_until(lambda: clusters.page(survivor.api, "/health/ready"), survivor.status)
+    assert _logged_drops(cluster) == 0
+
+    cluster.start_all()
+    wait_until(lambda: _logged_drops(cluster) >= len(dead.keys() - {COORDINATION}), "the deferred drops")
+    assert operators.told(survivor.api, "health", "--wait", "--timeout", "100")["healthy"]
+    _put_to_every_shard(clients.kinesis(survivor.api, attempts=3), "old")
+
+
+def commands_name_the_cause_when_nodes_are_paused(start_cluster):
+    cluster = start_cluster(groups=6)
+    running, *paused = cluster.nodes.values()
+    for member in paused:
+        member.signal(signal.SIGSTOP)
+    try:
+        waited = operators.ask(paused[0].api, "health", "--wait", "--timeout", "1")
+        drained = operators.ask(running.api, "node", "drain", str(running.id))
+    finally:
+        for member in paused:
+            member.signal(signal.SIGCONT)
+    assert waited.returncode == 1 and "no health report within 1 s" in waited.stderr
+    assert drained.returncode == 1 and "may have lost its majority" in drained.stderr
+    cluster.wait_settled()
