@@ -1,7 +1,7 @@
 //! Chooses an endpoint, and retries calls.
 
 use crate::connection::{self, Connection};
-use crate::{ClientConfig, Error, ErrorKind};
+use crate::{ClientConfig, Error, ErrorKind, verify};
 use anabranch_runtime::{Backoff, BackoffLimits, OsRandom};
 use anabranch_types::Region;
 use parking_lot::Mutex;
@@ -81,6 +81,33 @@ impl Client {
             }
         }
         Err(Error::new(ErrorKind::Unavailable, format!("cannot connect to {}", causes.join("; "))))
+    }
+
+    /// Connects, and skips endpoints that are evidently not nodes. Without this check, a call to such a server is
+    /// retried like one to a failing node.
+    ///
+    /// # Errors
+    /// As for [`connect`](Self::connect), or [`ErrorKind::Other`] if no reachable endpoint is a node.
+    pub async fn verify(&self) -> Result<(), Error> {
+        let mut message = String::new();
+        for _ in 0..self.endpoints.len() {
+            let connection = self.connect().await?;
+            let endpoint = connection.endpoint();
+            let finding = match tokio::time::timeout(self.config.connect_timeout, verify::foreign(&connection)).await {
+                Ok(Some(finding)) => finding,
+                Ok(None) => return Ok(()),
+                Err(_) => {
+                    tracing::warn!("{endpoint} accepts connections, but does not respond; it may not be a node");
+                    return Ok(());
+                }
+            };
+            message = format!(
+                "{endpoint} is not an Anabranch node's gRPC API: {finding}. Use the URL of a node, or of a proxy that \
+                 forwards gRPC to one"
+            );
+            self.fail_over(&connection);
+        }
+        Err(Error::new(ErrorKind::Other, message))
     }
 
     /// Gives up `connection`, so that the next [`connect`](Self::connect) starts at the next endpoint. It does nothing

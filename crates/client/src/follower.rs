@@ -1,8 +1,9 @@
 //! Follows one shard across failures of nodes.
 
 use crate::client::Pauses;
+use crate::poller::{Calls, Poller};
 use crate::proto::starting_position::{Here, Start as At};
-use crate::proto::{FollowRequest, FollowResponse, StartingPosition};
+use crate::proto::{FollowRequest, FollowResponse, GetShardIteratorRequest, StartingPosition};
 use crate::{Client, Connection, Error, ErrorKind, stream_ref};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -19,11 +20,12 @@ pub(crate) struct Followers {
     pub stream: String,
     /// Each follower holds a reference to its client.
     pool: Mutex<Vec<Arc<Client>>>,
+    calls: Arc<Calls>,
 }
 
 impl Followers {
     pub fn new(client: &Client, stream: &str) -> Self {
-        Followers { client: client.clone(), stream: stream.to_owned(), pool: Mutex::default() }
+        Followers { client: client.clone(), stream: stream.to_owned(), pool: Mutex::default(), calls: Arc::default() }
     }
 
     pub fn follow(&self, shard_id: &str, position: At) -> Follower {
@@ -35,7 +37,17 @@ impl Followers {
             client
         });
         let (stream, shard_id) = (self.stream.clone(), shard_id.into());
-        Follower { client, stream, shard_id, position, is_estimate: false, call: None, pauses: Pauses::default() }
+        let poller = Poller::new(&self.calls);
+        Follower {
+            client,
+            stream,
+            shard_id,
+            position,
+            poller,
+            is_estimate: false,
+            call: None,
+            pauses: Pauses::default(),
+        }
     }
 }
 
@@ -49,6 +61,7 @@ pub(crate) struct Follower {
     /// Whether `position` is a time from our clock that replaces "latest".
     is_estimate: bool,
     call: Option<Box<(Connection, Streaming<FollowResponse>)>>,
+    poller: Poller,
     pauses: Pauses,
 }
 
@@ -69,6 +82,10 @@ impl Follower {
                     }
                     return Ok(message);
                 }
+                // The node has reached its limit of streaming calls.
+                Err(error) if error.kind() == ErrorKind::Throttled && error.code().is_none() => {
+                    self.poller.follow = None
+                }
                 // Our clock is ahead of the server's.
                 Err(error) if self.is_estimate && error.kind() == ErrorKind::InvalidArgument => {
                     (self.position, self.is_estimate) = (At::Latest(Here {}), false);
@@ -82,7 +99,17 @@ impl Follower {
         }
     }
 
+    /// Ends the current call, so that the next message is read from the shard and not from a buffer.
+    pub fn restart(&mut self) {
+        self.call = None;
+    }
+
     async fn receive(&mut self) -> Result<Option<FollowResponse>, Error> {
+        if self.poller.follow.is_none() {
+            let position = Some(StartingPosition { start: Some(self.position.clone()) });
+            let (stream, shard_id) = (stream_ref(&self.stream), self.shard_id.to_string());
+            return self.poller.receive(&self.client, &GetShardIteratorRequest { stream, shard_id, position }).await;
+        }
         let call = match &mut self.call {
             Some(call) => call,
             None => {

@@ -7,23 +7,65 @@ use crate::proto::{self, FollowResponse};
 use crate::streams::hash_key_range;
 use crate::{Batch, Client, Error, ErrorKind, Start, record};
 use anabranch_types::HashKeyRange;
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
+use tokio::time::timeout;
 
-type Received = (Follower, Result<Option<FollowResponse>, Error>);
+/// A shard's follower, whether it stops at the shard's newest record, and its message.
+type Received = (Follower, bool, Result<FollowResponse, Error>);
+
+/// The settings of a [`Reader`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ReaderConfig {
+    /// The stream's name or ARN.
+    pub stream: String,
+    /// Where reading starts.
+    pub start: Start,
+    /// The IDs of the only shards to read. Default: empty, which means all shards.
+    pub shards: Vec<String>,
+    /// Starts after this sequence number instead. `shards` must name only its shard. Default: `None`.
+    pub after: Option<String>,
+    /// Ends before the records that arrived at or after this time. The reader waits for a future time. Default: `None`.
+    pub until: Option<SystemTime>,
+    /// Ends each shard at its newest record instead of waiting for more. Default: `false`.
+    pub stop_at_newest: bool,
+}
+
+impl ReaderConfig {
+    /// Reads all shards without an end.
+    pub fn new(stream: impl Into<String>, start: Start) -> Self {
+        ReaderConfig {
+            stream: stream.into(),
+            start,
+            shards: Vec::new(),
+            after: None,
+            until: None,
+            stop_at_newest: false,
+        }
+    }
+
+    fn selects(&self, shard_id: &str) -> bool {
+        self.shards.is_empty() || self.shards.iter().any(|selected| selected == shard_id)
+    }
+}
 
 /// Reads all shards of a stream, parents before their children, and de-aggregates the records.
 ///
-/// It stores no checkpoints. It retries without limit while no node is available.
+/// It stores no checkpoints. It retries without limit while no node is available. It follows up to 1,000 shards with
+/// streaming calls, and polls the others in turn.
 pub struct Reader {
+    config: ReaderConfig,
     followers: Arc<Followers>,
     /// Where shards start that are created while reading.
     child_position: At,
     lineage: Lineage,
+    /// The shards that were listed as closed. A node that does not know this yet must not hide their children.
+    closed: HashSet<String>,
     reads: FuturesUnordered<BoxFuture<'static, Received>>,
 }
 
@@ -33,24 +75,46 @@ impl Reader {
     /// # Errors
     /// If the shards cannot be listed.
     pub async fn open(client: &Client, stream: &str, start: Start) -> Result<Self, Error> {
-        let (filter, position) = match start {
+        Reader::with_config(client, ReaderConfig::new(stream, start)).await
+    }
+
+    /// Like [`open`](Self::open), for some of the shards or up to an end. Read with [`try_next`](Self::try_next).
+    ///
+    /// # Errors
+    /// If the shards cannot be listed, or a selected shard does not exist.
+    pub async fn with_config(client: &Client, config: ReaderConfig) -> Result<Self, Error> {
+        let (filter, position) = match config.start {
             Start::Oldest => (None, At::TrimHorizon(Here {})),
             Start::Latest => (Some(Filter::AtLatest(Everything {})), At::Latest(Here {})),
             Start::At(time) => (Some(Filter::FromTimestamp(time.into())), At::AtTimestamp(time.into())),
         };
+        let position = config.after.clone().map_or(position, At::AfterSequenceNumber);
+        if !config.shards.is_empty() {
+            let all = client.list_shards(&config.stream).await?;
+            if let Some(id) = config.shards.iter().find(|id| all.iter().all(|shard| shard.shard_id != **id)) {
+                return Err(Error::new(ErrorKind::NotFound, format!("{} has no {id}", config.stream)));
+            }
+        }
+        let mut shards = client.filter_shards(&config.stream, filter).await?;
+        shards.retain(|shard| config.selects(&shard.shard_id));
+        let closed = shards.iter().filter(|shard| shard.ending_sequence_number.is_some());
+        let is_latest = config.start == Start::Latest;
         let mut reader = Reader {
-            followers: Arc::new(Followers::new(client, stream)),
-            child_position: if start == Start::Latest { At::TrimHorizon(Here {}) } else { position.clone() },
+            followers: Arc::new(Followers::new(client, &config.stream)),
+            child_position: if is_latest { At::TrimHorizon(Here {}) } else { position.clone() },
             lineage: Lineage::default(),
+            closed: closed.map(|shard| shard.shard_id.clone()).collect(),
             reads: FuturesUnordered::new(),
+            config,
         };
-        for shard in client.filter_shards(stream, filter).await? {
+        for shard in shards {
             reader.lineage.add(shard.shard_id, hash_key_range(shard.hash_key_range.as_ref()));
         }
-        let ready = reader.lineage.take_ready();
-        let first: Vec<_> = ready.iter().map(|id| reader.read(reader.followers.follow(id, position.clone()))).collect();
-        for received in join_all(first).await {
-            reader.reads.push(std::future::ready(received).boxed());
+        reader.start_ready(&position);
+        if is_latest {
+            // The first message of a shard fixes its position.
+            let first: Vec<_> = std::mem::take(&mut reader.reads).collect().await;
+            reader.reads.extend(first.into_iter().map(|received| std::future::ready(received).boxed()));
         }
         Ok(reader)
     }
@@ -58,43 +122,72 @@ impl Reader {
     /// Waits for the next records of any shard. Cancel-safe.
     ///
     /// # Errors
-    /// If the stream is deleted or access is denied. The reader must not be used afterwards.
+    /// If the stream is deleted, access is denied, or the reader has reached its end. The reader must not be used
+    /// afterwards.
     pub async fn next(&mut self) -> Result<Batch, Error> {
-        loop {
-            let ended = || Error::new(ErrorKind::NotFound, "the stream has no open shard");
-            let (follower, received) = self.reads.next().await.ok_or_else(ended)?;
-            let shard_id = Arc::clone(&follower.shard_id);
-            let message = received?.unwrap_or_else(FollowResponse::default);
-            let records = record::unpack(message.records, self.lineage.range(&shard_id));
-            if message.child_shards.is_empty() {
-                self.reads.push(self.read(follower));
-            } else {
+        self.try_next().await?.ok_or_else(|| Error::new(ErrorKind::NotFound, "the reader has no shard left to read"))
+    }
+
+    /// Like [`next`](Self::next), but it returns `None` at the configured end, or when all selected shards have ended.
+    ///
+    /// # Errors
+    /// If the stream is deleted or access is denied. The reader must not be used afterwards.
+    pub async fn try_next(&mut self) -> Result<Option<Batch>, Error> {
+        while let Some((follower, stops_at_newest, received)) = self.reads.next().await {
+            let (shard_id, message) = (Arc::clone(&follower.shard_id), received?);
+            let mut records = record::unpack(message.records, self.lineage.range(&shard_id));
+            let late = self.config.until.and_then(|until| records.iter().position(|record| record.arrival >= until));
+            // A shard that stops before its end stays unfinished. Its children have only later records, and never start.
+            if let Some(late) = late {
+                records.truncate(late);
+            } else if !message.child_shards.is_empty() {
+                // A child can now use its streaming call.
+                drop(follower);
                 self.lineage.finish(&shard_id);
-                for child in message.child_shards {
+                for child in message.child_shards.into_iter().filter(|child| self.config.selects(&child.shard_id)) {
                     self.lineage.add(child.shard_id, hash_key_range(child.hash_key_range.as_ref()));
                 }
-                for id in self.lineage.take_ready() {
-                    self.reads.push(self.read(self.followers.follow(&id, self.child_position.clone())));
-                }
+                self.start_ready(&self.child_position.clone());
+            } else if !stops_at_newest || message.millis_behind_latest > 0 || self.closed.contains(&*shard_id) {
+                self.read(follower, stops_at_newest);
             }
             if !records.is_empty() {
-                return Ok(Batch { shard_id, records, lag: Duration::from_millis(message.millis_behind_latest) });
+                return Ok(Some(Batch { shard_id, records, lag: Duration::from_millis(message.millis_behind_latest) }));
             }
+        }
+        Ok(None)
+    }
+
+    fn start_ready(&mut self, position: &At) {
+        for id in self.lineage.take_ready() {
+            self.read(self.followers.follow(&id, position.clone()), self.config.stop_at_newest);
         }
     }
 
-    /// Reads a shard's next message. A shard that has expired or ended without naming children gets all later shards
-    /// as its children.
-    fn read(&self, mut follower: Follower) -> BoxFuture<'static, Received> {
-        let followers = Arc::clone(&self.followers);
-        Box::pin(async move {
-            let received = match follower.next().await {
-                Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-                Ok(Some(message)) => Ok(Some(message)),
-                _ => later_shards(&followers, &follower.shard_id).await.map(Some),
-            };
-            (follower, received)
-        })
+    /// Starts to read a shard's next message. Once `until` has passed, the shard is read up to its newest record.
+    fn read(&self, mut follower: Follower, stops_at_newest: bool) {
+        let (followers, until) = (Arc::clone(&self.followers), self.config.until.filter(|_| !stops_at_newest));
+        self.reads.push(Box::pin(async move {
+            if let Some(until) = until {
+                if let Ok(left) = until.duration_since(SystemTime::now())
+                    && let Ok(received) = timeout(left, receive(&followers, &mut follower)).await
+                {
+                    return (follower, false, received);
+                }
+                follower.restart();
+            }
+            let received = receive(&followers, &mut follower).await;
+            (follower, stops_at_newest || until.is_some(), received)
+        }));
+    }
+}
+
+/// A shard that has expired or ended without naming children gets all later shards as its children.
+async fn receive(followers: &Followers, follower: &mut Follower) -> Result<FollowResponse, Error> {
+    match follower.next().await {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        Ok(Some(message)) => Ok(message),
+        _ => later_shards(followers, &follower.shard_id).await,
     }
 }
 
@@ -120,11 +213,18 @@ struct Lineage {
     seen: HashSet<String>,
     /// Each shard's range, and whether it has started.
     unfinished: BTreeMap<String, (HashKeyRange, bool)>,
+    /// The shards that may have become ready. Checking all shards at every end would take cubic time in a reshard.
+    candidates: BTreeSet<String>,
+}
+
+fn overlap(one: &HashKeyRange, other: &HashKeyRange) -> bool {
+    one.start() <= other.end() && other.start() <= one.end()
 }
 
 impl Lineage {
     fn add(&mut self, shard_id: String, range: HashKeyRange) {
         if self.seen.insert(shard_id.clone()) {
+            self.candidates.insert(shard_id.clone());
             self.unfinished.insert(shard_id, (range, false));
         }
     }
@@ -134,17 +234,21 @@ impl Lineage {
     }
 
     fn finish(&mut self, shard_id: &str) {
-        self.unfinished.remove(shard_id);
+        let Some((freed, _)) = self.unfinished.remove(shard_id) else { return };
+        let waiting = self.unfinished.iter().filter(|(_, (range, has_started))| !has_started && overlap(range, &freed));
+        self.candidates.extend(waiting.map(|(id, _)| id.clone()));
     }
 
     fn take_ready(&mut self) -> Vec<String> {
-        let (mut ready, mut earlier) = (Vec::new(), Vec::<HashKeyRange>::new());
+        let (mut ready, mut earlier) = (Vec::new(), Vec::new());
         for (shard_id, (range, has_started)) in &mut self.unfinished {
-            if !*has_started
-                && !earlier.iter().any(|other| other.start() <= range.end() && range.start() <= other.end())
-            {
-                *has_started = true;
-                ready.push(shard_id.clone());
+            let Some(candidate) = self.candidates.first() else { break };
+            if candidate == shard_id {
+                self.candidates.pop_first();
+                if !earlier.iter().any(|other| overlap(other, range)) {
+                    *has_started = true;
+                    ready.push(shard_id.clone());
+                }
             }
             earlier.push(*range);
         }

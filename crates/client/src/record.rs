@@ -19,6 +19,18 @@ pub enum Start {
     At(SystemTime),
 }
 
+impl Start {
+    /// The start that a grant has instead of a checkpoint.
+    pub(crate) fn of_grant(position: &proto::RecordPosition) -> Option<Self> {
+        match position.sequence_number.as_str() {
+            "TRIM_HORIZON" => Some(Start::Oldest),
+            "LATEST" => Some(Start::Latest),
+            "AT_TIMESTAMP" => Some(Start::At(UNIX_EPOCH + Duration::from_millis(position.sub_sequence_number()))),
+            _ => None,
+        }
+    }
+}
+
 impl From<Start> for proto::GroupStart {
     fn from(start: Start) -> Self {
         let at = match start {

@@ -6,7 +6,7 @@ use crate::follower::Follower;
 use crate::proto::starting_position::Start as At;
 use crate::proto::{self, CheckpointRequest, RecordPosition, Release};
 use crate::record::{numeric, unpack};
-use crate::{Batch, Error, ErrorKind, Position, aggregation};
+use crate::{Batch, Error, ErrorKind, Position, Start, aggregation};
 use anabranch_types::HashKeyRange;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,6 +43,7 @@ pub struct Lease {
     shared: Arc<Shared>,
     shard_id: Arc<str>,
     initial_checkpoint: Option<Position>,
+    start: Option<Start>,
     /// The records that are being de-aggregated, and their lag.
     received: Option<(Vec<proto::Record>, u64)>,
     /// Reads the records that the session dropped, up to this sequence number.
@@ -58,13 +59,22 @@ impl Lease {
         id: proto::Lease,
         checkpoint: Option<RecordPosition>,
     ) -> (Lease, Arc<Shared>, impl Future<Output = ()> + use<>) {
+        let start = checkpoint.as_ref().and_then(Start::of_grant);
+        let checkpoint = checkpoint.filter(|_| start.is_none());
         let initial_checkpoint = checkpoint.map(|at| Position::new(at.sequence_number, at.sub_sequence_number));
         let (shard_id, stored) = (id.shard_id.as_str().into(), Mutex::new(initial_checkpoint.clone()));
         let shared = Arc::new(Shared { group: Arc::clone(group), id, queue: watch::Sender::default(), stored });
         let (held, dropped) = oneshot::channel();
         let task = Arc::clone(&shared).keep(dropped);
-        let lease =
-            Lease { shared: Arc::clone(&shared), shard_id, initial_checkpoint, received: None, gap: None, _held: held };
+        let lease = Lease {
+            shared: Arc::clone(&shared),
+            shard_id,
+            initial_checkpoint,
+            start,
+            received: None,
+            gap: None,
+            _held: held,
+        };
         (lease, shared, task)
     }
 
@@ -83,6 +93,12 @@ impl Lease {
         self.initial_checkpoint.as_ref()
     }
 
+    /// Where a shard without a checkpoint starts. The group's creation or last reset decides this, not the worker's
+    /// settings. `None` if there is a checkpoint, or the node is too old to report the start.
+    pub fn start(&self) -> Option<Start> {
+        self.start
+    }
+
     /// Whether the next event is a request to release the lease, or its loss. Check it during a long batch.
     pub fn is_ending(&self) -> bool {
         self.shared.queue.borrow().stop.is_some()
@@ -91,7 +107,8 @@ impl Lease {
     /// Waits for the next event. Not calling it pauses only this shard. Cancel-safe.
     ///
     /// # Errors
-    /// If the stream is deleted or access is denied.
+    /// If the stream is deleted or access is denied. [`ErrorKind::Corrupt`] follows the last record before a corrupt
+    /// range. The lease stays valid then: report the error and call this again, which waits until the range is skipped.
     pub async fn next(&mut self) -> Result<Event, Error> {
         let mut queue = self.shared.queue.subscribe();
         let stopped = async { queue.wait_for(|queue| queue.stop.is_some()).await.ok().and_then(|queue| queue.stop) };
@@ -122,7 +139,13 @@ impl Lease {
                     return Ok(Event::Records(Batch { shard_id, records, lag: Duration::from_millis(lag) }));
                 }
             } else if let Some((follower, last)) = &mut self.gap {
-                let Some(mut message) = follower.next().await? else {
+                let received = follower.next().await;
+                if received.as_ref().is_err_and(|error| error.kind() == ErrorKind::Corrupt) {
+                    // The session delivered these records, so it will not report them. A new lease starts over.
+                    self.shared.store(self.shared.processed(), Release::HandOver).await?;
+                    return Ok(Event::LeaseLost);
+                }
+                let Some(mut message) = received? else {
                     self.gap = None;
                     continue;
                 };
@@ -143,6 +166,7 @@ impl Lease {
                             last,
                         ));
                     }
+                    Some(Item::Corrupt(error)) => return Err(error),
                     Some(Item::End) => return Ok(Event::ShardEnded),
                     None => {}
                 }

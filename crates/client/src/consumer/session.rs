@@ -5,7 +5,7 @@ use super::lease::{Lease, Shared};
 use super::queue::{Item, Stop};
 use crate::client::Pauses;
 use crate::follower::Followers;
-use crate::proto::consume_response::{Event, Granted, Records};
+use crate::proto::consume_response::{Event, Granted, Records, Unreadable};
 use crate::proto::{self, ConsumeRequest, ConsumeResponse, LeaveRequest, RenewRequest, Worker};
 use crate::streams::hash_key_range;
 use crate::{Client, Connection, Error, ErrorKind, group_ref};
@@ -73,6 +73,8 @@ impl Group {
             lease_time: lease_time.map(|time| time.try_into().unwrap_or_default()),
         };
         let consume = |connection: Connection, request| async move {
+            let mut request = tonic::Request::new(request);
+            request.metadata_mut().insert("anabranch-report-start", tonic::metadata::MetadataValue::from_static("1"));
             let mut events = connection.groups().consume(request).await?.into_inner();
             let Some(Event::Heartbeat(first)) = events.message().await?.and_then(|message| message.event) else {
                 return Err(Status::unavailable("the server sent no heartbeat"));
@@ -204,6 +206,11 @@ impl Session {
                     self.push(&id, Item::Records(records, millis_behind_latest)).await;
                 }
                 Some(Event::ShardEnded(id)) => self.push(&id, Item::End).await,
+                Some(Event::Unreadable(Unreadable { lease: Some(id), error: Some(error) })) => match Error::from(error)
+                {
+                    error if error.kind() == ErrorKind::Corrupt => self.push(&id, Item::Corrupt(error)).await,
+                    error => tracing::warn!(shard = id.shard_id, %error, "reading failed; the server retries"),
+                },
                 Some(Event::Revoked(id)) => {
                     self.leases.get(&id.epoch).iter().for_each(|lease| lease.stop(Stop::Handover))
                 }

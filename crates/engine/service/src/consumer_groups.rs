@@ -51,6 +51,8 @@ pub enum GroupEvent {
         generation: u64,
         /// The previous owner's checkpoint.
         checkpoint: Option<Checkpoint>,
+        /// Where reading starts if there is no checkpoint.
+        start: Option<GroupStart>,
     },
     /// The next records of a shard.
     Records {
@@ -66,6 +68,8 @@ pub enum GroupEvent {
     ShardEnded(LeaseId),
     /// The lease has ended.
     Released(LeaseId),
+    /// The next records of the shard cannot be read. The lease stays, and reading is retried.
+    Unreadable(LeaseId, ApiError),
 }
 
 /// A worker's events. An error is the last item. Dropping it leaves the leases to expire.

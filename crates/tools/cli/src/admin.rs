@@ -13,8 +13,9 @@ pub(crate) use backup::InvalidStore;
 pub use backup::S3_KEY_VARIABLES;
 pub use client::{CallError, fetch_status};
 
-use crate::args::Listing;
+use crate::args::{Listing, or_default_endpoint};
 use crate::output;
+use crate::profile::Profile;
 use anabranch_admin_api::{Empty, HotShards, SHARD_HOT};
 use anabranch_client::{ClientConfig, Credentials};
 use clap::{Args, Subcommand};
@@ -69,27 +70,32 @@ pub(crate) async fn run(command: AdminCommand) -> anyhow::Result<()> {
 
 #[derive(Debug, Clone, Args)]
 pub struct ClientArgs {
-    /// URLs of nodes, separated by commas. The first that works is used.
-    #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL", default_value = "http://127.0.0.1:4567")]
+    /// URLs of nodes, separated by commas. The first that works is used [default: http://127.0.0.1:4567].
+    #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL")]
     endpoint: Vec<Urls>,
     /// PEM file with CAs to trust for https://, in addition to the system's [default: $AWS_CA_BUNDLE].
     #[arg(long, env = "ANABRANCH_CA_FILE", value_name = "FILE")]
     ca_file: Option<OsString>,
     #[command(flatten)]
+    profile: Profile,
+    #[command(flatten)]
     listing: Listing,
 }
 
 impl ClientArgs {
-    fn urls(&self) -> impl Iterator<Item = &String> {
-        self.endpoint.iter().flat_map(|urls| &urls.0)
+    fn urls(&self) -> Vec<String> {
+        or_default_endpoint(self.endpoint.iter().flat_map(|urls| urls.0.clone()).collect())
     }
 
-    /// A client that signs with the environment's credentials, if there are any.
-    fn client(&self) -> Result<AdminClient, CallError> {
-        self.client_with(match Credentials::from_env()? {
+    /// A client that signs with the credentials of the profile or the environment, if there are any.
+    fn client(&self) -> anyhow::Result<AdminClient> {
+        let credentials = self.profile.credentials()?.or(Credentials::from_env()?);
+        let mut config = match credentials {
             Some(_) => ClientConfig::from_env(self.urls())?,
             None => ClientConfig::new(self.urls()),
-        })
+        };
+        config.credentials = credentials;
+        Ok(self.client_with(config)?)
     }
 
     fn client_with(&self, mut config: ClientConfig) -> Result<AdminClient, CallError> {

@@ -1,39 +1,65 @@
 //! The options and values that several commands share.
 
-use anabranch_client::{Client, ClientConfig, Error, Start};
+use crate::output::note;
+use crate::profile::Profile;
+use anabranch_client::{Client, ClientConfig};
 use anabranch_runtime::TASK_SPAN_TARGET;
 use anabranch_telemetry::{LogFilter, LogFormat, Telemetry, TelemetryError, TelemetryOptions};
 use anabranch_types::ShardId;
 use clap::{Args, ValueEnum};
 use std::ffi::OsString;
-use std::time::{SystemTime, UNIX_EPOCH};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
-/// The value name of `--from`.
-pub(crate) const FROM: &str = "start|now|TIME|DURATION";
+const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:4567";
+/// The variables from which AWS's tools take the endpoint of Kinesis, in their order of precedence.
+const AWS_ENDPOINT_VARIABLES: [&str; 2] = ["AWS_ENDPOINT_URL_KINESIS", "AWS_ENDPOINT_URL"];
 
 #[derive(Debug, Args)]
 pub(crate) struct Connection {
-    /// URLs of nodes, separated by commas. The first that works is used.
-    #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL", default_value = "http://127.0.0.1:4567")]
+    /// URLs of nodes, separated by commas. The first that works is used [default: http://127.0.0.1:4567].
+    #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL")]
     #[arg(global = true, value_delimiter = ',', display_order = 100)]
     endpoint: Vec<String>,
     /// PEM file of certificate authorities to trust in addition to the system's [default: AWS_CA_BUNDLE].
     #[arg(long, env = "ANABRANCH_CA_FILE", value_name = "FILE", global = true, display_order = 101)]
     ca_file: Option<OsString>,
+    #[command(flatten)]
+    profile: Profile,
 }
 
 impl Connection {
-    /// Fails at once if no endpoint is reachable. Later failures are retried.
-    pub async fn open(self) -> Result<Client, Error> {
-        let urls = self.endpoint.iter().map(|url| url.trim()).filter(|url| !url.is_empty());
-        let mut config = ClientConfig::from_env(urls)?;
+    /// Fails at once if no endpoint is reachable, or none is a node. Later failures are retried.
+    pub async fn open(self) -> anyhow::Result<Client> {
+        let urls = or_default_endpoint(self.endpoint);
+        let mut config = ClientConfig::from_env(urls.iter().map(|url| url.trim()).filter(|url| !url.is_empty()))?;
         config.ca_file = self.ca_file.filter(|path| !path.is_empty()).map(Into::into).or(config.ca_file);
+        config.credentials = self.profile.credentials()?.or(config.credentials);
         let client = Client::new(config)?;
-        client.connect().await?;
+        client.verify().await?;
         Ok(client)
     }
+}
+
+/// Returns `urls`, or else the default. It warns if AWS's tools in the same shell use another endpoint than that.
+pub(crate) fn or_default_endpoint(urls: Vec<String>) -> Vec<String> {
+    if !urls.is_empty() {
+        return urls;
+    }
+    if let Some(warning) = ignored_endpoint(|name| std::env::var(name).ok()) {
+        note(&warning);
+    }
+    vec![DEFAULT_ENDPOINT.to_owned()]
+}
+
+fn ignored_endpoint(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+    let set = |name| Some((name, variable(name).filter(|url| !url.trim().is_empty())?));
+    let (name, url) = AWS_ENDPOINT_VARIABLES.into_iter().find_map(set)?;
+    let plain = url.trim().trim_end_matches('/').to_ascii_lowercase().replace("//localhost:", "//127.0.0.1:");
+    (plain != DEFAULT_ENDPOINT).then(|| {
+        format!(
+            "WARNING: this command uses {DEFAULT_ENDPOINT} and ignores {name}={url}; choose a node with --endpoint or \
+             ANABRANCH_ENDPOINT"
+        )
+    })
 }
 
 #[derive(Debug, Clone, Copy, Args)]
@@ -74,28 +100,6 @@ impl LogArgs {
     }
 }
 
-/// Parses the value of `--from`.
-pub(crate) fn start(text: &str) -> Result<Start, String> {
-    start_at(text.trim(), SystemTime::now())
-}
-
-fn start_at(text: &str, now: SystemTime) -> Result<Start, String> {
-    match text.to_ascii_lowercase().as_str() {
-        "start" | "oldest" | "trim_horizon" => return Ok(Start::Oldest),
-        "now" | "latest" => return Ok(Start::Latest),
-        _ => {}
-    }
-    let ago = |span| now.checked_sub(span).unwrap_or(UNIX_EPOCH);
-    let time = OffsetDateTime::parse(&text.replacen(' ', "T", 1), &Rfc3339).map(SystemTime::from);
-    match time.ok().or_else(|| humantime::parse_duration(text).ok().map(ago)) {
-        Some(time) if time > now => Err("this time is in the future".to_owned()),
-        Some(time) => Ok(Start::At(time.max(UNIX_EPOCH))),
-        None => {
-            Err("use start, now, a time with a zone such as 2026-01-02T15:04:05Z, or an age such as 15m".to_owned())
-        }
-    }
-}
-
 /// Parses a shard's ID or its number.
 pub(crate) fn shard(text: &str) -> Result<String, String> {
     let shard = text.parse().map(ShardId).ok().or_else(|| ShardId::parse(text).ok());
@@ -107,21 +111,15 @@ pub(crate) fn shard(text: &str) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     #[test]
-    fn a_start_is_a_word_a_time_with_a_zone_or_an_age() {
-        let at = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
-        let parse = |text| start_at(text, at(7_200));
-        assert_eq!((parse("start"), parse("NOW")), (Ok(Start::Oldest), Ok(Start::Latest)));
-        for text in ["1h", "30m 30min", "1970-01-01T01:00:00Z", "1970-01-01 03:00:00+02:00"] {
-            assert_eq!(parse(text), Ok(Start::At(at(3_600))), "{text}");
-        }
-        for text in ["500years", "0001-01-01T00:00:00Z"] {
-            assert_eq!(parse(text), Ok(Start::At(UNIX_EPOCH)), "{text}");
-        }
-        for text in ["", "15", "-1h", "1970-01-01T01:00:00", "01/02/1970", "1970-01-02T00:00:00Z"] {
-            assert!(parse(text).is_err(), "{text}");
-        }
+    fn only_an_aws_endpoint_that_differs_from_the_default_gets_a_warning() {
+        let warning = |kinesis: &str, all: &str| {
+            ignored_endpoint(|name| Some(if name.ends_with("KINESIS") { kinesis } else { all }.to_owned()))
+        };
+        assert_eq!(warning("", ""), None);
+        assert_eq!(warning("http://localhost:4567/", "http://s3:9000"), None);
+        assert!(warning("http://a:1", "").is_some_and(|text| text.contains("AWS_ENDPOINT_URL_KINESIS=http://a:1")));
+        assert!(warning("", "http://a:1").is_some_and(|text| text.contains("AWS_ENDPOINT_URL=http://a:1")));
     }
 }

@@ -1,10 +1,14 @@
 //! `anabranch consumer`: inspects and manages consumer groups.
 
+mod skip;
+
 use crate::Connection;
-use crate::args::{FROM, Listing, start};
+use crate::args::Listing;
 use crate::output::{self, cell, escape, print, table};
+use crate::times::{FROM, start};
 use anabranch_client::proto::*;
 use anabranch_client::{Client, Error, ErrorKind, Start, group_ref, stream_ref};
+use anabranch_types::SequenceNumber;
 use clap::{Args, Subcommand};
 use futures::future::join_all;
 use serde::Serialize;
@@ -45,6 +49,17 @@ enum Command {
         /// Where the group restarts, as for `tail`.
         #[arg(long, alias = "to", value_name = FROM, value_parser = start)]
         from: Start,
+    },
+    /// Skip corrupt records that a group has reached. Its running workers continue after them.
+    Skip {
+        #[command(flatten)]
+        group: GroupName,
+        /// The sequence number after which to continue, from the error. It identifies the shard.
+        #[arg(long, value_name = "SEQUENCE_NUMBER", value_parser = SequenceNumber::parse)]
+        through: SequenceNumber,
+        /// Also skip readable records between the group's checkpoint and that number.
+        #[arg(long)]
+        force: bool,
     },
     /// Delete a group with its checkpoints. Its running workers stop.
     Delete(GroupName),
@@ -113,6 +128,9 @@ pub(crate) async fn run(args: ConsumerArgs) -> anyhow::Result<()> {
                 .call_once(request, |c, request| async move { c.groups().reset_consumer_group(request).await })
                 .await?;
             print(&format!("reset group {} of {}", group.name(), group.stream))
+        }
+        Command::Skip { group, through, force } => {
+            print(&skip::skip(client, (&group.stream, group.name()), through, force).await?)
         }
         Command::Delete(group) => {
             let request = DeleteConsumerGroupRequest { group: group_ref(&group.stream, group.name()) };

@@ -12,9 +12,11 @@ mod multilang;
 mod output;
 mod printer;
 mod process;
+mod profile;
 mod put;
 mod read;
 mod stream;
+mod times;
 
 pub use admin::{CallError, ClientArgs, S3_KEY_VARIABLES, fetch_status};
 pub use process::{Signals, StopSignal, raise_open_file_limit};
@@ -45,7 +47,7 @@ pub enum Command {
 pub enum DataCommand {
     /// Create, list, describe, reshard or delete streams.
     Stream(stream::StreamArgs),
-    /// Write one record per line of files or standard input.
+    /// Write the lines of files or standard input as records, or each file as one record.
     Put(put::PutArgs),
     /// Print the records of all shards as they arrive.
     Tail(read::TailArgs),
@@ -79,6 +81,7 @@ pub fn run(command: Command) -> Result<(), Failure> {
     result.map_err(|error| {
         let is_invalid = error.is::<anabranch_agent::ConfigError>()
             || error.is::<anabranch_multilang::ConfigError>()
+            || error.is::<profile::InvalidProfile>()
             || error.is::<admin::InvalidStore>();
         let failed = if error.is::<Interrupted>() { INTERRUPTED } else { FAILED };
         Failure { message: format!("{error:#}"), exit_code: if is_invalid { WRONG_USAGE } else { failed } }
@@ -111,6 +114,7 @@ fn explain(error: &anyhow::Error) -> Failure {
     let cause = error.downcast_ref::<Error>();
     let exit_code = match cause.map(Error::kind) {
         Some(ErrorKind::Config) => WRONG_USAGE,
+        _ if error.is::<profile::InvalidProfile>() => WRONG_USAGE,
         _ if error.is::<Interrupted>() => INTERRUPTED,
         _ => FAILED,
     };
@@ -125,6 +129,10 @@ fn hint(error: &Error) -> Option<&'static str> {
     // The server has one code for each missing resource, and only its message names the kind.
     let text = error.to_string();
     Some(match error.kind() {
+        // These are about the server's master keys, whatever their kind.
+        _ if !error.is_retryable() && error.code().is_some_and(|code| code.starts_with("KMS")) => {
+            "every gateway needs that master key, enabled, in its key file (--key-file). The server's log has the cause"
+        }
         ErrorKind::NotFound if text.starts_with("Consumer group") => {
             "`anabranch consumer ls STREAM` lists the groups, and `anabranch consume` creates one"
         }
@@ -136,7 +144,13 @@ fn hint(error: &Error) -> Option<&'static str> {
             "use an access key whose policies allow this action"
         }
         ErrorKind::Denied => {
-            "set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION to values that the server accepts"
+            "set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION to values that the server accepts, or use \
+             --profile. AWS_PROFILE has no effect"
+        }
+        ErrorKind::Unavailable
+            if text.contains("HTTP/2 was not negotiated") || text.contains("NoApplicationProtocol") =>
+        {
+            "this server lacks HTTP/2, so it is not an Anabranch node. Use the URL of a node, or of a proxy for gRPC"
         }
         ErrorKind::Unavailable if text.contains("certificate") => {
             "give the server's certificate authority with --ca-file, and use a host name that its certificate has"

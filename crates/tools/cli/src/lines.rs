@@ -12,7 +12,9 @@ pub(crate) struct Lines<R> {
     input: io::Chain<io::Cursor<Vec<u8>>, R>,
     /// Decodes a code unit, if the input is UTF-16.
     utf16: Option<fn([u8; 2]) -> u16>,
-    bytes_max: usize,
+    /// The size limit of a record, and that of the line that holds it.
+    record_bytes_max: usize,
+    pub bytes_max: usize,
     is_first: bool,
     /// The remaining lines of an input that ends its lines with CR alone.
     split: VecDeque<Vec<u8>>,
@@ -36,6 +38,7 @@ impl<R: BufRead> Lines<R> {
         Ok(Lines {
             input: io::Cursor::new(head).chain(input),
             utf16,
+            record_bytes_max: bytes_max,
             bytes_max,
             is_first: true,
             split: VecDeque::new(),
@@ -62,7 +65,7 @@ impl<R: BufRead> Lines<R> {
             line.drain(..UTF8_BOM.len());
         }
         if is_cut || line.len() > self.bytes_max {
-            let limit = self.bytes_max;
+            let limit = self.record_bytes_max;
             return Err(invalid(format!("the line is longer than the stream's maximum record size of {limit} bytes")));
         }
         if std::mem::take(&mut self.is_first) && !has_line_feed {

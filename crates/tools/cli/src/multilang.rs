@@ -2,8 +2,9 @@
 
 use crate::args::LogArgs;
 use crate::process::{Signals, raise_open_file_limit};
+use crate::profile::Profile;
 use anabranch_multilang::{Config, Daemon};
-use clap::Args;
+use clap::{Args, ValueEnum};
 use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,14 +18,33 @@ pub struct MultilangArgs {
     /// URL of a node, or several separated by commas [default: kinesisEndpoint in the properties file].
     #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL")]
     endpoint: Option<String>,
+    /// Handling of the lines that the processors print in addition to protocol messages.
+    #[arg(long, env = "ANABRANCH_PROCESSOR_OUTPUT", value_name = "MODE", value_enum, default_value_t = Output::Log)]
+    processor_output: Output,
+    #[command(flatten)]
+    profile: Profile,
     #[command(flatten)]
     logs: LogArgs,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Output {
+    /// Log each line with its shard.
+    Log,
+    /// Copy each line unchanged to stdout or stderr.
+    Raw,
 }
 
 /// # Errors
 /// The properties file is invalid, the daemon or a processor failed, or a second signal interrupted the shutdown.
 pub(crate) fn run(args: MultilangArgs) -> anyhow::Result<()> {
-    let config = Config::load(&args.properties_file, args.endpoint.as_deref())?;
+    let mut config = Config::load(&args.properties_file, args.endpoint.as_deref())?;
+    if let Some(credentials) = args.profile.credentials()? {
+        config.set_credentials(credentials);
+    }
+    if args.processor_output == Output::Raw {
+        config.pass_output_through();
+    }
     let _telemetry = args.logs.start()?;
     for warning in config.warnings() {
         tracing::warn!("{warning}");

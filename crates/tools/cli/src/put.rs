@@ -1,4 +1,7 @@
-//! `anabranch put`: one record per line.
+//! `anabranch put`: one record per line or per file.
+
+mod json;
+mod pace;
 
 use crate::lines::Lines;
 use crate::output::{counted, note, progress};
@@ -6,16 +9,18 @@ use crate::{Connection, Interrupted, stop_on_signal};
 use anabranch_client::{Client, Producer, ProducerConfig, Receipt, UserRecord};
 use anabranch_types::{InvalidPartitionKey, PartitionKey};
 use anyhow::{Context, anyhow, bail};
-use clap::Args;
+use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
+use pace::Backlog;
 use serde_json::value::RawValue;
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, BufReader, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fmt, thread};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 /// The lines that are read ahead of the producer.
 const READ_AHEAD_LINES: usize = 4_096;
@@ -23,6 +28,8 @@ const READ_AHEAD_LINES: usize = 4_096;
 const READ_AHEAD_BYTES: usize = 12 << 20;
 /// More receipts than the producer's buffer has records.
 const RECEIPTS_MAX: usize = 1 << 17;
+/// A longer wait for the buffered records after an interruption is announced.
+const SILENCE_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 pub struct PutArgs {
@@ -31,10 +38,13 @@ pub struct PutArgs {
     /// Files to read, in order. `-` is standard input.
     #[arg(value_name = "FILE", default_value = "-")]
     files: Vec<PathBuf>,
-    /// Partition key of all records [default: the lines go to the shards in turn].
+    /// What a record is in the input.
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = Format::Lines)]
+    input: Format,
+    /// Partition key of all records [default: the records go to the shards in turn].
     #[arg(long, value_name = "KEY", value_parser = key, conflicts_with = "key_field")]
     key: Option<String>,
-    /// Read each line as a JSON object, and use this field as its partition key. `a.b` is a nested field.
+    /// Read each record's data as a JSON object, and use this field as its partition key. `a.b` is a nested field.
     #[arg(long, value_name = "FIELD")]
     key_field: Option<String>,
     /// Pack small records in the format of the Kinesis Producer Library. Consumers must de-aggregate them.
@@ -42,6 +52,16 @@ pub struct PutArgs {
     aggregate: bool,
     #[command(flatten)]
     connection: Connection,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Format {
+    /// Each line.
+    Lines,
+    /// Each line of `tail --output json`, with its data and its partition key.
+    Json,
+    /// Each whole file, byte for byte.
+    File,
 }
 
 fn key(text: &str) -> Result<String, InvalidPartitionKey> {
@@ -52,6 +72,8 @@ fn key(text: &str) -> Result<String, InvalidPartitionKey> {
 enum Keys {
     Fixed(String),
     Field(String),
+    /// The key that the input has for the record.
+    Own,
     /// A hash key in each shard, and the next one to use. One key per shard keeps the lines of a shard in order.
     InTurn(Vec<u128>, usize),
 }
@@ -65,10 +87,14 @@ impl Keys {
         Ok(Keys::InTurn(hash_keys, 0))
     }
 
-    fn record(&mut self, line: Vec<u8>) -> anyhow::Result<UserRecord> {
+    fn record(&mut self, own_key: Option<String>, line: Vec<u8>) -> anyhow::Result<UserRecord> {
         Ok(match self {
             Keys::Fixed(key) => UserRecord::new(key.clone(), line),
             Keys::Field(field) => UserRecord::new(field_of(&line, field)?, line),
+            Keys::Own => UserRecord::new(
+                own_key.context("the line has no partition_key; add it, or use --key or --key-field")?,
+                line,
+            ),
             Keys::InTurn(hash_keys, next) => {
                 let at = std::mem::replace(next, (*next + 1) % hash_keys.len());
                 UserRecord { explicit_hash_key: Some(hash_keys[at]), ..UserRecord::new(at.to_string(), line) }
@@ -81,9 +107,8 @@ impl Keys {
 fn field_of(line: &[u8], field: &str) -> anyhow::Result<String> {
     type Object<'a> = HashMap<String, &'a RawValue>;
     let parsed = serde_json::from_slice::<Object>(line);
-    // The parser sees one line, so its line number would mislead.
-    let cause = |error: serde_json::Error| error.to_string().replace(" at line 1 column ", " at column ");
-    let mut object = parsed.map_err(|error| anyhow!("--key-field needs one JSON object per line: {}", cause(error)))?;
+    let mut object =
+        parsed.map_err(|error| anyhow!("--key-field needs one JSON object per line: {}", json::cause(&error)))?;
     let mut path = field;
     let value = loop {
         if let Some(value) = object.get(path) {
@@ -100,13 +125,16 @@ fn field_of(line: &[u8], field: &str) -> anyhow::Result<String> {
     }
 }
 
-/// A line of an input.
+/// An input, or one of its lines.
 #[derive(Clone)]
-struct Place(Arc<str>, u64);
+struct Place(Arc<str>, Option<u64>);
 
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}, line {}", self.0, self.1)
+        match self.1 {
+            Some(line) => write!(f, "{}, line {line}", self.0),
+            None => f.write_str(&self.0),
+        }
     }
 }
 
@@ -114,6 +142,7 @@ type Line = anyhow::Result<(Place, UserRecord, OwnedSemaphorePermit)>;
 
 /// Reads the files on a thread of its own.
 struct Input {
+    format: Format,
     keys: Keys,
     bytes_max: usize,
     bar: ProgressBar,
@@ -129,19 +158,41 @@ impl Input {
             (path.to_string_lossy().into(), Box::new(File::open(path).with_context(|| path.display().to_string())?))
         };
         let input = BufReader::with_capacity(64 << 10, self.bar.wrap_read(input));
+        if self.format == Format::File {
+            let mut data = Vec::new();
+            input.take(self.bytes_max as u64 + 1).read_to_end(&mut data).with_context(|| name.to_string())?;
+            return self.send(Place(name, None), None, data);
+        }
         let mut lines = Lines::new(input, self.bytes_max).with_context(|| name.to_string())?;
+        if self.format == Format::Json {
+            lines.bytes_max = json::line_bytes_max(self.bytes_max);
+        }
+        let is_json = self.format == Format::Json || matches!(self.keys, Keys::Field(_));
         for number in 1.. {
-            let place = Place(Arc::clone(&name), number);
+            let place = Place(Arc::clone(&name), Some(number));
             let Some(line) = lines.read().with_context(|| place.to_string())? else { break };
-            if line.is_empty() || (matches!(self.keys, Keys::Field(_)) && line.trim_ascii().is_empty()) {
+            if line.is_empty() || (is_json && line.trim_ascii().is_empty()) {
                 continue;
             }
-            let memory = Arc::clone(&self.memory).acquire_many_owned(line.len().min(READ_AHEAD_BYTES) as u32);
-            let record = self.keys.record(line).with_context(|| place.to_string())?;
-            let line = Ok((place, record, wait(memory)?));
-            self.lines.blocking_send(line).map_err(|_| Interrupted)?;
+            let (key, data) = match self.format {
+                Format::Json => json::parse(&line).with_context(|| place.to_string())?,
+                Format::Lines | Format::File => (None, line),
+            };
+            self.send(place, key, data)?;
         }
         Ok(())
+    }
+
+    fn send(&mut self, place: Place, key: Option<String>, data: Vec<u8>) -> anyhow::Result<()> {
+        let limit = self.bytes_max;
+        anyhow::ensure!(
+            data.len() <= limit,
+            "{place}: the data exceeds the stream's maximum record size of {limit} bytes"
+        );
+        let memory = Arc::clone(&self.memory).acquire_many_owned(data.len().min(READ_AHEAD_BYTES) as u32);
+        let record = self.keys.record(key, data).with_context(|| place.to_string())?;
+        let line = Ok((place, record, wait(memory)?));
+        Ok(self.lines.blocking_send(line).map_err(|_| Interrupted)?)
     }
 }
 
@@ -169,17 +220,20 @@ fn check_files(files: &[PathBuf]) -> anyhow::Result<Option<u64>> {
 }
 
 pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
-    let PutArgs { stream, files, key, key_field, aggregate, connection } = args;
+    let PutArgs { stream, files, input: format, key, key_field, aggregate, connection } = args;
     let size = check_files(&files)?;
     let client = connection.open().await?;
     let bytes_max = client.describe_stream(&stream).await?.max_record_bytes as usize;
+    let options = pace::Options { stream: &stream, is_aggregated: aggregate, has_one_key: key.is_some() };
     let keys = match key.map(Keys::Fixed).or(key_field.map(Keys::Field)) {
         Some(keys) => keys,
+        None if format == Format::Json => Keys::Own,
         None => Keys::in_turn(&client, &stream).await?,
     };
     let bar = match size {
         _ if io::stdin().is_terminal() && files.iter().any(|path| is_stdin(path)) => {
-            note("Type one record per line. Ctrl-D ends the input.");
+            let unit = if format == Format::File { "the record" } else { "one record per line" };
+            note(&format!("Type {unit}. Ctrl-D ends the input."));
             ProgressBar::hidden()
         }
         Some(_) => progress("{wide_bar} {bytes}/{total_bytes}, {msg} written, {eta} left", size),
@@ -187,7 +241,7 @@ pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
     };
     let (sender, lines) = mpsc::channel(READ_AHEAD_LINES);
     let memory = Arc::new(Semaphore::new(READ_AHEAD_BYTES));
-    let mut input = Input { keys, bytes_max, bar: bar.clone(), memory, lines: sender };
+    let mut input = Input { format, keys, bytes_max, bar: bar.clone(), memory, lines: sender };
     let runtime = tokio::runtime::Handle::current();
     thread::spawn(move || {
         let _runtime = runtime.enter();
@@ -198,7 +252,14 @@ pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
     let mut config = ProducerConfig::new(&stream);
     config.aggregate = aggregate;
     let producer = Producer::new(&client, config);
-    let result = write(&producer, lines, &bar).await;
+    let reporting = async {
+        pace::report_throttling(&client, &producer, &bar, options).await;
+        std::future::pending().await
+    };
+    let result = tokio::select! {
+        result = write(&producer, lines, &bar) => result,
+        never = reporting => never,
+    };
     bar.finish_and_clear();
     let metrics = producer.metrics();
     let failures = match metrics.records_failed {
@@ -212,19 +273,26 @@ pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
 /// Writes lines until the input ends, a line fails or a signal arrives. It then waits for the buffered records.
 async fn write(producer: &Producer, mut lines: mpsc::Receiver<Line>, bar: &ProgressBar) -> anyhow::Result<()> {
     let stop = stop_on_signal()?;
-    let (issued, mut receipts) = mpsc::channel::<(Place, Receipt)>(RECEIPTS_MAX);
+    let (issued, mut receipts) = mpsc::channel::<(Place, usize, Receipt)>(RECEIPTS_MAX);
+    let (backlog, mut space) = watch::channel(Backlog::new());
     let feed = async {
         let (issued, mut last) = (issued, None);
         let all = async {
             while let Some(line) = lines.recv().await {
                 let (place, record, _memory) = line?;
-                let slot = issued.reserve().await?;
-                slot.send((place.clone(), producer.put(record).await.with_context(|| place.to_string())?));
+                drop(space.wait_for(Backlog::has_space).await?);
+                let (slot, cost) = (issued.reserve().await?, pace::cost(&record.data));
+                backlog.send_modify(|backlog| backlog.add(cost));
+                slot.send((place.clone(), cost, producer.put(record).await.with_context(|| place.to_string())?));
                 last = Some(place);
             }
             anyhow::Ok(())
         };
         let result = stop.run_until_cancelled(all).await;
+        if result.is_none() && tokio::time::timeout(SILENCE_MAX, producer.flush()).await.is_err() {
+            let pending = counted(producer.metrics().records_pending, "buffered record");
+            bar.suspend(|| note(&format!("stopping after {pending}; a second Ctrl-C exits at once, without them")));
+        }
         producer.flush().await;
         let interrupted = anyhow::Error::new(Interrupted);
         result.unwrap_or_else(|| match last {
@@ -235,8 +303,10 @@ async fn write(producer: &Producer, mut lines: mpsc::Receiver<Line>, bar: &Progr
     let confirm = async {
         let (mut first_failure, mut written) = (Ok(()), 0_u64);
         bar.set_message(counted(written, "record"));
-        while let Some((place, receipt)) = receipts.recv().await {
-            if let Err(error) = receipt.await {
+        while let Some((place, cost, receipt)) = receipts.recv().await {
+            let result = receipt.await;
+            backlog.send_modify(|backlog| backlog.remove(cost));
+            if let Err(error) = result {
                 stop.cancel();
                 first_failure = first_failure.and_then(|()| Err(error).context(place));
                 continue;

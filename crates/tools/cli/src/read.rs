@@ -1,15 +1,19 @@
 //! `anabranch tail` and `anabranch consume`.
 
-use crate::args::{FROM, start};
+mod last;
+
+use crate::args::shard;
 use crate::output::note;
 use crate::printer::{PrintArgs, Printer};
+use crate::times::{FROM, start, until};
 use crate::{Connection, stop_on_signal};
-use anabranch_client::{Consumer, ConsumerConfig, Event, Lease, Reader, Start};
+use anabranch_client::{Consumer, ConsumerConfig, Event, Lease, Reader, ReaderConfig, Start};
+use anabranch_types::SequenceNumber;
 use anyhow::Context;
-use clap::Args;
+use clap::{Args, value_parser};
 use std::io::IsTerminal;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -21,9 +25,26 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(35);
 pub struct TailArgs {
     /// Name or ARN of the stream.
     stream: String,
-    /// Where to start: the oldest record, the next new one, a time such as 2026-01-02T15:04:05Z, or an age such as 15m.
-    #[arg(long, value_name = FROM, default_value = "now", value_parser = start)]
-    from: Start,
+    /// Where to start: the oldest record, the next new one, a time such as 2026-01-02T15:04Z, or an age such as 15m
+    /// [default: now, or start with --exit-at-end or --until].
+    #[arg(long, value_name = FROM, value_parser = start)]
+    from: Option<Start>,
+    /// Start with the newest N records of all shards together.
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=1_000_000), conflicts_with = "from")]
+    last: Option<u32>,
+    /// Read only the shard of this sequence number, and start after it.
+    #[arg(long, value_name = "SEQUENCE_NUMBER", value_parser = SequenceNumber::parse)]
+    #[arg(conflicts_with_all = ["from", "last", "shard"])]
+    after: Option<SequenceNumber>,
+    /// Print only the records that arrived before this time or age, and then exit.
+    #[arg(long, value_name = "now|TIME|DURATION", value_parser = until)]
+    until: Option<SystemTime>,
+    /// Exit after the newest record of each shard, instead of waiting for more.
+    #[arg(long)]
+    exit_at_end: bool,
+    /// Read only these shards, without their children: IDs or numbers, separated by commas [default: all].
+    #[arg(long, value_name = "SHARD", value_delimiter = ',', value_parser = shard)]
+    shard: Vec<String>,
     #[command(flatten)]
     print: PrintArgs,
     #[command(flatten)]
@@ -52,13 +73,34 @@ pub struct ConsumeArgs {
 pub(crate) async fn tail(args: TailArgs) -> anyhow::Result<()> {
     let stop = stop_on_signal()?;
     let mut printer = Printer::new(&args.print, &stop)?;
-    let open = async { Reader::open(&args.connection.open().await?, &args.stream, args.from).await };
-    let Some(mut reader) = stop.run_until_cancelled(open).await.transpose()? else { return Ok(()) };
-    if args.from == Start::Latest && std::io::stderr().is_terminal() {
-        note("Waiting for new records. `--from start` also prints the earlier ones.");
+    let has_end = args.exit_at_end || args.until.is_some();
+    let start = args.from.unwrap_or(if has_end || args.after.is_some() { Start::Oldest } else { Start::Latest });
+    if let (Start::At(from), Some(until)) = (start, args.until) {
+        anyhow::ensure!(from < until, "--until must be later than --from; a larger age is an earlier time");
     }
-    while let Some(batch) = stop.run_until_cancelled(reader.next()).await {
-        printer.print(&batch?).await;
+    let mut config = ReaderConfig::new(&args.stream, start);
+    (config.shards, config.until, config.stop_at_newest) = (args.shard, args.until, args.exit_at_end);
+    if let Some(number) = args.after {
+        (config.shards, config.after) = (vec![number.epoch.shard.to_string()], Some(number.to_string()));
+    }
+    let open = async {
+        let client = args.connection.open().await?;
+        let surplus = match args.last {
+            Some(count) => last::narrow(&client, &mut config, count as usize).await?,
+            None => last::Surplus::default(),
+        };
+        anyhow::Ok((Reader::with_config(&client, config).await?, surplus))
+    };
+    let Some((mut reader, mut surplus)) = stop.run_until_cancelled(open).await.transpose()? else { return Ok(()) };
+    if start == Start::Latest && args.last.is_none() && std::io::stderr().is_terminal() {
+        note("Waiting for new records. `--last 10` or `--from start` also prints earlier ones.");
+    }
+    while let Some(Some(mut batch)) = stop.run_until_cancelled(reader.try_next()).await.transpose()? {
+        surplus.remove_from(&mut batch);
+        printer.print(&batch).await;
+    }
+    if !has_end && !stop.is_cancelled() {
+        note(&format!("The shards are closed. `anabranch stream describe {}` shows their children.", args.stream));
     }
     printer.result()
 }
@@ -104,6 +146,10 @@ async fn print_shard(mut lease: Lease, printer: Arc<Mutex<Printer>>, stop: Cance
 
     let mut is_stored = true;
     while let Some(event) = stop.run_until_cancelled(lease.next()).await {
+        if let Some(error) = event.as_ref().err().filter(|error| error.kind() == anabranch_client::ErrorKind::Corrupt) {
+            tracing::error!(%error, "a shard waits until its corrupt records are skipped");
+            continue;
+        }
         match event? {
             Event::Records(batch) => {
                 let Some(last) = printer.lock().await.print(&batch).await else { continue };

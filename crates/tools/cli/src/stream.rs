@@ -35,6 +35,9 @@ enum Command {
         /// Let the number of shards follow the traffic.
         #[arg(long, conflicts_with = "shards")]
         on_demand: bool,
+        /// Succeed without a change if the stream exists, even with other settings.
+        #[arg(long)]
+        if_not_exists: bool,
     },
     /// List the streams.
     #[command(alias = "list")]
@@ -111,7 +114,10 @@ fn retention_hours(text: &str) -> Result<u64, &'static str> {
 pub(crate) async fn run(args: StreamArgs) -> anyhow::Result<()> {
     let client = &args.connection.open().await?;
     match args.command {
-        Command::Create { name, shards, on_demand } => create(client, &name, shards, on_demand).await,
+        Command::Create { name, shards, on_demand, if_not_exists } => match if_not_exists {
+            true => create_if_missing(client, &name, shards, on_demand).await,
+            false => create(client, &name, shards, on_demand).await,
+        },
         Command::Ls(listing) => describe::list(client, listing).await,
         Command::Describe { stream, listing } => describe::describe(client, &stream, listing).await,
         Command::Scale { stream, shards } => scale(client, &stream, shards).await,
@@ -136,6 +142,26 @@ async fn create(client: &Client, name: &str, shard_count: u32, on_demand: bool) 
     spinner.finish_and_clear();
     let shards = if on_demand { "on-demand capacity".to_owned() } else { counted(shard_count.into(), "shard") };
     print(&format!("created {name} with {shards}"))
+}
+
+async fn create_if_missing(client: &Client, name: &str, shard_count: u32, on_demand: bool) -> anyhow::Result<()> {
+    let kind = |error: &anyhow::Error| error.downcast_ref().map(anabranch_client::Error::kind);
+    // Look first, because creating can fail on a quota although the stream exists.
+    let existing = match wait_until_active(client, name).await {
+        Err(error) if kind(&error) == Some(ErrorKind::NotFound) => {
+            match create(client, name, shard_count, on_demand).await {
+                // Another client was faster.
+                Err(error) if kind(&error) == Some(ErrorKind::InUse) => wait_until_active(client, name).await?,
+                created => return created,
+            }
+        }
+        existing => existing?,
+    };
+    print(&format!(
+        "{} exists already, with {}",
+        existing.name,
+        counted(existing.open_shard_count.into(), "open shard")
+    ))
 }
 
 async fn scale(client: &Client, stream: &str, target: u32) -> anyhow::Result<()> {

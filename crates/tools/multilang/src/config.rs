@@ -1,6 +1,6 @@
 //! Reads the properties file of MultiLangDaemon.
 
-use anabranch_client::{ClientConfig, ConsumerConfig, Start, node_url};
+use anabranch_client::{ClientConfig, ConsumerConfig, Credentials, Start, node_url};
 use java_properties::{Line, LineContent, PropertiesIter};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -33,12 +33,16 @@ pub struct Config {
 pub(crate) struct ProcessorConfig {
     pub program: String,
     pub arguments: Vec<String>,
-    /// The `sequenceNumber` of `initialize` for a shard without a checkpoint.
-    pub start_name: &'static str,
+    /// The start in the file. It is assumed for a shard without a checkpoint if the node does not report one.
+    pub start: Start,
     pub records_max: usize,
     /// The idle time after which the processor receives an empty batch.
     pub empty_batch_after: Option<Duration>,
     pub response_timeout: Option<Duration>,
+    /// The interval of the warnings about an unfinished action.
+    pub warn_after: Duration,
+    /// Whether the processor's own output is copied unchanged instead of logged.
+    pub is_output_raw: bool,
 }
 
 impl Config {
@@ -56,6 +60,16 @@ impl Config {
         config.map_err(|problem| ConfigError { path: path.to_owned(), problem })
     }
 
+    /// Replaces the daemon's credentials. The processors do not receive them.
+    pub fn set_credentials(&mut self, credentials: Credentials) {
+        self.client.credentials = Some(credentials);
+    }
+
+    /// Copies the processors' own output to this process's stdout and stderr, instead of logging it.
+    pub fn pass_output_through(&mut self) {
+        self.processor.is_output_raw = true;
+    }
+
     /// Names the keys that have no effect.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
@@ -66,15 +80,14 @@ impl Config {
         let name = keys.take("streamName");
         let stream = keys.take("streamArn").or(name).ok_or_else(|| keys.missing("streamName"))?;
         let mut consumer = ConsumerConfig::new(stream, keys.require("applicationName")?);
-        let (start, start_name) = start(&mut keys)?;
-        consumer.start = start;
+        consumer.start = start(&mut keys)?;
         consumer.checkpoint_interval = None;
         let failover = keys.millis("failoverTimeMillis")?;
         consumer.lease_time = failover.map(|time| time.clamp(Duration::from_secs(1), Duration::from_secs(3600)));
         if let Some(worker) = keys.take("workerId").or(keys.take("workerIdentifier")) {
             consumer.worker_name = worker;
         }
-        let processor = processor(&mut keys, start_name)?;
+        let processor = processor(&mut keys, consumer.start)?;
         let client = client(&mut keys, endpoint)?;
         let shutdown_grace = keys.millis("shutdownGraceMillis")?.unwrap_or(Duration::from_secs(20));
         Ok(Config { client, consumer, processor, shutdown_grace, warnings: keys.warnings() })
@@ -98,29 +111,32 @@ fn client(keys: &mut Properties, endpoint: Option<&str>) -> Result<ClientConfig,
     Ok(client)
 }
 
-fn processor(keys: &mut Properties, start_name: &'static str) -> Result<ProcessorConfig, String> {
+fn processor(keys: &mut Properties, start: Start) -> Result<ProcessorConfig, String> {
     let command = keys.require("executableName")?;
     let mut words = command.split_whitespace().map(str::to_owned);
     let idle = keys.millis("idleTimeBetweenReadsInMillis")?.unwrap_or(Duration::from_secs(1));
     let records_max = keys.number("maxRecords", 1)?.unwrap_or(10_000);
+    let warn_after = keys.number("logWarningForTaskAfterMillis", 1)?.unwrap_or(30_000);
     Ok(ProcessorConfig {
         program: words.next().unwrap_or_default(),
         arguments: words.collect(),
-        start_name,
+        start,
         records_max: records_max as usize,
         empty_batch_after: keys.flag("callProcessRecordsEvenForEmptyRecordList")?.then_some(idle),
         response_timeout: keys.number("timeoutInSeconds", 1)?.map(|seconds| Duration::from_secs(seconds.into())),
+        warn_after: Duration::from_millis(warn_after.into()),
+        is_output_raw: false,
     })
 }
 
-fn start(keys: &mut Properties) -> Result<(Start, &'static str), String> {
+fn start(keys: &mut Properties) -> Result<Start, String> {
     let name = keys.take("initialPositionInStream");
     if let Some(seconds) = keys.number("initialPositionInStreamExtended", 0)? {
-        return Ok((Start::At(UNIX_EPOCH + Duration::from_secs(seconds.into())), "AT_TIMESTAMP"));
+        return Ok(Start::At(UNIX_EPOCH + Duration::from_secs(seconds.into())));
     }
     match name.map(|name| name.to_ascii_uppercase()).as_deref() {
-        None | Some("LATEST") => Ok((Start::Latest, "LATEST")),
-        Some("TRIM_HORIZON") => Ok((Start::Oldest, "TRIM_HORIZON")),
+        None | Some("LATEST") => Ok(Start::Latest),
+        Some("TRIM_HORIZON") => Ok(Start::Oldest),
         Some("AT_TIMESTAMP") => Err("AT_TIMESTAMP needs initialPositionInStreamExtended, in seconds since 1970".into()),
         Some(other) => {
             Err(format!("initialPositionInStream must be TRIM_HORIZON, LATEST or AT_TIMESTAMP, not {other:?}"))

@@ -38,7 +38,13 @@ impl Daemon {
     /// # Errors
     /// If no node is available, the stream does not exist, or access is denied.
     pub async fn join(config: Config) -> Result<Self, DaemonError> {
-        let consumer = Consumer::join(&Client::new(config.client)?, config.consumer).await?;
+        let client = Client::new(config.client)?;
+        match client.verify().await {
+            // A node may be starting, and joining retries.
+            Err(error) if error.is_retryable() => {}
+            verified => verified?,
+        }
+        let consumer = Consumer::join(&client, config.consumer).await?;
         Ok(Daemon { consumer, processor: Arc::new(config.processor), shutdown_grace: config.shutdown_grace })
     }
 

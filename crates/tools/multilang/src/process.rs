@@ -2,7 +2,7 @@
 
 use crate::config::ProcessorConfig;
 use crate::protocol::{Action, Message};
-use std::io;
+use std::io::{self, Write};
 use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// The rest of a longer line of output is dropped.
+/// The rest of a longer line is not logged.
 const LINE_BYTES_MAX: u64 = 64 << 10;
 /// The messages that are read ahead. A correct processor sends one at a time.
 const MESSAGES_MAX: usize = 16;
@@ -58,7 +58,7 @@ pub(crate) struct Process {
     watchdog: Child,
     stdin: ChildStdin,
     messages: mpsc::Receiver<Message>,
-    readers: JoinSet<()>,
+    readers: JoinSet<io::Result<()>>,
 }
 
 impl Process {
@@ -87,8 +87,8 @@ impl Process {
         let ((stdin, stdout), stderr) = pipes.expect("all three are piped");
         let (sender, messages) = mpsc::channel(MESSAGES_MAX);
         let mut readers = JoinSet::new();
-        readers.spawn(read_output(stdout, shard.into(), Some(sender)));
-        readers.spawn(read_output(stderr, shard.into(), None));
+        readers.spawn(read_output(stdout, shard.into(), Some(sender), config.is_output_raw));
+        readers.spawn(read_output(stderr, shard.into(), None, config.is_output_raw));
         Ok(Process { child, watchdog, stdin, messages, readers })
     }
 
@@ -134,35 +134,69 @@ impl Process {
     }
 }
 
-/// Forwards the messages of stdout, and logs all other output. `messages` is `None` for stderr.
-async fn read_output(pipe: impl AsyncRead + Unpin, shard: Arc<str>, messages: Option<mpsc::Sender<Message>>) {
-    let (mut pipe, shard) = (BufReader::new(pipe), &*shard);
-    let source = if messages.is_some() { "stdout" } else { "stderr" };
-    while let Ok(Some(line)) = read_line(&mut pipe).await {
-        match messages.as_ref().and_then(|messages| Some((messages, Message::parse(&line)?))) {
-            Some((messages, message)) => drop(messages.send(message).await),
-            None if line.is_empty() => {}
-            None => tracing::info!(target: "processor", shard, source, "{line}"),
+/// Forwards the messages of stdout, and logs or copies all other output. `messages` is `None` for stderr.
+async fn read_output(
+    pipe: impl AsyncRead + Unpin,
+    shard: Arc<str>,
+    messages: Option<mpsc::Sender<Message>>,
+    is_raw: bool,
+) -> io::Result<()> {
+    let (mut pipe, shard, is_stdout) = (BufReader::new(pipe), &*shard, messages.is_some());
+    loop {
+        let mut part = read_part(&mut pipe).await?;
+        if part.is_empty() {
+            return Ok(());
+        }
+        let mut line = String::from_utf8_lossy(&part).trim_end().to_owned();
+        if let Some((messages, message)) = messages.as_ref().and_then(|to| Some((to, Message::parse(&line)?))) {
+            skip_rest(&mut pipe, part).await?;
+            drop(messages.send(message).await);
+        } else if !is_raw {
+            if let dropped @ 1.. = skip_rest(&mut pipe, part).await? {
+                line += &format!(" [{dropped} more bytes]");
+            }
+            if !line.is_empty() {
+                tracing::info!(target: "processor", shard, source = if is_stdout { "stdout" } else { "stderr" }, "{line}");
+            }
+        // The libraries surround each message with empty lines.
+        } else if !(is_stdout && part.trim_ascii().is_empty() && !is_cut(&part)) {
+            while is_cut(&part) {
+                copy(part, is_stdout).await;
+                part = read_part(&mut pipe).await?;
+            }
+            copy(part, is_stdout).await;
         }
     }
 }
 
-/// Reads a line in bounded memory. Returns `None` at the end of the input.
-async fn read_line(pipe: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Option<String>> {
-    let mut bytes = Vec::new();
-    if (&mut *pipe).take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes).await? == 0 {
-        return Ok(None);
+/// Reads a line, or the next part of a long one. The result is empty at the end of the input.
+async fn read_part(pipe: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Vec<u8>> {
+    let mut part = Vec::new();
+    pipe.take(LINE_BYTES_MAX).read_until(b'\n', &mut part).await?;
+    Ok(part)
+}
+
+fn is_cut(part: &[u8]) -> bool {
+    part.last().is_some_and(|last| *last != b'\n')
+}
+
+/// Skips the rest of the line that starts with `part`, and returns its length.
+async fn skip_rest(pipe: &mut (impl AsyncBufRead + Unpin), mut part: Vec<u8>) -> io::Result<usize> {
+    let mut skipped = 0;
+    while is_cut(&part) {
+        part = read_part(pipe).await?;
+        skipped += part.strip_suffix(b"\n").unwrap_or(&part).len();
     }
-    let (mut line, mut dropped) = (String::from_utf8_lossy(&bytes).trim_end().to_owned(), 0);
-    while bytes.last().is_some_and(|last| *last != b'\n') {
-        bytes.clear();
-        (&mut *pipe).take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes).await?;
-        dropped += bytes.strip_suffix(b"\n").unwrap_or(&bytes).len();
-    }
-    if dropped > 0 {
-        line += &format!(" [{dropped} more bytes]");
-    }
-    Ok(Some(line))
+    Ok(skipped)
+}
+
+/// A slow reader of our output slows the processor, so that no line is lost. A closed output does not stop it.
+async fn copy(part: Vec<u8>, is_stdout: bool) {
+    let write = move || match is_stdout {
+        true => io::stdout().write_all(&part).and_then(|()| io::stdout().flush()),
+        false => io::stderr().write_all(&part),
+    };
+    drop(tokio::task::spawn_blocking(write).await);
 }
 
 #[cfg(test)]
@@ -171,12 +205,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_long_line_is_cut_and_the_next_one_is_whole() {
-        let kept = "x".repeat(LINE_BYTES_MAX as usize);
-        let input = [kept.repeat(3).as_bytes(), b"\n\xff\r\nlast"].concat();
-        let (mut pipe, mut lines) = (&input[..], Vec::new());
-        while let Some(line) = read_line(&mut pipe).await.expect("a slice") {
-            lines.push(line);
+        let kept = vec![b'x'; LINE_BYTES_MAX as usize];
+        let input = [&kept.repeat(3)[..], b"\n\xff\r\nlast"].concat();
+        let mut pipe = &input[..];
+        for (start, rest) in [(&kept[..], 131_072), (b"\xff\r\n", 0), (b"last", 0), (b"", 0)] {
+            let part = read_part(&mut pipe).await.expect("a slice");
+            assert_eq!(part, start);
+            assert_eq!(skip_rest(&mut pipe, part).await.expect("a slice"), rest);
         }
-        assert_eq!(lines, [format!("{kept} [131072 more bytes]"), "\u{fffd}".to_owned(), "last".to_owned()]);
     }
 }

@@ -4,7 +4,7 @@ use crate::config::ProcessorConfig;
 use crate::process::{Process, ProcessorError};
 use crate::progress::{Progress, Target};
 use crate::protocol::{Action, Checkpoint, CheckpointError, Message};
-use anabranch_client::{Batch, ErrorKind, Event, Lease};
+use anabranch_client::{Batch, ErrorKind, Event, Lease, Start};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -54,7 +54,12 @@ struct Shard<'a> {
 impl Shard<'_> {
     async fn run(&mut self) -> Result<(), ProcessorError> {
         let (shard, checkpoint) = (self.lease.shard_id().to_owned(), self.lease.initial_checkpoint().cloned());
-        let sequence_number = checkpoint.as_ref().map_or(self.config.start_name, |at| &*at.sequence_number);
+        let start = match self.lease.start().unwrap_or(self.config.start) {
+            Start::Oldest => "TRIM_HORIZON",
+            Start::Latest => "LATEST",
+            Start::At(_) => "AT_TIMESTAMP",
+        };
+        let sequence_number = checkpoint.as_ref().map_or(start, |at| &*at.sequence_number);
         let sub_sequence_number = checkpoint.as_ref().and_then(|at| at.sub_sequence_number).unwrap_or(0);
         self.call(Action::Initialize { shard_id: &shard, sequence_number, sub_sequence_number }).await?;
         let reason = loop {
@@ -92,7 +97,13 @@ impl Shard<'_> {
             let message = tokio::select! {
                 biased;
                 message = self.process.receive() => message?,
-                event = self.lease.next() => return Ok(Some(event?)),
+                event = self.lease.next() => match event {
+                    Err(error) if error.kind() == ErrorKind::Corrupt => {
+                        tracing::error!(%error, "a shard waits until its corrupt records are skipped");
+                        continue;
+                    }
+                    event => return Ok(Some(event?)),
+                },
                 () = sleep_until(due), if idle.is_some() => return Ok(None),
             };
             self.handle(message, None).await?;
@@ -109,8 +120,25 @@ impl Shard<'_> {
         Ok(())
     }
 
-    /// Sends an action, and serves checkpoints until the processor sends its status.
+    /// Runs an action, and logs a warning at intervals until it ends.
     async fn call(&mut self, action: Action<'_>) -> Result<(), ProcessorError> {
+        let (shard, name, interval) = (self.lease.shard_id().to_owned(), action.name(), self.config.warn_after);
+        let (started, mut exchange) = (Instant::now(), std::pin::pin!(self.exchange(action)));
+        loop {
+            if let Ok(result) = timeout(interval, &mut exchange).await {
+                return result;
+            }
+            tracing::warn!(
+                shard = shard.as_str(),
+                action = name,
+                seconds = started.elapsed().as_secs(),
+                "the processor has not finished its action, so the shard is stalled; timeoutInSeconds sets a limit"
+            );
+        }
+    }
+
+    /// Sends an action, and serves checkpoints until the processor sends its status.
+    async fn exchange(&mut self, action: Action<'_>) -> Result<(), ProcessorError> {
         let (name, limit) = (action.name(), self.config.response_timeout.unwrap_or(Duration::MAX));
         let timed_out = |_| ProcessorError::TimedOut(name);
         let mut deadline = None;

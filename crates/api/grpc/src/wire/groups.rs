@@ -1,13 +1,13 @@
 //! Conversions for consumer groups.
 
 use super::{consumer_name_in, duration_out, record_out, stream_in, time_in};
-use crate::errors::CallError;
+use crate::errors::{CallError, error_message};
 use anabranch_api::group_limits::{LEASE_TIMES, WORKER_NAME_BYTES_MAX};
 use anabranch_api::{
     Checkpoint, Consume, Epoch, GroupDescription, GroupEvent, GroupSelector, GroupStart, GroupSummary, GroupUpdate,
     LeaseId, Release, ShardProgress, StreamSelector,
 };
-use anabranch_proto::v1::consume_response::{Event, Granted, Heartbeat, Records};
+use anabranch_proto::v1::consume_response::{Event, Granted, Heartbeat, Records, Unreadable};
 use anabranch_proto::v1::group_start::At;
 use anabranch_proto::v1::{self as proto, describe_consumer_group_response, list_consumer_groups_response};
 use anabranch_types::{SequenceNumber, ShardId};
@@ -124,6 +124,9 @@ pub(crate) fn event_out(
         GroupEvent::Revoked(lease) => Event::Revoked(out(lease)),
         GroupEvent::ShardEnded(lease) => Event::ShardEnded(out(lease)),
         GroupEvent::Released(lease) => Event::Released(out(lease)),
+        GroupEvent::Unreadable(lease, error) => {
+            Event::Unreadable(Unreadable { lease: Some(out(lease)), error: Some(error_message(&error, "")) })
+        }
     };
     proto::ConsumeResponse { event: Some(event) }
 }

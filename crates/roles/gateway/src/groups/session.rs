@@ -8,11 +8,12 @@ use super::Resolved;
 use super::reader::Reader;
 use crate::coordination::unexpected_reply;
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, ErrorCode, GroupEvent, GroupEvents, LeaseId, RequestContext, WorkerId};
+use anabranch_api::{ApiError, ErrorCode, GroupEvent, GroupEvents, GroupStart, LeaseId, RequestContext, WorkerId};
 use anabranch_coordination::{Query, Reply};
-use anabranch_lease::Assignment;
 use anabranch_lease::limits::LEASE_TIME_DEFAULT;
+use anabranch_lease::{Assignment, Position};
 use anabranch_runtime::OnFailure;
+use anabranch_types::Counter;
 use futures::channel::mpsc;
 use futures::future::{Either, select};
 use futures::{SinkExt, StreamExt};
@@ -70,6 +71,15 @@ pub(super) fn start(gateway: &Gateway, context: &RequestContext, group: Resolved
     let events =
         futures::stream::try_unfold(session, |mut session| async { Ok(Some((session.next().await?, session))) });
     events.boxed()
+}
+
+fn start_of(position: Position) -> Option<GroupStart> {
+    match position {
+        Position::Counter(Counter::ZERO) => Some(GroupStart::Oldest),
+        Position::Counter(_) => Some(GroupStart::Latest),
+        Position::Timestamp(time) => Some(GroupStart::Timestamp(time)),
+        Position::Checkpoint(_) | Position::End => None,
+    }
 }
 
 fn spawn(gateway: &Gateway, task: impl Future<Output = ()> + Send + 'static) {
@@ -159,6 +169,7 @@ impl Session {
                     lease: id,
                     generation: assignment.generation,
                     checkpoint,
+                    start: start_of(lease.position),
                 });
                 let token = Arc::new(());
                 let (shared, is_wanted) = (Arc::clone(&self.shared), Arc::downgrade(&token));

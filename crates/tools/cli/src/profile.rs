@@ -1,0 +1,136 @@
+//! `--profile`: an access key from AWS's shared credentials file.
+//!
+//! `AWS_PROFILE` does not select a profile. It usually names an AWS account, whose keys a node would reject.
+
+use crate::lines::Lines;
+use anabranch_client::Credentials;
+use clap::Args;
+use std::fs::File;
+use std::io::{BufRead, BufReader, Read};
+use std::path::PathBuf;
+
+const FILE_BYTES_MAX: usize = 1 << 20;
+const KEYS: [&str; 2] = ["aws_access_key_id", "aws_secret_access_key"];
+
+#[derive(Debug, Clone, Args)]
+pub(crate) struct Profile {
+    /// Profile in ~/.aws/credentials or AWS_SHARED_CREDENTIALS_FILE [default: the key in AWS_ACCESS_KEY_ID].
+    #[arg(long, env = "ANABRANCH_PROFILE", value_name = "NAME", global = true, display_order = 102)]
+    profile: Option<String>,
+}
+
+/// Its message never contains a value from the file.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot use the profile {name:?} of {}: {problem}", path.display())]
+pub(crate) struct InvalidProfile {
+    name: String,
+    path: PathBuf,
+    problem: String,
+}
+
+impl Profile {
+    /// `None` without `--profile`.
+    pub fn credentials(&self) -> Result<Option<Credentials>, InvalidProfile> {
+        let Some(name) = &self.profile else { return Ok(None) };
+        let path = std::env::var_os("AWS_SHARED_CREDENTIALS_FILE").filter(|path| !path.is_empty());
+        let mut path = path.map_or_else(|| "~/.aws/credentials".into(), PathBuf::from);
+        if let (Ok(rest), Some(home)) = (path.strip_prefix("~"), std::env::home_dir()) {
+            path = home.join(rest);
+        }
+        let file = File::open(&path).map_err(|error| error.to_string());
+        let found = file.and_then(|file| find(BufReader::new(file), name));
+        found.map(Some).map_err(|problem| InvalidProfile { name: name.clone(), path, problem })
+    }
+}
+
+fn find(file: impl BufRead, name: &str) -> Result<Credentials, String> {
+    let mut bytes = Vec::new();
+    if file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())? > FILE_BYTES_MAX
+    {
+        return Err("the file is larger than 1 MiB".to_owned());
+    }
+    let mut lines = Lines::new(&bytes[..], 2 * FILE_BYTES_MAX).map_err(|error| error.to_string())?;
+    let (mut profiles, mut values) = (Vec::<String>::new(), [None::<String>, None]);
+    for number in 1.. {
+        let Some(line) = lines.read().map_err(|error| error.to_string())? else { break };
+        let line = String::from_utf8_lossy(&line);
+        let line = without_comment(&line).trim();
+        if let Some(header) = line.strip_prefix('[') {
+            let (profile, _) = header.split_once(']').ok_or_else(|| format!("line {number} lacks its closing ]"))?;
+            profiles.push(profile.trim().to_owned());
+        } else if !line.is_empty() && profiles.last().is_some_and(|profile| profile == name) {
+            let (key, value) =
+                line.split_once(['=', ':']).ok_or_else(|| format!("line {number} is not KEY = VALUE"))?;
+            let Some(at) = KEYS.iter().position(|known| known.eq_ignore_ascii_case(key.trim())) else { continue };
+            let value = unquoted(value.trim());
+            if values[at].replace(value.to_owned()).is_some_and(|earlier| earlier != value) {
+                return Err(format!("line {number} gives {} a second value; remove one", KEYS[at]));
+            }
+        }
+    }
+    match values.map(|value| value.filter(|value| !value.is_empty())) {
+        [Some(access_key), Some(secret_key)] => Ok(Credentials::new(access_key, secret_key)),
+        _ if profiles.iter().all(|profile| profile != name) => {
+            Err(format!("the file has no [{name}]; its profiles are {profiles:?}"))
+        }
+        [access_key, _] => {
+            let missing = KEYS[usize::from(access_key.is_some())];
+            Err(format!("it has no {missing}; add one, because roles, SSO and credential_process are not supported"))
+        }
+    }
+}
+
+/// A comment starts with `#` or `;`, at the start of the line or after white space.
+fn without_comment(line: &str) -> &str {
+    let starts_word = |at: &usize| line[..*at].chars().next_back().is_none_or(char::is_whitespace);
+    &line[..line.match_indices(['#', ';']).map(|(at, _)| at).find(starts_word).unwrap_or(line.len())]
+}
+
+fn unquoted(value: &str) -> &str {
+    ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use anabranch_runtime::{Random, SeededRandom};
+
+    #[test]
+    fn a_profile_means_the_same_however_it_was_typed() {
+        for seed in 0..300 {
+            let random = SeededRandom::new(seed);
+            let pick = |forms: &[&'static str]| forms[random.u64() as usize % forms.len()];
+            let pair = |key: &str, value: &str| {
+                let (quote, comment) = (pick(&["", "\"", "'"]), pick(&["", " ", " # é", "\t; [x]"]));
+                format!("{}{key}{}{quote}{value}{quote}{comment}", pick(&["", "  "]), pick(&["=", " = ", ": "]))
+            };
+            let lines = [
+                pick(&["", "\u{feff}# [ci]"]),
+                "[default]",
+                "aws_access_key_id = other",
+                pick(&["[ci]", " [ ci ] ; ours"]),
+                &pair(pick(&["aws_access_key_id", "AWS_ACCESS_KEY_ID"]), "id"),
+                pick(&["", "region = eu-west-1", "#aws_access_key_id = old"]),
+                &pair("aws_secret_access_key", "a#b;c=d:e"),
+                pick(&["", "[next]"]),
+            ];
+            let file = lines.join(pick(&["\n", "\r\n", "\r"]));
+            assert_eq!(find(file.as_bytes(), "ci"), Ok(Credentials::new("id", "a#b;c=d:e")), "{file}");
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_cause_and_no_value() {
+        for (file, cause) in [
+            ("[profile ci]\naws_access_key_id = hidden", "its profiles are [\"profile ci\"]"),
+            ("[ci]\naws_access_key_id = hidden\naws_secret_access_key =", "no aws_secret_access_key"),
+            ("[ci]\nrole_arn = hidden", "no aws_access_key_id"),
+            ("[ci]\naws_access_key_id = a\n[ci]\naws_access_key_id = hidden", "line 4 gives"),
+            ("[ci]\nhidden", "line 2 is not"),
+            ("[ci]\n[hidden", "line 2 lacks"),
+        ] {
+            let error = find(file.as_bytes(), "ci").expect_err(file);
+            assert!(error.contains(cause) && !error.contains("hidden"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! The values of `--from` and `--until`.
+
+use crate::output::note;
+use anabranch_client::Start;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+/// The value name of `--from`.
+pub(crate) const FROM: &str = "start|now|TIME|DURATION";
+const DATE_LENGTH: usize = "2026-01-02".len();
+const FORMS: &str = "now, a date such as 2026-01-02, a time with a zone such as 2026-01-02T15:04Z, seconds since 1970, \
+                     or an age such as 15m";
+
+/// Parses the value of `--from`.
+pub(crate) fn start(text: &str) -> Result<Start, String> {
+    start_at(text.trim(), SystemTime::now()).inspect(|_| note_zone(text.trim()))
+}
+
+/// Parses the value of `--until`, which may be in the future.
+pub(crate) fn until(text: &str) -> Result<SystemTime, String> {
+    let time = time_at(text.trim(), SystemTime::now()).unwrap_or_else(|| Err(format!("use {FORMS}")));
+    time.inspect(|_| note_zone(text.trim()))
+}
+
+/// The user may have meant local midnight.
+fn note_zone(text: &str) {
+    if text.len() == DATE_LENGTH && calendar(text).is_some() {
+        note(&format!("note: {text} is read as {text}T00:00Z, which is midnight in UTC"));
+    }
+}
+
+fn start_at(text: &str, now: SystemTime) -> Result<Start, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "start" | "oldest" | "trim_horizon" => Ok(Start::Oldest),
+        "now" | "latest" => Ok(Start::Latest),
+        _ => match time_at(text, now).unwrap_or_else(|| Err(format!("use start, {FORMS}")))? {
+            time if time > now => Err("this time is in the future".to_owned()),
+            time => Ok(Start::At(time)),
+        },
+    }
+}
+
+/// `None` if the text has no known form, and an error if it is ambiguous.
+fn time_at(text: &str, now: SystemTime) -> Option<Result<SystemTime, String>> {
+    if text.eq_ignore_ascii_case("now") {
+        return Some(Ok(now));
+    }
+    let before = |age| now.checked_sub(age).unwrap_or(UNIX_EPOCH);
+    let time = age(text).map(|age| age.map(before)).or_else(|| epoch(text)).or_else(|| calendar(text))?;
+    Some(time.map(|time| time.max(UNIX_EPOCH)))
+}
+
+fn age(text: &str) -> Option<Result<Duration, String>> {
+    let age = humantime::parse_duration(text.to_ascii_lowercase().trim_end_matches(" ago")).ok()?;
+    Some(match text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M") {
+        true => Err("M can mean minutes or months; write m for minutes, or month".to_owned()),
+        false => Ok(age),
+    })
+}
+
+/// The length of a number decides its unit. Both ranges start in 1973.
+fn epoch(text: &str) -> Option<Result<SystemTime, String>> {
+    let (is_marked, number) = text.strip_prefix('@').map_or((false, text), |number| (true, number));
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let is_digits = whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit());
+    let count: u64 = whole.parse().ok().filter(|_| is_digits)?;
+    let nanos = format!("{fraction:0<9.9}").parse().ok()?;
+    Some(match whole.len() {
+        length @ ..=10 if is_marked || length >= 9 => Ok(UNIX_EPOCH + Duration::new(count, nanos)),
+        12 | 13 if !is_marked && fraction.is_empty() => Ok(UNIX_EPOCH + Duration::from_millis(count)),
+        _ => Err(format!(
+            "{text} is ambiguous; write an age with its unit such as 15m, a date such as 2026-01-02, or seconds since \
+             1970 with 10 digits"
+        )),
+    })
+}
+
+/// Completes the common short forms of ISO 8601 to RFC 3339.
+fn calendar(text: &str) -> Option<Result<SystemTime, String>> {
+    let upper = text.to_ascii_uppercase();
+    let (date, rest) = upper.split_at_checked(DATE_LENGTH).filter(|_| text.is_ascii())?;
+    let rest = if rest.is_empty() { "00:00Z" } else { rest.strip_prefix(['T', ' '])? };
+    let (clock, zone) = rest.split_at(rest.find(|c| !matches!(c, '0'..='9' | ':' | '.')).unwrap_or(rest.len()));
+    let seconds = if clock.len() == "15:04".len() { ":00" } else { "" };
+    let offset = match zone.trim() {
+        "" | "UTC" | "GMT" => "Z".to_owned(),
+        zone if zone.len() == "+01".len() => format!("{zone}:00"),
+        zone if zone.len() == "+0100".len() => format!("{}:{}", &zone[..3], &zone[3..]),
+        zone => zone.to_owned(),
+    };
+    let time = OffsetDateTime::parse(&format!("{date}T{clock}{seconds}{offset}"), &Rfc3339).ok()?;
+    Some(match zone {
+        "" => Err(format!(
+            "this can be UTC or local time; write {date}T{clock}Z for UTC, or add an offset such as +01:00"
+        )),
+        _ => Ok(time.into()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use anabranch_runtime::{Random, SeededRandom};
+
+    /// 2026-01-02T00:00Z.
+    const MIDNIGHT: u64 = 1_767_312_000;
+
+    fn at(seconds: u64) -> SystemTime {
+        UNIX_EPOCH + Duration::from_secs(seconds)
+    }
+
+    fn parse(text: &str) -> Result<Start, String> {
+        start_at(text, at(MIDNIGHT + 3_600))
+    }
+
+    #[test]
+    fn a_start_is_a_word_a_time_or_an_age() {
+        assert_eq!((parse("start"), parse("NOW")), (Ok(Start::Oldest), Ok(Start::Latest)));
+        let forms = "1h|1H|30m 30min|1 hour ago|2026-01-02|2026-01-02T00:00Z|2026-01-02t00:00:00.000z|\
+                     2026-01-02 00:00 UTC|2026-01-02 02:00:00+02:00|2026-01-02T02:00+02|2026-01-01 18:30:00 -0530|\
+                     1767312000|@1767312000|1767312000000";
+        for text in forms.split('|') {
+            assert_eq!(parse(text), Ok(Start::At(at(MIDNIGHT))), "{text}");
+        }
+        assert_eq!(parse("1767312000.25"), Ok(Start::At(at(MIDNIGHT) + Duration::from_millis(250))));
+        for text in ["500years", "0001-01-01T00:00:00Z", "@0"] {
+            assert_eq!(parse(text), Ok(Start::At(UNIX_EPOCH)), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_ambiguity() {
+        for (text, cause) in [
+            ("1M", "minutes or months"),
+            ("1h30M", "minutes or months"),
+            ("15", "with its unit"),
+            ("20260102", "a date such as"),
+            ("2026-01-02 00:10", "write 2026-01-02T00:10Z for UTC"),
+            ("2026-01-03", "future"),
+            ("01/02/2026", "use start"),
+            ("2026-02-30", "use start"),
+            ("-1h", "use start"),
+            ("", "use start"),
+        ] {
+            assert!(parse(text).is_err_and(|error| error.contains(cause)), "{text}: {:?}", parse(text));
+        }
+    }
+
+    #[test]
+    fn no_text_panics_or_starts_in_the_future() {
+        let parts = ["2026-01-02", "T", " ", "00:30", ":", "+", "01", "é", "Z", "@", ".", "999999999", "M", "h"];
+        for seed in 0..3_000 {
+            let random = SeededRandom::new(seed);
+            let text: String = (0..=seed % 6).map(|_| parts[random.u64() as usize % parts.len()]).collect();
+            assert!(!matches!(parse(&text), Ok(Start::At(time)) if time > at(MIDNIGHT + 3_600)), "{text}");
+        }
+    }
+}
