@@ -262,3 +262,30 @@ tests:
             exp_annotations:
               summary: Group billing of stream orders is 20m 0s behind.
               runbook: docs/operations/runbook.md#anabranchconsumergrouplagging
+
+  - name: an old backup is reported until the next one, whichever node knows of it
+    interval: 1m
+    input_series:
+      # 25 hours and 55 minutes before the test starts.
+      - series: anabranch_backup_last_success_timestamp_seconds{job="anabranch", instance="a"}
+        values: -93300x14 840x5
+      - series: anabranch_backup_last_success_timestamp_seconds{job="anabranch", instance="b"}
+        values: -200000x20
+    alert_rule_test:
+      - {alertname: AnabranchBackupTooOld, eval_time: 10m}
+      - alertname: AnabranchBackupTooOld
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: warning}
+            exp_annotations:
+              summary: The last backup of anabranch without gaps began 1d 2h 7m 0s ago.
+              runbook: docs/operations/runbook.md#anabranchbackuptooold
+      - {alertname: AnabranchBackupTooOld, eval_time: 15m}
+
+  - name: a cluster that has never had a backup is not reported
+    interval: 5m
+    input_series:
+      - series: up{job="anabranch", instance="a"}
+        values: 1x6
+    alert_rule_test:
+      - {alertname: AnabranchBackupTooOld, eval_time: 30m}

@@ -92,6 +92,8 @@ backup:
 monitoring:
   serviceMonitor: false
   prometheusRule: false
+  # The age of the last backup at which an alert fires.
+  backupAgeMinutes: 1560
   dashboards: false
   labels: {}
 

@@ -129,3 +129,12 @@ groups:
         annotations:
           summary: Group {{ $labels.group }} of stream {{ $labels.stream }} is {{ $value | humanizeDuration }} behind.
           runbook: docs/operations/runbook.md#anabranchconsumergrouplagging
+
+      # A cluster that has never had a backup does not export the metric.
+      - alert: AnabranchBackupTooOld
+        expr: time() - max by (job, namespace) (anabranch_backup_last_success_timestamp_seconds{job="anabranch"}) > 26 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The last backup of {{ $labels.job }} without gaps began {{ $value | humanizeDuration }} ago.
+          runbook: docs/operations/runbook.md#anabranchbackuptooold

@@ -29,7 +29,7 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- toYaml $labels | nindent 4 }}
-spec: {{- .Files.Get "files/alerts.yaml" | replace `job="anabranch"` (printf "job=%q" $job) | fromYaml | toYaml | nindent 2 }}
+spec: {{- .Files.Get "files/alerts.yaml" | replace `job="anabranch"` (printf "job=%q" $job) | replace "26 * 3600" (printf "%d * 60" (int (.Values.monitoring.backupAgeMinutes | default 1560))) | fromYaml | toYaml | nindent 2 }}
 {{- end }}
 
 {{- if .Values.monitoring.dashboards }}

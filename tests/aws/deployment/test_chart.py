@@ -240,6 +240,13 @@ def the_rules_select_the_job_that_the_service_monitor_sets():
     assert {json.loads(text)["uid"] for text in dashboards} == {"anabranch-cluster", "anabranch-streams"}
 
 
+def the_age_at_which_a_backup_is_reported_can_be_set():
+    objects = _render(OWN_SECRETS | {"monitoring": {"prometheusRule": True, "backupAgeMinutes": 15}})
+    [group] = objects["PrometheusRule/anabranch"]["spec"]["groups"]
+    [rule] = [rule for rule in group["rules"] if rule["alert"] == "AnabranchBackupTooOld"]
+    assert rule["expr"].endswith("> 15 * 60")
+
+
 def the_longest_release_name_gives_valid_object_names():
     values = OWN_SECRETS | {"topology": "separate", "backup": EVERYTHING["backup"]}
     for each in _render(values, release="r" * 53).values():

@@ -2,8 +2,11 @@
 //!
 //! Add variants at the end, and never add a field.
 
+use anabranch_cluster::ReadablePage;
 use anabranch_types::{Counter, ShardId, StreamUid};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A request. All are idempotent. The reply is `()` unless another is stated.
@@ -31,6 +34,29 @@ pub(crate) enum Call {
     FinishRestore { backup: String },
     /// Unwraps the data keys of the image in the payload. The reply is an `Option<String>`: why one of them failed.
     CheckKeys,
+    /// The reply is a [`RestoreInfo`].
+    DescribeRestore,
+    /// Fails unless the cluster can take streams of these names, with so many open shards and on-demand streams.
+    CheckStreams { names: BTreeSet<String>, shards: u32, on_demand: u32 },
+    /// Begins a restore of chosen streams.
+    BeginStreamRestore { backup: String, generation: u8, names: BTreeSet<String> },
+    /// Serves the call in the payload, unless the restore of this generation has ended.
+    During(u8),
+    /// Like `RestoreStream`. The reply is the stream's uid in this cluster.
+    AdoptStream { retention_min: Duration },
+    /// Undoes the restore of this generation. The reply is a `u64`: how many of its streams are still being deleted.
+    CancelRestore(u8),
+    /// Reports a backup without gaps that began so long ago. The node dates it, because the command's clock may be off.
+    RecordBackup(Duration),
+    /// Like `ExportChunks`, but corruption is not an error. The reply is a [`ReadablePage`], and is a gap only if no
+    /// replica can read that range.
+    ExportReadable(StreamUid, ShardId, Counter),
+}
+
+/// Chooses among the replicas' pages from one counter: the first with chunks, or else the shortest gap.
+pub(crate) fn best_page(from: Counter, pages: Vec<(ReadablePage, Bytes)>) -> Option<(ReadablePage, Bytes)> {
+    let advancing = pages.into_iter().filter(|(read, _)| read.page.next > from);
+    advancing.min_by_key(|(read, _)| read.is_gap.then_some(read.page.next))
 }
 
 /// A cluster, including every change that was acknowledged before the call.
@@ -40,10 +66,34 @@ pub(crate) struct ClusterInfo {
     pub account: String,
     /// The recovery generation. 0 unless the cluster was restored.
     pub generation: u8,
-    /// The backup of its latest restore.
+    /// The backup of its latest restore, unless that was of the whole cluster and was cancelled.
     pub restored_from: Option<String>,
-    /// Whether that restore is unfinished.
+    /// Whether that restore is of the whole cluster and is pending.
     pub is_restoring: bool,
     /// In any status.
     pub streams: Vec<StreamUid>,
+}
+
+/// Part of the response of a node that does not know a call.
+pub(crate) const UNKNOWN_CALL: &str = "malformed or too new";
+/// The response to a call of a restore that is no longer pending.
+pub(crate) const RESTORE_ENDED: &str = "another command has finished or cancelled this restore";
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RestoreInfo {
+    /// Whether the cluster has reached [`anabranch_catalog::STREAM_RESTORE_LEVEL`].
+    pub restores_streams: bool,
+    pub latest: Option<LatestRestore>,
+}
+
+/// As [`anabranch_catalog::Restore`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LatestRestore {
+    pub backup: String,
+    pub generation: u8,
+    /// Empty in a restore of the whole cluster.
+    pub streams: BTreeSet<String>,
+    pub is_pending: bool,
+    /// If it is also pending, its cancellation is unfinished.
+    pub is_cancelled: bool,
 }

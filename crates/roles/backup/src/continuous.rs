@@ -148,6 +148,7 @@ impl Job<'_> {
             self.repository.check_objects(&manifest).await?;
         }
         self.commit(lock, &manifest, previous.is_none() || upload.saved_at > 0).await?;
+        self.record_backup(node, &manifest).await;
 
         let mut created = upload.created(&manifest);
         let Upload { objects: mut replaced, retentions, has_diverged, .. } = upload;
@@ -185,10 +186,11 @@ impl Job<'_> {
 
 impl Previous {
     /// Whether a stream, table or consumer group was deleted, or a retention period shortened. That may be a mistake,
-    /// and this backup is then the way back.
+    /// and this backup is then the way back. The last backup without gaps stays too.
     fn has_more_than(&self, next: &Manifest, retentions: &BTreeMap<StreamUid, Duration>) -> bool {
         let is_reduced = |uid| !next.streams.contains_key(uid) || retentions.get(uid) < self.retentions.get(uid);
         self.manifest.streams.keys().any(is_reduced)
+            || next.has_gaps() && !self.manifest.has_gaps()
             || next.tables < self.manifest.tables
             || next.consumer_groups < self.manifest.consumer_groups
     }

@@ -46,7 +46,7 @@ pub struct Created {
 /// What a backup reads before it uploads records.
 pub(crate) struct Start {
     pub id: String,
-    created: Timestamp,
+    pub created: Timestamp,
     /// The backups of the location, oldest first.
     pub ids: Vec<String>,
     pub cluster: ClusterInfo,
@@ -68,7 +68,12 @@ impl Job<'_> {
             let manifest = upload.all().await?;
             self.repository.check_objects(&manifest).await?;
             self.commit(lock, &manifest, true).await?;
-            (self.report)(&format!("backup {} is complete", manifest.id));
+            self.record_backup(node, &manifest).await;
+            (self.report)(&format!(
+                "backup {} {}",
+                manifest.id,
+                if manifest.has_gaps() { "has gaps" } else { "is complete" }
+            ));
             let mut created = upload.created(&manifest);
             if upload.has_diverged {
                 self.pin_lost_records(&start).await?;
@@ -90,18 +95,29 @@ impl Job<'_> {
     }
 
     pub(crate) async fn start(&self, node: &dyn Node, lock: &Lock<'_>) -> Result<Start, BackupError> {
+        let start = self.begin(lock).await?;
+        let coordination = node.coordination(self.env).await?;
+        let (cluster, accounts) = node.query::<ClusterInfo>(Call::Describe, &[]).await?;
+        Ok(Start { cluster, coordination, accounts, ..start })
+    }
+
+    /// The part of a [`Start`] that comes from the location.
+    pub(crate) async fn begin(&self, lock: &Lock<'_>) -> Result<Start, BackupError> {
         let (now, ids) = (self.env.clock.wall(), self.repository.ids().await?);
         // Ids stay in order even if this clock is behind.
         let newest = ids.iter().rev().find_map(|id| time_of(id)).unwrap_or_default();
         let created = now.max(newest.plus(Duration::from_millis(1)));
         let corrupt = if lock.top.contains_key(CORRUPT) { self.corrupt_objects().await? } else { BTreeMap::new() };
-        let coordination = node.coordination(self.env).await?;
-        let (cluster, accounts) = node.query::<ClusterInfo>(Call::Describe, &[]).await?;
+        let (cluster, coordination, accounts) = Default::default();
         Ok(Start { id: id_at(created), created, ids, cluster, corrupt, coordination, accounts })
     }
 
-    /// Admits the cluster, and returns its records that the repository already has.
-    pub(crate) async fn base(&self, start: &Start, take_over: bool) -> Result<Streams, BackupError> {
+    /// Admits the cluster. Returns its newest backup, and its records that the repository already has.
+    pub(crate) async fn admitted(
+        &self,
+        start: &Start,
+        take_over: bool,
+    ) -> Result<(Option<Manifest>, Streams), BackupError> {
         let cluster = &start.cluster;
         let own = self.admit(cluster, &start.ids, take_over).await?;
         if take_over {
@@ -120,7 +136,13 @@ impl Job<'_> {
             self.repository.record_generation(cluster.generation, cluster.id, &start.ids).await?;
         }
         let unfinished = self.repository.unfinished().await?.filter(|(of, _)| *of == cluster.id);
-        let mut streams = unfinished.map(|(_, streams)| streams).or(own.map(|own| own.streams)).unwrap_or_default();
+        let streams = unfinished.map(|(_, streams)| streams).or_else(|| own.as_ref().map(|own| own.streams.clone()));
+        Ok((own, streams.unwrap_or_default()))
+    }
+
+    /// Like [`Job::admitted`], without the streams that have lost an object.
+    pub(crate) async fn base(&self, start: &Start, take_over: bool) -> Result<Streams, BackupError> {
+        let (_, mut streams) = self.admitted(start, take_over).await?;
         let sizes = self.repository.sizes(OBJECTS).await?;
         streams.retain(|_, records| {
             let objects = records.segments.iter().map(|segment| &segment.object);
@@ -153,7 +175,7 @@ impl Job<'_> {
 impl Upload<'_> {
     /// Uploads all objects of the backup, and returns its manifest.
     pub(crate) async fn all(&mut self) -> Result<Manifest, BackupError> {
-        let Start { id, created, cluster, coordination, accounts, .. } = self.start;
+        let Start { cluster, coordination, accounts, .. } = self.start;
         let mut images = BTreeMap::new();
         for (nth, uid) in cluster.streams.iter().enumerate() {
             if let Some(image) = self.stream(*uid, nth).await? {
@@ -162,6 +184,12 @@ impl Upload<'_> {
         }
         self.streams.retain(|uid, _| images.contains_key(uid));
         let state = State { accounts: accounts.to_vec(), streams: images, coordination: coordination.clone() };
+        self.manifest(&state, &[]).await
+    }
+
+    /// Uploads `state`, followed by `rest`.
+    pub(crate) async fn manifest(&mut self, state: &State, rest: &[u8]) -> Result<Manifest, BackupError> {
+        let (Start { id, created, cluster, .. }, coordination) = (self.start, &state.coordination);
         Ok(Manifest {
             id: id.clone(),
             created: *created,
@@ -170,7 +198,7 @@ impl Upload<'_> {
             generation: cluster.generation,
             tables: coordination.tables,
             consumer_groups: coordination.groups,
-            state: self.object(pack(&state, &[])).await?,
+            state: self.object(pack(state, rest)).await?,
             streams: std::mem::take(&mut self.streams),
         })
     }

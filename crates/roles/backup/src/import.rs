@@ -9,14 +9,17 @@ use crate::node::{Node, SHARDS_AT_ONCE};
 use crate::segment::{Page, pages};
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::pack;
-use anabranch_types::{Counter, ShardId, Timestamp};
+use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
 use futures::{StreamExt, TryStreamExt};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) struct Import<'a> {
     pub job: &'a Job<'a>,
     pub node: &'a dyn Node,
+    /// As it is in the backup.
     pub stream: &'a StreamMap,
+    /// Its uid in the cluster.
+    pub uid: StreamUid,
     pub records: &'a Records,
     /// Records that arrived earlier are past the stream's retention period.
     pub horizon: Timestamp,
@@ -109,7 +112,7 @@ impl Import<'_> {
         let shards = futures::stream::iter(lists).map(Ok::<_, BackupError>);
         let imports = shards.try_for_each_concurrent(SHARDS_AT_ONCE, |(shard, lists)| async move {
             for list in lists {
-                self.node.run(Call::ImportChunks(self.stream.stream.uid, shard), &list).await?;
+                self.node.run(Call::ImportChunks(self.uid, shard), &list).await?;
             }
             Ok(())
         });
@@ -122,7 +125,7 @@ impl Import<'_> {
         for (place, segment) in self.records.segments.iter().enumerate().skip(1).rev() {
             let (shard, first) = segment.first;
             if self.records.shards.contains_key(&shard) && !newest.contains_key(&shard) {
-                let call = Call::ImportChunks(self.stream.stream.uid, shard);
+                let call = Call::ImportChunks(self.uid, shard);
                 newest.insert(shard, self.node.query::<Option<Counter>>(call, &[]).await?.0);
             }
             if newest.get(&shard).copied().flatten() >= Some(first) {

@@ -1,6 +1,12 @@
-//! Restores a backup into an empty cluster. Every step is idempotent, so an interrupted restore can be run again.
+//! Restores a backup into an empty cluster, or chosen streams into any cluster. Every step is idempotent, so an
+//! interrupted restore can be run again.
 
-use crate::call::{Call, ClusterInfo};
+mod choice;
+mod target;
+
+pub use target::{Cancelled, cancel_restore};
+
+use crate::call::{Call, RESTORE_ENDED, UNKNOWN_CALL};
 use crate::error::{BackupError, failed, survivable, unreadable};
 use crate::gap::Gap;
 use crate::import::{Import, Skipped};
@@ -8,23 +14,25 @@ use crate::job::{Job, mebibytes};
 use crate::manifest::{Manifest, State, Summary, stream_of};
 use crate::node::Node;
 use crate::prune::pin_name;
-use crate::repository::SKIPPED;
+use crate::repository::{PIN, SKIPPED};
+use anabranch_catalog::RESTORE_REMEDY;
 use anabranch_coordination::encode;
-use anabranch_types::Counter;
+use anabranch_types::{StreamMode, StreamUid};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use target::{During, Target};
 
 /// A call carries table rows up to this size, and then one more row.
 const ROWS_BYTES: usize = 512 << 10;
-/// Part of the response of a node that does not know a call.
-const UNKNOWN_CALL: &str = "malformed or too new";
 
 /// The choices of a restore.
 #[derive(Debug, Clone, Default)]
 pub struct RestoreOptions {
-    /// The backup. The default is the one that is partly restored, or else the newest.
+    /// The backup. The default is the one that is partly restored, or else the newest that has a chosen stream.
     pub id: Option<String>,
+    /// The names of the chosen streams. Without any, the whole cluster is restored.
+    pub streams: BTreeSet<String>,
     /// The recovery generation. The default is the next one that the repository has not recorded.
     pub generation: Option<u8>,
     /// Shorter retention periods are raised to this one.
@@ -58,79 +66,112 @@ pub(crate) fn with_remedy(error: BackupError) -> BackupError {
     BackupError::Failed(format!("{error}: {remedy}"))
 }
 
+fn use_another(error: BackupError) -> BackupError {
+    let BackupError::Object { .. } = error else { return error };
+    BackupError::Failed(format!("{error}: repair it from a copy, or choose another backup with --id"))
+}
+
+/// The object that keeps backup `id` from being pruned. A restore of chosen streams has its own, because its cluster may
+/// have pinned that backup for another reason.
+fn pin_of(id: &str, target: &Target, options: &RestoreOptions) -> String {
+    let pin = pin_name(id, target.cluster.id);
+    if options.streams.is_empty() { pin } else { format!("{pin}-{:08x}", crc32c::crc32c(&encode(&options.streams))) }
+}
+
 impl Job<'_> {
     /// Restores a backup, or continues its restore.
     ///
     /// # Errors
-    /// [`BackupError`]. Once the restore has begun, the cluster serves no streams or tables until a run succeeds.
+    /// [`BackupError`]. Once the restore has begun, the cluster hides what it restores until a run succeeds or
+    /// [`cancel_restore`] undoes it.
     pub async fn restore(&self, node: &dyn Node, options: &RestoreOptions) -> Result<Restored, BackupError> {
-        let (cluster, _) = node.query::<ClusterInfo>(Call::Describe, &[]).await?;
-        let (id, pin) = self.choose_and_pin(&cluster, options).await?;
-        let name = format!("{SKIPPED}{id}-{:032x}", cluster.id);
-        let segments: BTreeSet<String> = survivable(self.repository.read_value(&name).await)?.unwrap_or_default();
-        let mut skipped = Skipped { name, segments: if cluster.is_restoring { segments } else { BTreeSet::new() } };
-        if !skipped.segments.is_empty() && !options.allow_gaps {
-            return failed("an earlier run has skipped records: continue with --allow-gaps, or use a new cluster");
+        let target = Target::of(node).await?;
+        if !options.streams.is_empty() {
+            target.check_level("--stream")?;
         }
-        let prepared = self.prepare(node, &cluster, &id, options).await;
-        let has_begun = cluster.is_restoring || prepared.is_ok();
-        let result = async { self.import(node, prepared?, options, &mut skipped).await }.await;
-        if result.is_ok() && !skipped.segments.is_empty() {
+        let id = self.choose_and_pin(&target, options).await?;
+        let pin = pin_of(&id, &target, options);
+        let mut skipped = self.skipped(&target, &pin).await?;
+        if !skipped.segments.is_empty() && !options.allow_gaps {
+            let remedy = "continue with --allow-gaps, or start over after `anabranch backup cancel-restore`";
+            return failed(format!("an earlier run has skipped records: {remedy}"));
+        }
+        let prepared = self.prepare(node, &target, &id, options).await;
+        let has_begun = target.pending().is_some() || prepared.is_ok();
+        let result = async { self.run((node, &target), prepared?, options, &mut skipped).await }.await;
+        if has_begun && result.as_ref().is_err_and(|error| !error.to_string().contains(RESTORE_ENDED)) {
+            (self.report)(&format!("the restore is unfinished: {RESTORE_REMEDY}"));
+            return result;
+        }
+        if !skipped.segments.is_empty() {
             let _stale = self.repository.delete(&skipped.name).await;
         }
-        if let Some(pin) = pin.filter(|_| result.is_ok() || !has_begun) {
+        // The next restore may have the same pin.
+        if result.is_ok() || !has_begun {
             let _expires = self.repository.delete(&pin).await;
         }
         result
     }
 
-    /// Returns the backup's id, and the name of the object that keeps it from being pruned.
-    async fn choose_and_pin(
-        &self,
-        cluster: &ClusterInfo,
-        options: &RestoreOptions,
-    ) -> Result<(String, Option<String>), BackupError> {
+    /// Returns the backup's id.
+    async fn choose_and_pin(&self, target: &Target, options: &RestoreOptions) -> Result<String, BackupError> {
         // A wrong location or id fails here, before anything is written.
-        let unpinned = self.choose(cluster, options).await?;
+        self.repository.find(&self.repository.ids().await?, options.id.as_deref())?;
         let pinned = self.locked(async |lock| {
-            let id = self.choose(cluster, options).await?;
-            let pin = pin_name(&id, cluster.id);
-            self.repository.touch(&pin).await?;
-            lock.confirm().await?;
-            Ok((id, Some(pin)))
+            let id = self.choose(target, options).await?;
+            self.repository.touch(&pin_of(&id, target, options)).await?;
+            lock.confirm().await.map(|()| id)
         });
-        pinned.await.or_else(|error| {
-            self.warn(format!("nothing protects backup {unpinned} from being pruned during the restore: {error}"));
-            Ok((unpinned, None))
-        })
+        let error = match pinned.await {
+            Ok(id) => return Ok(id),
+            Err(error) => error,
+        };
+        let id = self.choose(target, options).await?;
+        self.warn(format!("nothing protects backup {id} from being pruned during the restore: {error}"));
+        Ok(id)
     }
 
-    async fn choose(&self, cluster: &ClusterInfo, options: &RestoreOptions) -> Result<String, BackupError> {
-        let begun = cluster.restored_from.as_ref().filter(|_| cluster.is_restoring);
-        let wanted = options.id.as_ref().or(begun);
-        if let Some(begun) = begun.filter(|_| begun != wanted) {
-            return failed(format!("backup {begun} is partly restored: finish that restore, or use a new cluster"));
+    /// What the earlier runs of the pending restore have skipped. Deletes the list of a cancelled one.
+    async fn skipped(&self, target: &Target, pin: &str) -> Result<Skipped, BackupError> {
+        let name = pin.replacen(PIN, SKIPPED, 1);
+        let mut segments: BTreeSet<String> = survivable(self.repository.read_value(&name).await)?.unwrap_or_default();
+        if target.pending().is_none() && !segments.is_empty() {
+            let _stale = self.repository.delete(&name).await;
+            segments.clear();
         }
-        self.repository.find(&self.repository.ids().await?, wanted.map(String::as_str)).cloned()
+        Ok(Skipped { name, segments })
     }
 
     /// Makes every check that does not change the cluster, and chooses the generation.
     async fn prepare(
         &self,
         node: &dyn Node,
-        cluster: &ClusterInfo,
+        target: &Target,
         id: &str,
         options: &RestoreOptions,
     ) -> Result<(Manifest, State, Restored), BackupError> {
-        let use_another = |error| match error {
-            BackupError::Object { .. } => {
-                BackupError::Failed(format!("{error}: repair it from a copy, or choose another backup with --id"))
-            }
-            other => other,
-        };
-        let manifest = self.repository.manifest(id).await.map_err(use_another)?;
-        self.check_target(node, cluster, &manifest).await?;
-        let state = self.repository.state(&manifest).await.map_err(use_another)?;
+        let mut manifest = self.repository.manifest(id).await.map_err(use_another)?;
+        if target.cluster.account != manifest.account {
+            let (theirs, own) = (&manifest.account, &target.cluster.account);
+            let reason = format!("the backup belongs to account {theirs}, but the cluster serves account {own}");
+            return failed(format!("{reason}: set `account` on all nodes"));
+        }
+        let mut state = self.repository.state(&manifest).await.map_err(use_another)?;
+        if !options.streams.is_empty() {
+            choice::narrow(&mut manifest, &mut state, &options.streams)?;
+        }
+        match target.pending() {
+            Some(_) => {}
+            None if options.streams.is_empty() => self.check_empty(node, target, id).await?,
+            None => check_streams(node, &state, &options.streams).await.or_else(|error| {
+                let is_repeated = target.has_restored(id, &options.streams);
+                if is_repeated { failed(format!("backup {id} is already restored: {error}")) } else { Err(error) }
+            })?,
+        }
+        if manifest.has_gaps() && !options.allow_gaps {
+            let remedy = "pass --allow-gaps to restore all other records, or choose another backup with --id";
+            return failed(format!("backup {id} has gaps, which `anabranch backup ls` lists: {remedy}"));
+        }
         if !options.allow_gaps {
             self.repository.check_objects(&manifest).await.map_err(with_remedy)?;
         }
@@ -141,28 +182,44 @@ impl Job<'_> {
                  and restore through a gateway, or pass --allow-gaps to restore without that key"
             ));
         }
-        let generation = self.generation(cluster, &manifest, options).await?;
+        let generation = self.generation(target, &manifest, options).await?;
         let (backup, (expired_streams, expired_records, gaps)) = (manifest.summary(), Default::default());
         let restored =
             Restored { backup, generation, master_keys, expired_streams, expired_records, undecryptable_streams, gaps };
         Ok((manifest, state, restored))
     }
 
-    async fn import(
+    async fn run(
         &self,
-        node: &dyn Node,
-        (manifest, state, mut restored): (Manifest, State, Restored),
+        (node, target): (&dyn Node, &Target),
+        (manifest, mut state, mut restored): (Manifest, State, Restored),
         options: &RestoreOptions,
         skipped: &mut Skipped,
     ) -> Result<Restored, BackupError> {
-        let (backup, generation) = (&manifest.id, restored.generation);
+        let (backup, generation, names) = (manifest.id.clone(), restored.generation, options.streams.clone());
         (self.report)(&format!("restoring backup {backup}"));
-        node.run(Call::BeginRestore { backup: backup.clone(), generation }, &state.accounts).await?;
+        match target.pending() {
+            // A repeated call would begin another restore, if this one was cancelled meanwhile.
+            Some(_) => {}
+            None if names.is_empty() => node.run(Call::BeginRestore { backup, generation }, &state.accounts).await?,
+            None => node.run(Call::BeginStreamRestore { backup, generation, names }, &[]).await?,
+        }
+        if target.restores_streams && target.pending().is_none() {
+            // An identical command may have begun this restore first, with its own generation.
+            let begun = Target::of(node).await?.latest;
+            let begun = begun.filter(|begun| begun.backup == manifest.id && begun.streams == options.streams);
+            restored.generation = begun.map_or(generation, |begun| begun.generation);
+        }
+        let during = During { node, generation: restored.generation };
+        let node: &dyn Node = if target.restores_streams { &during } else { node };
+        let uids = self.add_streams((node, target), &state, options.retention_min).await?;
+        state.coordination.move_groups(&uids, restored.generation).map_err(unreadable)?;
+        restored.backup.consumer_groups = state.coordination.groups;
         self.import_coordination(node, &state.coordination.rows).await?;
+
         let (total, mut done) = (manifest.segments().map(|segment| segment.object.bytes).sum::<u64>(), 0);
-        for (nth, (uid, image)) in state.streams.iter().enumerate() {
-            node.run(Call::RestoreStream { stream: *uid, retention_min: options.retention_min }, image).await?;
-            let records = manifest.streams.get(uid).ok_or_else(|| unreadable("the manifest lacks a stream"))?;
+        for (nth, (source, image)) in state.streams.iter().enumerate() {
+            let records = manifest.streams.get(source).ok_or_else(|| unreadable("the manifest lacks a stream"))?;
             let progress = |bytes: u64| {
                 done += bytes;
                 let streams = state.streams.len();
@@ -170,43 +227,51 @@ impl Job<'_> {
                     format!("stream {} of {streams}: {} of {}", nth + 1, mebibytes(done), mebibytes(total))
                 });
             };
-            let stream = stream_of(*uid, image)?;
+            let (stream, uid) = (stream_of(*source, image)?, uids[source]);
             let horizon = self.env.clock.wall().minus(stream.stream.retention.max(options.retention_min));
             let skipped = options.allow_gaps.then_some(&mut *skipped);
-            let import = Import { job: self, node, stream: &stream, records, horizon, skipped };
+            let import = Import { job: self, node, stream: &stream, uid, records, horizon, skipped };
             let (imported, name) = (import.run(progress).await?, stream.stream.name.to_string());
-            node.run(Call::SealShards(*uid), &[]).await?;
+            node.run(Call::SealShards(uid), &[]).await?;
             if records.segments.iter().map(|segment| segment.last_arrival).max().is_some_and(|last| last < horizon) {
                 restored.expired_streams.push(name.clone());
             }
             restored.expired_records.extend((imported.expiring > 0).then_some((name, imported.expiring)));
             restored.gaps.extend(imported.gaps);
         }
-        node.run(Call::FinishRestore { backup: backup.clone() }, &[]).await?;
+        node.run(Call::FinishRestore { backup: manifest.id.clone() }, &[]).await?;
         Ok(restored)
     }
 
-    async fn check_target(
+    /// Creates the streams and their shards. Returns the uid in the cluster for each uid in the backup.
+    async fn add_streams(
         &self,
-        node: &dyn Node,
-        cluster: &ClusterInfo,
-        manifest: &Manifest,
-    ) -> Result<(), BackupError> {
-        if cluster.account != manifest.account {
-            let (theirs, own) = (&manifest.account, &cluster.account);
-            let reason = format!("the backup belongs to account {theirs}, but the cluster serves account {own}");
-            return failed(format!("{reason}: set `account` on all nodes"));
+        (node, target): (&dyn Node, &Target),
+        state: &State,
+        retention_min: Duration,
+    ) -> Result<BTreeMap<StreamUid, StreamUid>, BackupError> {
+        let mut uids = BTreeMap::new();
+        for (source, image) in &state.streams {
+            self.progress(|| format!("creating stream {} of {}", uids.len() + 1, state.streams.len()));
+            let uid = if target.restores_streams {
+                node.query(Call::AdoptStream { retention_min }, image).await?.0
+            } else {
+                node.run(Call::RestoreStream { stream: *source, retention_min }, image).await.map(|()| *source)?
+            };
+            uids.insert(*source, uid);
         }
-        if cluster.is_restoring {
-            return Ok(());
-        }
-        let (streams, tables) = (cluster.streams.len(), node.coordination(self.env).await?.tables);
+        Ok(uids)
+    }
+
+    async fn check_empty(&self, node: &dyn Node, target: &Target, id: &str) -> Result<(), BackupError> {
+        let (streams, tables) = (target.cluster.streams.len(), node.coordination(self.env).await?.tables);
         if streams == 0 && tables == 0 {
             return Ok(());
         }
-        let remedy = match &cluster.restored_from {
-            Some(id) if *id == manifest.id => format!("backup {id} is already restored"),
-            _ => "restore into a new cluster".to_owned(),
+        let remedy = if target.has_restored(id, &BTreeSet::new()) {
+            format!("backup {id} is already restored")
+        } else {
+            "restore into a new cluster, or choose streams with --stream".to_owned()
         };
         failed(format!("the cluster is not empty (streams: {streams}, tables: {tables}): {remedy}"))
     }
@@ -236,37 +301,6 @@ impl Job<'_> {
         Ok((master_keys, undecryptable))
     }
 
-    /// A generation above that of every cluster that may have issued numbers for these shards: the backup's, and those
-    /// of earlier restores from this repository.
-    async fn generation(
-        &self,
-        cluster: &ClusterInfo,
-        manifest: &Manifest,
-        options: &RestoreOptions,
-    ) -> Result<u8, BackupError> {
-        if cluster.is_restoring {
-            return Ok(cluster.generation);
-        }
-        let used = cluster.generation.max(manifest.generation);
-        if let Some(chosen) = options.generation {
-            return if chosen > used { Ok(chosen) } else { failed(format!("--generation must be above {used}")) };
-        }
-        let next = async || match self.repository.highest_generation().await?.max(used) {
-            used @ Counter::GENERATION_MAX.. => {
-                failed(format!("all {used} recovery generations are used: choose one with --generation"))
-            }
-            used => Ok(used + 1),
-        };
-        let expected = next().await?;
-        let recorded = self.locked(async |lock| {
-            let (generation, ids) = (next().await?, self.repository.ids().await?);
-            lock.confirm().await?;
-            self.repository.record_generation(generation, cluster.id, &ids).await.map(|()| generation)
-        });
-        let remedy = format!("to restore from a read-only or full location, pass --generation {expected}");
-        recorded.await.or_else(|error| failed(format!("{error}; {remedy}")))
-    }
-
     async fn import_coordination(&self, node: &dyn Node, rows: &[(Vec<u8>, Vec<u8>)]) -> Result<(), BackupError> {
         let (mut start, mut bytes) = (0, 0);
         for (place, (key, value)) in rows.iter().enumerate() {
@@ -279,4 +313,15 @@ impl Job<'_> {
         }
         Ok(())
     }
+}
+
+/// Checks that the names are free, and that the streams fit the account's quotas.
+async fn check_streams(node: &dyn Node, state: &State, names: &BTreeSet<String>) -> Result<(), BackupError> {
+    let (mut shards, mut on_demand) = (0_u32, 0);
+    for (uid, image) in &state.streams {
+        let stream = stream_of(*uid, image)?;
+        shards = shards.saturating_add(stream.open_count());
+        on_demand += u32::from(stream.mode() == StreamMode::OnDemand);
+    }
+    node.run(Call::CheckStreams { names: names.clone(), shards, on_demand }, &[]).await
 }

@@ -1,7 +1,10 @@
 //! Backups and restores between a directory and clusters in memory.
 
+mod chosen_streams;
 mod continuous;
 mod corruption;
+mod gaps;
+mod last_backup;
 mod lock;
 mod ownership;
 mod round_trip;
@@ -9,7 +12,7 @@ mod round_trip;
 use crate::call::{Call, ClusterInfo};
 use crate::*;
 use anabranch_catalog::*;
-use anabranch_cluster::{ChunkPage, pack, unpack};
+use anabranch_cluster::{ChunkPage, ReadablePage, pack, unpack};
 use anabranch_coordination::{Snapshot, decode, encode};
 use anabranch_runtime::Env;
 use anabranch_shard::StoredChunk;
@@ -32,6 +35,8 @@ struct State {
     coordination: Snapshot,
     shards: BTreeMap<ShardId, Vec<StoredChunk>>,
     visible_from: Timestamp,
+    /// The chunks that cannot be read, by the number of their write.
+    unreadable: std::ops::Range<u64>,
     written: u64,
     calls: usize,
     /// The call with this number fails.
@@ -69,7 +74,10 @@ fn image() -> Vec<u8> {
 
 impl Cluster {
     fn empty(id: u128) -> Self {
-        Cluster(RefCell::new(State { info: ClusterInfo { id, ..ClusterInfo::default() }, ..State::default() }))
+        Cluster(RefCell::new(State {
+            info: ClusterInfo { id, account: AccountId::DEFAULT.to_string(), ..ClusterInfo::default() },
+            ..State::default()
+        }))
     }
 
     fn with_chunks(count: u64) -> Self {
@@ -118,7 +126,7 @@ impl State {
                 return pack(&Some(all.len() as u64), &all[offset as usize..all.len().min(offset as usize + 64)]);
             }
             Call::ExportStream(_) => return pack(&true, &self.image),
-            Call::ExportChunks(_, shard, from) => return self.export(shard, from),
+            Call::ExportReadable(_, shard, from) => return self.export(shard, from),
             Call::BeginRestore { backup, generation } => {
                 (self.info.restored_from, self.info.generation, self.info.is_restoring) =
                     (Some(backup), generation, true);
@@ -134,6 +142,7 @@ impl State {
             Call::CheckKeys => return pack(&None::<String>, &[]),
             Call::SealShards(_) => {}
             Call::FinishRestore { .. } => (self.info.is_restoring, self.info.streams) = (false, vec![UID]),
+            call => unreachable!("{call:?} is of a later feature level"),
         }
         Bytes::new()
     }
@@ -144,14 +153,23 @@ impl State {
         let chunks = self.shards.get(&shard).map_or(&[][..], Vec::as_slice);
         let chunks = &chunks[chunks.partition_point(|chunk| chunk.last() < from)..];
         let mut chunks = chunks.iter().filter(|chunk| chunk.arrival() >= visible_from);
-        chunks.by_ref().take(2).for_each(|chunk| chunk.write(&mut list));
-        pack(&ChunkPage { next: chunks.next().map_or(tip, StoredChunk::last), tip, visible_from }, &list)
+        let is_unreadable = |chunk: &StoredChunk| self.unreadable.contains(&chunk.last().log_index());
+        let is_gap = chunks.clone().next().is_some_and(is_unreadable);
+        let count = chunks.clone().take(2).take_while(|chunk| is_unreadable(chunk) == is_gap).count();
+        let page: Vec<_> = chunks.by_ref().take(count).collect();
+        page.iter().filter(|_| !is_gap).for_each(|chunk| chunk.write(&mut list));
+        let next = page.last().filter(|_| is_gap).map(|chunk| chunk.last().next());
+        let next = next.or(chunks.next().map(StoredChunk::last)).unwrap_or(tip);
+        pack(&ReadablePage { page: ChunkPage { next, tip, visible_from }, is_gap }, &list)
     }
 }
 
 impl crate::Node for Cluster {
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
         let (mut state, (call, payload)) = (self.0.borrow_mut(), unpack::<Call>(&message).expect("a call"));
+        if matches!(call, Call::DescribeRestore | Call::RecordBackup(_)) {
+            return Box::pin(std::future::ready(Err(BackupError::Failed(crate::call::UNKNOWN_CALL.to_owned()))));
+        }
         state.calls += 1;
         let fails = state.fails_at == Some(state.calls);
         let reply =

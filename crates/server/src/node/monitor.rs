@@ -86,6 +86,7 @@ impl Monitor {
             }
             self.publish_repairs(survey.repairs());
             crate::metrics::cluster(&survey.health(), leaderless.reported.len());
+            survey.map.last_backup().into_iter().for_each(crate::metrics::last_backup);
             env.sleep(if is_ready { INTERVAL } else { STARTING_INTERVAL }).await;
         }
     }

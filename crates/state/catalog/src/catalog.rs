@@ -173,7 +173,8 @@ impl Catalog {
         let before = before.chain(streams).chain(shards).chain(histories).chain(rounds).chain(tags);
         let before = before.chain(consumers).chain(calls).chain(policies).chain(settings).chain(data_keys);
         let before = before.chain(capacities).chain(monitorings).chain(accounts).chain(coordination);
-        before.chain(deleted).chain(self.busy_groups_row()).chain(self.restore_row()).chain(self.map.outage_rows())
+        let before = before.chain(deleted).chain(self.busy_groups_row()).chain(self.restore_row());
+        before.chain(self.last_backup_row()).chain(self.map.outage_rows())
     }
 
     fn busy_groups_row(&self) -> Option<(Bytes, Bytes)> {

@@ -9,6 +9,7 @@ mod begin_delete_stream;
 mod begin_delete_stream_by_uid;
 mod begin_reshard;
 mod bootstrap;
+mod cancel_restore;
 mod checks;
 mod commit_reshard;
 mod continue_scaling;
@@ -29,6 +30,7 @@ mod move_replica;
 mod pending_drop;
 mod promote_replica;
 mod rebalance_stream;
+mod record_backup;
 mod register_consumer;
 mod register_node;
 mod register_node_with_roles;
@@ -70,6 +72,7 @@ pub use begin_delete_stream::*;
 pub use begin_delete_stream_by_uid::*;
 pub use begin_reshard::*;
 pub use bootstrap::*;
+pub use cancel_restore::*;
 pub use commit_reshard::*;
 pub use continue_scaling::*;
 pub use create_coordination_group::*;
@@ -88,6 +91,7 @@ pub use move_replica::*;
 pub use pending_drop::*;
 pub use promote_replica::*;
 pub use rebalance_stream::*;
+pub use record_backup::*;
 pub use register_consumer::*;
 pub use register_node::*;
 pub use register_node_with_roles::*;
@@ -125,7 +129,7 @@ pub use update_warm_throughput::*;
 use crate::feature_level::{
     BACKUP_LEVEL, CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, DELETED_STREAMS_LEVEL, GROUPS_LEVEL,
     MEMBERSHIP_LEVEL, OUTAGE_LEVEL, PLACEMENT_LEVEL, REBALANCE_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL,
-    TAGS_LEVEL,
+    STREAM_RESTORE_LEVEL, TAGS_LEVEL,
 };
 
 /// How a command is treated when a node runs out of space.
@@ -235,6 +239,10 @@ commands! {
     BeginRestore = 63, BACKUP_LEVEL, Low;
     RestoreStream = 64, BACKUP_LEVEL, Low;
     FinishRestore = 65, BACKUP_LEVEL, Normal;
+    BeginStreamRestore = 70, STREAM_RESTORE_LEVEL, Low;
+    AdoptStream = 71, STREAM_RESTORE_LEVEL, Low;
+    CancelRestore = 72, STREAM_RESTORE_LEVEL, High;
+    RecordBackup = 73, STREAM_RESTORE_LEVEL, Normal;
     SetUnavailableGroups = 80, OUTAGE_LEVEL, High;
     ActivatePlacedStream = 81, OUTAGE_LEVEL, Normal;
     DeferDrop = 82, OUTAGE_LEVEL, High;

@@ -16,7 +16,7 @@ use crate::stream::deleted::DeletedStream;
 use crate::stream::encryption::EncryptionSetting;
 use crate::stream::shard::Shard;
 use crate::stream::{Stream, StreamMap, StreamStatus};
-use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, ReplicaId, StreamName, StreamUid};
+use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, ReplicaId, StreamName, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -234,7 +234,12 @@ impl<'a> Edit<'a> {
         self.map().restore = Some(restore);
     }
 
-    /// Adds a stream of another cluster under its own uid. Raises the counters above its ids, and forgets the deleted
+    pub fn put_last_backup(&mut self, began: Timestamp) {
+        self.put(RowKey::LastBackup, &began);
+        self.map().last_backup = Some(began);
+    }
+
+    /// Adds a stream of a backup under the given uid. Raises the counters above its ids, and forgets the deleted
     /// streams that had its uid or its name.
     pub fn add_restored_stream(&mut self, restored: StreamMap) {
         let Stream { uid, account, name, version, .. } = restored.stream.clone();

@@ -26,6 +26,7 @@ mod recent;
 mod recorded;
 mod restore;
 mod rows;
+mod salvage;
 mod shard_map;
 mod stream;
 
@@ -45,14 +46,14 @@ pub use command::{COMMAND_VERSION, Command, UnknownCommand, check_level, kind_of
 pub use commands::*;
 pub use feature_level::{
     BACKUP_LEVEL, CONTINUATION_LEVEL, EXTENTS_LEVEL, FEATURE_LEVEL, IDEMPOTENCE_LEVEL, REPAIR_LEVEL,
-    STREAM_RESTORE_LEVEL, TABLE_WORK_LEVEL,
+    STREAM_RESTORE_LEVEL, TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL,
 };
 pub use image::Image;
 pub use placement::{Diagnosis, ReplicaCondition, avoidable_zone_majorities};
 pub use placement::{GroupUsage, Usage, busy_groups, pending_groups, plan_with, rebalance_moves, traffic_moves};
 pub use placement::{LeaderMove, PlacementOptions, ReplicaFault, Step, leader_moves, members_wanted, plan};
 pub use recorded::Recorded;
-pub use restore::{Restore, RestoreStage};
+pub use restore::{RESTORE_REMEDY, Restore, RestoreStage};
 pub use rows::RowMutation;
 pub use rows::load::LoadError;
 pub use shard_map::{ShardMap, StreamPage};

@@ -10,18 +10,17 @@ use crate::account::Account;
 use crate::cluster::token_key::TokenKeys;
 use crate::cluster::{Cluster, Counters};
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields};
-use crate::restore::Restore;
 use crate::stream::capacity::Capacity;
 use crate::stream::consumer::ConsumerCalls;
 use crate::stream::deleted::DeletedStream;
-use crate::stream::encryption::{EncryptionSetting, StreamKey};
+use crate::stream::encryption::EncryptionSetting;
 use crate::stream::monitoring::Monitoring;
 use crate::stream::policy::PolicyRow;
 use crate::stream::reshard::Round;
 use crate::stream::shard::Shard;
 use crate::stream::tagging::Tagging;
 use anabranch_types::{
-    AccountId, ConsumerName, DataKeyId, GroupId, MapVersion, NodeId, ShardId, StreamName, StreamUid,
+    AccountId, ConsumerName, DataKeyId, GroupId, MapVersion, NodeId, ShardId, StreamName, StreamUid, Timestamp,
 };
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -65,6 +64,7 @@ pub(crate) enum RowKey {
     BusyGroups,
     DeletedStream(StreamUid),
     Restore,
+    LastBackup,
     UnavailableGroups,
     PendingDrop(StreamUid),
 }
@@ -96,6 +96,7 @@ impl RowKey {
             RowKey::DeletedStream(uid) => key_of(96, uid),
             RowKey::BusyGroups => vec![98],
             RowKey::Restore => vec![99],
+            RowKey::LastBackup => vec![100],
             RowKey::UnavailableGroups => vec![110],
             RowKey::PendingDrop(uid) => key_of(111, uid),
         };
@@ -140,6 +141,7 @@ impl RowKey {
             96 => RowKey::DeletedStream(StreamUid::read(&mut input)?),
             98 => RowKey::BusyGroups,
             99 => RowKey::Restore,
+            100 => RowKey::LastBackup,
             110 => RowKey::UnavailableGroups,
             111 => RowKey::PendingDrop(StreamUid::read(&mut input)?),
             _ => return Err(DecodeError::Invalid { what: "kind of catalog row" }),
@@ -192,9 +194,8 @@ row_values! {
     BTreeSet<GroupId> = "row of groups";
     PolicyRow = "policy row";
     EncryptionSetting = "encryption row";
-    StreamKey = "data key row";
     DeletedStream = "deleted stream row";
-    Restore = "restore row";
+    Timestamp = "last backup row";
 }
 
 pub(crate) fn encode_value<V: RowValue>(value: &V) -> Bytes {

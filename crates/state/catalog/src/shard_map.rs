@@ -11,7 +11,9 @@ use crate::restore::Restore;
 use crate::stream::StreamMap;
 use crate::stream::deleted::DeletedStream;
 use crate::stream::shard::Shard;
-use anabranch_types::{AccountId, GroupId, HashKey, MapVersion, NodeId, RequestId, StreamMode, StreamName, StreamUid};
+use anabranch_types::{
+    AccountId, GroupId, HashKey, MapVersion, NodeId, RequestId, StreamMode, StreamName, StreamUid, Timestamp,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -34,6 +36,7 @@ pub struct ShardMap {
     pub(crate) nodes: Arc<BTreeMap<NodeId, Node>>,
     pub(crate) accounts: Arc<BTreeMap<AccountId, Account>>,
     pub(crate) restore: Option<Restore>,
+    pub(crate) last_backup: Option<Timestamp>,
     /// The streams that [`crate::Catalog::published_map`] hides during a restore. Empty in the catalog's own map.
     pub(crate) hidden: Arc<BTreeMap<StreamUid, Arc<StreamMap>>>,
 }
@@ -62,6 +65,7 @@ impl Default for ShardMap {
             nodes: Arc::default(),
             accounts: Arc::default(),
             restore: None,
+            last_backup: None,
             hidden: Arc::default(),
         }
     }

@@ -17,6 +17,8 @@ pub enum EntryVersion {
     Unbounded = 1,
     /// The [`Work`](anabranch_table::Work) of each request is bounded. Needs feature level 12.
     Bounded = 2,
+    /// The memory of items, definitions and the entry's changes is bounded too. Needs feature level 13.
+    BoundedMemory = 3,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +37,8 @@ pub enum Command {
         /// Consecutive rows of a [`Snapshot`].
         rows: Vec<(Vec<u8>, Vec<u8>)>,
     },
+    /// Removes the tables of a cancelled restore: those created up to this time. Needs feature level 13.
+    RemoveTables(Timestamp),
 }
 
 /// All tables and consumer groups at one log index.
@@ -69,7 +73,8 @@ impl Request {
 pub struct Executed {
     /// How many requests the group has applied.
     pub sequence: u64,
-    /// `None` if this attempt was not applied, because [`Request::after`] is too old to rule out a duplicate.
+    /// `None` if this attempt was not applied, because [`Request::after`] is too old to rule out a duplicate, or
+    /// because earlier requests of its entry changed too much.
     pub reply: Option<Reply>,
 }
 
@@ -93,6 +98,13 @@ pub enum Query {
         /// How long the leader may hold the query.
         wait: Duration,
     },
+}
+
+impl Query {
+    /// Whether `encoded` is a [`Query::Table`], which can be costly to decode.
+    pub fn is_table(encoded: &[u8]) -> bool {
+        encoded.first() == Some(&1)
+    }
 }
 
 /// The result of a [`Command`] or a [`Query`].
@@ -144,12 +156,29 @@ impl Entry {
         bytes.into()
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<(EntryVersion, Entry), DecodeError> {
-        match bytes {
-            [ENTRY_KIND, 1, entry @ ..] => Ok((EntryVersion::Unbounded, decode(entry)?)),
-            [ENTRY_KIND, 2, entry @ ..] => Ok((EntryVersion::Bounded, decode(entry)?)),
-            _ => Err(DecodeError("unknown entry version".to_owned())),
+    /// The leader's time in a logged command, if that is an entry of this state machine.
+    pub fn time_of(command: &[u8]) -> Option<Timestamp> {
+        Entry::split(command).ok().map(|(_, now, _)| now)
+    }
+
+    /// Checks an entry, and returns its version, its time and its encoded requests. All requests together could take
+    /// hundreds of MiB if they were decoded.
+    pub(crate) fn split(bytes: &[u8]) -> Result<(EntryVersion, Timestamp, Vec<&[u8]>), DecodeError> {
+        let (version, entry) = match bytes {
+            [ENTRY_KIND, 1, entry @ ..] => (EntryVersion::Unbounded, entry),
+            [ENTRY_KIND, 2, entry @ ..] => (EntryVersion::Bounded, entry),
+            [ENTRY_KIND, 3, entry @ ..] => (EntryVersion::BoundedMemory, entry),
+            _ => return Err(DecodeError("unknown entry version".to_owned())),
+        };
+        let invalid = |error: postcard::Error| DecodeError(error.to_string());
+        let ((now, count), mut rest) = postcard::take_from_bytes::<(Timestamp, usize)>(entry).map_err(invalid)?;
+        let mut requests = Vec::new();
+        for _ in 0..count {
+            let (_, after) = postcard::take_from_bytes::<Request>(rest).map_err(invalid)?;
+            requests.push(&rest[..rest.len() - after.len()]);
+            rest = after;
         }
+        decode(rest).map(|()| (version, now, requests))
     }
 }
 

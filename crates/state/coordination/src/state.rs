@@ -4,8 +4,9 @@ use crate::message::{Command, DecodeError, Entry, EntryVersion, Executed, Query,
 use crate::requests::Requests;
 use anabranch_lease::{Command as LeaseCommand, Leases};
 use anabranch_table::{RowChange, Tables, Work};
-use anabranch_types::{MapVersion, Timestamp};
+use anabranch_types::{MapVersion, StreamUid, Timestamp};
 use bytes::Bytes;
+use std::collections::BTreeMap;
 
 /// The first key of this state's rows.
 pub const ROWS_FROM: &[u8] = b"C";
@@ -13,12 +14,16 @@ pub const ROWS_FROM: &[u8] = b"C";
 pub const ROWS_TO: &[u8] = b"D";
 
 const APPLIED: &[u8] = b"Ca";
-const LEASES: &[u8] = b"Cl";
+pub(crate) const LEASES: &[u8] = b"Cl";
 const REQUESTS: &[u8] = b"Cr";
-const TABLES: &[u8] = b"Ct";
+pub(crate) const TABLES: &[u8] = b"Ct";
 
 /// The ids of workers and epochs start at the recovery generation, shifted by this many bits.
 const GENERATION_SHIFT: u32 = 44;
+
+/// In an entry of version 3, table commands are not applied once the changed rows have this size. Their senders repeat
+/// them. A short command can change and return megabytes.
+const CHANGED_BYTES_MAX: usize = 2 << 20;
 
 /// The whole state, in memory. It is empty in groups that hold shards.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -35,13 +40,35 @@ impl State {
     /// # Errors
     /// When the entry cannot be read. Nothing has changed, and the node must stop.
     pub fn apply(&mut self, log_index: u64, entry: &[u8], changes: &mut Vec<RowChange>) -> Result<Bytes, DecodeError> {
-        let (version, Entry { now, requests }) = Entry::decode(entry)?;
-        let work = if version == EntryVersion::Bounded { Work::bounded } else { Work::unbounded };
-        let results: Vec<Executed> =
-            requests.into_iter().map(|request| self.execute(request, now, &work(), changes)).collect();
+        let (version, now, requests) = Entry::split(entry)?;
+        let work = match version {
+            EntryVersion::Unbounded => Work::unbounded,
+            EntryVersion::Bounded => Work::bounded,
+            EntryVersion::BoundedMemory => Work::with_memory_limits,
+        };
+        let (mut results, mut changed_bytes) = (Vec::new(), 0);
+        for request in requests {
+            let (request, first): (Request, _) = (crate::decode(request)?, changes.len());
+            let is_full = version == EntryVersion::BoundedMemory && changed_bytes >= CHANGED_BYTES_MAX;
+            results.push(if is_full && matches!(request.command, Command::Table(_)) {
+                Executed { sequence: self.sequence(), reply: self.requests.reply_to(request.id) }
+            } else {
+                self.execute(request, now, &work(), changes)
+            });
+            let row_bytes = |(key, value): &RowChange| key.len() + value.as_ref().map_or(0, Vec::len);
+            changed_bytes += changes[first..].iter().map(row_bytes).sum::<usize>();
+        }
         self.applied = log_index;
         changes.push((APPLIED.to_vec(), Some(encode(&log_index).into())));
         Ok(encode(&results))
+    }
+
+    /// The rejection of a new request that exceeds the work limit now. A leader uses it while it writes entries of
+    /// version 1, which have no limit.
+    pub fn reject_expensive(&self, request: &Request) -> Option<Executed> {
+        let Command::Table(command) = &request.command else { return None };
+        let error = self.tables.check_work(command).err().filter(|_| self.requests.reply_to(request.id).is_none())?;
+        Some(Executed { sequence: self.sequence(), reply: Some(Reply::Table(Err(error))) })
     }
 
     fn execute(&mut self, request: Request, now: Timestamp, work: &Work, changes: &mut Vec<RowChange>) -> Executed {
@@ -70,6 +97,10 @@ impl State {
             }
             Command::Expire(before) => {
                 prefixed(TABLES, changes, |changes| self.tables.expire_within(before, work, changes));
+                Reply::Done(None)
+            }
+            Command::RemoveTables(created_until) => {
+                prefixed(TABLES, changes, |changes| self.tables.remove_created_until(created_until, changes));
                 Reply::Done(None)
             }
             Command::Import { generation, map_version, rows } => {
@@ -101,10 +132,32 @@ impl State {
 
     /// Copies the tables and the consumer groups, for [`Command::Import`].
     pub fn snapshot(&self) -> Snapshot {
-        let leases = self.leases.exported_rows().map(|(key, value)| ([LEASES, key.as_slice()].concat(), value));
-        let tables = self.tables.exported_rows().map(|(key, value)| ([TABLES, key.as_slice()].concat(), value));
         let groups = self.leases.list(None).len() as u64;
-        Snapshot { tables: self.tables.count() as u64, groups, rows: leases.chain(tables).collect() }
+        Snapshot { tables: self.tables.count() as u64, groups, rows: self.exported_rows().collect() }
+    }
+
+    /// Encodes [`State::snapshot`] without building it. `reserve` gets the size before the bytes are allocated.
+    ///
+    /// # Errors
+    /// That of `reserve`.
+    pub fn encode_snapshot<T, E>(&self, reserve: impl FnOnce(usize) -> Result<T, E>) -> Result<(Bytes, T), E> {
+        let with_length = |bytes: &[u8]| encode(&bytes.len()).len() + bytes.len();
+        let sizes = self.exported_rows().map(|(key, value)| with_length(&key) + with_length(&value));
+        let (count, rows_bytes) = sizes.fold((0_usize, 0), |(count, sum), bytes| (count + 1, sum + bytes));
+        let header = encode(&(self.tables.count(), self.leases.list(None).len(), count));
+        let reserved = reserve(header.len() + rows_bytes)?;
+        let mut encoded = Vec::with_capacity(header.len() + rows_bytes);
+        encoded.extend_from_slice(&header);
+        for bytes in self.exported_rows().flat_map(<[Vec<u8>; 2]>::from) {
+            encoded.extend_from_slice(&encode(&bytes.len()));
+            encoded.extend_from_slice(&bytes);
+        }
+        Ok((encoded.into(), reserved))
+    }
+
+    fn exported_rows(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+        let leases = self.leases.exported_rows().map(|(key, value)| ([LEASES, key.as_slice()].concat(), value));
+        leases.chain(self.tables.exported_rows().map(|(key, value)| ([TABLES, key.as_slice()].concat(), value)))
     }
 
     /// Evaluates a query at once. The caller does the waiting of a watch and the renewing of a renewal.
@@ -162,12 +215,44 @@ impl State {
     }
 }
 
+impl Snapshot {
+    /// Leaves out the tables.
+    pub fn remove_tables(&mut self) {
+        self.rows.retain(|(key, _)| !key.starts_with(TABLES));
+        self.tables = 0;
+    }
+
+    /// Moves the consumer groups to the uids that `uids` has for their streams, and leaves out those of other streams.
+    ///
+    /// The cluster may use their ids. They get the ids just below those of `generation`, which no counter reaches.
+    ///
+    /// # Errors
+    /// When a row is corrupt or from a newer version.
+    pub fn move_groups(&mut self, uids: &BTreeMap<StreamUid, StreamUid>, generation: u8) -> Result<(), DecodeError> {
+        self.groups = 0;
+        for (key, value) in std::mem::take(&mut self.rows) {
+            let Some(own) = key.strip_prefix(LEASES) else {
+                self.rows.push((key, value));
+                continue;
+            };
+            let next_id = || {
+                self.groups += 1;
+                (u64::from(generation) << GENERATION_SHIFT).saturating_sub(self.groups)
+            };
+            let row = (own, value.as_slice());
+            let moved = Leases::move_row(row, uids, next_id).map_err(|error| DecodeError(error.to_string()))?;
+            self.rows.extend(moved.map(|(key, value)| ([LEASES, key.as_slice()].concat(), value)));
+        }
+        Ok(())
+    }
+}
+
 /// Runs `change` and puts `prefix` before the keys of the rows that it appends.
 fn prefixed<T>(prefix: &[u8], changes: &mut Vec<RowChange>, change: impl FnOnce(&mut Vec<RowChange>) -> T) -> T {
     let first = changes.len();
     let result = change(changes);
     for (key, _) in &mut changes[first..] {
-        key.splice(..0, prefix.iter().copied());
+        *key = [prefix, key].concat();
     }
     result
 }

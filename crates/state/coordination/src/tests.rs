@@ -119,6 +119,8 @@ fn an_imported_group_keeps_its_checkpoint_and_fences_its_workers() {
     source.execute(1, 0, join());
     source.execute(2, 0, lease(LeaseCommand::Adjust { plan: 2, map_version: MapVersion(2), changes }));
     source.execute(3, 0, store());
+    let encoded = encode(&source.state.snapshot());
+    assert_eq!(source.state.encode_snapshot(Ok::<_, ()>), Ok((encoded.clone(), encoded.len())));
     let Snapshot { groups, rows, .. } = source.state.snapshot();
     assert_eq!((groups, rows.len()), (1, 2));
     let import = |rows| Command::Import { generation: 1, map_version: MapVersion(9), rows };
@@ -131,6 +133,20 @@ fn an_imported_group_keeps_its_checkpoint_and_fences_its_workers() {
     assert_eq!((group.workers.len(), group.lease(shard).position.checkpoint()), (0, checkpoint));
     assert!(matches!(restored.execute(4, 0, store()).reply, Some(Reply::Rejected(_))));
     assert!(matches!(restored.execute(5, 0, join()).reply, Some(Reply::Done(Some(WorkerId(id)))) if id > 1 << 44));
+}
+
+#[test]
+fn a_moved_group_has_its_new_stream_and_an_id_that_no_live_group_has() {
+    let mut live = Replica::default();
+    live.execute(1, 0, join());
+    let (mut moved, mut others) = (live.state.snapshot(), live.state.snapshot());
+    others.move_groups(&[(StreamUid(2), StreamUid(3))].into(), 1).unwrap();
+    assert_eq!(others, Snapshot::default());
+    moved.move_groups(&[(StreamUid(1), StreamUid(2))].into(), 1).unwrap();
+    live.execute(2, 0, Command::Import { generation: 1, map_version: MapVersion(9), rows: moved.rows });
+    let group = |uid| live.state.leases().group(&GroupKey { stream: StreamUid(uid), name: "g".to_owned() }).unwrap();
+    assert_eq!((moved.groups, group(1).workers.len(), group(2).workers.len()), (1, 1, 0));
+    assert_ne!(group(1).id, group(2).id);
 }
 
 #[test]
@@ -163,7 +179,7 @@ fn only_an_entry_of_version_2_bounds_the_work_of_each_request() {
 #[test]
 fn an_entry_or_row_of_a_newer_version_is_rejected() {
     let mut newer = entry(1, 0, join()).to_vec();
-    newer[1] = 3;
+    newer[1] = 4;
     assert!(is_entry(&newer) && State::default().apply(1, &newer, &mut Vec::new()).is_err());
     assert!(State::default().load_row(b"Cx", b"").is_err());
 }

@@ -2,16 +2,19 @@
 
 use crate::group::{Group, GroupKey, Lease};
 use crate::leases::Leases;
-use anabranch_types::{MapVersion, ShardId};
+use anabranch_types::{MapVersion, ShardId, StreamUid};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// A row's key with its new value, or with `None` if it is deleted.
 pub type RowChange = (Vec<u8>, Option<Vec<u8>>);
 
+/// A row's key and value.
+type Row = (Vec<u8>, Vec<u8>);
+
 /// Group rows sort before lease rows, because the variant is the first byte.
 #[derive(Serialize, Deserialize)]
-pub(crate) enum RowKey {
+pub enum RowKey {
     LastId,
     Group(GroupKey),
     Lease(GroupKey, ShardId),
@@ -49,6 +52,28 @@ impl Leases {
     /// The rows of all groups and leases, for [`Leases::import_row`]. A group's row precedes those of its leases.
     pub fn exported_rows(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         self.rows().skip(usize::from(self.last_id > 0))
+    }
+
+    /// Moves one of [`Leases::exported_rows`] to the uid that `uids` has for its stream. A group gets the id that
+    /// `next_id` returns. Returns `None` if `uids` lacks the stream.
+    ///
+    /// # Errors
+    /// When the row cannot be decoded.
+    pub fn move_row(
+        (key, value): (&[u8], &[u8]),
+        uids: &BTreeMap<StreamUid, StreamUid>,
+        next_id: impl FnOnce() -> u64,
+    ) -> Result<Option<Row>, CorruptRow> {
+        let corrupt = || CorruptRow(key.to_vec());
+        let mut row_key: RowKey = postcard::from_bytes(key).map_err(|_| corrupt())?;
+        let (RowKey::Group(group) | RowKey::Lease(group, _)) = &mut row_key else { return Err(corrupt()) };
+        let Some(uid) = uids.get(&group.stream) else { return Ok(None) };
+        group.stream = *uid;
+        let value = match row_key {
+            RowKey::Group(_) => encode(&Group { id: next_id(), ..postcard::from_bytes(value).map_err(|_| corrupt())? }),
+            _ => value.to_vec(),
+        };
+        Ok(Some((encode(&row_key), value)))
     }
 
     /// Adds a group or a lease of another cluster, without its workers. A row that exists is left unchanged.

@@ -23,6 +23,11 @@ impl AuthorizedGateway {
         AuthorizedGateway { gateway, identities, policies: Arc::default() }
     }
 
+    /// An account's quotas of open shards and of on-demand streams.
+    pub fn stream_quotas(&self) -> (u32, u32) {
+        (self.gateway.options.shards_max, self.gateway.options.on_demand_streams_max)
+    }
+
     /// Authorizes a call. If no policy applies, this costs two lookups, with no lock or allocation.
     ///
     /// Uses this node's view of the catalog, which lags slightly behind the leader. If the resource is missing from the

@@ -35,8 +35,11 @@ impl AuthorizedGateway {
 
     /// Tables are incomplete during a restore. Consumer groups need no such check, because their streams are hidden.
     fn check_not_restoring(&self) -> Result<(), ApiError> {
-        let is_restoring = self.gateway.view.load().map.is_restoring();
-        if is_restoring { Err(messages::not_yet("a backup is being restored")) } else { Ok(()) }
+        if !self.gateway.view.load().map.is_restoring() {
+            return Ok(());
+        }
+        let remedy = anabranch_catalog::RESTORE_REMEDY;
+        Err(messages::not_yet(format!("a backup is being restored; if that has stopped, {remedy}")))
     }
 
     async fn authorize_on_stream(

@@ -48,6 +48,8 @@ struct CacheEntry {
 /// An unwrapped data key and its current encryptor.
 pub(crate) struct PlaintextKey {
     pub stream: StreamUid,
+    /// [`StreamKey::bound_to`].
+    pub bound_to: StreamUid,
     pub id: DataKeyId,
     pub data_key: DataKey,
     /// Whether this node has started to rotate the key.
@@ -78,15 +80,13 @@ impl DataKeys {
             Lookup::Hit(entry) => return entry,
             Lookup::Miss(stale) => stale,
         };
-        let unwrapped = kms.unwrap_data_key(&key.wrapped, stream).await;
+        let unwrapped = kms.unwrap_data_key(&key.wrapped, key.bound_to(stream)).await;
         // Read the clock after the call, which may have taken longer than `ERROR_TTL`.
         let now = env.clock.monotonic();
         // A concurrent call may have succeeded.
         let stale = stale.or_else(|| self.0.lock().opened(cache_key));
         let (opened, until) = match (unwrapped, stale) {
-            (Ok(data_key), _) => {
-                (Ok(Arc::new(PlaintextKey::new(stream, key.id, data_key, &*env.random))), now + KEY_TTL)
-            }
+            (Ok(data_key), _) => (Ok(Arc::new(PlaintextKey::new(stream, key, data_key, &*env.random))), now + KEY_TTL),
             // The key was not revoked, so an unavailable key service must not stop the stream.
             (Err(error @ KmsError::Unavailable { .. }), Some(open)) => {
                 tracing::warn!(%stream, key = %key.id, %error, "key service unavailable: using a stale data key");
@@ -139,17 +139,18 @@ impl Cache {
 }
 
 impl PlaintextKey {
-    fn new(stream: StreamUid, id: DataKeyId, data_key: DataKey, random: &dyn Random) -> Self {
-        let encryptor = Arc::new(Encryptor::new(&data_key, id, stream, random));
+    fn new(stream: StreamUid, key: &StreamKey, data_key: DataKey, random: &dyn Random) -> Self {
+        let (id, bound_to) = (key.id, key.bound_to(stream));
+        let encryptor = Arc::new(Encryptor::new(&data_key, id, bound_to, random));
         let numbering = Mutex::new(Numbering { encryptor, next: 0 });
-        PlaintextKey { stream, id, data_key, is_being_replaced: AtomicBool::new(false), numbering }
+        PlaintextKey { stream, bound_to, id, data_key, is_being_replaced: AtomicBool::new(false), numbering }
     }
 
     /// Reserves `count` record numbers. Returns the encryptor that they belong to, and the first number.
     pub fn take_numbers(&self, count: u32, random: &dyn Random) -> (Arc<Encryptor>, u32) {
         let mut numbering = self.numbering.lock();
         if numbering.next > RECORDS_MAX - count {
-            let encryptor = Arc::new(Encryptor::new(&self.data_key, self.id, self.stream, random));
+            let encryptor = Arc::new(Encryptor::new(&self.data_key, self.id, self.bound_to, random));
             *numbering = Numbering { encryptor, next: 0 };
         }
         let first = numbering.next;
@@ -182,7 +183,7 @@ mod tests {
 
     fn wrapped() -> StreamKey {
         let wrapped = WrappedKey { master: KmsKeyId::new("m-1").expect("valid"), bytes: Vec::new() };
-        StreamKey { id: DataKeyId(1), wrapped, created: Timestamp::EPOCH }
+        StreamKey { id: DataKeyId(1), wrapped, created: Timestamp::EPOCH, origin: None }
     }
 
     impl Kms for SlowKms {
@@ -229,7 +230,7 @@ mod tests {
     #[test]
     fn an_encryptor_never_reuses_a_record_number() {
         let random = SeededRandom::new(1);
-        let key = PlaintextKey::new(StreamUid(1), DataKeyId(1), DataKey::new([1; 32]), &random);
+        let key = PlaintextKey::new(StreamUid(1), &wrapped(), DataKey::new([1; 32]), &random);
         let (first, from) = key.take_numbers(500, &random);
         let (second, next) = key.take_numbers(RECORDS_MAX - 500, &random);
         assert!(Arc::ptr_eq(&first, &second));

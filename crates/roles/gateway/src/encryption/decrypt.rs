@@ -183,7 +183,7 @@ impl Decryptor {
         let keys = &self.keys;
         let record_key = self.record_keys.entry(by).or_insert_with(|| {
             let key = keys.get(&by.data_key).expect("find_key ran for every encrypted record");
-            RecordKey::derive(&key.data_key, by, key.stream)
+            RecordKey::derive(&key.data_key, by, key.bound_to)
         });
         record_key.decrypt(record, out)
     }

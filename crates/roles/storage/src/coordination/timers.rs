@@ -36,10 +36,10 @@ pub(super) async fn assign_leases(host: &HostedGroup, view: ViewWatch) {
 async fn plan(host: &HostedGroup, view: &ViewWatch) -> Result<(), NodeError> {
     let (map, now) = (Arc::clone(&view.load().map), host.env.clock.monotonic());
     if map.is_restoring() {
-        // The streams are hidden, so a plan would delete their groups.
+        // Older commands import a group before its stream, and a plan would delete it.
         return Ok(());
     }
-    let shards = |stream| map.stream(stream).map(|stream| lineage(stream));
+    let shards = |stream| map.stream(stream).or_else(|| map.hidden_stream(stream)).map(|stream| lineage(stream));
     let plans =
         with_coordinator(host, |coordinator, leases| coordinator.plan(leases, map.version(), shards, now)).await?;
     let proposals = plans.into_iter().map(|(key, command)| async move {

@@ -117,10 +117,7 @@ impl Survey {
             format!("{} has a majority of its voters in zone {zone}: {remedy}", describe_group(group))
         });
         let lags = map.groups().flat_map(|group| group.members().filter_map(|member| self.lag(group, member)));
-        let restore = map.restore().filter(|_| map.is_restoring()).map(|restore| {
-            let remedy = "if `anabranch backup restore` is not running, run it again";
-            format!("backup {} is partly restored, so no stream is served: {remedy}", restore.backup.escape_debug())
-        });
+        let restore = map.pending_restore().map(describe_restore);
         let outage = self.outage();
         ClusterHealth {
             nodes: map.nodes().filter(|node| node.state != NodeState::Lost).count(),
@@ -133,6 +130,20 @@ impl Survey {
             unavailable_streams: outage.streams,
         }
     }
+}
+
+fn describe_restore(restore: &anabranch_catalog::Restore) -> String {
+    let names: Vec<_> = restore.streams.iter().map(|(_, name)| name.as_str()).collect();
+    let effect = match names.join(", ") {
+        none if none.is_empty() => "no stream is served".to_owned(),
+        names => format!("these streams are not served ({names})"),
+    };
+    let remedy = match restore.stage {
+        anabranch_catalog::RestoreStage::Importing => anabranch_catalog::RESTORE_REMEDY,
+        _ => "run `anabranch backup cancel-restore` again",
+    };
+    let backup = restore.backup.escape_debug();
+    format!("backup {backup} is partly restored, so {effect}: if its command has stopped, {remedy}")
 }
 
 /// `node 2 (anabranch-1 at anabranch-1.peers:4569)`

@@ -70,7 +70,7 @@ pub enum CreateStreamError {
     #[error("the creation second {created_s} does not fit a sequence number: check the node's clock")]
     Time { created_s: u64 },
     /// The name may belong to a stream of the backup.
-    #[error("a backup is being restored")]
+    #[error("a backup is being restored; if that has stopped, {}", crate::RESTORE_REMEDY)]
     Restoring,
     /// The stream could not become active.
     #[error("every data group has lost its majority: see `anabranch health`")]
@@ -99,7 +99,7 @@ impl CreateStream {
         if catalog.cluster().is_none() {
             return Err(CreateStreamError::NotBootstrapped);
         }
-        if catalog.map.is_restoring() {
+        if catalog.map.is_reserved(self.account, &self.name) {
             return Err(CreateStreamError::Restoring);
         }
         if let Some(stream) = catalog.map.stream_named(self.account, &self.name) {

@@ -1,4 +1,4 @@
-//! Restores a backup's streams and account settings. All three commands are idempotent.
+//! Restores a backup's streams and account settings. All commands are idempotent.
 
 use crate::catalog::{Catalog, ShardCounts};
 use crate::codec::fields;
@@ -7,14 +7,17 @@ use crate::commands::CommandKind;
 use crate::commands::checks::Gated;
 use crate::commands::errors::command_errors;
 use crate::edit::Edit;
+use crate::feature_level::STREAM_RESTORE_LEVEL;
 use crate::image::Image;
 use crate::placement::place_stream;
 use crate::recorded::Recorded;
-use crate::restore::{Restore, RestoreStage};
+use crate::restore::{RESTORE_REMEDY, Restore, RestoreStage};
+use crate::shard_map::ShardMap;
 use crate::stream::shard::Shard;
 use crate::stream::{StreamMap, StreamStatus};
 use anabranch_types::limits::RETENTION_MAX;
-use anabranch_types::{Counter, MapVersion};
+use anabranch_types::{AccountId, Counter, MapVersion, StreamName, StreamUid};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,6 +38,18 @@ pub struct BeginRestore {
 
 fields!(BeginRestore { backup, generation, accounts });
 
+/// Begins a restore of chosen streams, in a cluster that has none of their names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BeginStreamRestore {
+    pub backup: String,
+    /// As in [`BeginRestore`].
+    pub generation: u8,
+    /// At least one.
+    pub streams: BTreeSet<(AccountId, StreamName)>,
+}
+
+fields!(BeginStreamRestore { backup, generation, streams });
+
 /// Adds a stream, and assigns its shards to this cluster's groups. The stream stays hidden until [`FinishRestore`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RestoreStream {
@@ -45,6 +60,16 @@ pub struct RestoreStream {
 }
 
 fields!(RestoreStream { image, retention_min });
+
+/// Like [`RestoreStream`], in either kind of restore. The stream gets a new uid if the cluster has used its old one, so
+/// that no late request about a deleted stream reaches it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AdoptStream {
+    pub image: Image,
+    pub retention_min: Duration,
+}
+
+fields!(AdoptStream { image, retention_min });
 
 /// Publishes the restored streams, once their groups have all records.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,8 +89,8 @@ command_errors! {
             /// How many.
             streams: u64,
         },
-        /// Another backup is being restored.
-        #[error("backup {backup} is partly restored: finish that restore, or use a new cluster")]
+        /// Another restore is pending.
+        #[error("backup {backup} is partly restored: {}", RESTORE_REMEDY)]
         4 => OtherBackup {
             backup: String,
         },
@@ -74,10 +99,15 @@ command_errors! {
         5 => Invalid {
             reason: String,
         },
+        /// A chosen stream has the name of one in the cluster.
+        #[error("stream {name} exists, and a restore never overwrites one: delete it, or restore into another cluster")]
+        6 => Exists {
+            name: StreamName,
+        },
     }
 }
 
-fn invalid(reason: impl ToString) -> RestoreError {
+pub(super) fn invalid(reason: impl ToString) -> RestoreError {
     RestoreError::Invalid { reason: reason.to_string().chars().take(REASON_CHARS_MAX).collect() }
 }
 
@@ -93,6 +123,18 @@ impl Command for RestoreStream {
     type Error = RestoreError;
 }
 
+impl Command for BeginStreamRestore {
+    const KIND: CommandKind = CommandKind::BeginStreamRestore;
+    type Output = Recorded;
+    type Error = RestoreError;
+}
+
+impl Command for AdoptStream {
+    const KIND: CommandKind = CommandKind::AdoptStream;
+    type Output = Recorded;
+    type Error = RestoreError;
+}
+
 impl Command for FinishRestore {
     const KIND: CommandKind = CommandKind::FinishRestore;
     type Output = Recorded;
@@ -101,22 +143,39 @@ impl Command for FinishRestore {
 
 impl Gated for BeginRestore {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RestoreError> {
+        let BeginRestore { backup, generation, accounts } = self;
+        let restore = Restore { backup, generation, stage: RestoreStage::Importing, streams: BTreeSet::new() };
         let map = edit.catalog().shard_map();
-        if let Some(begun) = map.restore().filter(|_| map.is_restoring()) {
-            let other = RestoreError::OtherBackup { backup: begun.backup.clone() };
-            return if begun.backup == self.backup { Ok(edit.recorded()) } else { Err(other) };
+        if has_begun(&map, &restore)? {
+            return Ok(edit.recorded());
         }
         if !map.streams.is_empty() {
             return Err(RestoreError::NotEmpty { streams: map.streams.len() as u64 });
         }
-        let (generation, previous) = (self.generation, map.restore().map_or(0, |restore| restore.generation));
-        if generation <= previous || generation > Counter::GENERATION_MAX {
-            let most = Counter::GENERATION_MAX;
-            return Err(invalid(format!("generation {generation} must be above {previous} and at most {most}")));
-        }
-        let accounts = self.accounts.load().map_err(invalid)?;
+        check_generation(&map, generation)?;
+        let accounts = accounts.load().map_err(invalid)?;
         apply_if_valid(edit, |edit| accounts.accounts().for_each(|account| edit.put_account(account.clone())))?;
-        edit.put_restore(Restore { backup: self.backup, generation, stage: RestoreStage::Importing });
+        edit.put_restore(restore);
+        Ok(edit.recorded())
+    }
+}
+
+impl Gated for BeginStreamRestore {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RestoreError> {
+        let BeginStreamRestore { backup, generation, streams } = self;
+        if streams.is_empty() {
+            return Err(invalid("no stream is chosen"));
+        }
+        let restore = Restore { backup, generation, stage: RestoreStage::Importing, streams };
+        let map = edit.catalog().shard_map();
+        if has_begun(&map, &restore)? {
+            return Ok(edit.recorded());
+        }
+        if let Some((_, name)) = restore.streams.iter().find(|name| map.names.contains_key(*name)) {
+            return Err(RestoreError::Exists { name: name.clone() });
+        }
+        check_generation(&map, generation)?;
+        edit.put_restore(restore);
         Ok(edit.recorded())
     }
 }
@@ -127,8 +186,7 @@ impl Gated for RestoreStream {
         if !catalog.map.is_restoring() {
             return Err(invalid("no restore is in progress"));
         }
-        let image = self.image.load().map_err(invalid)?;
-        let stream = image.streams().next().ok_or_else(|| invalid("the image has no stream"))?;
+        let stream = stream_to_add(catalog, &self.image)?;
         let header = &stream.stream;
         let named = catalog.map.stream_named(header.account, &header.name).map(|named| named.stream.uid);
         if named == Some(header.uid) {
@@ -137,13 +195,19 @@ impl Gated for RestoreStream {
         if named.is_some() || catalog.map.stream(header.uid).is_some() {
             return Err(invalid(format!("another stream has the name or the uid of {}", header.name)));
         }
-        let has_ids_in_range = header.uid.0.max(header.version.0) <= ID_MAX;
-        if header.status != StreamStatus::Active || stream.open_count() == 0 || !has_ids_in_range {
-            return Err(invalid(format!("the image of stream {} is corrupt", header.name)));
+        add(edit, &stream, header.uid, self.retention_min)
+    }
+}
+
+impl Gated for AdoptStream {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RestoreError> {
+        let catalog = edit.catalog();
+        let stream = stream_to_add(catalog, &self.image)?;
+        if catalog.map.stream_named(stream.stream.account, &stream.stream.name).is_some() {
+            return Ok(edit.recorded());
         }
-        let adopted = adopted(catalog, stream, self.retention_min);
-        apply_if_valid(edit, |edit| edit.add_restored_stream(adopted.clone()))?;
-        Ok(edit.recorded())
+        let uid = stream.stream.uid.max(catalog.counters.next_stream);
+        add(edit, &stream, uid, self.retention_min)
     }
 }
 
@@ -153,11 +217,71 @@ impl Gated for FinishRestore {
         if restore.backup != self.backup {
             return Err(RestoreError::OtherBackup { backup: restore.backup });
         }
-        if restore.stage == RestoreStage::Importing {
-            edit.put_restore(Restore { stage: RestoreStage::Finished, ..restore });
+        match restore.stage {
+            RestoreStage::Importing => edit.put_restore(Restore { stage: RestoreStage::Finished, ..restore }),
+            RestoreStage::Finished => {}
+            RestoreStage::Cancelling | RestoreStage::Cancelled => return Err(invalid("the restore was cancelled")),
         }
         Ok(edit.recorded())
     }
+}
+
+/// Whether `wanted` is the pending restore. Fails if another one is pending.
+fn has_begun(map: &ShardMap, wanted: &Restore) -> Result<bool, RestoreError> {
+    let Some(begun) = map.pending_restore() else { return Ok(false) };
+    let is_same = (&begun.backup, &begun.streams, begun.stage) == (&wanted.backup, &wanted.streams, wanted.stage);
+    if is_same { Ok(true) } else { Err(RestoreError::OtherBackup { backup: begun.backup.clone() }) }
+}
+
+fn check_generation(map: &ShardMap, generation: u8) -> Result<(), RestoreError> {
+    let (previous, most) = (map.restore().map_or(0, |restore| restore.generation), Counter::GENERATION_MAX);
+    if generation <= previous || generation > most {
+        return Err(invalid(format!("generation {generation} must be above {previous} and at most {most}")));
+    }
+    Ok(())
+}
+
+/// The stream of `image`, if the pending restore may add it.
+fn stream_to_add(catalog: &Catalog, image: &Image) -> Result<Arc<StreamMap>, RestoreError> {
+    let restore = catalog.map.restore().filter(|restore| restore.stage == RestoreStage::Importing);
+    let restore = restore.ok_or_else(|| invalid("no restore is in progress"))?;
+    let image = image.load().map_err(invalid)?;
+    let stream = image.streams().next().ok_or_else(|| invalid("the image has no stream"))?;
+    let name = &stream.stream.name;
+    if !restore.covers(stream.stream.account, name) {
+        return Err(invalid(format!("stream {name} is not part of the restore")));
+    }
+    // Older builds cannot read the row of such a key, and reject the image too.
+    if catalog.feature_level() < STREAM_RESTORE_LEVEL && stream.data_keys().any(|key| key.origin.is_some()) {
+        return Err(invalid(format!("stream {name} needs feature level {STREAM_RESTORE_LEVEL}: upgrade all nodes")));
+    }
+    Ok(Arc::clone(stream))
+}
+
+fn add(
+    edit: &mut Edit<'_>,
+    stream: &StreamMap,
+    uid: StreamUid,
+    retention_min: Duration,
+) -> Result<Recorded, RestoreError> {
+    let header = &stream.stream;
+    let has_ids_in_range = header.uid.0.max(header.version.0) <= ID_MAX;
+    if header.status != StreamStatus::Active || stream.open_count() == 0 || !has_ids_in_range {
+        return Err(invalid(format!("the image of stream {} is corrupt", header.name)));
+    }
+    let adopted = adopted(edit.catalog(), &with_uid(stream, uid), retention_min);
+    apply_if_valid(edit, |edit| edit.add_restored_stream(adopted.clone()))?;
+    Ok(edit.recorded())
+}
+
+/// The stream under `uid`. Its data keys stay bound to the uid that they were generated for.
+fn with_uid(stream: &StreamMap, uid: StreamUid) -> StreamMap {
+    let (mut header, mut encryption) = (stream.stream.clone(), stream.encryption().clone());
+    if uid != header.uid {
+        encryption.keys.values_mut().for_each(|key| key.origin = Some(key.bound_to(header.uid)));
+    }
+    header.uid = uid;
+    stream.with_stream(header).with_encryption(encryption)
 }
 
 /// The stream with this cluster's groups. Its policies get new ids, because gateways cache policies by id and may hold

@@ -102,6 +102,7 @@ impl Loading {
             RowKey::UnavailableGroups => take_groups(&mut self.map.unavailable_groups, &key, value)?,
             RowKey::PendingDrop(uid) => take_groups(self.pending_drop(*uid), &key, value)?,
             RowKey::Restore => self.map.restore.replace(read(&key, value)?).is_some(),
+            RowKey::LastBackup => self.map.last_backup.replace(read(&key, value)?).is_some(),
             RowKey::Node(id) => {
                 let node = read_as(&key, value, |node: &crate::Node| node.id == *id)?;
                 Arc::make_mut(&mut self.map.nodes).insert(*id, node).is_some()

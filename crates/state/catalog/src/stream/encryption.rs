@@ -3,11 +3,11 @@
 //! The catalog stores only wrapped keys, and cannot unwrap them. A stream keeps every key until it is deleted, because
 //! the catalog does not know whether records under a key remain (D8). See docs/internals/adr/0013-encryption.md.
 
-use crate::codec::fields;
+use crate::codec::{DecodeError, Field, Reader, RowValue, fields};
 use crate::limits::{ENCRYPTION_SWITCHES_PER_DAY, RECENT_ENCRYPTION_CALLS_MAX};
 use crate::recent::push_bounded;
 use crate::stream::daily_quota;
-use anabranch_types::{DataKeyId, KmsKeyId, RequestId, Timestamp, WrappedKey};
+use anabranch_types::{DataKeyId, KmsKeyId, RequestId, StreamUid, Timestamp, WrappedKey};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,9 +17,45 @@ pub struct StreamKey {
     /// The key, wrapped by its master key.
     pub wrapped: WrappedKey,
     pub created: Timestamp,
+    /// The uid that the key was generated for, if a restore has given its stream another.
+    pub origin: Option<StreamUid>,
 }
 
-fields!(StreamKey { id, wrapped, created });
+fields!(StreamKey { id, wrapped, created, origin });
+
+impl StreamKey {
+    /// The uid that the key and its records are authenticated with, given the current one of its stream.
+    pub fn bound_to(&self, stream: StreamUid) -> StreamUid {
+        self.origin.unwrap_or(stream)
+    }
+}
+
+impl RowValue for StreamKey {
+    const WHAT: &'static str = "data key row";
+    const VERSION: u8 = 2;
+
+    fn version(&self) -> u8 {
+        if self.origin.is_none() { 1 } else { 2 }
+    }
+
+    /// Version 1 is version 2 without the origin.
+    fn write_row(&self, out: &mut Vec<u8>) {
+        self.id.write(out);
+        self.wrapped.write(out);
+        self.created.write(out);
+        if RowValue::version(self) > 1 {
+            self.origin.write(out);
+        }
+    }
+
+    fn read_row(version: u8, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        if version > 1 {
+            return StreamKey::read(input);
+        }
+        let (id, wrapped, created) = (Field::read(input)?, Field::read(input)?, Field::read(input)?);
+        Ok(StreamKey { id, wrapped, created, origin: None })
+    }
+}
 
 /// The keys that encrypt a stream's new records.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,7 +109,7 @@ impl EncryptionSetting {
 impl Encryption {
     pub fn add(&mut self, wrapped: WrappedKey, created: Timestamp) -> DataKeyId {
         let id = DataKeyId(self.keys.last_key_value().map_or(1, |(last, _)| last.0 + 1));
-        self.keys.insert(id, StreamKey { id, wrapped, created });
+        self.keys.insert(id, StreamKey { id, wrapped, created, origin: None });
         id
     }
 }

@@ -103,6 +103,15 @@ const RECORDED_ENCRYPTION: [(CommandKind, u64, u8); 3] = [
 const RECORDED_MOVES: [(CommandKind, u64, u8); 2] =
     [(CommandKind::SetNodeState, 0x341c_aeb0_7de1_ceea, 7), (CommandKind::MoveReplica, 0x06dc_4181_d2e7_e9fe, 10)];
 
+/// The same for restores of chosen streams, their cancellation and the time of the last backup, with their outcomes.
+const RECORDED_RESTORES: [(CommandKind, u64, &[u8]); 5] = [
+    (CommandKind::FinishRestore, 0xad0a_a4d8_2b70_de1c, &[0, 1, 4, 5]),
+    (CommandKind::BeginStreamRestore, 0xcc08_0e6d_e7d5_de20, &[0, 1, 2, 4, 5, 6]),
+    (CommandKind::AdoptStream, 0xe50c_b82a_8467_9adc, &[0, 1, 2, 5]),
+    (CommandKind::CancelRestore, 0xfa82_010a_5c21_d8af, &[0, 1, 2, 5]),
+    (CommandKind::RecordBackup, 0xd04d_765f_f742_9216, &[0, 1, 2]),
+];
+
 /// Node states to choose from, repeated by weight.
 const NODE_STATES: [NodeState; 5] =
     [NodeState::Active, NodeState::Active, NodeState::Draining, NodeState::Decommissioning, NodeState::Lost];
@@ -262,6 +271,30 @@ impl Writer {
             CommandKind::SetShardMetrics | CommandKind::UpdateAccountSettings | CommandKind::ScaleStream => {
                 self.control_plane(kind, map)
             }
+            _ => self.restore(kind, map),
+        }
+    }
+
+    /// A command of a restore, usually of the latest one.
+    fn restore(&mut self, kind: CommandKind, map: &ShardMap) -> Bytes {
+        let (backup, name) = (self.one_of(&["x", "x", "y"]).to_owned(), self.one_of(&["a", "b", "c"]));
+        let generation = map.restore().map_or(0, |restore| restore.generation);
+        match kind {
+            CommandKind::BeginStreamRestore => {
+                let streams = BTreeSet::from([(ACCOUNT, stream_name(name))]);
+                BeginStreamRestore { backup, generation: generation + self.one_of(&[0, 1, 1]), streams }.encode()
+            }
+            CommandKind::AdoptStream => {
+                let mut source = World::bootstrapped();
+                let uid = source.active(name, 1 + self.below(3), self.now());
+                AdoptStream { image: Image::of_stream(&source.stream(uid)), retention_min: Duration::ZERO }.encode()
+            }
+            CommandKind::FinishRestore => FinishRestore { backup }.encode(),
+            CommandKind::CancelRestore => {
+                let stage = self.one_of(&[RestoreStage::Cancelling, RestoreStage::Cancelled, RestoreStage::Finished]);
+                CancelRestore { generation, stage }.encode()
+            }
+            CommandKind::RecordBackup => RecordBackup { began: self.now() }.encode(),
             _ => unreachable!("no recorded log has {kind:?}"),
         }
     }
@@ -737,4 +770,17 @@ fn a_log_of_moves_replays_to_its_recorded_results() {
     let mut given = given(writer, &kinds, ENTRIES);
     given.retain(|(kind, ..)| moves.contains(kind));
     compare(&given, &RECORDED_MOVES);
+}
+
+#[test]
+fn a_log_of_restores_replays_to_its_recorded_results() {
+    let writer = Writer { chance: 0x510e_527f_ade6_82d1, first_levels: &[12, 13, 13, 13, 13], levels: &[13] };
+    let restores = RECORDED_RESTORES.map(|(kind, ..)| kind);
+    // Clients cannot delete a hidden stream, because gateways do not find its uid.
+    let others = [CommandKind::Bootstrap, CommandKind::CreateStream, CommandKind::FinishDeleteStream];
+    let kinds = [&others[..], &restores, &[CommandKind::AdoptStream]].concat();
+    let given = given(writer, &kinds, ENTRIES).into_iter().filter(|(kind, ..)| restores.contains(kind));
+    let given: Vec<_> = given.map(|(kind, hash, outcomes)| (kind, hash, Vec::from_iter(outcomes))).collect();
+    let recorded = RECORDED_RESTORES.map(|(kind, hash, outcomes)| (kind, hash, outcomes.to_vec()));
+    assert!(given == recorded, "{given:x?}");
 }

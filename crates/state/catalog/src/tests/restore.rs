@@ -1,4 +1,4 @@
-//! Images of streams, and their restore into another catalog.
+//! Images of streams, and their restore into another catalog or their own.
 
 use super::resharding::{at, split};
 use super::world::*;
@@ -30,6 +30,19 @@ fn source() -> (World, StreamUid) {
     world.apply(SetPolicy { uid, consumer, text: "{}".to_owned(), request: RequestId(3) }).expect("a short policy");
     world.begin(uid, 4, &[split(0, HashKey(5))], at(1)).expect("an open shard");
     (world, uid)
+}
+
+#[test]
+fn a_salvaged_stream_has_finished_its_reshard() {
+    let (mut source, uid) = source();
+    let (image, mut world) = (Image::of_resharded(&source.stream(uid), at(9)), World::bootstrapped());
+    world.apply(begin("b", 1)).expect("an empty cluster");
+    world.apply(add(&image)).expect("a valid image");
+    source.seal(uid).expect("it is preparing");
+    source.commit(uid, at(9)).expect("it is sealing");
+    let lineage = |shard: &Shard| (shard.epoch(), shard.range, shard.parents, shard.is_open());
+    assert!(world.stream(uid).shards().iter().map(lineage).eq(source.stream(uid).shards().iter().map(lineage)));
+    assert!(source.catalog.shard_map().has_had(uid) && !source.catalog.shard_map().has_had(StreamUid(uid.0 + 1)));
 }
 
 #[test]
@@ -94,4 +107,125 @@ fn a_corrupt_image_is_rejected_or_keeps_the_invariants() {
         rejected += usize::from(world.apply(add(&image)).is_err());
     }
     assert!(rejected > 50, "{rejected}");
+}
+
+fn begin_streams(backup: &str, generation: u8, names: &[&str]) -> BeginStreamRestore {
+    let streams = names.iter().map(|name| (ACCOUNT, stream_name(name))).collect();
+    BeginStreamRestore { backup: backup.to_owned(), generation, streams }
+}
+
+fn adopt(image: &Image) -> AdoptStream {
+    AdoptStream { image: image.clone(), retention_min: Duration::ZERO }
+}
+
+fn cancel(world: &mut World, generation: u8) {
+    for stage in [RestoreStage::Cancelling, RestoreStage::Cancelled] {
+        world.apply(CancelRestore { generation, stage }).expect("an unfinished restore");
+    }
+}
+
+fn published(world: &World) -> Vec<(String, StreamStatus)> {
+    let map = world.catalog.published_map();
+    map.streams().map(|map| (map.stream.name.to_string(), map.stream.status)).collect()
+}
+
+fn encrypt(world: &mut World, uid: StreamUid, request: u128) {
+    let master = KmsKeyId::new(&format!("m-{request}")).expect("valid");
+    let wrapped = WrappedKey { master: master.clone(), bytes: vec![1; 61] };
+    let start = StartStreamEncryption { uid, master, wrapped, now: START, request: RequestId(request) };
+    world.apply(start).expect("an active stream");
+}
+
+#[test]
+fn a_deleted_stream_returns_under_a_new_uid_while_the_others_are_served() {
+    let (mut world, old) = source();
+    let (image, live) = (Image::of_stream(&world.stream(old)), world.active("live", 1, START));
+    let exists = Err(RestoreError::Exists { name: stream_name("orders") });
+    assert_eq!(world.apply(begin_streams("b", 1, &["orders"])), exists);
+    world.apply(BeginDeleteStreamByUid { uid: old }).expect("it exists");
+    assert_eq!(world.apply(begin_streams("b", 1, &["orders"])), exists);
+    world.apply(FinishDeleteStream { uid: old }).expect("its deletion began");
+    for _ in 0..2 {
+        world.apply(begin_streams("b", 1, &["orders"])).expect("a free name");
+        world.apply(adopt(&image)).expect("a chosen stream");
+    }
+    let other = Err(RestoreError::OtherBackup { backup: "b".to_owned() });
+    assert_eq!(world.apply(begin_streams("b", 2, &["more"])), other);
+    assert_eq!(world.apply(begin("b", 2)), other);
+    assert!(world.apply(adopt(&Image::of_stream(&world.stream(live)))).is_err());
+    assert_eq!(world.apply(create("orders", 1, at(5))), Err(CreateStreamError::Restoring));
+    world.active("new", 1, START);
+    let served = ["live", "new"].map(|name| (name.to_owned(), StreamStatus::Active));
+    assert!(published(&world) == served && !world.catalog.published_map().is_restoring());
+    assert_eq!(Catalog::load(world.stored.clone().into_iter()).as_ref(), Ok(&world.catalog));
+
+    world.apply(finish("b")).expect("it has begun");
+    assert!(world.apply(BeginDeleteStreamByUid { uid: old }).is_err(), "a late retry of the deletion");
+    let map = world.catalog.published_map();
+    let new = map.stream_named(ACCOUNT, &stream_name("orders")).expect("published");
+    assert!(new.stream.uid > live && new.stream.status == StreamStatus::Active && new.consumer_count() == 1);
+    assert!(world.apply(CancelRestore { generation: 1, stage: RestoreStage::Cancelling }).is_err());
+}
+
+#[test]
+fn data_keys_stay_bound_to_the_uid_that_they_were_generated_for() {
+    let mut world = World::bootstrapped();
+    let mut uids = vec![world.active("orders", 1, START)];
+    for generation in 1..=2 {
+        let uid = uids[uids.len() - 1];
+        let mut copy = World { catalog: world.catalog.clone(), stored: world.stored.clone(), ..World::default() };
+        copy.index = world.index;
+        encrypt(&mut copy, uid, generation.into());
+        world.delete("orders");
+        world.apply(begin_streams("b", generation, &["orders"])).expect("a free name");
+        world.apply(adopt(&Image::of_stream(&copy.stream(uid)))).expect("a chosen stream");
+        world.apply(finish("b")).expect("it has begun");
+        uids.extend(world.catalog.shard_map().streams().map(|map| map.stream.uid));
+    }
+    let stream = world.stream(uids[2]);
+    assert_eq!(stream.data_keys().map(|key| key.bound_to(uids[2])).collect::<Vec<_>>(), uids[..2]);
+    assert_eq!(Catalog::load(world.stored.clone().into_iter()).as_ref(), Ok(&world.catalog));
+
+    let mut older = World::default();
+    older.apply(Bootstrap { feature_level: STREAM_RESTORE_LEVEL - 1, ..bootstrap(2) }).expect("the first bootstrap");
+    assert!(matches!(older.apply(begin_streams("b", 1, &["orders"])), Err(RestoreError::FeatureLevel { .. })));
+    older.apply(begin("b", 1)).expect("an empty cluster");
+    assert!(older.apply(add(&Image::of_stream(&stream))).is_err(), "an older build could not read the keys");
+}
+
+#[test]
+fn a_cancellation_deletes_only_the_restored_streams_and_frees_the_cluster() {
+    let (source, uid) = source();
+    let (image, mut world) = (Image::of_stream(&source.stream(uid)), World::bootstrapped());
+    world.apply(begin("b", 1)).expect("an empty cluster");
+    world.apply(adopt(&image)).expect("a valid image");
+    assert!(world.apply(CancelRestore { generation: 1, stage: RestoreStage::Cancelled }).is_err());
+    world.apply(CancelRestore { generation: 1, stage: RestoreStage::Cancelling }).expect("it is pending");
+    assert!(world.apply(finish("b")).is_err() && world.apply(begin("b", 2)).is_err());
+    assert!(world.apply(adopt(&image)).is_err() && published(&world).is_empty());
+    cancel(&mut world, 1);
+    assert_eq!(published(&world), [("orders".to_owned(), StreamStatus::Deleting)]);
+    world.apply(FinishDeleteStream { uid }).expect("its deletion began");
+
+    world.active("live", 1, START);
+    assert!(world.apply(begin_streams("b", 1, &["orders"])).is_err(), "its generation is used");
+    world.apply(begin_streams("b", 2, &["orders", "never-added"])).expect("free names");
+    world.apply(adopt(&image)).expect("a chosen stream");
+    assert!(world.apply(CancelRestore { generation: 1, stage: RestoreStage::Cancelling }).is_err());
+    cancel(&mut world, 2);
+    cancel(&mut world, 2);
+    let left = [("live".to_owned(), StreamStatus::Active), ("orders".to_owned(), StreamStatus::Deleting)];
+    assert_eq!(published(&world), left);
+    world.active("never-added", 1, START);
+}
+
+#[test]
+fn the_time_of_the_last_backup_is_stored_and_can_go_back() {
+    let mut world = World::bootstrapped();
+    assert_eq!(world.catalog.shard_map().last_backup(), None);
+    for began in [at(900), at(900), at(1)] {
+        world.apply(RecordBackup { began }).expect("a current cluster");
+        let loaded = Catalog::load(world.stored.clone().into_iter()).expect("valid rows");
+        assert_eq!(loaded.shard_map().last_backup(), Some(began));
+    }
 }

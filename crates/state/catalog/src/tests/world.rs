@@ -49,7 +49,7 @@ impl World {
         let map = self.catalog.shard_map();
         let same_map = crate::ShardMap { version, ..(*map).clone() } == *before.shard_map();
         let grown = map.version().0 - version.0;
-        let grown = if map.is_restoring() { grown.min(1) } else { grown };
+        let grown = if map.pending_restore().is_some() { grown.min(1) } else { grown };
         assert_eq!(grown, u64::from(!same_map), "the version grows with each change of the map");
         assert_eq!(self.mutations.is_empty(), before == self.catalog);
         Ok(outcome)

@@ -1,6 +1,7 @@
 //! `anabranch backup`. Progress goes to stderr.
 
 mod node;
+mod salvage;
 mod text;
 
 use super::ClientArgs;
@@ -14,6 +15,7 @@ use clap::builder::BoolishValueParser;
 use clap::{Args, Subcommand, value_parser};
 use node::RetryingNode;
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
 use std::time::Duration;
 
 const INTERVAL_MIN: Duration = Duration::from_secs(5);
@@ -33,6 +35,17 @@ pub enum BackupCommand {
         #[command(flatten)]
         keep: KeepArgs,
         /// Back up although the location belongs to another cluster. A plain restore then restores this cluster.
+        #[arg(long)]
+        take_over: bool,
+        #[command(flatten)]
+        args: BackupArgs,
+    },
+    /// Turn the data directories of stopped nodes into a backup, after a majority was lost. Changes none of their files.
+    Salvage {
+        /// Data directory of a surviving node. Can be repeated. For other machines, run the command on each.
+        #[arg(long, value_name = "DIR", required = true, num_args = 1..)]
+        data_dir: Vec<PathBuf>,
+        /// Add the backup although the location belongs to another cluster.
         #[arg(long)]
         take_over: bool,
         #[command(flatten)]
@@ -61,23 +74,28 @@ pub enum BackupCommand {
         #[command(flatten)]
         args: BackupArgs,
     },
-    /// Restore a backup into a new, empty cluster. Run it again to continue after an interruption.
+    /// Restore a backup into an empty cluster, or chosen streams into any. Run it again to continue after an interruption.
     Restore {
-        /// ID of the backup [default: the newest].
+        /// ID of the backup [default: the newest, or with --stream the newest that has the stream].
         #[arg(long)]
         id: Option<String>,
+        /// Restore only this stream and its consumer groups, also into a cluster that is in use. Can be repeated.
+        #[arg(long, value_name = "NAME")]
+        stream: Vec<String>,
         /// Raise shorter retention periods to this one (24 to 8760), so that the records of an old backup do not expire.
         #[arg(long, value_name = "HOURS", value_parser = value_parser!(u64).range(24..=8_760))]
         min_retention: Option<u64>,
         /// Use this recovery generation (1 to 127) and do not record it, as in a drill [default: the next unused one].
         #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u8).range(1..=127))]
         generation: Option<u8>,
-        /// Continue past corrupt objects and missing master keys. List what is left out, and then exit with 1.
+        /// Continue past gaps, corrupt objects and missing master keys. List what is left out, and then exit with 1.
         #[arg(long)]
         allow_gaps: bool,
         #[command(flatten)]
         args: BackupArgs,
     },
+    /// Undo an unfinished restore: delete the streams and tables that it has created. Needs no location.
+    CancelRestore(ClientArgs),
 }
 
 #[derive(Debug, Clone, Copy, Args)]
@@ -146,9 +164,14 @@ impl BackupArgs {
 }
 
 pub(super) async fn run(command: &BackupCommand) -> anyhow::Result<()> {
-    use BackupCommand::{Create, Ls, Prune, Restore, Verify};
-    let (Create { args, .. } | Ls(args) | Verify { args, .. } | Prune { args, .. } | Restore { args, .. }) = command;
-    let repository = match Repository::open(&args.location, &args.s3_options()?, matches!(command, Create { .. })) {
+    use BackupCommand::{Create, Ls, Prune, Restore, Salvage, Verify};
+    let args = match command {
+        Create { args, .. } | Ls(args) | Verify { args, .. } | Prune { args, .. } | Restore { args, .. } => args,
+        Salvage { args, .. } => args,
+        BackupCommand::CancelRestore(client) => return cancel_restore(client).await,
+    };
+    let may_create = matches!(command, Create { .. } | Salvage { .. });
+    let repository = match Repository::open(&args.location, &args.s3_options()?, may_create) {
         Err(BackupError::Settings(reason)) => return Err(InvalidStore(reason).into()),
         opened => opened?,
     };
@@ -174,31 +197,55 @@ async fn execute(
         BackupCommand::Create { every, keep, take_over, .. } => {
             let (node, options) = (RetryingNode::new(client.client()?), CreateOptions { keep: keep.into(), take_over });
             let print = |created: &Created| client.print(created, &text::created(created));
-            let Some(interval) = every else { return print(&job.create(&node, options).await?) };
-            // Backups must not end because their reader has.
-            match job.create_every(&node, (interval, options), &|created| drop(print(created))).await? {}
+            let Some(interval) = every else {
+                let created = job.create(&node, options).await?;
+                print(&created)?;
+                ensure!(created.backup.missing.is_empty(), "{}", text::GAPS_REMEDY);
+                return Ok(());
+            };
+            let done = |created: &Created| {
+                // Backups must not end because their reader has.
+                drop(print(created));
+                if !created.backup.missing.is_empty() {
+                    note(&format!("ERROR: {}", text::GAPS_REMEDY));
+                }
+            };
+            match job.create_every(&node, (interval, options), &done).await? {}
         }
+        BackupCommand::Salvage { data_dir, take_over, .. } => salvage::run(job, &data_dir, take_over, client).await,
         BackupCommand::Verify { id, .. } => {
             let verified = job.verify(id.as_deref()).await?;
             client.print(&verified, &text::verified(&verified))?;
             ensure!(verified.corrupt.is_empty(), "{}", text::VERIFY_REMEDY);
+            ensure!(
+                verified.missing.is_empty(),
+                "backups have gaps: each new backup tries to read those records again"
+            );
             Ok(())
         }
         BackupCommand::Prune { keep, cluster, id, .. } => {
             let pruned = job.prune(&PruneOptions { keep: keep.into(), cluster, ids: id }).await?;
             client.print(&pruned, &text::pruned(&pruned))
         }
-        BackupCommand::Restore { id, min_retention, generation, allow_gaps, .. } => {
+        BackupCommand::Restore { id, stream, min_retention, generation, allow_gaps, .. } => {
             let retention_min = Duration::from_secs(min_retention.unwrap_or(0) * 3_600);
-            let options = RestoreOptions { id, generation, retention_min, allow_gaps };
+            let options =
+                RestoreOptions { id, streams: stream.into_iter().collect(), generation, retention_min, allow_gaps };
             let restored = job.restore(&RetryingNode::new(client.client()?), &options).await?;
             text::warnings(&restored).iter().for_each(|warning| note(&format!("WARNING: {warning}")));
             client.print(&restored, &text::restored(&restored))?;
             let is_whole = restored.gaps.is_empty() && restored.undecryptable_streams.is_empty();
+            let is_whole = is_whole && restored.backup.missing.is_empty();
             ensure!(is_whole, "the restore has finished and the cluster serves its streams, but records are missing");
             Ok(())
         }
+        BackupCommand::CancelRestore(_) => cancel_restore(client).await,
     }
+}
+
+async fn cancel_restore(client: &ClientArgs) -> anyhow::Result<()> {
+    let cancelled = anabranch_backup::cancel_restore(&RetryingNode::new(client.client()?)).await?;
+    client.print(&cancelled, &text::cancelled(&cancelled))
 }
 
 /// An unreadable manifest gets a warning, so that the other backups are still listed.

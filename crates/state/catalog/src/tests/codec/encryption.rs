@@ -19,7 +19,8 @@ proptest! {
     fn every_row_of_encryption_reads_back(master in key_id(), wrapped in wrapped(), now in time(), key in any::<u32>(),
                                           is_encrypted: bool, recent in proptest::collection::vec(any::<u128>(), 0..4)) {
         let key = DataKeyId(key);
-        row_reads_back(&StreamKey { id: key, wrapped, created: now });
+        row_reads_back(&StreamKey { id: key, wrapped: wrapped.clone(), created: now, origin: None });
+        row_reads_back(&StreamKey { id: key, wrapped, created: now, origin: Some(StreamUid(7)) });
         let recent = recent.into_iter().map(RequestId).collect();
         let active_key = is_encrypted.then_some(ActiveKey { key, master });
         row_reads_back(&EncryptionSetting { active_key, switched: vec![now], recent });

@@ -1,6 +1,8 @@
 //! The text output of the backup commands.
 
-use anabranch_backup::{CorruptObject, Created, Gap, Pruned, Restored, ShardGap, Summary, Verified};
+use anabranch_backup::{
+    Cancelled, CorruptObject, Created, Gap, MissingRange, Pruned, Restored, ShardGap, Summary, Verified,
+};
 
 /// How many shards of a gap are printed. The JSON output has all.
 const SHARDS_MAX: usize = 10;
@@ -8,12 +10,24 @@ const SHARDS_MAX: usize = 10;
 pub(super) const VERIFY_REMEDY: &str = "the location has corrupt objects. If they break the newest backup, run \
     `anabranch backup create` now, which uploads their records again. Older backups stay corrupt until they are pruned";
 
+pub(super) const GAPS_REMEDY: &str = "the backup has gaps, because no replica could read some records. It has all \
+    others, and `anabranch backup restore --allow-gaps` restores them. Start any stopped node: each backup tries again";
+
+fn missing(ranges: &[MissingRange]) -> String {
+    let lines = ranges.iter().take(SHARDS_MAX).map(|MissingRange { stream, shard_id, from, until }| {
+        format!("gap in {stream}: the records of {shard_id} between {from} and {until} were unreadable\n")
+    });
+    let more = ranges.len().checked_sub(SHARDS_MAX + 1).map(|more| format!("and {} more gaps\n", more + 1));
+    lines.chain(more).collect()
+}
+
 pub(super) fn list(backups: &[Summary]) -> String {
     let head = format!("{:<22}{:>7}{:>8}{:>8}{:>14}{:>16}", "ID", "STREAMS", "TABLES", "GROUPS", "RECORDS", "BYTES");
-    let rows =
-        backups.iter().map(|Summary { id, streams, tables, consumer_groups, records, bytes, cluster, .. }| {
-            format!("{id:<22}{streams:>7}{tables:>8}{consumer_groups:>8}{records:>14}{bytes:>16}  {cluster}\n")
-        });
+    let rows = backups.iter().map(|backup| {
+        let Summary { id, streams, tables, consumer_groups, records, bytes, cluster, .. } = backup;
+        let gaps = missing(&backup.missing).lines().map(|line| format!("  {line}\n")).collect::<String>();
+        format!("{id:<22}{streams:>7}{tables:>8}{consumer_groups:>8}{records:>14}{bytes:>16}  {cluster}\n{gaps}")
+    });
     format!("{head}  CLUSTER\n{}", rows.collect::<String>())
 }
 
@@ -29,24 +43,27 @@ fn deleted(ids: &[String]) -> String {
 pub(super) fn created(created: &Created) -> String {
     let Created { backup, uploaded_records, uploaded_bytes, .. } = created;
     let uploaded = format!("uploaded {uploaded_records} records, {uploaded_bytes} bytes");
-    format!("created backup {}: {}\n{uploaded}\n{}", backup.id, contents(backup), deleted(&created.deleted))
+    let rest = missing(&backup.missing) + &deleted(&created.deleted);
+    format!("created backup {}: {}\n{uploaded}\n{rest}", backup.id, contents(backup))
 }
 
 pub(super) fn pruned(Pruned { deleted: ids, deleted_objects, deleted_bytes }: &Pruned) -> String {
     format!("{}deleted {deleted_objects} objects, {deleted_bytes} bytes", deleted(ids))
 }
 
-pub(super) fn verified(Verified { intact, objects, bytes, corrupt }: &Verified) -> String {
+pub(super) fn verified(Verified { intact, objects, bytes, corrupt, missing: gaps }: &Verified) -> String {
     let mut text = String::new();
     for CorruptObject { object, fault, stream, records, backups } in corrupt {
         let holds = stream.as_ref().map(|stream| format!(" holds {records} records of {stream} and"));
         text += &format!("{object} {fault}\n  it{} breaks {}\n", holds.unwrap_or_default(), backups.join(", "));
     }
+    text.extend(gaps.iter().map(|(id, ranges)| format!("backup {id} has gaps:\n{}", missing(ranges))));
     text + &format!("read {objects} objects, {bytes} bytes: {} backups are intact", intact.len())
 }
 
 pub(super) fn restored(restored: &Restored) -> String {
     let mut text = format!("restored backup {}: {}\n", restored.backup.id, contents(&restored.backup));
+    text += &missing(&restored.backup.missing);
     for Gap { stream, object, fault, records, shards } in &restored.gaps {
         text += &format!("gap in {stream}: {records} records were not restored, because {object} {fault}\n");
         let shards = shards.as_deref().unwrap_or_default();
@@ -64,16 +81,19 @@ pub(super) fn restored(restored: &Restored) -> String {
     text
 }
 
+pub(super) fn cancelled(Cancelled { id, deleting_streams, .. }: &Cancelled) -> String {
+    let text = format!("cancelled the restore of backup {id}");
+    match deleting_streams {
+        0 => text,
+        count => format!("{text}\n{count} of its streams are still being deleted: `anabranch stream ls` shows them"),
+    }
+}
+
 pub(super) fn warnings(restored: &Restored) -> Vec<String> {
     let mut warnings = Vec::new();
-    if !restored.master_keys.is_empty() {
-        let keys = restored.master_keys.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-        let remedy = "every gateway needs the key file of the old cluster";
-        warnings.push(format!("the backup has encrypted records: {remedy}, with the master keys {keys}"));
-    }
     for (stream, count) in &restored.expired_records {
         let count = if restored.expired_streams.contains(stream) { format!("all {count}") } else { count.to_string() };
-        let remedy = "to keep them, restore into a new cluster with --min-retention";
+        let remedy = "to keep them, delete the stream and restore it with --stream and --min-retention";
         warnings
             .push(format!("{count} records of {stream} are older than its retention period and expire now: {remedy}"));
     }

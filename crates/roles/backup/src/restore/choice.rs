@@ -1,0 +1,161 @@
+//! Chooses the backup, the streams and the recovery generation of a restore.
+
+use super::target::Target;
+use super::{RestoreOptions, use_another};
+use crate::error::{BackupError, failed, survivable};
+use crate::job::Job;
+use crate::manifest::{Manifest, State, stream_of};
+use anabranch_catalog::RESTORE_REMEDY;
+use anabranch_types::{Counter, StreamUid};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The highest generation of a restore into a cluster that is in use. The rest are left for disasters, because a cluster
+/// that has the last generation cannot be restored.
+const IN_USE_GENERATION_MAX: u8 = 100;
+
+impl Job<'_> {
+    /// Returns the id of the backup.
+    pub(super) async fn choose(&self, target: &Target, options: &RestoreOptions) -> Result<String, BackupError> {
+        let pending = target.pending();
+        let wanted = options.id.as_ref().or(pending.map(|pending| &pending.backup));
+        if let Some(pending) = pending {
+            let backup = &pending.backup;
+            if pending.is_cancelled {
+                let remedy = "run `anabranch backup cancel-restore` again";
+                return failed(format!("the restore of backup {backup} is partly cancelled: {remedy}"));
+            }
+            if wanted != Some(backup) || pending.streams != options.streams {
+                let flags: String = pending.streams.iter().map(|name| format!(" --stream {name}")).collect();
+                return failed(format!(
+                    "backup {backup} is partly restored (--id {backup}{flags}), and a cluster runs one restore at a \
+                     time: wait for it, or {RESTORE_REMEDY}"
+                ));
+            }
+        }
+        let ids = self.repository.ids().await?;
+        let id = self.repository.find(&ids, wanted.map(String::as_str))?;
+        if wanted.is_some() || options.streams.is_empty() {
+            return Ok(id.clone());
+        }
+        self.newest_with(&ids, &options.streams).await
+    }
+
+    /// The newest backup with one of the streams. An older one that has them all would lack records of that one.
+    async fn newest_with(&self, ids: &[String], names: &BTreeSet<String>) -> Result<String, BackupError> {
+        let mut searched = None;
+        for id in ids.iter().rev() {
+            self.progress(|| format!("looking for the streams in backup {id}"));
+            let manifest = self.repository.manifest(id).await.map_err(use_another)?;
+            let streams = Some((manifest.cluster, Vec::from_iter(manifest.streams.keys().copied())));
+            if streams == searched {
+                continue;
+            }
+            let state = self.repository.state(&manifest).await.map_err(use_another)?;
+            if !find_streams(&manifest, &state, names)?.is_empty() {
+                return Ok(id.clone());
+            }
+            searched = streams;
+        }
+        let (location, names) = (&self.repository.location, Vec::from_iter(names.iter().cloned()).join(" or "));
+        failed(format!("no backup at {location} has a stream named {names}: check the name and the location"))
+    }
+
+    /// A generation above that of every cluster that may have issued numbers for these shards: the backup's, the
+    /// target's, and those of earlier restores from this repository.
+    pub(super) async fn generation(
+        &self,
+        target: &Target,
+        manifest: &Manifest,
+        options: &RestoreOptions,
+    ) -> Result<u8, BackupError> {
+        if let Some(pending) = target.pending() {
+            return Ok(pending.generation);
+        }
+        let cluster = &target.cluster;
+        let used = cluster.generation.max(highest_generation(manifest));
+        let checked = |generation: u8| match generation {
+            ..=IN_USE_GENERATION_MAX => Ok(generation),
+            _ if cluster.streams.is_empty() => Ok(generation),
+            _ => failed(format!(
+                "recovery generation {generation} is above {IN_USE_GENERATION_MAX}, the limit for a cluster that is in \
+                 use: restore into an empty cluster"
+            )),
+        };
+        if let Some(chosen) = options.generation {
+            return if chosen > used { checked(chosen) } else { failed(format!("--generation must be above {used}")) };
+        }
+        let used = used.max(self.newest_generation().await?);
+        let next = async || match self.repository.highest_generation().await?.max(used) {
+            used @ Counter::GENERATION_MAX.. => {
+                failed(format!("all {used} recovery generations are used: choose one with --generation"))
+            }
+            used => checked(used + 1),
+        };
+        let expected = next().await?;
+        let recorded = self.locked(async |lock| {
+            let (generation, (heir, ids)) = (next().await?, self.heir(target, options).await?);
+            lock.confirm().await?;
+            self.repository.record_generation(generation, heir, &ids).await.map(|()| generation)
+        });
+        let remedy = format!("to restore from a read-only or full location, pass --generation {expected}");
+        recorded.await.or_else(|error| failed(format!("{error}; {remedy}")))
+    }
+
+    /// The cluster that may continue the location after this restore, and the backups that it may follow. A restore of
+    /// chosen streams gives no such right, and only passes on that of the cluster's previous restore.
+    async fn heir(&self, target: &Target, options: &RestoreOptions) -> Result<(u128, Vec<String>), BackupError> {
+        let cluster = &target.cluster;
+        if options.streams.is_empty() {
+            return Ok((cluster.id, self.repository.ids().await?));
+        }
+        let claim = self.repository.generation(cluster.generation).await?.flatten();
+        let own = claim.filter(|claim| claim.cluster == cluster.id && cluster.restored_from.is_some());
+        Ok(own.map_or((0, Vec::new()), |claim| (claim.cluster, vec![claim.newest])))
+    }
+
+    /// The generation of the location's newest backup. Its cluster may have got that from a restore of streams from
+    /// another location, which this one has not recorded.
+    async fn newest_generation(&self) -> Result<u8, BackupError> {
+        let Some(id) = self.repository.ids().await?.pop() else { return Ok(0) };
+        Ok(survivable(self.repository.manifest(&id).await)?.map_or(0, |manifest| highest_generation(&manifest)))
+    }
+}
+
+/// A restore of streams during a backup raises the generation of its records above that of its manifest.
+fn highest_generation(manifest: &Manifest) -> u8 {
+    let positions = manifest.streams.values().flat_map(|records| records.shards.values());
+    let newest = positions.map(|position| position.last).max().unwrap_or(Counter::ZERO);
+    let mut later = manifest.generation..=Counter::GENERATION_MAX;
+    later.rfind(|generation| Counter::new(*generation, 0, 0) <= newest).unwrap_or(manifest.generation)
+}
+
+/// The uids of those of `names` that the backup has.
+fn find_streams(
+    manifest: &Manifest,
+    state: &State,
+    names: &BTreeSet<String>,
+) -> Result<BTreeMap<String, StreamUid>, BackupError> {
+    let mut found = BTreeMap::new();
+    for (uid, image) in &state.streams {
+        let map = stream_of(*uid, image)?;
+        if names.contains(map.stream.name.as_str()) && map.stream.account.to_string() == manifest.account {
+            found.insert(map.stream.name.to_string(), *uid);
+        }
+    }
+    Ok(found)
+}
+
+/// Reduces a backup to the streams `names`. Tables belong to no stream, and may be in use, so they are left out.
+pub(super) fn narrow(manifest: &mut Manifest, state: &mut State, names: &BTreeSet<String>) -> Result<(), BackupError> {
+    let found = find_streams(manifest, state, names)?;
+    if let Some(name) = names.iter().find(|name| !found.contains_key(*name)) {
+        let remedy = "restore that stream by itself, or choose another backup with --id";
+        return failed(format!("backup {} has no stream {name}: {remedy}", manifest.id));
+    }
+    let uids: BTreeSet<StreamUid> = found.into_values().collect();
+    manifest.streams.retain(|uid, _| uids.contains(uid));
+    state.streams.retain(|uid, _| uids.contains(uid));
+    state.coordination.remove_tables();
+    manifest.tables = 0;
+    Ok(())
+}

@@ -1,0 +1,93 @@
+//! The cluster that a restore writes to, and the cancellation of its restore.
+
+use crate::call::{Call, ClusterInfo, LatestRestore, RestoreInfo, UNKNOWN_CALL};
+use crate::error::{BackupError, failed};
+use crate::node::Node;
+use anabranch_catalog::STREAM_RESTORE_LEVEL;
+use anabranch_cluster::pack;
+use bytes::Bytes;
+use futures::future::LocalBoxFuture;
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+pub(super) struct Target {
+    pub cluster: ClusterInfo,
+    pub restores_streams: bool,
+    pub latest: Option<LatestRestore>,
+}
+
+impl Target {
+    pub async fn of(node: &dyn Node) -> Result<Self, BackupError> {
+        let (cluster, _) = node.query::<ClusterInfo>(Call::Describe, &[]).await?;
+        let RestoreInfo { restores_streams, latest } = match node.query(Call::DescribeRestore, &[]).await {
+            Ok((info, _)) => info,
+            Err(error) if error.to_string().contains(UNKNOWN_CALL) => {
+                let (generation, is_pending) = (cluster.generation, cluster.is_restoring);
+                let latest = |backup| LatestRestore { backup, generation, is_pending, ..LatestRestore::default() };
+                RestoreInfo { restores_streams: false, latest: cluster.restored_from.clone().map(latest) }
+            }
+            Err(error) => return Err(error),
+        };
+        Ok(Target { cluster, restores_streams, latest })
+    }
+
+    pub fn pending(&self) -> Option<&LatestRestore> {
+        self.latest.as_ref().filter(|latest| latest.is_pending)
+    }
+
+    /// Whether the latest restore was of this backup and these streams, and has finished.
+    pub fn has_restored(&self, backup: &str, streams: &BTreeSet<String>) -> bool {
+        let finished = self.latest.as_ref().filter(|latest| !latest.is_pending && !latest.is_cancelled);
+        finished.is_some_and(|latest| latest.backup == backup && latest.streams == *streams)
+    }
+
+    pub fn check_level(&self, what: &str) -> Result<(), BackupError> {
+        if self.restores_streams {
+            return Ok(());
+        }
+        failed(format!("{what} needs feature level {STREAM_RESTORE_LEVEL}: upgrade all nodes"))
+    }
+}
+
+/// A node that serves calls only until the restore of `generation` has ended.
+pub(super) struct During<'a> {
+    pub node: &'a dyn Node,
+    pub generation: u8,
+}
+
+impl Node for During<'_> {
+    fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
+        self.node.call(pack(&Call::During(self.generation), &message))
+    }
+}
+
+/// A cancelled restore.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Cancelled {
+    /// The id of its backup.
+    pub id: String,
+    /// Its chosen streams. Empty if it was of the whole cluster.
+    pub chosen_streams: BTreeSet<String>,
+    /// How many of its streams the cluster is still deleting.
+    pub deleting_streams: u64,
+}
+
+/// Undoes the cluster's unfinished restore. It needs no location, and can be repeated.
+///
+/// # Errors
+/// [`BackupError`], also if the latest restore has finished.
+pub async fn cancel_restore(node: &dyn Node) -> Result<Cancelled, BackupError> {
+    let target = Target::of(node).await?;
+    target.check_level("cancelling a restore")?;
+    match target.latest {
+        None => failed("no restore is in progress"),
+        Some(LatestRestore { backup, is_pending: false, is_cancelled: false, .. }) => failed(format!(
+            "no restore is in progress: that of backup {backup} has finished, and `anabranch stream delete` deletes \
+             its streams"
+        )),
+        Some(LatestRestore { backup, generation, streams, .. }) => {
+            let (deleting_streams, _) = node.query(Call::CancelRestore(generation), &[]).await?;
+            Ok(Cancelled { id: backup, chosen_streams: streams, deleting_streams })
+        }
+    }
+}

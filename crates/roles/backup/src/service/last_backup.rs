@@ -1,0 +1,22 @@
+//! Keeps the time of the last backup without gaps in the catalog, from which every node exports it.
+
+use super::{BackupService, CallFailed, rejected};
+use anabranch_catalog::{RecordBackup, STREAM_RESTORE_LEVEL};
+use anabranch_cluster::propose;
+use bytes::Bytes;
+use std::time::Duration;
+
+/// A time that is closer to the recorded one is not recorded, so that a continuous backup rarely changes the catalog.
+const RESOLUTION_MS: u64 = 60_000;
+
+impl BackupService {
+    pub(super) async fn record_backup(&self, age: Duration) -> Result<Bytes, CallFailed> {
+        let began = self.env.now().minus(age);
+        let (level, last) = (self.view.load().feature_level, self.view.load().map.last_backup());
+        let is_known = last.is_some_and(|last| last.as_millis().abs_diff(began.as_millis()) < RESOLUTION_MS);
+        if level >= STREAM_RESTORE_LEVEL && !is_known {
+            propose(&self.metadata, &RecordBackup { began }).await?.map_err(rejected)?;
+        }
+        Ok(Bytes::new())
+    }
+}

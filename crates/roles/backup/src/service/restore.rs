@@ -1,0 +1,278 @@
+//! Serves the calls of `backup restore` and `backup cancel-restore`.
+
+use super::{BackupService, CallFailed, PAGE_TIME, rejected};
+use crate::call::{Call, LatestRestore, RESTORE_ENDED, RestoreInfo};
+use crate::manifest::time_of;
+use anabranch_api::{Principal, RequestContext};
+use anabranch_catalog::{
+    AdoptStream, BeginDeleteStreamByUid, BeginRestore, BeginStreamRestore, CancelRestore, Command, FinishRestore,
+    Image, Restore, RestoreError, RestoreStage, RestoreStream, STREAM_RESTORE_LEVEL, Shard, ShardMap, StreamMap,
+    StreamStatus,
+};
+use anabranch_cluster::{BackupCall, NewShards, pack, propose, unpack};
+use anabranch_coordination::{Command as CoordinationCommand, Reply, decode};
+use anabranch_types::limits::RETENTION_MAX;
+use anabranch_types::{AccountId, GroupId, Region, RequestId, ShardId, StreamName, StreamUid};
+use bytes::Bytes;
+use futures::future::{select, try_join_all};
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The longest id of a backup that the catalog records.
+const ID_BYTES_MAX: usize = 128;
+/// How long a cancellation deletes streams itself. The controllers delete the rest.
+const DELETE_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl BackupService {
+    pub(super) async fn serve_restore(&self, call: Call, payload: &Bytes) -> Result<Bytes, CallFailed> {
+        let image = || Image::decode(payload).map_err(rejected);
+        match call {
+            Call::DescribeRestore => return self.describe_restore().await,
+            Call::CheckKeys => return self.check_keys(&image()?).await,
+            Call::ImportChunks(uid, shard) => return self.import_chunks(uid, shard, payload).await,
+            Call::AdoptStream { retention_min } => return self.adopt_stream(image()?, retention_min).await,
+            Call::CancelRestore(generation) => return self.cancel_restore(generation).await,
+            Call::BeginRestore { backup, .. }
+            | Call::BeginStreamRestore { backup, .. }
+            | Call::FinishRestore { backup }
+                if backup.len() > ID_BYTES_MAX =>
+            {
+                return Err(rejected(format!("the id of a backup has at most {ID_BYTES_MAX} bytes")));
+            }
+            Call::CheckStreams { names, shards, on_demand } => self.check_streams(&names, shards, on_demand).await?,
+            Call::BeginRestore { backup, generation } => {
+                self.change_catalog(&BeginRestore { backup: backup.clone(), generation, accounts: image()? }).await?;
+                tracing::info!(backup, "restore has begun; streams and tables are hidden until it finishes");
+            }
+            Call::BeginStreamRestore { backup, generation, names } => {
+                let streams = self.qualified(&names)?;
+                self.change_catalog(&BeginStreamRestore { backup: backup.clone(), generation, streams }).await?;
+                tracing::info!(backup, streams = names.len(), "restore of chosen streams has begun");
+            }
+            Call::ImportCoordination => self.import_coordination(payload).await?,
+            Call::RestoreStream { stream, retention_min } => {
+                let retention_min = retention_min.min(RETENTION_MAX);
+                self.change_catalog(&RestoreStream { image: image()?, retention_min }).await?;
+                self.create_shards(stream).await?;
+            }
+            Call::SealShards(uid) => self.seal_shards(uid).await?,
+            Call::FinishRestore { backup } => {
+                self.change_catalog(&FinishRestore { backup: backup.clone() }).await?;
+                tracing::info!(backup, "restore has finished");
+            }
+            _ => return Err(rejected("the call is not part of a restore")),
+        }
+        Ok(Bytes::new())
+    }
+
+    /// A command that was paused while its restore was cancelled must not act on the next one.
+    pub(super) async fn serve_during(&self, generation: u8, message: &Bytes) -> Result<Bytes, CallFailed> {
+        let (call, payload) = unpack::<Call>(message)?;
+        let map = self.newest_map().await?;
+        let stage = map.restore().filter(|restore| restore.generation == generation).map(|restore| restore.stage);
+        let is_retry = stage == Some(RestoreStage::Finished) && matches!(call, Call::FinishRestore { .. });
+        if stage != Some(RestoreStage::Importing) && !is_retry {
+            return Err(rejected(RESTORE_ENDED));
+        }
+        self.serve_restore(call, &payload).await
+    }
+
+    async fn describe_restore(&self) -> Result<Bytes, CallFailed> {
+        let map = self.newest_map().await?;
+        let latest = map.restore().map(|restore| LatestRestore {
+            backup: restore.backup.clone(),
+            generation: restore.generation,
+            streams: restore.streams.iter().map(|(_, name)| name.to_string()).collect(),
+            is_pending: map.pending_restore().is_some(),
+            is_cancelled: matches!(restore.stage, RestoreStage::Cancelling | RestoreStage::Cancelled),
+        });
+        let restores_streams = self.view.load().feature_level >= STREAM_RESTORE_LEVEL;
+        Ok(pack(&RestoreInfo { restores_streams, latest }, &[]))
+    }
+
+    fn qualified(&self, names: &BTreeSet<String>) -> Result<BTreeSet<(AccountId, StreamName)>, CallFailed> {
+        names.iter().map(|name| StreamName::new(name).map(|name| (self.account, name)).map_err(rejected)).collect()
+    }
+
+    async fn check_streams(&self, names: &BTreeSet<String>, shards: u32, on_demand: u32) -> Result<(), CallFailed> {
+        let map = self.newest_map().await?;
+        for (account, name) in self.qualified(names)? {
+            match map.stream_named(account, &name).map(|stream| stream.stream.status) {
+                None => {}
+                Some(StreamStatus::Deleting) => {
+                    return Err(CallFailed::Unavailable(format!("stream {name} is still being deleted")));
+                }
+                Some(_) => return Err(rejected(RestoreError::Exists { name })),
+            }
+        }
+        let (shards_max, on_demand_max) = self.gateway.stream_quotas();
+        for (what, wanted, used, limit) in [
+            ("open shards", shards, map.open_shard_count(self.account), shards_max),
+            ("on-demand streams", on_demand, map.on_demand_count(self.account), on_demand_max),
+        ] {
+            if wanted > limit.saturating_sub(used) {
+                let reason = format!("the restore adds {wanted} {what}, but the account already has {used} of {limit}");
+                return Err(rejected(format!("{reason}: delete streams, or raise that quota")));
+            }
+        }
+        Ok(())
+    }
+
+    async fn check_keys(&self, image: &Image) -> Result<Bytes, CallFailed> {
+        let map = image.load().map_err(rejected)?;
+        for stream in map.streams() {
+            for key in stream.data_keys() {
+                if let Err(error) = self.kms.unwrap_data_key(&key.wrapped, key.bound_to(stream.stream.uid)).await {
+                    return Ok(pack(&Some(error.to_string()), &[]));
+                }
+            }
+        }
+        Ok(pack(&None::<String>, &[]))
+    }
+
+    /// Returns this node's map, once it has the change.
+    async fn change_catalog<C: Command<Error = RestoreError>>(&self, command: &C) -> Result<Arc<ShardMap>, CallFailed> {
+        propose(&self.metadata, command).await?.map_err(rejected)?;
+        self.newest_map().await
+    }
+
+    async fn adopt_stream(&self, image: Image, retention_min: Duration) -> Result<Bytes, CallFailed> {
+        let source = image.load().map_err(rejected)?;
+        let map = self.change_catalog(&AdoptStream { image, retention_min: retention_min.min(RETENTION_MAX) }).await?;
+        let mut hidden = map.hidden_streams().map(|hidden| &hidden.stream);
+        let adopted = hidden.find(|stream| source.stream_named(stream.account, &stream.name).is_some());
+        let uid = adopted.ok_or_else(|| rejected(RESTORE_ENDED))?.uid;
+        self.create_shards(uid).await?;
+        Ok(pack(&uid, &[]))
+    }
+
+    async fn import_coordination(&self, rows: &[u8]) -> Result<(), CallFailed> {
+        let map = self.newest_map().await?;
+        let restore = map.restore().filter(|restore| restore.stage == RestoreStage::Importing);
+        let generation = restore.ok_or_else(|| rejected(RESTORE_ENDED))?.generation;
+        let rows = decode(rows).map_err(rejected)?;
+        self.coordinate(CoordinationCommand::Import { generation, map_version: map.version(), rows }).await?;
+        // A cancellation may have removed the tables before these rows arrived.
+        let map = self.newest_map().await?;
+        self.remove_cancelled_tables(&map, generation).await
+    }
+
+    async fn coordinate(&self, command: CoordinationCommand) -> Result<(), CallFailed> {
+        // Only the deadline matters: nothing is authorized, and no ARN is printed.
+        let context = RequestContext {
+            request_id: RequestId(self.env.random.u128()),
+            principal: Principal::of_access_key(""),
+            account: self.account,
+            region: Region::parse("us-east-1").expect("a valid region"),
+            deadline: self.deadline(),
+            numbering: anabranch_api::Numbering::None,
+        };
+        match self.gateway.import_coordination(&context, command).await {
+            Ok(Reply::NotImported(reason)) => Err(rejected(format!("cannot restore tables and groups: {reason}"))),
+            Ok(_) => Ok(()),
+            Err(error) => Err(CallFailed::Unavailable(error.message.into_owned())),
+        }
+    }
+
+    /// Does nothing unless the restore of `generation` is of the whole cluster and is cancelled.
+    async fn remove_cancelled_tables(&self, map: &ShardMap, generation: u8) -> Result<(), CallFailed> {
+        let has_tables = |restore: &&Restore| restore.streams.is_empty() && map.coordination_group().is_some();
+        let restore = cancelled(map, generation).filter(has_tables);
+        let Some(created_until) = restore.and_then(|restore| time_of(&restore.backup)) else { return Ok(()) };
+        self.coordinate(CoordinationCommand::RemoveTables(created_until)).await
+    }
+
+    /// The consumer groups go with their streams.
+    async fn cancel_restore(&self, generation: u8) -> Result<Bytes, CallFailed> {
+        let map = self.change_catalog(&CancelRestore { generation, stage: RestoreStage::Cancelling }).await?;
+        if map.pending_restore().is_some() {
+            self.remove_cancelled_tables(&map, generation).await?;
+        }
+        let map = self.change_catalog(&CancelRestore { generation, stage: RestoreStage::Cancelled }).await?;
+        tracing::info!(generation, "restore is cancelled");
+        let uids = deleting(&map, generation);
+        let deletions = async {
+            for uid in uids {
+                let _left_to_the_controllers = propose(&self.metadata, &BeginDeleteStreamByUid { uid }).await;
+            }
+        };
+        select(pin!(deletions), pin!(self.env.sleep(DELETE_TIMEOUT))).await;
+        let map = self.newest_map().await?;
+        Ok(pack(&(deleting(&map, generation).len() as u64), &[]))
+    }
+
+    /// A stream that is being restored, and the restore's generation.
+    async fn hidden_stream(&self, uid: StreamUid) -> Result<(Arc<StreamMap>, u8), CallFailed> {
+        let look = move |map: &ShardMap| Some((Arc::clone(map.hidden_stream(uid)?), map.restore()?.generation));
+        self.find(look).await?.ok_or_else(|| rejected(format!("stream {uid} is not being restored")))
+    }
+
+    async fn create_shards(&self, uid: StreamUid) -> Result<(), CallFailed> {
+        let (map, generation) = self.hidden_stream(uid).await?;
+        let mut creations = Vec::new();
+        for (group, shards) in by_group(map.shards()) {
+            let new = Arc::new(NewShards {
+                stream: uid,
+                account: map.stream.account,
+                name: map.stream.name.clone(),
+                retention: map.stream.retention,
+                shards,
+                retention_change: map.stream.retention_changes.last,
+            });
+            creations.push(async move {
+                self.call_group(group, BackupCall::PrepareImport(uid, generation), &[]).await?;
+                let created = self.router.call(group, self.deadline(), move |node| {
+                    let new = Arc::clone(&new);
+                    async move { node.create_shards(group, new).await }
+                });
+                created.await
+            });
+        }
+        try_join_all(creations).await?;
+        Ok(())
+    }
+
+    async fn import_chunks(&self, uid: StreamUid, shard: ShardId, chunks: &[u8]) -> Result<Bytes, CallFailed> {
+        let (map, _) = self.hidden_stream(uid).await?;
+        let group = map.shard(shard).ok_or_else(|| rejected(format!("stream {uid} has no {shard}")))?.group;
+        Ok(self.call_group(group, BackupCall::ImportChunks(uid, shard), chunks).await?)
+    }
+
+    async fn seal_shards(&self, uid: StreamUid) -> Result<(), CallFailed> {
+        let (map, _) = self.hidden_stream(uid).await?;
+        for (group, shards) in by_group(map.shards()) {
+            let closed: Arc<[ShardId]> = shards.iter().filter(|shard| !shard.is_open()).map(|shard| shard.id).collect();
+            if closed.is_empty() {
+                continue;
+            }
+            let sealed = self.router.call_long_poll(group, self.deadline(), PAGE_TIME, move |node, _| {
+                let closed = Arc::clone(&closed);
+                async move { node.seal(group, uid, closed).await }
+            });
+            sealed.await?;
+        }
+        Ok(())
+    }
+}
+
+fn cancelled(map: &ShardMap, generation: u8) -> Option<&Restore> {
+    let restore = map.restore().filter(|restore| restore.generation == generation);
+    restore.filter(|restore| matches!(restore.stage, RestoreStage::Cancelling | RestoreStage::Cancelled))
+}
+
+/// The streams of a cancelled restore that are not gone yet.
+fn deleting(map: &ShardMap, generation: u8) -> Vec<StreamUid> {
+    let Some(restore) = cancelled(map, generation) else { return Vec::new() };
+    let streams = map.streams().map(|map| &map.stream).filter(|stream| stream.status == StreamStatus::Deleting);
+    streams.filter(|stream| restore.covers(stream.account, &stream.name)).map(|stream| stream.uid).collect()
+}
+
+fn by_group(shards: &[Shard]) -> BTreeMap<GroupId, Vec<Shard>> {
+    let mut groups: BTreeMap<GroupId, Vec<Shard>> = BTreeMap::new();
+    for shard in shards {
+        groups.entry(shard.group).or_default().push(*shard);
+    }
+    groups
+}
